@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
+
 import numpy as np
 import torch
 from torch import Tensor
@@ -50,6 +52,7 @@ def unsharp(clip: Tensor, weight: float, radius: int, threshold: float) -> Tenso
     return torch.stack([sharpened(plane).to(clip.dtype) for plane in planes]).view(clip.shape)
 
 
+@lru_cache(maxsize=8)
 def _bands(length: int, side: int, device: torch.device) -> list[tuple[slice, Tensor]]:
     """Gaussian blur along an axis as a band matrix (length, length), with reflected borders.
 

@@ -8,12 +8,13 @@ look-up serves one ray of every pixel.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import lru_cache
 
 import cv2
 import numpy as np
 
 from pipelines.clips.parallax import textures
-from pipelines.clips.parallax.scene import Scene, View
+from pipelines.clips.parallax.scene import Scene, View, per_pixel
 
 
 @dataclass(frozen=True)
@@ -35,6 +36,9 @@ class Sampling:
 
 LENS = Sampling(1.35, (1, 3, 5, 0, 2, 4))
 """A lens and a sensor: light comes from slightly more than the pixel's square."""
+
+BAND = 2**14
+"""Pixels that are shaded at once, so that their arrays stay in the cache."""
 
 LEVELS = 6
 """Number of sizes of a texture along an axis: 1, 1/2, … 1/32."""
@@ -59,7 +63,12 @@ class Atlas:
 
 def atlas(scene: Scene, seed: int) -> Atlas:
     """The atlas of a scene's textures, by the seed of the corpus."""
-    names = list(dict.fromkeys(surface.texture for surface in scene.surfaces))
+    return _atlas(tuple(surface.texture for surface in scene.surfaces), seed)
+
+
+@lru_cache(maxsize=1)  # a clip is rendered at two sizes
+def _atlas(of_surfaces: tuple[str, ...], seed: int) -> Atlas:
+    names = list(dict.fromkeys(of_surfaces))
     blocks, sizes, scales, starts, top = [], [], [], [], 0
     for name in names:
         texture = textures.load(seed, name)
@@ -87,7 +96,7 @@ def atlas(scene: Scene, seed: int) -> Atlas:
     for block in blocks:
         image[top : top + len(block), : block.shape[1]] = block
         top += len(block)
-    of = [names.index(surface.texture) for surface in scene.surfaces]
+    of = [names.index(name) for name in of_surfaces]
     return Atlas(
         image,
         np.array(sizes, np.float32)[of],
@@ -112,16 +121,18 @@ def image(scene: Scene, view: View, atlas: Atlas, sampling: Sampling = LENS) -> 
     """
     lit = np.zeros((scene.height, scene.width, 3), np.float32)
     plain = np.zeros_like(lit)
-    table = _table(scene, view)
+    table, rows = _table(scene, view), -(-BAND // scene.width)
+    bands = [slice(top, top + rows) for top in range(0, scene.height, rows)]
     for number, (dx, dy) in enumerate(sampling.offsets):
         x = (np.arange(scene.width) + dx).astype(np.float32)
         y = (np.arange(scene.height) + dy).astype(np.float32)
-        index = view.visible(x, y)[0].astype(np.intp)
-        column, row, shading = _look_up(table, atlas, index, x, y[:, None], number, sampling)
-        albedo = cv2.remap(atlas.image, column, row, cv2.INTER_LINEAR).astype(np.float32)
-        plain += albedo
-        albedo *= shading[..., None]
-        lit += albedo
+        index = view.visible(x, y)[0]
+        for band in bands:
+            column, row, shading = _look_up(table, atlas, index[band], x, y[band, None], number, sampling)
+            albedo = cv2.remap(atlas.image, column, row, cv2.INTER_LINEAR).astype(np.float32)
+            plain[band] += albedo
+            albedo *= cv2.merge([shading] * 3)  # faster than broadcasting over so short an axis
+            lit[band] += albedo
     return _average(lit, sampling), _average(plain, sampling)
 
 
@@ -153,7 +164,7 @@ def _look_up(
 ) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
     """Column and row in the atlas and shading for one ray per pixel, (H, W) float32 each."""
     rays = len(sampling.rows)
-    m = [np.take(row, index) for row in table[:9]]
+    m = per_pixel(table[:9], index)
     depth = 1 / (m[6] * x + m[7] * y + m[8])
     u = (m[0] * x + m[1] * y + m[2]) * depth
     v = (m[3] * x + m[4] * y + m[5]) * depth
@@ -162,11 +173,12 @@ def _look_up(
     spacing = depth * np.float32(sampling.aperture / np.sqrt(rays))
     level_u = _level((m[0] - u * m[6]) * spacing, (m[1] - u * m[7]) * spacing, (number + 0.5) / rays)
     level_v = _level((m[3] - v * m[6]) * spacing, (m[4] - v * m[7]) * spacing, (number * 5 % rays + 0.5) / rays)
-    at_u, at_v = index * LEVELS + level_u, index * LEVELS + level_v
-    width, height = (np.take(size, index) for size in atlas.sizes.T)
+    first = index.astype(np.intp) * LEVELS
+    at_u, at_v = first + level_u, first + level_v
+    width, height = per_pixel(atlas.sizes.T, index)
     column = _fold(u, width) * np.take(atlas.scales[0], at_u) + (np.take(atlas.starts[0], at_u) - np.float32(0.5))
     row = _fold(v, height) * np.take(atlas.scales[1], at_v) + (np.take(atlas.starts[1], at_v) - np.float32(0.5))
-    foot_u, foot_v, above_squared, above, ambient, strength = (np.take(row, index) for row in table[9:])
+    foot_u, foot_v, above_squared, above, ambient, strength = per_pixel(table[9:], index)
     distance = np.sqrt((u - foot_u) ** 2 + (v - foot_v) ** 2 + above_squared)
     return column, row, ambient + strength * above / distance
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Protocol
 
 import numpy as np
@@ -24,6 +25,9 @@ BACKGROUND = 0
 
 NEAR = 0.02
 """Distance of the near plane, in metres."""
+
+Span = tuple[float, float]
+"""The lowest and the highest value of a coordinate."""
 
 
 class Shape(Protocol):
@@ -271,8 +275,10 @@ class View:
         """
         nearest = np.zeros((len(y), len(x)), x.dtype)
         index = np.zeros(nearest.shape, np.uint8)
-        for number, surface in self._facing():
-            box = self._box(number, x, y)
+        for number, surface, across, down in self._facing:
+            box = slice(*y.searchsorted(down)), slice(*x.searchsorted(across))
+            if not nearest[box].size:
+                continue
             m = self.unproject[number].astype(x.dtype)
             column, row = x[None, box[1]], y[box[0], None]
             inverse = m[2, 0] * column + (m[2, 1] * row + m[2, 2])
@@ -301,36 +307,46 @@ class View:
         hidden = np.zeros(len(x), bool)
         # On an edge where two planes meet, both have the same depth. The tolerance keeps rounding from hiding such points.
         nearer = inverse * (1 + 1e-9)
-        for number, surface in self._facing():
+        # Points come roughly from top to bottom, so those that a surface can hide are a short run of them.
+        lowest_so_far, highest_to_come = np.maximum.accumulate(y), np.minimum.accumulate(y[::-1])[::-1].copy()
+        for number, surface, (left, right), (top, bottom) in self._facing:
+            run = slice(lowest_so_far.searchsorted(top), highest_to_come.searchsorted(bottom))
             m = self.unproject[number]
-            other = m[2, 0] * x
-            other += m[2, 1] * y
+            other = m[2, 0] * x[run]
+            other += m[2, 1] * y[run]
             other += m[2, 2]
-            among = np.flatnonzero(other > nearer)
-            among = among[(own[among] != number) & (other[among] < 1 / NEAR)]
+            candidates = (other > nearer[run]) & (x[run] > left) & (x[run] < right)
+            among = np.flatnonzero(candidates & (own[run] != number) & (other < 1 / NEAR))
             if len(among):
-                u, v, w = x[among], y[among], other[among]
+                u, v, w = x[run][among], y[run][among], other[among]
                 s = (m[0, 0] * u + (m[0, 1] * v + m[0, 2])) / w
                 t = (m[1, 0] * u + (m[1, 1] * v + m[1, 2])) / w
-                hidden[among] |= surface.shape.contains(s, t)
+                hidden[run][among] |= surface.shape.contains(s, t)
         return hidden
 
-    def _facing(self) -> list[tuple[int, Surface]]:
-        """The surfaces that can be visible, with their indices: all but the far sides of closed bodies."""
+    @cached_property
+    def _facing(self) -> list[tuple[int, Surface, Span, Span]]:
+        """The surfaces that can be visible, with their indices and bounds: all but the far sides of closed bodies."""
         return [
-            (number, surface)
+            (number, surface, *self._bounds(number))
             for number, surface in enumerate(self.scene.surfaces)
             if not (surface.closed and self.turned[number])
         ]
 
-    def _box(self, number: int, x: np.ndarray, y: np.ndarray) -> tuple[slice, slice]:
-        """The rows and columns of a grid that can contain a surface."""
+    def _bounds(self, number: int) -> tuple[Span, Span]:
+        """The x and the y between which the image of a surface lies."""
         extent = self.scene.surfaces[number].shape.extent
         if extent is not None:
             a, b = extent
             corners = self.project[number] @ np.array([[-a, a, -a, a], [-b, -b, b, b], [1, 1, 1, 1]])
             if (corners[2] > NEAR).all():  # otherwise the projected corners do not bound the surface
                 u, v = corners[0] / corners[2], corners[1] / corners[2]
-                columns = slice(*np.searchsorted(x, (u.min() - 1e-3, u.max() + 1e-3)))
-                return slice(*np.searchsorted(y, (v.min() - 1e-3, v.max() + 1e-3))), columns
-        return slice(0, len(y)), slice(0, len(x))
+                return (u.min() - 1e-3, u.max() + 1e-3), (v.min() - 1e-3, v.max() + 1e-3)
+        return (-np.inf, np.inf), (-np.inf, np.inf)
+
+
+def per_pixel(table: np.ndarray, index: np.ndarray) -> np.ndarray:
+    """`table[..., index]` for values of surfaces, (..., S), and the surface of each pixel, (H, W). Faster, as it fills runs of pixels."""
+    flat = index.ravel()
+    edges = np.concatenate([[0], np.flatnonzero(flat[1:] != flat[:-1]) + 1, [len(flat)]])
+    return table[..., flat[edges[:-1]]].repeat(edges[1:] - edges[:-1], axis=-1).reshape(*table.shape[:-1], *index.shape)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from pipelines.clips.parallax.scene import Scene, View
+from pipelines.clips.parallax.scene import Scene, View, per_pixel
 
 Points = tuple[np.ndarray, np.ndarray, np.ndarray]
 
@@ -33,15 +33,14 @@ def gbuffer(scene: Scene, before: View | None, now: View, after: View | None) ->
         "occlusion_forward": hidden_forward,
         "occlusion_backward": hidden_backward,
         "depth": (1 / inverse).astype(np.float32),
-        "normals": now.normals.astype(np.float32)[index],
+        "normals": now.normals.astype(np.float32).take(index, axis=0),
         "ids": np.array([surface.id for surface in scene.surfaces], np.uint8)[index],
     }
 
 
 def _points(view: View, index: np.ndarray, inverse: np.ndarray, x: np.ndarray, y: np.ndarray) -> np.ndarray:
     """The visible points in the coordinates of their surfaces: (2, H, W)."""
-    m = view.unproject[:, :2]
-    rows = [m[:, row, 0][index] * x + m[:, row, 1][index] * y[:, None] + m[:, row, 2][index] for row in range(2)]
+    rows = [m[0] * x + m[1] * y[:, None] + m[2] for m in per_pixel(view.unproject.transpose(1, 2, 0)[:2], index)]
     return np.stack(rows) / inverse
 
 
@@ -51,8 +50,7 @@ def _motion(scene: Scene, index: np.ndarray, points: np.ndarray, other: View | N
     if other is None:
         return np.zeros((height, width, 2), np.float32), np.ones((height, width), bool)
     s, t = points
-    p = other.project
-    x, y, depth = (p[:, row, 0][index] * s + p[:, row, 1][index] * t + p[:, row, 2][index] for row in range(3))
+    x, y, depth = (p[0] * s + p[1] * t + p[2] for p in per_pixel(other.project.transpose(1, 2, 0), index))
     x, y = x / depth, y / depth
     lost = (x < 0) | (x > width - 1) | (y < 0) | (y > height - 1)
     kept = np.flatnonzero(~lost)

@@ -38,12 +38,12 @@ def main(
     network = accelerate(models.create(BACKBONE).to(device).eval(), PLAIN)
     with torch.no_grad():
         to_next, to_previous = network.flows(clip)  # type: ignore[operator]
-        features = list(network.features(clip, to_next, to_previous))  # type: ignore[operator]
+        features = list(network.features(clip, to_next, to_previous, range(FRAMES)))  # type: ignore[operator]
         seconds = {head: float("inf") for head in heads}
         backbone = float("inf")
         for _ in range(rounds):
             start = _now(device)
-            for _ in network.features(clip, *network.flows(clip)):  # type: ignore[operator]
+            for _ in network.features(clip, *network.flows(clip), range(FRAMES)):  # type: ignore[operator]
                 pass
             backbone = min(backbone, (_now(device) - start) / FRAMES)
             for head in heads:
@@ -76,7 +76,7 @@ def _latency(head: str, clip: Tensor, features: list[Tensor], to_previous: Tenso
         else:
             residuals = network.head.frames(iter(features), to_previous, size)  # type: ignore[operator, union-attr]
             for t, x in enumerate(residuals):
-                yield x + network.upsample_base(clip[:, t], size)  # type: ignore[operator]
+                yield network.upsample_base(clip[:, t], size) + x  # type: ignore[operator]
 
     times = []
     for _ in restored():

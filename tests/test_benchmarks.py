@@ -6,7 +6,13 @@ import subprocess
 import sys
 from pathlib import Path
 
-from benchmarks import ratios
+from benchmarks import ratios, upsamplers
+
+
+def test_the_upsamplers_run() -> None:
+    """Both `make bench` and the benchmark of a GPU call the inner parts of networks there."""
+    found = upsamplers.main((8, 8), rounds=1, threads=1)
+    assert tuple(found) == upsamplers.HEADS and found[upsamplers.SHUFFLE] == 1
 
 
 def test_ratios_that_moved_are_named_and_the_largest_comes_first() -> None:

@@ -10,7 +10,19 @@ import importlib
 
 from benchmarks import ratios
 
-NAMES = ("crops", "degradations", "workers", "starting", "pool", "stages", "flows", "deform", "upsamplers", "report")
+NAMES = (
+    "crops",
+    "degradations",
+    "workers",
+    "starting",
+    "pool",
+    "stages",
+    "flows",
+    "convolution",
+    "deform",
+    "upsamplers",
+    "report",
+)
 
 
 def main() -> None:

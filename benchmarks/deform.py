@@ -1,4 +1,4 @@
-"""Deformable convolution on a CPU, compared with torchvision's operator: training steps with `grid_sample`, restoring with a table."""
+"""Deformable convolution on a CPU, compared with torchvision's operator: a training step, and restoring."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import torch
 from torch import Tensor
 
 from benchmarks.timing import best
-from models.parts.deform import TAPS, by_gather, by_grid, by_operator
+from models.parts.deform import TAPS, by_gather, by_operator
 
 CASES = ((16, 2, 32), (128, 8, 64), (128, 16, 64))
 """Channels, groups and side, for the demo's EDVR, EDVR-L and BasicVSR++."""
@@ -32,9 +32,9 @@ def main() -> dict[str, float]:
         seconds = best(
             {
                 "step": partial(_step, by_operator, inputs),
-                "our step": partial(_step, by_grid, inputs),
+                "our step": partial(_step, by_gather, inputs),
                 "frame": partial(by_operator, *detached),
-                "our frame": partial(by_gather, *channels_last),
+                "our frame": partial(torch.no_grad()(by_gather), *channels_last),
             }
         )
         print(f"  {f'{channels} channels, {groups} groups, {side}':<26}", end="")

@@ -1,4 +1,4 @@
-"""Speed on a GPU: restoring, upsampling and training. Needs PyTorch, NumPy, PyArrow and PyYAML, but not Ray, DVC or MLflow.
+"""Speed on a GPU: restoring, upsampling and training. Needs PyTorch, NumPy, llvmlite, PyArrow and PyYAML, but not Ray, DVC or MLflow.
 
 `python -m benchmarks.gpu [--official FOLDER] [--weights basicvsr=FILE …] [--lr 180x320] [--frames 10]`
 

@@ -12,7 +12,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from models.parts.blocks import ConvResidualBlocks, count_blocks, pad_to_multiple
+from models.parts.blocks import ConvResidualBlocks, concatenate, count_blocks, pad_to_multiple
 from models.parts.edvr import MULTIPLE, EDVRFeatures, feature_options
 from models.parts.priors import FLOW_CHANNELS, check_prior, pad_flow
 from models.parts.recurrent import RecurrentNetwork
@@ -144,7 +144,7 @@ class IconVSR(RecurrentNetwork):
                 state = flow_warp(state, to_next[:, t])
             if t in keyframes:
                 state = self.backward_fusion(torch.cat([state, keyframes[t]], dim=1))
-            state = self.backward_trunk(torch.cat([clip[:, t], state], dim=1))
+            state = self.backward_trunk(concatenate(clip[:, t], state))
             backward_features.append(state)
         state = torch.zeros_like(state)
         for t in range(kept.stop):
@@ -153,7 +153,7 @@ class IconVSR(RecurrentNetwork):
             if t in keyframes:
                 state = self.forward_fusion(torch.cat([state, keyframes.pop(t)], dim=1))
             # Popping features frees their memory in inference.
-            state = self.forward_trunk(torch.cat([clip[:, t], backward_features.pop(), state], dim=1))
+            state = self.forward_trunk(concatenate(clip[:, t], backward_features.pop(), state))
             if t in kept:
                 yield state
 

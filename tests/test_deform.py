@@ -10,7 +10,7 @@ from test_models import as_arrays
 from torch import Tensor
 from torch.nn import functional as F
 
-from models.parts.deform import GuidedDeformConv, ModulatedDeformConv, by_gather, by_grid, by_operator
+from models.parts.deform import GuidedDeformConv, ModulatedDeformConv, by_grid, by_operator
 
 torch.set_num_threads(1)  # tiny tensors; more threads only wait for each other
 
@@ -32,7 +32,7 @@ def test_deformable_convolution_is_the_plain_one(groups: int, height: int, width
 
 
 @pytest.mark.parametrize(("inputs", "groups", "height", "width"), [(4, 2, 5, 6), (6, 1, 1, 4), (4, 4, 3, 1)])
-def test_what_learns_on_a_processor_is_the_operator(inputs: int, groups: int, height: int, width: int) -> None:
+def test_sampling_by_grid_is_the_operator(inputs: int, groups: int, height: int, width: int) -> None:
     """Values and gradients equal torchvision's, also far outside the frame, and match finite differences."""
     torch.manual_seed(0)
     shapes = (
@@ -52,26 +52,6 @@ def test_what_learns_on_a_processor_is_the_operator(inputs: int, groups: int, he
     ):
         torch.testing.assert_close(ours, theirs)
     assert torch.autograd.gradcheck(by_grid, given)
-
-
-@pytest.mark.parametrize(("inputs", "groups", "height", "width"), [(4, 2, 5, 6), (6, 1, 1, 4), (4, 4, 3, 1), (16, 2, 70, 130)])
-@pytest.mark.parametrize("layout", [torch.contiguous_format, torch.channels_last])
-def test_what_restores_on_a_processor_is_the_operator(
-    inputs: int, groups: int, height: int, width: int, layout: torch.memory_format
-) -> None:
-    """Also far outside the frame, in frames with more rows than one band, and for NaN offsets."""
-    torch.manual_seed(0)
-    maps = [torch.randn(2, channels, height, width) for channels in (inputs, 18 * groups, 9 * groups)]
-    x, offset, mask = (part.contiguous(memory_format=layout) for part in maps)
-    offset *= 3
-    offset[:, :, 0, 0] = 1e9
-    offset[:, :, -1, -1] = -float("inf")
-    weight, bias = torch.randn(3, inputs, 3, 3), torch.randn(3)
-    torch.testing.assert_close(
-        by_gather(x, offset, mask, weight, bias), by_operator(x, offset, mask, weight, bias), rtol=1e-5, atol=1e-5
-    )
-    offset[1, 0, 0, 0] = float("nan")
-    assert not by_gather(x, offset, mask, weight, bias)[1, :, 0, 0].isfinite().any()
 
 
 def test_deformable_convolution_starts_as_half_a_convolution() -> None:

@@ -66,6 +66,24 @@ def test_a_killed_run_ends_with_the_same_bits(
     assert equal(final_weights(whole), first["average"]) and not equal(first["average"], first["network"])
 
 
+def test_a_state_with_the_memory_layout_of_a_gpu() -> None:
+    def begun() -> Learner:
+        learner = Learner("conv", nn.Conv2d(4, 4, 3), recipe())
+        learner.begin(recipe(), CPU)
+        return learner
+
+    x, first, second = torch.randn(1, 4, 5, 5), begun(), begun()
+    first.update({"loss": first.network(x).square().mean()}, 0)
+    state = copy.deepcopy(first.state())
+    moments = state["optimiser"]["state"][0]
+    assert not moments["exp_avg"].is_contiguous()
+    moments |= {name: value.contiguous() for name, value in moments.items()}
+    second.restore(state)
+    for learner in (first, second):
+        learner.update({"loss": learner.network(x).square().mean()}, 1)
+    assert equal(first.state(), second.state())
+
+
 @pytest.mark.parametrize("name", TOYS)
 def test_a_resumed_run_ends_with_the_same_bits(name: str) -> None:
     states: dict[int, State] = {}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import shutil
 from typing import Any
 
@@ -14,14 +13,12 @@ from torch._inductor.exc import InductorError, InvalidCxxCompiler
 
 import models
 from models import Network
+from models.native import sampling
 from models.parts import deform
 from models.parts.online import OnlineNetwork
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.errors import VSRError
 from pipelines.metrics import psnr
-from pipelines.networks import set_layout
-from pipelines.restoring import convolution
-from pipelines.restoring.convolution import TransformedConv2d, use_transforms
 from pipelines.restoring.restore import neighbours, restore
 from pipelines.restoring.speed import Precision, Speed, accelerate, is_emulated, replayed, running
 
@@ -58,12 +55,13 @@ def restored(name: str, speed: Speed, device: str = "cpu") -> np.ndarray:
 
 
 def as_defined(name: str) -> np.ndarray:
-    """The output of the unmodified network, with torchvision's deformable convolution."""
+    """The output of the unmodified network, with PyTorch's warping and torchvision's deformable convolution."""
     made, seen = network(name).eval(), to_tensor(clip())[None]
     if made.window:
         seen = torch.stack([seen[0, neighbours(t, made.window, len(clip()))] for t in range(len(clip()))])
     with torch.inference_mode(), pytest.MonkeyPatch.context() as patch:
-        patch.setattr(deform, "by_gather", deform.by_operator)
+        patch.setattr(sampling, "fits", lambda *tensors, groups=1: False)
+        patch.setattr(deform, "by_grid", deform.by_operator)
         return np.stack([to_frame(frame) for frame in made(seen).view(len(clip()), 3, 64, 96)])
 
 
@@ -75,53 +73,6 @@ def test_results_differ_by_rounding(name: str) -> None:
     assert off.max() <= 1 and np.mean(off > 0) < 1e-3
     half = restored(name, Speed(precision="bfloat16"))
     assert not np.array_equal(half, plain) and psnr(half.astype(float), plain.astype(float)) > 45
-
-
-@pytest.mark.parametrize("kernel, inputs, outputs", [(3, 32, 40), (3, 64, 64), (7, 8, 32), (7, 16, 2)])
-@pytest.mark.parametrize("frames, height, width", [(1, 24, 24), (2, 37, 50), (1, 4, 9)])
-def test_transformed_convolutions(
-    kernel: int, inputs: int, outputs: int, frames: int, height: int, width: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    conv = nn.Conv2d(inputs, outputs, kernel, padding=kernel // 2)
-    x = torch.randn(frames, inputs, height, width)
-    with torch.no_grad():
-        exact = copy.deepcopy(conv).double()(x.double())
-        use_transforms(conv)
-        assert isinstance(conv, TransformedConv2d)
-        assert (conv(x) - exact).abs().max() < 1e-4 and torch.equal(conv(x)[:1], conv(x[:1]))
-        monkeypatch.setattr(convolution, "MAX_VALUES", 600 * (inputs + outputs))  # in bands
-        assert (conv(x) - exact).abs().max() < 1e-4
-        assert torch.equal(conv.double()(x.double()), exact)
-
-
-def test_convolutions_that_are_not_transformed() -> None:
-    convs = [nn.Conv2d(32, 32, 3, **how) for how in ({}, {"padding": 1, "stride": 2}, {"padding": 1, "groups": 2})]  # type: ignore[arg-type]
-    convs += [nn.Conv2d(32, 32, 3, padding=1, padding_mode="reflect"), nn.Conv2d(16, 64, 3, padding=1), nn.Conv2d(32, 32, 1)]
-    use_transforms(nn.ModuleList(convs))
-    assert {type(conv) for conv in convs} == {nn.Conv2d}
-
-
-@pytest.mark.parametrize("height", [24, 37, 64])
-def test_threads_do_not_change_transformed_convolutions(height: int) -> None:
-    conv = nn.Conv2d(32, 40, 3, padding=1)
-    use_transforms(conv)
-    x = torch.randn(1, 32, height, 30)
-    with torch.inference_mode():
-        alone = conv(x)
-        torch.set_num_threads(3)
-        try:
-            assert torch.equal(conv(x), alone) and torch.get_num_threads() == 3
-        finally:
-            torch.set_num_threads(1)
-
-
-@pytest.mark.parametrize("channels", [16, 32])
-def test_weights_have_the_layout_of_the_features(channels: int) -> None:
-    """3x3 kernels are transformed from 32 channels on."""
-    convs = nn.ModuleList([nn.Conv2d(channels, channels, kernel, padding=kernel // 2) for kernel in (7, 3)])
-    set_layout(convs, torch.channels_last)
-    use_transforms(convs)
-    assert [conv.weight.is_contiguous() for conv in convs] == [True, channels == 32]
 
 
 class Spy(Network):

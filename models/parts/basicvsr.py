@@ -12,7 +12,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from models.parts.blocks import ConvResidualBlocks, count_blocks, leaky_relu
+from models.parts.blocks import ConvResidualBlocks, concatenate, count_blocks, leaky_relu
 from models.parts.recurrent import RecurrentFeatures
 from models.parts.registry import check_positive
 from models.parts.threads import run_both
@@ -77,7 +77,7 @@ class BasicVSRFeatures(RecurrentFeatures):
         for index, t in enumerate(order):
             if index:
                 state = flow_warp(state, flows[:, t if direction == "backward" else t - 1])
-            state, features = step(direction, t, torch.cat([clip[:, t], state], dim=1))
+            state, features = step(direction, t, concatenate(clip[:, t], state))
             yield features
 
 

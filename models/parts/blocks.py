@@ -135,6 +135,14 @@ def leaky_relu(x: Tensor) -> Tensor:
     return F.leaky_relu(x, LEAK, inplace=True)
 
 
+def concatenate(*parts: Tensor) -> Tensor:
+    """Concatenate the channels of (N, C, H, W) tensors. On a CPU the result is channels-last, as convolutions need it; `torch.cat` would give
+    up that layout if a single part, such as a frame, lacks it."""
+    if parts[0].is_cpu and not torch.compiler.is_compiling():
+        parts = tuple(part.contiguous(memory_format=torch.channels_last) for part in parts)
+    return torch.cat(parts, dim=1)
+
+
 def upsample_x2(x: Tensor, conv: nn.Module) -> Tensor:
     """Upsample ×2: convolution, pixel shuffle, leaky ReLU (Shi et al., CVPR 2016, Sec. 3.2).
 

@@ -13,7 +13,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.parts.base import add_base, base_upsampler, bilinear
-from models.parts.blocks import LEAK, RESIDUAL_GAIN, leaky_relu
+from models.parts.blocks import LEAK, RESIDUAL_GAIN, concatenate, leaky_relu
 from models.parts.online import OnlineNetwork, State
 from models.parts.registry import check_booleans, check_positive
 from models.parts.warp import flow_warp
@@ -88,12 +88,16 @@ class DeformableAttention(nn.Module):
         value = self.v(values)
         if not self.attention:
             return flow_warp(value, offsets, "border")
-        query, key = self.q(current), self.k(previous)
-        maps = torch.cat([key, value], dim=1)
-        samples = torch.stack([flow_warp(maps, offset, "border") for offset in offsets.split(2, dim=1)], dim=1)
-        keys, values = samples.split([key.shape[1], value.shape[1]], dim=2)
-        scores = (query[:, None] * keys).sum(2, keepdim=True) / query.shape[1] ** 0.5
-        return (torch.softmax(scores, dim=1) * values).sum(1)
+        query = self.q(current).permute(0, 2, 3, 1)
+        scores = (_sample(self.k(previous), offsets) * query[:, None]).sum(-1, keepdim=True) / query.shape[-1] ** 0.5
+        return (_sample(value, offsets) * torch.softmax(scores, dim=1)).sum(1).permute(0, 3, 1, 2)
+
+
+def _sample(features: Tensor, offsets: Tensor) -> Tensor:
+    """Features (N, C, H, W) at offsets (N, 2 * samples, H, W), as (N, samples, H, W, C)."""
+    flows = offsets.unflatten(1, (-1, 2))
+    repeated = features[:, None].expand(-1, flows.shape[1], -1, -1, -1)
+    return flow_warp(repeated.flatten(0, 1), flows.flatten(0, 1), "border").permute(0, 2, 3, 1).unflatten(0, flows.shape[:2])
 
 
 class IMDB(nn.Module):
@@ -200,7 +204,7 @@ class DAP(OnlineNetwork):
             state = (*current, frame.new_zeros(len(frame), self.channels, *frame.shape[-2:]))
         *previous, hidden = state
         aligned = self.fuse(current[0], previous[0], hidden, self.predict_offsets(current, previous))
-        x = self.body(F.leaky_relu(self.body_in(torch.cat([frame, current[0], aligned], dim=1)), LEAK))
+        x = self.body(F.leaky_relu(self.body_in(concatenate(frame, current[0], aligned)), LEAK))
         return add_base(F.pixel_shuffle(self.head_img(x), 4), frame, self.upsample_base), (*current, self.head_h(x))
 
     def predict_offsets(self, current: list[Tensor], previous: list[Tensor]) -> Tensor:

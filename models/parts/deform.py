@@ -6,13 +6,13 @@ published checkpoints of EDVR and BasicVSR++.
 
 from __future__ import annotations
 
-from itertools import product
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from models.parts.blocks import LEAK, full_precision
+from models.native import sampling
+from models.native.routine import channels_last
+from models.parts.blocks import LEAK, concatenate, full_precision
 from models.parts.zero_init import zero_init
 
 TAPS = 9
@@ -21,9 +21,8 @@ TAPS = 9
 PREDICTED_CHANNELS = 3 * TAPS
 """Channels to predict per deformable group: two offsets and one modulation for every tap."""
 
-
-BAND = 2**13
-"""Pixels times groups that `by_gather` samples at once; keeps the working set in the CPU cache."""
+BAND = 2**18
+"""Values per frame and thread that `by_gather` samples at once without gradients, so that they stay in the cache."""
 
 
 class ModulatedDeformConv(nn.Module):
@@ -64,9 +63,8 @@ class ModulatedDeformConv(nn.Module):
         """
         exact = torch.promote_types(x.dtype, torch.float32)
         tensors = [part.to(exact) for part in (x, offset, mask, self.weight, self.bias)]
-        learning = torch.is_grad_enabled() and any(part.requires_grad for part in tensors)
         use_operator = x.device.type != "cpu" or torch.compiler.is_exporting()  # ONNX has the operator
-        convolve = by_operator if use_operator else by_grid if learning else by_gather
+        convolve = by_operator if use_operator else by_gather if sampling.fits(*tensors, groups=self.groups) else by_grid
         with full_precision(x.device):
             return convolve(*tensors).to(x.dtype)
 
@@ -80,41 +78,18 @@ def by_operator(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, bias: T
 
 
 def by_gather(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, bias: Tensor) -> Tensor:
-    """Equivalent to `by_operator` without gradients, in a third of its time on a CPU. The channels of a group are contiguous,
-    so that each sample is a weighted sum of four table rows."""
-    count, inputs, height, width = x.shape
-    groups = mask.shape[1] // TAPS
-    # Pad with zeros. Samples further outside are clamped to the padding.
-    padded = x.new_zeros(count, height + 3, width + 3, inputs)
-    padded[:, 1:-2, 1:-2] = x.permute(0, 2, 3, 1)
-    stride = width + 3
-    corners = groups * torch.tensor([0, 1, stride, stride + 1], dtype=torch.int32)
-    group = torch.arange(groups, dtype=torch.int32)[:, None]
-    columns = torch.arange(width, dtype=x.dtype)[:, None, None]
-    down, right = torch.arange(TAPS, dtype=x.dtype) // 3 - 1, torch.arange(TAPS, dtype=x.dtype) % 3 - 1
-    kernel = weight.reshape(len(weight), groups, -1, TAPS).permute(1, 3, 2, 0).reshape(-1, len(weight))
-    offsets = offset.view(count, groups, TAPS, 2, height, width).permute(0, 4, 5, 1, 2, 3)
-    masks = mask.view(count, groups, TAPS, height, width).permute(0, 3, 4, 1, 2)
-    out = x.new_empty(count, height, width, len(weight))
-    band = max(1, BAND // (width * groups))
-    for clip, top in product(range(count), range(0, height, band)):
-        rows = slice(top, top + band)
-        row = torch.arange(top, min(top + band, height), dtype=x.dtype)[:, None, None, None]
-        sample_y = (offsets[clip, rows, ..., 0].contiguous() + (row + down)).clamp_(-1, height)
-        sample_x = (offsets[clip, rows, ..., 1].contiguous() + (columns + right)).clamp_(-1, width)
-        # NaN offsets still give NaN, through the bilinear weights.
-        top_y, left_x = sample_y.floor().nan_to_num_(), sample_x.floor().nan_to_num_()
-        sample_y -= top_y
-        sample_x -= left_x
-        modulation = masks[clip, rows].contiguous()
-        lower = sample_y * modulation
-        upper = modulation - lower
-        lower_right, upper_right = lower * sample_x, upper * sample_x
-        weights = torch.stack([upper - upper_right, upper_right, lower - lower_right, lower_right], dim=-1)
-        pixels = top_y.int().add_(1).mul_(stride).add_(left_x.int()).add_(1).mul_(groups).add_(group)
-        indices, table = (pixels[..., None] + corners).view(-1, 4), padded[clip].view(-1, inputs // groups)
-        samples = F.embedding_bag(indices, table, mode="sum", per_sample_weights=weights.view(-1, 4))
-        out[clip, rows] = torch.addmm(bias, samples.view(len(row) * width, -1), kernel).view(-1, width, len(weight))
+    """Equivalent to `by_operator`, by native sampling and a matrix product, for tensors that `sampling.fits`."""
+    _, inputs, height, width = x.shape
+    x, kernel = channels_last(x), weight.permute(0, 2, 3, 1).flatten(1)
+
+    def convolve(offset: Tensor, mask: Tensor, top: int) -> Tensor:
+        return F.linear(sampling.sample(x, offset, mask, size=3, top=top).permute(0, 2, 3, 1), kernel, bias)
+
+    if torch.is_grad_enabled():
+        out = convolve(offset, mask, 0)
+    else:
+        rows = max(1, BAND // (TAPS * inputs * width)) * torch.get_num_threads()
+        out = torch.cat([*map(convolve, offset.split(rows, 2), mask.split(rows, 2), range(0, height, rows))], dim=1)
     return out.permute(0, 3, 1, 2)
 
 
@@ -206,14 +181,15 @@ class SecondOrderDeformAlignment(ModulatedDeformConv):
         Returns:
             (N, channels, H, W).
         """
-        residual, mask = split(self.conv_offset(torch.cat([condition, flow1, flow2], dim=1)))
+        residual, mask = split(self.conv_offset(concatenate(condition, flow1, flow2)))
         # Flow is (right, down), offsets are (down, right).
-        per_frame = self.groups // 2 * TAPS
-        flow = torch.cat([flow.flip(1).repeat(1, per_frame, 1, 1) for flow in (flow1, flow2)], dim=1)
-        return self.sample(features, flow + self.max_residual * torch.tanh(residual), torch.sigmoid(mask))
+        flows = torch.stack([flow.flip(1).permute(0, 2, 3, 1) for flow in (flow1, flow2)], dim=3).repeat(1, 1, 1, 1, TAPS)
+        bounded = torch.tanh(residual).permute(0, 2, 3, 1).unflatten(3, (2, self.groups // 2, 2 * TAPS))
+        offset = torch.add(flows[..., None, :], bounded, alpha=self.max_residual)
+        return self.sample(features, offset.flatten(3).permute(0, 3, 1, 2), torch.sigmoid(mask))
 
 
 def split(predicted: Tensor) -> tuple[Tensor, Tensor]:
     """Split predicted channels into offsets (two thirds) and modulation logits (one third)."""
-    offsets = predicted.shape[1] // 3 * 2
-    return predicted[:, :offsets], predicted[:, offsets:]
+    offsets, logits = predicted.split(predicted.shape[1] // 3 * 2, dim=1)
+    return offsets, logits

@@ -22,6 +22,9 @@ from torch import Tensor
 BLOCK = 8
 """Outputs per block when downsampling. Smaller blocks are dominated by call overhead, larger ones by zeros outside the band."""
 
+SHORT = 32
+"""Longest side that is upsampled by a single block, such as that of a training crop."""
+
 
 class Block(NamedTuple):
     """Rows `first:last` of the matrix, which are zero outside the columns `start:stop`."""
@@ -111,7 +114,7 @@ def _cubic(x: np.ndarray) -> np.ndarray:
 @lru_cache(maxsize=64)
 def _blocks(size: int, scale: float, outputs: int, dtype: torch.dtype, device: torch.device) -> tuple[Block, ...]:
     matrix = weight_matrix(size, scale, outputs)
-    rows = max(BLOCK, math.ceil(BLOCK * scale))
+    rows = outputs if scale > 1 and size <= SHORT else max(BLOCK, math.ceil(BLOCK * scale))
     blocks = []
     for first in range(0, len(matrix), rows):
         block = matrix[first : first + rows]

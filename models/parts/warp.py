@@ -6,6 +6,8 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
+from models.native import sampling
+
 
 def flow_warp(x: Tensor, flow: Tensor, padding: str = "zeros") -> Tensor:
     """Backward warping with bilinear interpolation: `out(p) = x(p + flow(p))`.
@@ -19,6 +21,9 @@ def flow_warp(x: Tensor, flow: Tensor, padding: str = "zeros") -> Tensor:
         (N, C, H, W), of the dtype of `x`.
     """
     height, width = flow.shape[-2:]
+    # Along a side of one pixel, `grid_sample` ignores the flow.
+    if sampling.fits(x, flow) and min(height, width) > 1:
+        return sampling.sample(x, flow.flip(1), border=padding == "border")
     # Half precision cannot represent sub-pixel positions, so the grid has at least float32.
     exact = torch.promote_types(flow.dtype, torch.float32)
     columns = torch.arange(width, device=flow.device, dtype=exact)

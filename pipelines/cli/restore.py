@@ -84,9 +84,10 @@ def restore(
     tile_overlap: Annotated[int, typer.Option(min=0, help="Pixels that a tile drops at each side that has a neighbour.")] = 16,
     device: Annotated[str | None, typer.Option(help="cpu or cuda; by default the GPU, if there is one.")] = None,
     compile_network: Annotated[
-        bool, typer.Option("--compile", help="Compile the network first; takes a minute or more, and needs a C++ compiler.")
+        bool,
+        typer.Option("--compile", help="Compile the network first, for a GPU; takes a minute or more, and needs a C++ compiler."),
     ] = False,
-    precision: Annotated[str, typer.Option(help="float32, or bfloat16, which is faster and less exact.")] = "float32",
+    precision: Annotated[str, typer.Option(help="float32, or bfloat16, which is less exact and faster on a GPU.")] = "float32",
     raw: Annotated[
         str | None,
         typer.Option(

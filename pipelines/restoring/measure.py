@@ -26,7 +26,7 @@ from pipelines.params import Adaptation, Passes
 from pipelines.priors import kinds
 from pipelines.restoring.adapting import adaptation_range, adapted
 from pipelines.restoring.restore import Runner, can_mirror, neighbours, restore
-from pipelines.restoring.speed import PLAIN, accelerate
+from pipelines.restoring.speed import PLAIN, accelerate, load_native
 from pipelines.results import Timing
 
 WARM_UP = {"cpu": 2, "cuda": 10}
@@ -273,6 +273,8 @@ class _Memory:
     """Peak memory above the current use: of tensors on a GPU, else of this process."""
 
     def __init__(self, device: str) -> None:
+        if device == "cpu":
+            load_native()  # its compiler is no part of a network's memory
         self._device = device
         self._before = self._now()
         self._highest = 0

@@ -37,7 +37,7 @@ from pipelines.restoring.tiles import Size, tiles
 TILE_OVERLAP = 16
 
 OUT_OF_MEMORY = re.compile(
-    r"can't allocate memory|bad[_ ]alloc|could not (create a memory|(create|execute) a primitive(?! descriptor))|NNPACK \w+ failed"
+    r"can't allocate memory|bad[_ ]alloc|could not (create a memory|(create|execute) a primitive(?! descriptor))"
 )
 """Error messages of torch and its libraries when a CPU runs out of memory."""
 

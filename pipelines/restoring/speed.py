@@ -5,16 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import cache
 from typing import Any, Literal, get_args
 
 import torch
 from torch import Tensor
 
 from models import Network
+from models.native import routine, sampling, winograd
+from models.native.convolution import use_native
 from models.parts.online import OnlineNetwork, State, Step
 from pipelines import networks
 from pipelines.errors import unknown
-from pipelines.restoring import convolution
 from pipelines.restoring.compiling import RECOMPILE_LIMIT, compile_parts, compiler_errors
 
 Precision = Literal["float32", "bfloat16"]
@@ -52,14 +54,26 @@ def accelerate(network: Network, speed: Speed) -> Network:
     on_gpu = any(parameter.is_cuda for parameter in network.parameters())
     single = speed.precision == "float32"
     networks.set_layout(network, torch.contiguous_format if single and on_gpu else torch.channels_last)
-    if single and not on_gpu and not speed.compile:
-        convolution.use_transforms(network)
+    if not on_gpu and not speed.compile:
+        use_native(network)
+        load_native()
     if speed.compile and isinstance(network, OnlineNetwork) and on_gpu:
         if "step" not in vars(network):
             network.step = replayed(network.step)
     elif speed.compile:
         compile_parts(network)
     return network
+
+
+@cache
+def load_native() -> None:
+    """Load all native code for restoring. LLVM ends the process if memory runs out, so it should not run in the midst of a pass."""
+    if routine.supported():
+        x = torch.zeros(1, sampling.LANES, 1, 1)
+        for size in winograd.TILE:
+            winograd.convolve(x, x.expand(-1, -1, size, size))
+        for size, border in (1, False), (1, True), (3, False):
+            sampling.sample(x, torch.zeros(1, 2 * size**2, 1, 1), size=size, border=border)
 
 
 def is_emulated(speed: Speed, device: torch.device | str) -> bool:

@@ -10,6 +10,7 @@ import torch
 from torch import Tensor, distributed, nn
 from torch.optim.swa_utils import get_ema_multi_avg_fn
 
+from models.native.convolution import use_native
 from models.parts.deform import GuidedDeformConv
 from pipelines.errors import VSRError
 from pipelines.monitoring import Metrics
@@ -40,6 +41,7 @@ class Learner:
     def __init__(self, name: str, network: nn.Module, learning: Learning, groups: list[Group] | None = None) -> None:
         self.name, self.network, self.learning = name, network, learning
         self.groups = [Group(list(network.parameters()))] if groups is None else groups
+        self._parameters = [parameter for group in self.groups for parameter in group.parameters]
         self._deform_convs = [module for module in network.modules() if isinstance(module, GuidedDeformConv)]
 
     def begin(self, schedule: Schedule, device: torch.device, sharded: bool = False) -> None:
@@ -50,10 +52,15 @@ class Learner:
         """
         self.network.to(device)
         if device.type == "cpu":
-            set_layout(self.network, torch.channels_last)  # a step of the small BasicVSR takes 0.8 times as long
+            set_layout(self.network, torch.channels_last)
+            use_native(self.network)
         self._optimiser: Any
         kind = {"adam": torch.optim.Adam, "adamw": torch.optim.AdamW}[self.learning.optimiser.kind]
-        how: dict[str, Any] = {"betas": self.learning.optimiser.betas, "weight_decay": self.learning.optimiser.decay}
+        how: dict[str, Any] = {
+            "betas": self.learning.optimiser.betas,
+            "weight_decay": self.learning.optimiser.decay,
+            "fused": True,
+        }
         groups = [{"params": group.parameters} for group in self.groups]
         if sharded:
             from torch.distributed.optim import ZeroRedundancyOptimizer  # imported here because it takes a second
@@ -102,8 +109,7 @@ class Learner:
         self._optimiser.zero_grad()
         self._scaler.scale(loss).backward()
         self._scaler.unscale_(self._optimiser)
-        parameters = [parameter for group in self.groups for parameter in group.parameters]
-        norm = nn.utils.clip_grad_norm_(parameters, self.learning.clip_gradients or float("inf"))
+        norm = nn.utils.clip_grad_norm_(self._parameters, self.learning.clip_gradients or float("inf"))
         self._check(loss, norm, step)
         self._scaler.step(self._optimiser)
         self._scaler.update()
@@ -143,14 +149,24 @@ class Learner:
                 raise VSRError(f"the training state and the recipe disagree on `{key}`: remove the state to start over.")
         try:
             self.network.load_state_dict(state["network"])
-            # A sharded optimiser removes the state of other ranks from the dict that it loads.
-            self._optimiser.load_state_dict({**state["optimiser"], "state": dict(state["optimiser"]["state"])})
+            self._optimiser.load_state_dict({**state["optimiser"], "state": self._laid_out(state["optimiser"]["state"])})
             if self._average is not None:
                 self._average.load_state_dict(state["average"])
-        except (KeyError, RuntimeError, ValueError) as error:
+        except (LookupError, RuntimeError, ValueError) as error:
             raise VSRError("the training state belongs to another network: remove it to start over.") from error
         if self._scaler.is_enabled():
             self._scaler.load_state_dict(state["scaler"])
+
+    def _laid_out(self, moments: dict[int, dict[str, Tensor]]) -> dict[int, dict[str, Tensor]]:
+        """The optimiser's state of every parameter in the memory layout of that parameter, which the fused optimiser takes for granted. A state
+        from a GPU has another layout than one from a CPU."""
+
+        def like(parameter: Tensor, value: Tensor) -> Tensor:
+            return torch.empty_like(parameter, device=value.device).copy_(value) if value.dim() else value
+
+        return {
+            index: {name: like(self._parameters[index], value) for name, value in own.items()} for index, own in moments.items()
+        }
 
     def _check(self, loss: Tensor, norm: Tensor, step: int) -> None:
         # The gradient norm is the same on every rank, so all ranks stop together. If only one rank has an infinite loss, Ray stops the

@@ -1,0 +1,92 @@
+"""Routines: functions in the language of `models.native.code` that take tensors and run on PyTorch's threads."""
+
+from __future__ import annotations
+
+import ctypes
+from array import array
+from collections.abc import Callable, Sequence
+from functools import partial
+from threading import Lock, local
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from models.native import compiler
+from models.native.code import BARRIER, COUNTERS, INTEGER, POINTER, Array, Code, Value
+
+LANES = {"AVX512": 16, "AVX2": 8}.get(torch.backends.cpu.get_cpu_capability(), 0)
+"""Floats in a vector register; 0 on processors that the routines are not made for. `ATEN_CPU_CAPABILITY` can lower it."""
+
+_PROCESSORS = {16: "skylake-avx512", 8: "haswell"}
+"""LLVM's names of the oldest processors with that many lanes."""
+
+_OPENMP = ctypes.CDLL(torch._C.__file__)
+"""Has the functions of the OpenMP library that PyTorch uses. Threads of our own would compete with its threads, which spin between operators."""
+
+_AVAILABLE = LANES > 0 and hasattr(_OPENMP, BARRIER)
+_compiling, _of_thread = Lock(), local()
+
+
+def supported(*tensors: Tensor) -> bool:
+    """Whether routines can work on these tensors: float32 on a CPU with AVX2, while PyTorch does not record operators to compile, export or
+    count them."""
+    if torch.compiler.is_compiling() or torch.jit.is_tracing() or torch._C._len_torch_dispatch_stack():
+        return False
+    for tensor in tensors:
+        if type(tensor) not in (Tensor, nn.Parameter) or not tensor.is_cpu or tensor.dtype != torch.float32 or not tensor.numel():
+            return False
+    return _AVAILABLE and not torch._C._are_functorch_transforms_active()
+
+
+def channels_last(x: Tensor) -> Tensor:
+    """(N, C, H, W) with the channels of a pixel next to each other; a copy only if they are not."""
+    return x if x.stride(1) == 1 else x.contiguous(memory_format=torch.channels_last)
+
+
+def empty_features(*shape: int) -> Tensor:
+    """(N, C, H, W) float32, channels-last."""
+    return torch.empty(shape, dtype=torch.float32, device="cpu", memory_format=torch.channels_last)
+
+
+def workspace(floats: int) -> Tensor:
+    """At least that many floats, for the calling thread until its next call."""
+    if getattr(_of_thread, "floats", 0) < floats:
+        _of_thread.memory, _of_thread.floats = torch.empty(floats, dtype=torch.float32, device="cpu"), floats
+    return _of_thread.memory
+
+
+class Routine:
+    """Decorates `write(code, *arguments, **constants)`, which gets tensors as `Array` and integers as `Value`. Its code is compiled at the
+    first call with these constants, for tensors of any size."""
+
+    def __init__(self, write: Callable[..., None]) -> None:
+        self._write = write
+        self._compiled: dict[tuple[object, ...], ctypes.c_void_p] = {}
+
+    def __call__(self, *arguments: Tensor | int, lanes: int = LANES, **constants: object) -> None:
+        """Run the code on all threads. The tensors must be `supported`, with the same numbers of axes in every call."""
+        key = (lanes, *constants.items())
+        if key not in self._compiled:
+            name = "-".join([self._write.__name__, str(lanes), *(f"{name}={value}" for name, value in constants.items())])
+            write = partial(self._source, lanes, arguments, constants)
+            with _compiling:
+                self._compiled[key] = compiler.load(name, write, _PROCESSORS[LANES], {BARRIER: _OPENMP[BARRIER]})
+        words = [0] * COUNTERS
+        for each in arguments:
+            words += (each,) if isinstance(each, int) else (each.data_ptr(), *each.stride(), *each.shape)
+        shared = array("q", words)
+        _OPENMP.GOMP_parallel(self._compiled[key], ctypes.c_void_p(shared.buffer_info()[0]), torch.get_num_threads(), 0)
+
+    def _source(self, lanes: int, arguments: Sequence[Tensor | int], constants: dict[str, object]) -> str:
+        code = Code(lanes)
+
+        def read(kind: Any = INTEGER) -> Value:
+            return Value(code, code.builder.load(next(code.words), typ=kind))
+
+        def read_array(axes: int) -> Array:
+            return Array(code, read(POINTER).raw, [read() for _ in range(axes)], [read() for _ in range(axes)])
+
+        self._write(code, *(read() if isinstance(each, int) else read_array(each.dim()) for each in arguments), **constants)
+        code.builder.ret_void()
+        return str(code.builder.module)

@@ -1,0 +1,215 @@
+"""Convolution by Winograd's minimal filtering: tiles and kernels are transformed, multiplied element by element, and transformed back.
+
+That takes a quarter of the multiplications for 3x3 kernels and a third for 7x7. A job takes a few tiles through all steps, so they stay in the
+cache. The lanes of a vector are channels, so neither their number nor that of the threads changes a result.
+
+Source: Lavin and Gray, "Fast Algorithms for Convolutional Neural Networks", CVPR 2016, Eq. 8 and Algorithm 1.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import product
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from models.native.code import Array, Code, Value, Variable
+from models.native.routine import LANES, Routine, channels_last, empty_features, workspace
+
+TILE = {3: 4, 7: 2}
+"""Side of a tile of the output, by the side of the kernels. Larger ones would lose precision."""
+
+POINTS = (0, 1, -1, 2, -2, 0.5, -0.5)
+"""Where the polynomials are evaluated, besides infinity."""
+
+JOB = 24
+"""Tiles of a job, a multiple of `ROWS`."""
+
+PLACE = (JOB + 1) * LANES
+"""Floats from one place in the transformed tiles of a job to the next. The gap spreads them over the sets of the cache."""
+
+ROWS, PANEL = 12, LANES // 4
+"""Most tiles, and most vectors of output channels, whose sums are kept in registers."""
+
+
+def convolve(
+    x: Tensor,
+    weight: Tensor,
+    bias: Tensor | None = None,
+    *,
+    relu: bool = False,
+    skip: Tensor | None = None,
+    transposed: bool = False,
+) -> Tensor:
+    """`conv2d` with zero padding that keeps the size, without gradients. Shapes are not checked.
+
+    Args:
+        x: (N, C, H, W).
+        weight: (K, C, S, S), with S in `TILE`.
+        bias: (K,).
+        relu: whether negative results become 0.
+        skip: (N, K, H, W), added last.
+        transposed: apply `conv_transpose2d` instead, which is the gradient of `conv2d`; `weight` is then (C, K, S, S).
+
+    Returns:
+        (N, K, H, W), channels-last.
+    """
+    count, inputs, height, width = x.shape
+    outputs, size = weight.shape[transposed], weight.shape[-1]
+    out = empty_features(count, outputs, height, width)
+    # Kernels are transformed in every call: weights may change, and kept ones would be four times as much to read from memory.
+    shared = -(-outputs // LANES) * _span(size) ** 2 * (inputs + 1) * LANES
+    own = (PANEL + -(-inputs // LANES)) * _span(size) ** 2 * PLACE
+    memory = workspace(shared + own * torch.get_num_threads())
+    shift, added = memory if bias is None else bias.contiguous(), out if skip is None else channels_last(skip)
+    switches = transposed, bias is not None, relu, skip is not None
+    _convolve(channels_last(x), weight, shift, added, out, memory, shared, own, *switches, size=size)
+    return out
+
+
+def matrices(size: int) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
+    """The transforms of inputs, of kernels with this side and of outputs: Bᵀ, G and Aᵀ, by Lagrange interpolation (Toom-Cook)."""
+    points = np.array(POINTS[: _span(size) - 1], float)
+    others = [np.delete(points, index) for index in range(len(points))]
+    inputs = [[*np.poly(roots)[::-1], 0] for roots in others] + [[*np.poly(points)[::-1]]]
+    norms = np.array([*(np.prod(point - roots) for point, roots in zip(points, others, strict=True)), 1])
+
+    def powers(count: int) -> np.ndarray:
+        return np.vstack([np.vander(points, count, increasing=True), np.eye(count)[-1]])
+
+    return np.array(inputs), powers(size) / norms[:, None], powers(TILE[size]).T
+
+
+def _span(size: int) -> int:
+    """Side of a tile of the input."""
+    return TILE[size] + size - 1
+
+
+@Routine
+def _convolve(
+    code: Code,
+    x: Array,
+    weight: Array,
+    bias: Array,
+    skip: Array,
+    out: Array,
+    memory: Array,
+    shared: Value,
+    own: Value,
+    *switches: Value,
+    size: int,
+) -> None:
+    transposed, has_bias, relu, has_skip = (switch > 0 for switch in switches)
+    (frames, inputs, height, width), outputs = x.shape, out.shape[1]
+    side, places = TILE[size], _span(size) ** 2
+    # The axes are the vector of channels, the place in a tile, and the input channel or the tile.
+    kernels = memory.with_strides(places * (inputs + 1) * LANES, (inputs + 1) * LANES, LANES)
+    products = (memory + shared + code.thread * own).with_strides(places * PLACE, PLACE, LANES)
+    transformed = products[PANEL]
+    down, across = height.parts(side), width.parts(side)
+    tiles = frames * down * across
+
+    def corner(tile: Value) -> tuple[Value, Value, Value]:
+        """Frame, top row and left column. The last tile is repeated to fill `ROWS`."""
+        tile = tile.at_most(tiles - 1)
+        return tile // across // down, tile // across % down * side, tile % across * side
+
+    _transform_kernels(code, weight, kernels, inputs, outputs, transposed, size)
+    for job in code.jobs(tiles.parts(JOB)):
+        count = (tiles - job * JOB).at_most(JOB)
+        for tile in code.range(0, count.parts(ROWS) * ROWS):
+            frame, top, left = corner(job * JOB + tile)
+            for vector in code.range(0, inputs.parts(LANES)):
+                _transform_tile(code, x[frame], vector * LANES, top, left, transformed[vector, 0, tile], size)
+        for first in code.range(0, outputs.parts(LANES), PANEL):
+            vectors = (outputs.parts(LANES) - first).at_most(PANEL)
+            for known in range(1, PANEL + 1):
+                with code.when(vectors.equals(known)):
+                    for place in code.range(0, places):
+                        _multiply(code, transformed[0, place], kernels[first, place], products[0, place], count, inputs, known)
+            for tile in code.range(0, count):
+                frame, top, left = corner(job * JOB + tile)
+                for vector in code.range(0, vectors):
+                    channel = (first + vector) * LANES
+                    mask = code.first_lanes(outputs - channel)
+                    shift, least = (bias + channel).vector(mask & has_bias), code.zeros.like(-np.inf).unless(relu, 0)
+                    target, added = (each[frame, 0, top, left] + channel for each in (out, skip))
+                    for row, column, value in _transform_back(code, products[vector, 0, tile], size):
+                        with code.when((top + row < height) & (left + column < width)):
+                            residual = added[0, 0, row, column].vector(mask & has_skip)
+                            target[0, 0, row, column].store((value + shift).at_least(least) + residual, mask)
+
+
+def _transform(code: Code, matrix: np.ndarray, read: Callable[[Value, int], Value]) -> Iterator[tuple[int, Value, Value]]:
+    """A loop over row, column and value of `matrix @ square @ matrix.T`, where `read(row, column)` is the square."""
+
+    def dot(factors: np.ndarray, values: Sequence[Value]) -> Value:
+        first, *rest = sorted(np.flatnonzero(factors).tolist(), key=lambda index: factors[index] != 1)
+        total = values[first] * float(factors[first])
+        for index in rest:
+            total = total.add_product(values[index], float(factors[index]))
+        return total
+
+    after, before = matrix.shape
+    half = code.vectors(before, after)
+    for row in code.range(0, before):
+        values = [read(row, index) for index in range(before)]
+        for index, factors in enumerate(matrix):
+            half[row, index].store(dot(factors, values))
+    for column in code.range(0, after):
+        values = [half[index, column].vector() for index in range(before)]
+        yield from ((index, column, dot(factors, values)) for index, factors in enumerate(matrix))
+
+
+def _transform_kernels(
+    code: Code, weight: Array, kernels: Array, inputs: Value, outputs: Value, transposed: Value, size: int
+) -> None:
+    first, second, *taps = map(code.integer, weight.strides)
+    by_output, by_input = first.unless(transposed, second), second.unless(transposed, first)
+    last = code.integer(0).unless(transposed, size - 1)
+    turned = weight[0, 0, last, last].with_strides(by_output, by_input, *(tap.unless(transposed, tap * -1) for tap in taps))
+
+    def read(row: Value, column: int) -> Value:
+        return turned[vector * LANES, channel, row, column].gather(by_output, code.first_lanes(outputs - vector * LANES))
+
+    for vector in code.jobs(outputs.parts(LANES)):
+        for channel in code.range(0, inputs):
+            for row, column, value in _transform(code, matrices(size)[1], read):
+                kernels[vector, column, channel][0, row * _span(size)].store(value)
+
+
+def _transform_tile(code: Code, frame: Array, channel: Value, top: Value, left: Value, target: Array, size: int) -> None:
+    """Transform one vector of channels of the pixels that a tile of the output depends on."""
+    _, inputs, height, width = frame.shape
+    top, left = top - size // 2, left - size // 2
+    source, mask = frame[0, 0, top, left] + channel, code.first_lanes(inputs - channel)
+
+    def read(row: Value, column: int) -> Value:
+        return source[0, 0, row, column].vector(mask & (left + column).in_range(width) & (top + row).in_range(height))
+
+    for row, column, value in _transform(code, matrices(size)[0], read):
+        target[0, column][0, row * _span(size)].store(value)
+
+
+def _transform_back(code: Code, products: Array, size: int) -> Iterator[tuple[int, Value, Value]]:
+    return _transform(code, matrices(size)[2], lambda row, column: products[0, row * _span(size)][0, column].vector())
+
+
+def _multiply(code: Code, tiles: Array, kernels: Array, products: Array, count: Value, inputs: Value, vectors: int) -> None:
+    """The matrix product for one place: `count` tiles of `inputs` channels to `vectors` vectors of output channels."""
+    rows = ROWS if vectors == 1 else ROWS // 2
+    for first in code.range(0, count, rows):
+        sums = {index: Variable(code.zeros) for index in product(range(rows), range(vectors))}
+        for channel in code.range(0, inputs, LANES):
+            steps = (tiles[channel // LANES, 0, first], 1), (kernels[0, 0, channel], LANES)
+            for values, factors in code.walk((inputs - channel).at_most(LANES), *steps):
+                weights = [factors[vector].vector() for vector in range(vectors)]
+                for row in range(rows):
+                    value = code.zeros.like(values[0, 0, row].scalar())
+                    for vector, weight in enumerate(weights):
+                        sums[row, vector].add_product(value, weight)
+        target = products[0, 0, first]
+        for (row, vector), total in sums.items():
+            target[vector, 0, row].store(total.value)

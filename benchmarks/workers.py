@@ -1,6 +1,6 @@
-"""The degrade stage with 2 workers, compared with 1.
+"""The degrade stage with 2 workers on 2 cores, compared with 1 worker on 1 core.
 
-A worker uses one core for `bi_x4`. For `crf25_x4` it also keeps ffmpeg busy, so on two cores a second worker gains less than a core.
+The driver and ffmpeg are processes of their own, so a single worker gains from a second core, too. The last column compares with that.
 """
 
 from __future__ import annotations
@@ -8,6 +8,8 @@ from __future__ import annotations
 import os
 import tempfile
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from unittest.mock import patch
@@ -31,18 +33,29 @@ def main() -> dict[str, float]:
         root = Path(folder)
         hr = _clip(root)
         jobs = {f"copy{index}": recipes.ClipJob(hr.path, "clip") for index in range(CLIPS)}
-        seconds: dict[tuple[str, int], float] = {}
-        for workers in (1, 2):
-            with patch.dict(os.environ, VSR_WORKERS=str(workers)), connect():
+        seconds: dict[str, list[float]] = {name: [] for name in RECIPES}
+        for workers, cores in (1, 1), (1, 2), (2, 2):
+            with _limit_cores(cores), patch.dict(os.environ, VSR_WORKERS=str(workers)), connect():
                 for name, recipe in RECIPES.items():
                     start = time.perf_counter()
-                    made, work = root / f"{name}{workers}", root / f"work-{name}{workers}"
+                    made, work = (root / f"{kind}-{name}-{workers}-{cores}" for kind in ("made", "work"))
                     store_builder.build(jobs, partial(recipes.Degrade, recipe, name), {"lr": (made, None)}, work, label=name)
-                    seconds[name, workers] = time.perf_counter() - start
-    for name in RECIPES:
-        one, two = seconds[name, 1], seconds[name, 2]
-        print(f"  {name:<10} 1 worker {one:6.1f} s   2 workers {two:6.1f} s   efficiency {one / (2 * two):.2f}")
-    return {name: seconds[name, 2] / seconds[name, 1] for name in RECIPES}
+                    seconds[name].append(time.perf_counter() - start)
+    for name, (one, helped, two) in seconds.items():
+        print(f"  {name:<10} 1 worker {one:5.1f} s   2 workers {two:5.1f} s   efficiency {one / (2 * two):.2f}", end="")
+        print(f"   1 worker on 2 cores {helped:5.1f} s, {helped / (2 * two):.2f}")
+    return {name: two / one for name, (one, _, two) in seconds.items()}
+
+
+@contextmanager
+def _limit_cores(count: int) -> Iterator[None]:
+    """Confine this thread, and the threads and processes that it starts, to some cores."""
+    before = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, sorted(before)[:count])
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, before)
 
 
 def _clip(root: Path) -> Store:

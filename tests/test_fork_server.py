@@ -56,8 +56,10 @@ def test_workers_are_forked_with_the_libraries_and_without_the_project(monkeypat
         *_, parent = ray.get(seen.options(runtime_env={"env_vars": {"VSR_TEST": "${VSR_ABSENT}"}}).remote())
         assert "raylet" in parent
         # Servers may be killed when memory runs out: workers then start in Ray's usual way.
-        for server in servers():
+        killed = servers()
+        for server in killed:
             server.kill()
+        psutil.wait_procs(killed, timeout=5)  # a dying one would take the request, and Ray asks again only after a minute
         *_, parent = ray.get(seen.options(runtime_env={"env_vars": {"VSR_TEST": "2"}}).remote())
         assert "raylet" in parent
     assert ADDRESS not in os.environ and not folder.exists() and not servers()

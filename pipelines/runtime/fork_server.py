@@ -45,7 +45,10 @@ WORKER_MODULES = (
     "requests",
     "jsonschema",
     "yaml",
-    "pydantic",
+    "pydantic.v1",
+    "pydantic.main",
+    "llvmlite.ir",
+    "PIL.Image",
 )
 """Modules of workers and of Ray that are slow to import and start no thread."""
 
@@ -54,9 +57,11 @@ STAGE_MODULES = (
     "dvc.cli.parser",
     "dvc.dvcfile",
     "dvc.parsing",
+    "dvc.repo.datasets",
     "dvc.repo.fetch",
     "pyparsing",
     "scmrepo.git",
+    "tabulate",
 )
 """The same of stages and DVC, imported at the latest when the first of them is requested."""
 

@@ -46,9 +46,8 @@ class NativeConv2d(nn.Conv2d):
         weight, bias = self.weight, self.bias
         if supported(x, weight) and not torch.is_autocast_enabled("cpu") and x.dim() == 4:
             _, channels, height, width = x.shape
-            if channels == weight.shape[1] and height * width >= max(
-                MIN_PIXELS, channels * self.out_channels // KERNELS_PER_PIXEL
-            ):
+            smallest = max(MIN_PIXELS, channels * self.out_channels // KERNELS_PER_PIXEL)
+            if channels == weight.shape[1] and height * width >= smallest:
                 return _Convolution.apply(channels_last(x), weight, bias, relu, skip)
         out = super().forward(x)
         return out.relu_() if relu else out if skip is None else skip + out

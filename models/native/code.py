@@ -117,6 +117,14 @@ class Value:
 Index = Value | int
 
 
+def weighted_sum(values: Sequence[Value], weights: Sequence[Value | float]) -> Value:
+    """The sum of the products, in their order."""
+    total = values[0] * weights[0]
+    for value, weight in zip(values[1:], weights[1:], strict=True):
+        total = total.add_product(value, weight)
+    return total
+
+
 class Variable:
     """A value that changes in a loop."""
 

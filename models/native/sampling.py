@@ -15,7 +15,7 @@ import torch
 from torch import Tensor
 from torch.autograd.function import once_differentiable
 
-from models.native.code import Array, Code, Value, Variable
+from models.native.code import Array, Code, Value, Variable, weighted_sum
 from models.native.routine import Routine, channels_last, empty_features, supported
 
 LANES = 8
@@ -150,13 +150,6 @@ def _outer(rows: list[Value], columns: list[Value]) -> list[Value]:
     return [row * column for row in rows for column in columns]
 
 
-def _weighted(vectors: list[Value], weights: list[Value]) -> Value:
-    total = vectors[0] * weights[0]
-    for vector, weight in zip(vectors[1:], weights[1:], strict=True):
-        total = total.add_product(vector, weight)
-    return total
-
-
 @Routine
 def _gather(code: Code, x: Array, offset: Array, mask: Array, out: Array, top: Value, **constants: Any) -> None:
     for job in code.jobs(out.shape[0] * out.shape[2]):
@@ -164,7 +157,7 @@ def _gather(code: Code, x: Array, offset: Array, mask: Array, out: Array, top: V
         for each in _samples(code, x, offset[frame, 0, row], mask[frame, 0, row], top + row, **constants):
             corners, target = each.corners(x[frame]), out[frame, 0, row, each.column] + each.start
             for channel in each.channels:
-                (target + channel).store(_weighted([(corner + channel).vector() for corner in corners], each.weights))
+                (target + channel).store(weighted_sum([(corner + channel).vector() for corner in corners], each.weights))
 
 
 @Routine
@@ -192,6 +185,6 @@ def _scatter(
                         total.add_product(error, (source + channel).vector())
                         (target + channel).store((target + channel).vector().add_product(error, weight))
                 totals, moved = [total.value for total in sums], of_offset[frame, 2 * each.index, row, each.column]
-                moved.store(_weighted(totals, each.by_down).sum())
-                moved[0, 1].store(_weighted(totals, each.by_right).sum())
-                of_mask[frame, each.index, row, each.column].store(_weighted(totals, each.by_mask).sum())
+                moved.store(weighted_sum(totals, each.by_down).sum())
+                moved[0, 1].store(weighted_sum(totals, each.by_right).sum())
+                of_mask[frame, each.index, row, each.column].store(weighted_sum(totals, each.by_mask).sum())

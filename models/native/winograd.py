@@ -15,7 +15,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from models.native.code import Array, Code, Value, Variable
+from models.native.code import Array, Code, Value, Variable, weighted_sum
 from models.native.routine import LANES, Routine, channels_last, empty_features, workspace
 
 TILE = {3: 4, 7: 2}
@@ -146,11 +146,8 @@ def _transform(code: Code, matrix: np.ndarray, read: Callable[[Value, int], Valu
     """A loop over row, column and value of `matrix @ square @ matrix.T`, where `read(row, column)` is the square."""
 
     def dot(factors: np.ndarray, values: Sequence[Value]) -> Value:
-        first, *rest = sorted(np.flatnonzero(factors).tolist(), key=lambda index: factors[index] != 1)
-        total = values[first] * float(factors[first])
-        for index in rest:
-            total = total.add_product(values[index], float(factors[index]))
-        return total
+        used = sorted(np.flatnonzero(factors).tolist(), key=lambda index: factors[index] != 1)
+        return weighted_sum([values[index] for index in used], factors[used].tolist())
 
     after, before = matrix.shape
     half = code.vectors(before, after)

@@ -18,6 +18,7 @@ from torchvision.models.optical_flow.raft import CorrBlock
 from benchmarks.flows import warping_error
 from models.parts.dis import DenseInverseSearch
 from models.parts.resize import imresize
+from models.parts.threads import limit_threads
 from pipelines import params, weights
 from pipelines.clips import parallax
 from pipelines.clips.levels import to_tensor
@@ -142,13 +143,22 @@ def test_columns_and_ends(tmp_path: Path) -> None:
     assert all(np.array_equal(one[key], two[key]) for one, two in zip(found, again, strict=True) for key in one)
 
 
-def test_networks_search_flow_as_the_prior_does() -> None:
-    frames = moving(2, -1, 3)
-    expected = estimated(params.Dis(backend="dis", preset="medium", enlarge=4), frames)
-    clip = to_tensor(frames)
-    found = DenseInverseSearch()(clip[None])[0][0].permute(0, 2, 3, 1).numpy()
-    assert all(np.array_equal(flow, frame["flow_forward"]) for flow, frame in zip(found, expected, strict=False))
-    assert np.abs(found[:, 8:-8, 8:-8] - (2, -1)).mean() < 0.05
+def test_networks_find_the_motion_of_each_clip_on_any_number_of_threads() -> None:
+    motions = (2, -1), (-3, 1)
+    clips = torch.stack([to_tensor(moving(*motion, 3)) for motion in motions])
+    exact = torch.tensor(motions)[:, None, :, None, None]
+    with limit_threads(1):
+        to_next, to_previous = DenseInverseSearch()(clips)
+    for error in (to_next - exact, to_previous + exact):
+        assert error[..., 8:-8, 8:-8].abs().mean() < 0.05
+    with limit_threads(3):
+        assert all(map(torch.equal, DenseInverseSearch()(clips), (to_next, to_previous)))
+
+
+@pytest.mark.parametrize("size", [(1, 1), (3, 200), (200, 3), (9, 11), (17, 400)])
+def test_networks_search_frames_of_any_size(size: tuple[int, int]) -> None:
+    for flow in DenseInverseSearch()(torch.rand(1, 2, 3, *size)):
+        assert flow.shape == (1, 1, 2, *size) and flow.isfinite().all()
 
 
 @pytest.mark.parametrize(("frames", "batch"), [(1, 3), (2, 3), (4, 3), (5, 3), (7, 3), (8, 3), (5, 1)])

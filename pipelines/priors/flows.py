@@ -251,7 +251,6 @@ def _dis(model: params.Dis) -> Estimator:
         height, width = frames.shape[-2:]
         if min(height, width) < 8 or max(height, width) < 12:
             raise VSRError(f"frames of {width}x{height} are too small for DIS flow: use frames of at least 12x8.")
-        forward, backward = zip(*dis.search(frames, model.preset), strict=True)
-        return torch.stack(forward), torch.stack(backward)
+        return dis.search(frames, model.preset)
 
     return estimate

@@ -23,7 +23,7 @@ from torch.utils.flop_counter import FlopCounterMode
 from models.native import compiler, convolution, sampling, winograd
 from models.native.convolution import use_native
 from models.native.routine import LANES, supported
-from models.parts.blocks import ResidualBlockNoBN
+from models.parts.blocks import LeakyConv2d, ResidualBlockNoBN
 from models.parts.deform import by_gather, by_operator
 from models.parts.threads import limit_threads
 from models.parts.warp import flow_warp
@@ -90,12 +90,22 @@ def test_a_residual_block(side: int) -> None:
     assert ours(x).isnan().all()
 
 
+@pytest.mark.parametrize("outputs, shuffle, fused", [(19, False, True), (8, True, True), (24, True, True), (6, True, False)])
+@pytest.mark.parametrize("frames, height, width", [(2, 17, 19), (1, 1, 300), (2, 300, 1)])
+def test_leaky_relu_and_pixel_shuffle(outputs: int, shuffle: bool, fused: bool, frames: int, height: int, width: int) -> None:
+    plain, x = LeakyConv2d(5, outputs, shuffle), torch.randn(frames, 5, height, width)
+    ours = native(plain)
+    assert (ours(x).grad_fn.name() == "_ConvolutionBackward") == fused
+    assert torch.equal(ours(x), LeakyConv2d.forward(ours, x))  # type: ignore[arg-type]
+    assert_close(with_gradients(ours, x), with_gradients(plain.double(), x.double()))
+
+
 def test_gradients_of_gradients() -> None:
     def second(block: nn.Module, x: Tensor) -> Sequence[Tensor]:
         first = torch.autograd.grad(block(x).square().sum(), [*block.parameters()], create_graph=True)
         return torch.autograd.grad(sum(each.square().sum() for each in first), [*block.parameters()])
 
-    plain, x = ResidualBlockNoBN(8), torch.randn(1, 8, 16, 16)
+    plain, x = nn.Sequential(ResidualBlockNoBN(8), LeakyConv2d(8, 8, shuffle=True)), torch.randn(1, 8, 16, 16)
     assert_close(second(native(plain), x), second(plain.double(), x.double()))
 
 

@@ -11,13 +11,16 @@ from torch import Tensor, nn
 from models.native.code import Array, Code, Index, Value, Variable
 from models.native.routine import LANES, Routine, channels_last, supported, workspace
 from models.native.winograd import TILE, convolve
-from models.parts.blocks import ResidualBlockNoBN
+from models.parts.blocks import LEAK, LeakyConv2d, ResidualBlockNoBN
 
 MIN_PIXELS, KERNELS_PER_PIXEL = 16 * 16, 64
 """Limits of the frames that repay the transform of the kernels, of which there are input channels times output channels."""
 
 MAX_KERNELS = 512 * 512
 """Limits the memory of the transformed kernels, to 38 MB for 3x3."""
+
+SHUFFLED = 32
+"""Pixel shuffle is fused for multiples of so many channels: two vectors of the widest kind."""
 
 BAND = 1024
 """Pixels whose share of the gradient of the weights is summed by one job."""
@@ -28,6 +31,8 @@ def use_native(network: nn.Module) -> None:
     for module in network.modules():
         if type(module) is nn.Conv2d and _fits(module):
             module.__class__ = NativeConv2d
+        elif type(module) is LeakyConv2d and _fits(module):
+            module.__class__ = FusedLeakyConv2d
         elif type(module) is ResidualBlockNoBN and _fits(module.conv1):
             module.__class__ = FusedResidualBlock
 
@@ -43,14 +48,32 @@ class NativeConv2d(nn.Conv2d):
 
     def forward(self, x: Tensor, relu: bool = False, skip: Tensor | None = None) -> Tensor:
         """(N, C, H, W) to (N, K, H, W), followed by either a ReLU or the addition of `skip`, which is like the result."""
-        weight, bias = self.weight, self.bias
-        if supported(x, weight) and not torch.is_autocast_enabled("cpu") and x.dim() == 4:
-            _, channels, height, width = x.shape
-            smallest = max(MIN_PIXELS, channels * self.out_channels // KERNELS_PER_PIXEL)
-            if channels == weight.shape[1] and height * width >= smallest:
-                return _Convolution.apply(channels_last(x), weight, bias, relu, skip)
+        if self.is_native(x):
+            return _Convolution.apply(channels_last(x), self.weight, self.bias, skip, 0.0 if relu else 1.0, False)
         out = super().forward(x)
         return out.relu_() if relu else out if skip is None else skip + out
+
+    def is_native(self, x: Tensor) -> bool:
+        """Whether native code can convolve this input, and is faster."""
+        if not supported(x, self.weight) or torch.is_autocast_enabled("cpu") or x.dim() != 4:
+            return False
+        _, channels, height, width = x.shape
+        smallest = max(MIN_PIXELS, channels * self.out_channels // KERNELS_PER_PIXEL)
+        return channels == self.weight.shape[1] and height * width >= smallest
+
+
+class FusedLeakyConv2d(LeakyConv2d, NativeConv2d):
+    """A convolution that applies the leaky ReLU and the pixel shuffle as it stores its results."""
+
+    bias: Tensor
+
+    def forward(self, x: Tensor) -> Tensor:  # type: ignore[override]
+        if not self.is_native(x) or (self.shuffle and self.out_channels % SHUFFLED):
+            return super().forward(x)
+        weight, bias = self.weight, self.bias
+        if self.shuffle:  # from the four pixels of each channel to the channels of each pixel
+            weight, bias = (each.unflatten(0, (-1, 4)).transpose(0, 1).flatten(0, 1) for each in (weight, bias))
+        return _Convolution.apply(channels_last(x), weight, bias, None, LEAK, self.shuffle)
 
 
 class FusedResidualBlock(ResidualBlockNoBN):
@@ -62,9 +85,12 @@ class FusedResidualBlock(ResidualBlockNoBN):
 
 class _Convolution(torch.autograd.Function):
     @staticmethod
-    def forward(ctx: Any, x: Tensor, weight: Tensor, bias: Tensor | None, relu: bool, skip: Tensor | None) -> Tensor:
-        out = convolve(x, weight, bias, relu=relu, skip=skip)
-        ctx.save_for_backward(x, weight, out if relu else None)
+    def forward(
+        ctx: Any, x: Tensor, weight: Tensor, bias: Tensor | None, skip: Tensor | None, slope: float, shuffle: bool
+    ) -> Tensor:
+        out = convolve(x, weight, bias, skip=skip, slope=slope, shuffle=shuffle)
+        ctx.save_for_backward(x, weight, out if slope < 1 else None)
+        ctx.slope, ctx.shuffle = slope, shuffle
         return out
 
     @staticmethod
@@ -73,7 +99,11 @@ class _Convolution(torch.autograd.Function):
         needed, size = ctx.needs_input_grad, weight.shape[-1]
         gradient = channels_last(gradient)
         if rectified is not None:
-            gradient = torch.ops.aten.threshold_backward.default(gradient, rectified, 0)
+            gradient = torch.ops.aten.leaky_relu_backward.default(gradient, rectified, ctx.slope, True)
+        if ctx.shuffle:
+            count, _, height, width = x.shape
+            pairs = gradient.permute(0, 2, 3, 1).reshape(count, height, 2, width, -1)
+            gradient = pairs.transpose(2, 3).flatten(3).permute(0, 3, 1, 2)
         if torch.is_grad_enabled():  # meta-learning differentiates the gradients, too
             of_x, of_weight, of_bias = torch.ops.aten.convolution_backward(
                 gradient, x, weight, [len(weight)], [1, 1], [size // 2] * 2, [1, 1], False, [0, 0], 1, needed[:3]
@@ -81,7 +111,7 @@ class _Convolution(torch.autograd.Function):
         else:
             of_x = convolve(gradient, weight, transposed=True) if needed[0] else None
             of_weight, of_bias = _parameter_gradients(x, gradient, size) if needed[1] or needed[2] else (None, None)
-        return of_x, of_weight, of_bias if needed[2] else None, None, gradient if needed[4] else None
+        return of_x, of_weight, of_bias if needed[2] else None, gradient if needed[3] else None, None, None
 
 
 def _parameter_gradients(x: Tensor, gradient: Tensor, size: int) -> tuple[Tensor, Tensor]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ctypes
+import struct
 from array import array
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -13,7 +14,7 @@ import torch
 from torch import Tensor, nn
 
 from models.native import compiler
-from models.native.code import BARRIER, COUNTERS, INTEGER, POINTER, Array, Code, Value
+from models.native.code import BARRIER, COUNTERS, FLOAT, INTEGER, POINTER, Array, Code, Value
 
 LANES = {"AVX512": 16, "AVX2": 8}.get(torch.backends.cpu.get_cpu_capability(), 0)
 """Floats in a vector register; 0 on processors that the routines are not made for. `ATEN_CPU_CAPABILITY` can lower it."""
@@ -57,15 +58,15 @@ def workspace(floats: int) -> Tensor:
 
 
 class Routine:
-    """Decorates `write(code, *arguments, **constants)`, which gets tensors as `Array` and integers as `Value`. Its code is compiled at the
+    """Decorates `write(code, *arguments, **constants)`, which gets tensors as `Array` and numbers as `Value`. Its code is compiled at the
     first call with these constants, for tensors of any size."""
 
     def __init__(self, write: Callable[..., None]) -> None:
         self._write = write
         self._compiled: dict[tuple[object, ...], ctypes.c_void_p] = {}
 
-    def __call__(self, *arguments: Tensor | int, lanes: int = LANES, **constants: object) -> None:
-        """Run the code on all threads. The tensors must be `supported`, with the same numbers of axes in every call."""
+    def __call__(self, *arguments: Tensor | float, lanes: int = LANES, **constants: object) -> None:
+        """Run the code on all threads. The tensors must be `supported`, and types and numbers of axes the same in every call."""
         key = (lanes, *constants.items())
         if key not in self._compiled:
             name = "-".join([self._write.__name__, str(lanes), *(f"{name}={value}" for name, value in constants.items())])
@@ -74,19 +75,26 @@ class Routine:
                 self._compiled[key] = compiler.load(name, write, _PROCESSORS[LANES], {BARRIER: _OPENMP[BARRIER]})
         words = [0] * COUNTERS
         for each in arguments:
-            words += (each,) if isinstance(each, int) else (each.data_ptr(), *each.stride(), *each.shape)
+            if isinstance(each, int):
+                words.append(each)
+            elif isinstance(each, float):
+                words += struct.unpack("I", struct.pack("f", each))
+            else:
+                words += each.data_ptr(), *each.stride(), *each.shape
         shared = array("q", words)
         _OPENMP.GOMP_parallel(self._compiled[key], ctypes.c_void_p(shared.buffer_info()[0]), torch.get_num_threads(), 0)
 
-    def _source(self, lanes: int, arguments: Sequence[Tensor | int], constants: dict[str, object]) -> str:
+    def _source(self, lanes: int, arguments: Sequence[Tensor | float], constants: dict[str, object]) -> str:
         code = Code(lanes)
 
         def read(kind: Any = INTEGER) -> Value:
             return Value(code, code.builder.load(next(code.words), typ=kind))
 
-        def read_array(axes: int) -> Array:
-            return Array(code, read(POINTER).raw, [read() for _ in range(axes)], [read() for _ in range(axes)])
+        def read_like(argument: Tensor | float) -> Array | Value:
+            if isinstance(argument, Tensor):
+                return Array(code, read(POINTER).raw, [read() for _ in argument.shape], [read() for _ in argument.shape])
+            return read(FLOAT if isinstance(argument, float) else INTEGER)
 
-        self._write(code, *(read() if isinstance(each, int) else read_array(each.dim()) for each in arguments), **constants)
+        self._write(code, *map(read_like, arguments), **constants)
         code.builder.ret_void()
         return str(code.builder.module)

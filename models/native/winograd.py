@@ -39,8 +39,9 @@ def convolve(
     weight: Tensor,
     bias: Tensor | None = None,
     *,
-    relu: bool = False,
+    slope: float = 1.0,
     skip: Tensor | None = None,
+    shuffle: bool = False,
     transposed: bool = False,
 ) -> Tensor:
     """`conv2d` with zero padding that keeps the size, without gradients. Shapes are not checked.
@@ -49,8 +50,10 @@ def convolve(
         x: (N, C, H, W).
         weight: (K, C, S, S), with S in `TILE`.
         bias: (K,).
-        relu: whether negative results become 0.
+        slope: factor of negative results, in [0, 1]: 0 for a ReLU.
         skip: (N, K, H, W), added last.
+        shuffle: spread the quarters of the K channels over 2x2 pixels, row by row, which gives (N, K / 4, 2H, 2W). K must be a multiple
+            of 2 * `LANES`.
         transposed: apply `conv_transpose2d` instead, which is the gradient of `conv2d`; `weight` is then (C, K, S, S).
 
     Returns:
@@ -58,14 +61,18 @@ def convolve(
     """
     count, inputs, height, width = x.shape
     outputs, size = weight.shape[transposed], weight.shape[-1]
-    out = empty_features(count, outputs, height, width)
+    out = target = empty_features(count, *((outputs // 4, 2 * height, 2 * width) if shuffle else (outputs, height, width)))
+    gap = 0
+    if shuffle:  # each half of the channels is a pair of pixels, and the second pair lies a row below the first
+        target = out.as_strided((count, outputs, height, width), (out.stride(0), 1, width * outputs, outputs // 2))
+        gap = (width - 1) * outputs // 2
     # Kernels are transformed in every call: weights may change, and kept ones would be four times as much to read from memory.
     shared = -(-outputs // LANES) * _span(size) ** 2 * (inputs + 1) * LANES
     own = (PANEL + -(-inputs // LANES)) * _span(size) ** 2 * PLACE
     memory = workspace(shared + own * torch.get_num_threads())
     shift, added = memory if bias is None else bias.contiguous(), out if skip is None else channels_last(skip)
-    switches = transposed, bias is not None, relu, skip is not None
-    _convolve(channels_last(x), weight, shift, added, out, memory, shared, own, *switches, size=size)
+    switches = transposed, bias is not None, skip is not None
+    _convolve(channels_last(x), weight, shift, added, target, memory, shared, own, gap, float(slope), *switches, size=size)
     return out
 
 
@@ -98,10 +105,12 @@ def _convolve(
     memory: Array,
     shared: Value,
     own: Value,
+    gap: Value,
+    slope: Value,
     *switches: Value,
     size: int,
 ) -> None:
-    transposed, has_bias, relu, has_skip = (switch > 0 for switch in switches)
+    transposed, has_bias, has_skip = (switch > 0 for switch in switches)
     (frames, inputs, height, width), outputs = x.shape, out.shape[1]
     side, places = TILE[size], _span(size) ** 2
     # The axes are the vector of channels, the place in a tile, and the input channel or the tile.
@@ -134,12 +143,12 @@ def _convolve(
                 for vector in code.range(0, vectors):
                     channel = (first + vector) * LANES
                     mask = code.first_lanes(outputs - channel)
-                    shift, least = (bias + channel).vector(mask & has_bias), code.zeros.like(-np.inf).unless(relu, 0)
-                    target, added = (each[frame, 0, top, left] + channel for each in (out, skip))
+                    shift, added = (bias + channel).vector(mask & has_bias), skip[frame, 0, top, left] + channel
+                    target = out[frame, 0, top, left] + channel + gap.unless(2 * channel < outputs, 0)
                     for row, column, value in _transform_back(code, products[vector, 0, tile], size):
                         with code.when((top + row < height) & (left + column < width)):
-                            residual = added[0, 0, row, column].vector(mask & has_skip)
-                            target[0, 0, row, column].store((value + shift).at_least(least) + residual, mask)
+                            shifted, residual = value + shift, added[0, 0, row, column].vector(mask & has_skip)
+                            target[0, 0, row, column].store(shifted.at_least(shifted * slope) + residual, mask)
 
 
 def _transform(code: Code, matrix: np.ndarray, read: Callable[[Value, int], Value]) -> Iterator[tuple[int, Value, Value]]:

@@ -64,6 +64,24 @@ class ConvResidualBlocks(nn.Module):
         return self.main(x)
 
 
+class LeakyConv2d(nn.Conv2d):
+    """A 3x3 convolution followed by a leaky ReLU.
+
+    Args:
+        inputs: channels of the input, (N, inputs, H, W).
+        outputs: channels of the output, (N, outputs, H, W).
+        shuffle: upsample the output ×2 by pixel shuffle (Shi et al., CVPR 2016, Sec. 3.2).
+    """
+
+    def __init__(self, inputs: int, outputs: int, shuffle: bool = False) -> None:
+        super().__init__(inputs, 4 * outputs if shuffle else outputs, 3, padding=1)
+        self.shuffle = shuffle
+
+    def forward(self, x: Tensor) -> Tensor:
+        x = super().forward(x)
+        return leaky_relu(F.pixel_shuffle(x, 2) if self.shuffle else x)
+
+
 class SubPixelNetwork(Network):
     """A network that upsamples features ×4 by two pixel-shuffle layers and adds the result to the upsampled frame (EDVR, CVPRW
     2019, Fig. 2; BasicVSR, CVPR 2021).
@@ -91,9 +109,9 @@ class SubPixelNetwork(Network):
     def add_sub_pixel_layers(self, channels: int, upsample_channels: int) -> None:
         """Create the layers of `residual`. See `add_upsampler` for the arguments."""
         check_positive(self.name, channels=channels, upsample_channels=upsample_channels)
-        self.upconv1 = nn.Conv2d(channels, 4 * channels, 3, padding=1)
-        self.upconv2 = nn.Conv2d(channels, 4 * upsample_channels, 3, padding=1)
-        self.conv_hr = nn.Conv2d(upsample_channels, upsample_channels, 3, padding=1)
+        self.upconv1 = LeakyConv2d(channels, channels, shuffle=True)
+        self.upconv2 = LeakyConv2d(channels, upsample_channels, shuffle=True)
+        self.conv_hr = LeakyConv2d(upsample_channels, upsample_channels)
         self.conv_last = nn.Conv2d(upsample_channels, 3, 3, padding=1)
 
     @property
@@ -115,8 +133,7 @@ class SubPixelNetwork(Network):
 
     def residual(self, features: Tensor) -> Tensor:
         """The residual (N, 3, 4H, 4W) for features (N, channels, H, W)."""
-        x = upsample_x2(upsample_x2(features, self.upconv1), self.upconv2)
-        residual: Tensor = self.conv_last(leaky_relu(self.conv_hr(x)))
+        residual: Tensor = self.conv_last(self.conv_hr(self.upconv2(self.upconv1(features))))
         return residual
 
 
@@ -141,19 +158,6 @@ def concatenate(*parts: Tensor) -> Tensor:
     if parts[0].is_cpu and not torch.compiler.is_compiling():
         parts = tuple(part.contiguous(memory_format=torch.channels_last) for part in parts)
     return torch.cat(parts, dim=1)
-
-
-def upsample_x2(x: Tensor, conv: nn.Module) -> Tensor:
-    """Upsample ×2: convolution, pixel shuffle, leaky ReLU (Shi et al., CVPR 2016, Sec. 3.2).
-
-    Args:
-        x: (N, C, H, W).
-        conv: outputs (N, 4 * D, H, W).
-
-    Returns:
-        (N, D, 2H, 2W).
-    """
-    return leaky_relu(F.pixel_shuffle(conv(x), 2))
 
 
 def run_in_batches(network: Callable[..., Tensor], *inputs: Tensor, scale: int = 1) -> Tensor:

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import gc
 import os
 import resource
+import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 ENVIRONMENT = {"OMP_WAIT_POLICY": "PASSIVE", "GOMP_SPINCOUNT": "2000", "THP_MEM_ALLOC_ENABLE": "1"}
@@ -42,6 +45,19 @@ def keep_freed_memory(most: int = 256 * 2**20) -> None:
     if mallopt is not None:
         mallopt(M_MMAP_THRESHOLD, 32 * 2**20)
         mallopt(M_TRIM_THRESHOLD, most)
+
+
+@contextlib.contextmanager
+def importing_torch() -> Iterator[None]:
+    """A block of imports that the garbage collector ignores for good, if they are the first of torch. That saves a fifth of their time."""
+    first = "torch" not in sys.modules
+    gc.disable()
+    try:
+        yield
+    finally:
+        if first:
+            gc.freeze()
+        gc.enable()
 
 
 def free_memory() -> int:

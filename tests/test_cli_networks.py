@@ -158,9 +158,9 @@ def test_any_scale_and_tiles(vsr: Vsr, tmp_path: Path) -> None:
     assert pngs(tmp_path / "d")[2].shape == (41, 77, 3)
 
 
-def test_ways_to_run_a_network(vsr: Vsr, tmp_path: Path, tiny: Path) -> None:
+def test_ways_to_run_a_network(vsr: Vsr, tmp_path: Path, tiny: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     source = put(tmp_path / "lr", moving(3, 32, 40))
-    network = ("--method", "basicvsr", "--weights", tiny)
+    network = ("--method", "basicvsr", "--weights", tiny, "--device", "cpu")
     ways = {"plain": (), "half": ("--precision", "bfloat16")}
     made = {}
     for name, options in ways.items():
@@ -168,6 +168,11 @@ def test_ways_to_run_a_network(vsr: Vsr, tmp_path: Path, tiny: Path) -> None:
         made[name] = np.stack(pngs(tmp_path / name)).astype(int)
     assert np.abs(made["half"] - made["plain"]).max() <= 4
     assert (made["half"] != made["plain"]).any()
+    for way, precision in ("plain", "float32"), ("half", "bfloat16"):
+        monkeypatch.setattr(torch.cpu, "get_capabilities", {"amx_bf16": way == "half"}.copy)
+        done = vsr("restore", source, tmp_path / precision, *network, "--fast")
+        assert f"--fast: restoring in {precision}, as this processor has" in done.err
+        assert np.array_equal(pngs(tmp_path / precision), made[way])
 
 
 def _guided(tmp: Path) -> Path:
@@ -283,6 +288,7 @@ def test_another_prior_than_in_training_is_an_error(vsr: Vsr, tmp_path: Path) ->
             lambda tmp, tiny: ["bicubic", "--size", "101x101", "--tile", 40],
             "48 pixels restored to 101 cannot be cut into tiles of 40",
         ),
+        (lambda tmp, tiny: ["bicubic", "--fast", "--precision", "float32"], "leave out either --fast or --precision"),
         (lambda tmp, tiny: ["bicubic", "--precision", "bf16"], "unknown precision 'bf16': did you mean 'bfloat16'"),
         (lambda tmp, tiny: ["bicubic", "--prior", "segments"], "bicubic uses no prior: omit --prior"),
         (

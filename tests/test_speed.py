@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -20,7 +21,7 @@ from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.errors import VSRError
 from pipelines.metrics import psnr
 from pipelines.restoring.restore import neighbours, restore
-from pipelines.restoring.speed import Precision, Speed, accelerate, is_emulated, replayed, running
+from pipelines.restoring.speed import Precision, Speed, accelerate, fastest_precision, is_emulated, replayed, running
 
 torch.set_num_threads(1)  # tiny tensors; more threads only wait for each other
 
@@ -102,10 +103,27 @@ def test_a_network_runs_in_the_chosen_precision() -> None:
         assert not torch.is_autocast_enabled("cpu")
 
 
-def test_a_precision_that_the_processor_lacks(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(torch.backends.mkldnn, "is_available", lambda: False)
-    assert is_emulated(Speed(precision="bfloat16"), "cpu")
-    assert not is_emulated(Speed(precision="bfloat16"), "cuda") and not is_emulated(Speed(), "cpu")
+@pytest.mark.parametrize(
+    "instructions, native, emulated, fastest",
+    [
+        pytest.param(["avx512_f"], True, True, "float32", id="Skylake"),
+        pytest.param(["avx512_f", "avx512_bf16"], True, False, "float32", id="Zen 4"),
+        pytest.param(["avx512_f", "avx512_bf16", "amx_bf16"], True, False, "bfloat16", id="Sapphire Rapids"),
+        pytest.param(["neon"], False, True, "float32", id="Graviton 2"),
+        pytest.param(["neon", "bf16"], False, False, "bfloat16", id="Graviton 3"),
+    ],
+)
+def test_the_precisions_of_a_processor(
+    monkeypatch: pytest.MonkeyPatch, instructions: list[str], native: bool, emulated: bool, fastest: str
+) -> None:
+    monkeypatch.setattr(torch.cpu, "get_capabilities", lambda: dict.fromkeys(instructions, True))
+    monkeypatch.setattr("models.native.routine._AVAILABLE", native)
+    assert is_emulated(Speed(precision="bfloat16"), "cpu") == emulated and not is_emulated(Speed(), "cpu")
+    assert fastest_precision("cpu")[0] == fastest
+
+
+def test_bfloat16_is_emulated_unless_linux_lists_it() -> None:
+    assert is_emulated(Speed(precision="bfloat16"), "cpu") == ("bf16" not in Path("/proc/cpuinfo").read_text())
 
 
 def test_an_unknown_precision() -> None:

@@ -16,14 +16,14 @@ import typer
 from pipelines.atomic import write
 from pipelines.cli import live, networks
 from pipelines.cli.footage import check_apart, check_name, each_clip
-from pipelines.computing import free_memory, limit_memory, prepare_process
+from pipelines.computing import free_memory, importing_torch, limit_memory, prepare_process
 from pipelines.errors import VSRError, unknown
 
-UNCHANGED_FRAMES = {"source", "destination", "codec", "crf", "fps", "no_sound", "report"}
-"""The parameters of `restore` that no restored frame depends on."""
+UNCHANGED_FRAMES = {"source", "destination", "codec", "crf", "fps", "no_sound", "report", "fast"}
+"""The parameters of `restore` that no restored frame depends on. `fast` only chooses the precision."""
 
 OF_STREAMS = {"source", "destination", "raw", "matrix", "method", "weights", "scale", "size"}
-OF_STREAMS |= {"window", "overlap", "device", "compile_network", "precision"}
+OF_STREAMS |= {"window", "overlap", "device", "compile_network", "precision", "fast"}
 """The parameters of `restore` that apply to streams."""
 
 TILES = (1024, 512, 256, 128)
@@ -87,7 +87,8 @@ def restore(
         bool,
         typer.Option("--compile", help="Compile the network first, for a GPU; takes a minute or more, and needs a C++ compiler."),
     ] = False,
-    precision: Annotated[str, typer.Option(help="float32, or bfloat16, which is less exact and faster on a GPU.")] = "float32",
+    precision: Annotated[str | None, typer.Option(help="float32 (default), or bfloat16, which is less exact.")] = None,
+    fast: Annotated[bool, typer.Option("--fast", help="Use bfloat16 where the GPU or processor is faster with it.")] = False,
     raw: Annotated[
         str | None,
         typer.Option(
@@ -131,17 +132,15 @@ def restore(
     to standard output. Networks that need the whole clip get one --window at a time.
     """
     prepare_process()
-    from pipelines.clips import footage
-    from pipelines.evaluation import protocols
-    from pipelines.restoring.restore import uses_other_frames
-    from pipelines.restoring.speed import Speed, is_emulated
+    with importing_torch():
+        from pipelines.clips import footage
+        from pipelines.evaluation import protocols
+        from pipelines.restoring.restore import uses_other_frames
 
-    speed = Speed(compile_network, precision)  # type: ignore[arg-type]  # it checks the precision
     device = _device(device)
+    speed = _speed(compile_network, precision, fast, device)
     if device == "cpu":
         limit_memory()
-    if is_emulated(speed, device):
-        typer.echo("This processor has no instructions for bfloat16: restore faster without --precision.", err=True)
     if protocol is not None and (window, overlap, tile) != (None, None, None):
         raise VSRError("--protocol restores whole clips and frames: leave --window, --overlap and --tile out.")
     window = window or 30
@@ -177,7 +176,7 @@ def restore(
     if report is not None and report.exists() and str(report.resolve()) != before["report"]:
         raise VSRError(f"{report} already exists: remove it or choose another name.")
     identity = {name: value for name, value in sorted(context.params.items()) if name not in UNCHANGED_FRAMES}
-    identity |= {"weights": checkpoint and _file_stamp(checkpoint), "device": device}
+    identity |= {"weights": checkpoint and _file_stamp(checkpoint), "device": device, "precision": speed.precision}
     check_name(destination)
     reading = footage.Reading(deep=not network.priors, alpha="refuse" if alpha is None else "keep" if alpha else "drop")
     clips = footage.open_source(source, reading=reading)
@@ -331,6 +330,21 @@ def _device(name: str | None) -> str:
     if name == "cuda" and not torch.cuda.is_available():
         raise VSRError("this machine has no CUDA device: leave --device out.")
     return name or ("cuda" if torch.cuda.is_available() else "cpu")
+
+
+def _speed(compile_network: bool, precision: str | None, fast: bool, device: str) -> Any:
+    """--compile, --precision and --fast as a `Speed`. Says what --fast chose, and warns of a precision that is slow here."""
+    from pipelines.restoring.speed import Speed, fastest_precision, is_emulated
+
+    if fast:
+        if precision is not None:
+            raise VSRError("--fast chooses the precision: leave out either --fast or --precision.")
+        precision, reason = fastest_precision(device)
+        typer.echo(f"--fast: restoring in {precision}, as {reason}.", err=True)
+    speed = Speed(compile_network, "float32" if precision is None else precision)  # type: ignore[arg-type]  # it checks the precision
+    if is_emulated(speed, device):
+        typer.echo("This device has no instructions for bfloat16: restore faster without --precision.", err=True)
+    return speed
 
 
 def _check_used(targets: Mapping[str, Any], fps: str | None, codec: str | None, crf: int | None) -> None:

@@ -76,10 +76,27 @@ def load_native() -> None:
             sampling.sample(x, torch.zeros(1, 2 * size**2, 1, 1), size=size, border=border)
 
 
-def is_emulated(speed: Speed, device: torch.device | str) -> bool:
-    """Whether the processor lacks instructions for the precision, which then takes several times as long as float32."""
-    supported = torch.backends.mkldnn.is_available() and torch.ops.mkldnn._is_mkldnn_bf16_supported()
-    return speed.precision == "bfloat16" and torch.device(device).type == "cpu" and not supported
+def is_emulated(speed: Speed, device: str) -> bool:
+    """Whether the device, `cpu` or `cuda`, lacks instructions for the precision, which then takes longer than float32."""
+    return speed.precision == "bfloat16" and not _has_bfloat16(device)
+
+
+def fastest_precision(device: str) -> tuple[Precision, str]:
+    """The precision that should be fastest on `cpu` or `cuda`, and the reason. It is not timed, so a machine always gives the same frames."""
+    name = "this GPU" if device == "cuda" else "this processor"
+    if not _has_bfloat16(device):
+        return "float32", f"{name} has no instructions for bfloat16"
+    # AVX-512 multiplies at most twice as fast in bfloat16. Native convolutions gain that much in float32.
+    if device == "cpu" and routine.supported() and not torch.cpu.get_capabilities().get("amx_bf16"):
+        return "float32", f"{name} has no matrix unit (AMX) for bfloat16"
+    return "bfloat16", f"{name} has instructions for it"
+
+
+def _has_bfloat16(device: str) -> bool:
+    if device == "cuda":
+        return bool(torch.cuda.is_bf16_supported(including_emulation=False))
+    # oneDNN would claim it for every processor with AVX-512.
+    return any(map(torch.cpu.get_capabilities().get, ("avx512_bf16", "amx_bf16", "bf16")))
 
 
 @contextmanager

@@ -214,6 +214,6 @@ for _name, _kernel, _fake in (
     ("imresize_backward", _imresize_backward, _fake_imresize_backward),
 ):
     _LIBRARY.impl(_name, _kernel, "CompositeExplicitAutograd")
-    torch.library.register_fake(f"vsr::{_name}", _fake, lib=_LIBRARY)
+    _LIBRARY.impl(_name, _fake, "Meta")  # `register_fake` searches all modules for its caller, which takes half a second
 torch.library.register_autograd("vsr::imresize", _backward, setup_context=_setup_context, lib=_LIBRARY)
 torch.library.register_autograd("vsr::imresize_backward", _double_backward, setup_context=_setup_context_backward, lib=_LIBRARY)

@@ -25,6 +25,7 @@ from dvc.stage.serialize import to_lockfile
 from dvc.utils.serialize import dumps_yaml, parse_yaml
 
 from pipelines.atomic import write
+from pipelines.runtime.dvc_params import cached_params
 
 HEADER = "schema: '2.0'\nstages:\n"
 
@@ -93,4 +94,5 @@ if __name__ == "__main__":
     Lockfile.dump_stages = _dump_stages
     if "--single-item" in sys.argv and "--pull" not in sys.argv:  # else other stages are looked up too
         Lockfile.load = partialmethod(_load_entry, sys.argv[-1])
-    sys.exit(cli.main())
+    with cached_params():
+        sys.exit(cli.main())

@@ -66,7 +66,7 @@ STAGE_MODULES = (
 """The same of stages and DVC, imported at the latest when the first of them is requested."""
 
 TRAINING_MODULES = ("torch._dynamo",)
-"""The same of optimisers."""
+"""The same of optimisers, and of counting operations."""
 
 JOB_IDLE_SECONDS = 60.0
 """Time without requests after which the server of a job ends."""
@@ -212,10 +212,12 @@ def _listen(address: str) -> socket.socket:
 def _preload(modules: Iterable[str]) -> None:
     """Import modules for all children to come."""
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # some start a program and wait for it
+    gc.disable()  # imports leave little garbage
     for name in modules:
         with suppress(ImportError):
             importlib.import_module(name)
     gc.freeze()  # otherwise garbage collection would copy the memory into every child
+    gc.enable()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # children that end from now on leave no zombies
     with suppress(ChildProcessError):
         while os.waitpid(-1, os.WNOHANG)[0]:  # reap those that ended during the imports

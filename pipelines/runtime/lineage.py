@@ -29,6 +29,7 @@ from typing import Any
 
 from pipelines.errors import VSRError
 from pipelines.runtime import sources
+from pipelines.runtime.dvc_params import cached_params
 from pipelines.runtime.imports import PACKAGES
 
 _STAGE_FILE = "stage"
@@ -67,6 +68,7 @@ class Stage:
         return {path: value for path, value in self.hashes.items() if not _is_code(path)}
 
 
+@cached_params()
 def stage(name: str, root: Path) -> Stage:
     """Compute the identity of a stage.
 
@@ -98,6 +100,7 @@ def stage(name: str, root: Path) -> Stage:
     return Stage(name, root, key, params, hashes, outs, root / ".vsr" / "work" / key, began)
 
 
+@cached_params()
 def run_keys(root: Path) -> tuple[set[str], set[str]]:
     """The current run keys of all stages, and the names of the stages without one because a dependency is missing.
 

@@ -142,9 +142,9 @@ class _Pool:
         self._failed_starts = 0
 
     def start_actors(self) -> None:
-        """Start actors for the waiting clips: one at first, then up to twice as many after each `_DOUBLING_SECONDS`."""
+        """Start actors for the waiting clips: two at first, then up to twice as many after each `_DOUBLING_SECONDS`."""
         elapsed = 0.0 if self._first_start is None else time.monotonic() - self._first_start
-        limit = min(self._max_actors, 2 ** min(int(elapsed / _DOUBLING_SECONDS), 20))
+        limit = min(self._max_actors, 2 ** min(1 + int(elapsed / _DOUBLING_SECONDS), 20))
         while len(self.starting) < len(self.waiting) and self._actors() < limit:
             self._start_actor()
 

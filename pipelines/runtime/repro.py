@@ -132,7 +132,7 @@ def _cluster(stages: Iterable[str]) -> Iterator[None]:
     """A local cluster for all stages."""
     from pipelines.runtime.cluster import connect
 
-    if any(stage.startswith(("start@", TRAIN)) for stage in stages):
+    if any(stage.startswith(("start@", TRAIN, MEASURE)) for stage in stages):
         preload(TRAINING_MODULES)
     with connect():
         yield

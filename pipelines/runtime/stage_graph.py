@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from functools import cache
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
 from pipelines.errors import VSRError
 from pipelines.runtime import sources
+from pipelines.runtime.dvc_params import cached_params
 
 
 class StageGraph:
@@ -89,7 +89,6 @@ def _read_at_once(repo: Any, stages: Iterable[Any]) -> Iterator[None]:
     """Within the block, DVC locks the files of all stages together, hashes each of them once, and reads params.yaml once, instead of doing
     so for every stage."""
     from dvc import rwlock
-    from dvc.dependency import param
     from dvc.output import Output
 
     hashed, hashes = Output.get_hash, {}
@@ -112,7 +111,7 @@ def _read_at_once(repo: Any, stages: Iterable[Any]) -> Iterator[None]:
         lock({file.fs_path for stage in stages for file in (*stage.deps, *stage.outs) if file.protocol == "local"}),
         patch.object(rwlock, "rwlock", lambda *paths: nullcontext()),
         patch.object(Output, "get_hash", get_hash),
-        patch.object(param, "load_path", cache(param.load_path)),
+        cached_params(),
     ):
         yield
 

@@ -264,8 +264,8 @@ def read(path: Path, shape: tuple[int, ...] | None = None) -> Picture:
 
 
 def _lossless(picture: Picture) -> str:
-    # A higher method takes three times as long for 7 % less.
-    return _encode(picture, "webp", lossless=True, exact=True, method=2)
+    # A higher method takes three times as long for 7 % less, and the default `quality`, which is the effort, twice as long for 1 %.
+    return _encode(picture, "webp", lossless=True, exact=True, method=2, quality=25)
 
 
 def _thumbnail(picture: Picture, width: int = 480) -> str:

@@ -367,7 +367,7 @@ def test_patches_that_help_are_attended_to(monkeypatch: pytest.MonkeyPatch) -> N
         return found, attention.detach() * factor
 
     head.search.forward = attended  # type: ignore[method-assign]
-    monkeypatch.setattr(dcgu, "leaky_relu", lambda x: x)  # so that a frame is the sum of what its points contribute
+    monkeypatch.setattr("models.parts.blocks.LEAK", 1)  # so that a frame is the sum of what its points contribute
     restored = run(head, features, flows, (8, 8)).sum()
     restored.backward()
     head.match_weight.data.zero_()

@@ -20,7 +20,7 @@ import torch
 from torch import Tensor, nn
 from torch.utils.flop_counter import FlopCounterMode
 
-from models.native import compiler, convolution, sampling, winograd
+from models.native import compiler, convolution, filtering, sampling, winograd
 from models.native.convolution import use_native
 from models.native.routine import LANES, supported
 from models.parts.blocks import LeakyConv2d, ResidualBlockNoBN
@@ -132,6 +132,15 @@ def test_warping(padding: str, layout: str, channels: int, height: int, width: i
     warp = partial(flow_warp, padding=padding)
     assert sampling.fits(x, flow)
     assert_close(with_gradients(warp, x, flow), with_gradients(warp, x.double(), flow.double()))
+
+
+@pytest.mark.parametrize("channels, rows_of_phases", [(3, 1), (16, 7), (37, 7)])
+def test_the_spatial_filter(channels: int, rows_of_phases: int) -> None:
+    candidates, weights, filters = torch.randn(7, 5, channels), torch.randn(7, 4, 5).mT, torch.randn(4, channels, 6).mT
+    phases, centre = torch.randint(6, (rows_of_phases, 4)), candidates[:, 1]
+    factors = filters[[0, 1, 2, 2, 0]][:, phases.expand(7, -1)], weights, candidates - centre[:, None]
+    exact = torch.einsum("jlpc,ljp,ljc->lpc", *(each.double() for each in factors))
+    assert_close([filtering.filter_candidates(candidates, centre, weights, filters, phases, [[0, 4], [1], [2, 3]])], [exact])
 
 
 def deformable(inputs: int, groups: int, height: int, width: int, layout: str) -> list[Tensor]:

@@ -35,7 +35,7 @@ from models.heads.patches import (
 from models.heads.search import EMBEDDING, PatchSearch
 from models.heads.spatial_filter import SpatialFilter
 from models.parts.any_scale import Head, Size
-from models.parts.blocks import full_precision, leaky_relu
+from models.parts.blocks import LeakyConv2d, full_precision, leaky_relu
 from models.parts.coordinates import Axis, axis
 from models.parts.registry import check_booleans, check_positive, unknown_name
 from models.parts.resize import imresize_to
@@ -182,7 +182,7 @@ class DCGU(Head):
         self.filters = MLP(3, [hidden], neighbours * channels)
         nn.init.zeros_(self.filters.last.weight)
         nn.init.zeros_(self.filters.last.bias)
-        self.conv_hr = nn.Conv2d(channels, channels, 3, padding=1)
+        self.conv_hr = LeakyConv2d(channels, channels)
         self.conv_last = nn.Conv2d(channels, 3, 3, padding=1)
         self.guided = points != "square"
         self.confidence: nn.ModuleList | None = None
@@ -351,7 +351,7 @@ class DCGU(Head):
     def _output(self, hr: Tensor) -> tuple[Tensor, Tensor]:
         """The residual of a frame and the state for the next one, from HR features (N, C, H, W)."""
         state = (hr.permute(0, 2, 3, 1) @ self._projections()[1].T).permute(0, 3, 1, 2)
-        return self.conv_last(leaky_relu(self.conv_hr(hr))), state
+        return self.conv_last(self.conv_hr(hr)), state
 
     def _chunks(self, group: PixelGroup, device: torch.device) -> Iterator[PixelGroup]:
         """Split a group into chunks of nearly equal size that fit into the cache or memory."""

@@ -9,6 +9,9 @@ import torch
 from torch import Tensor
 from torch.autograd.function import once_differentiable
 
+from models.native.filtering import filter_candidates
+from models.native.routine import supported
+
 
 class SpatialFilter(torch.autograd.Function):
     """Filters weighted LR candidates channel by channel, as differences from the centre pixel:
@@ -41,6 +44,8 @@ class SpatialFilter(torch.autograd.Function):
     ) -> Tensor:
         ctx.save_for_backward(candidates, centre, weights, filters, phases)
         ctx.taps = taps
+        if supported(candidates, centre, weights, filters):
+            return filter_candidates(candidates, centre, weights, filters, phases, taps)
         out = candidates.new_zeros(len(candidates), phases.shape[1], candidates.shape[2])
         mixed = torch.empty_like(out)
         each_candidate, each_weight = candidates.unbind(1), weights[..., None].unbind(1)

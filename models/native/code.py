@@ -173,6 +173,10 @@ class Array:
         """The first float."""
         return Value(self.code, self.code.builder.load(self.start, typ=FLOAT, align=4))
 
+    def index(self) -> Value:
+        """The first value, where the memory holds int32 instead."""
+        return Value(self.code, self.code.builder.sext(self.code.builder.load(self.start, typ=INT32, align=4), INTEGER))
+
     def vector(self, mask: Value | None = None) -> Value:
         """The first floats; 0 outside the mask."""
         zeros = self.code.zeros.raw

@@ -12,7 +12,7 @@ import torch
 from torch import Tensor
 
 from models import Network
-from models.native import routine, sampling, winograd
+from models.native import filtering, routine, sampling, winograd
 from models.native.convolution import use_native
 from models.parts.online import OnlineNetwork, State, Step
 from pipelines import networks
@@ -74,6 +74,8 @@ def load_native() -> None:
             winograd.convolve(x, x.expand(-1, -1, size, size))
         for size, border in (1, False), (1, True), (3, False):
             sampling.sample(x, torch.zeros(1, 2 * size**2, 1, 1), size=size, border=border)
+        one = torch.zeros(1, 1, 1)
+        filtering.filter_candidates(one, one[0], one, one, one[0].long(), [[0]])
 
 
 def is_emulated(speed: Speed, device: str) -> bool:

@@ -45,7 +45,7 @@ _MP4 = frozenset({".mp4", ".m4v", ".mov", ".mkv"})
 _YUV420 = ("yuv420p", "yuv420p10le")
 
 CODECS: dict[str, Codec] = {
-    "h264": Codec("H.264", "libx264", {"preset": "medium", "threads": 4}, _YUV420, _MP4, (12, 51)),
+    "h264": Codec("H.264", "libx264", {"preset": "faster", "threads": 4}, _YUV420, _MP4, (12, 51)),
     "hevc": Codec(
         "HEVC",
         "libx265",

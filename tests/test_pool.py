@@ -7,6 +7,7 @@ import signal
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import numpy as np
 import pytest
@@ -59,6 +60,17 @@ def test_all_clips_in_the_order_of_the_jobs(tmp_path: Path) -> None:
     assert list(_build(jobs, tmp_path).clips) == list(jobs)
     alone = _build(dict(list(jobs.items())[3:4]), tmp_path / "alone")
     np.testing.assert_array_equal(alone.read("clip3"), Store(tmp_path / "store").read("clip3"))
+
+
+@pytest.mark.parametrize("stages, sharing, actors", [("1", 600, 2), ("2", 600, 1), ("2", 0, 2)])
+def test_short_work_keeps_to_its_share_of_two_cores(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stages: str, sharing: int, actors: int
+) -> None:
+    monkeypatch.setenv("VSR_PARALLEL_STAGES", stages)
+    monkeypatch.setattr(pool, "_SHARING_SECONDS", sharing)
+    with patch.object(pool._Pool, "_start_actor", autospec=True, side_effect=pool._Pool._start_actor) as start:
+        _build({f"clip{seed}": {"seed": seed} for seed in range(4)}, tmp_path)
+    assert start.call_count == actors
 
 
 def test_a_killed_worker_costs_only_its_clip(tmp_path: Path) -> None:

@@ -184,6 +184,25 @@ def cores() -> int:
     return int(setting)
 
 
+def parallel_stages() -> int:
+    """Stages that share the cluster: `VSR_PARALLEL_STAGES`, which `vsr repro` sets, else 1. Raises as `positive_integer`."""
+    return positive_integer("VSR_PARALLEL_STAGES") or 1
+
+
+def positive_integer(variable: str) -> int | None:
+    """The value of an environment variable, None if it is not set.
+
+    Raises:
+        VSRError: it is not a positive whole number.
+    """
+    value = os.environ.get(variable)
+    if not value:
+        return None
+    if not value.isdigit() or int(value) < 1:
+        raise VSRError(f"{variable} is {value!r}: set it to a whole number, at least 1.")
+    return int(value)
+
+
 def gpu_share() -> float:
     """Share of a GPU for each worker of a pool: `VSR_GPU_SHARE`, 1 by default; 0 if the cluster has no GPU. Requires a connection to Ray.
 

@@ -20,6 +20,7 @@ from ray.exceptions import ActorDiedError, OutOfMemoryError, RayError, RayTaskEr
 
 from pipelines.computing import keep_freed_memory
 from pipelines.errors import VSRError, mistake
+from pipelines.runtime.cluster import parallel_stages
 from pipelines.runtime.driver import Driver
 from pipelines.runtime.progress import Progress
 
@@ -37,6 +38,9 @@ _MAX_BUFFERED = 4
 
 _DOUBLING_SECONDS = 1.0
 """The pool may double in size after each such period: short work is finished before another actor would have started."""
+
+_SHARING_SECONDS = 10.0
+"""For so long, a pool leaves parallel stages their share of the cores. An actor in a gap between their pools would only cost its start."""
 
 
 class Sink(Protocol):
@@ -135,6 +139,7 @@ class _Pool:
         self._actor_class = ray.remote(_Actor).options(num_cpus=1, num_gpus=gpus, max_restarts=0)
         self._driver = Driver.this()
         self._max_actors = size
+        self._share = max(1, int(ray.cluster_resources().get("CPU", 0)) // parallel_stages())
         self._first_start: float | None = None
         self._memory_reported = False
         self._deaths: Counter[str] = Counter()
@@ -145,6 +150,8 @@ class _Pool:
         """Start actors for the waiting clips: two at first, then up to twice as many after each `_DOUBLING_SECONDS`."""
         elapsed = 0.0 if self._first_start is None else time.monotonic() - self._first_start
         limit = min(self._max_actors, 2 ** min(1 + int(elapsed / _DOUBLING_SECONDS), 20))
+        if elapsed < _SHARING_SECONDS:
+            limit = min(limit, self._share)
         while len(self.starting) < len(self.waiting) and self._actors() < limit:
             self._start_actor()
 

@@ -36,6 +36,7 @@ from pipelines.monitoring import Images, Metrics
 from pipelines.monitoring.progress import Tracker, TrainingLog
 from pipelines.params import Schedule
 from pipelines.runtime.checkpoint_copies import copying
+from pipelines.runtime.cluster import parallel_stages, positive_integer
 from pipelines.runtime.driver import Driver
 from pipelines.runtime.outbox import Outbox
 from pipelines.runtime.repeating import repeating
@@ -75,11 +76,11 @@ class Workers:
         nodes = _alive()
         gpus = sum(int(node.get("GPU", 0)) for node in nodes)
         nodes = [node for node in nodes if node.get("GPU")] or nodes
-        count = _positive_integer("VSR_TRAIN_WORKERS") or _most_workers(batch, gpus)
+        count = positive_integer("VSR_TRAIN_WORKERS") or _most_workers(batch, gpus)
         shares = [int(node.get("CPU", 0)) // (min(count, int(node["GPU"])) if gpus else count) for node in nodes]
-        share = (min(shares) if gpus else max(shares)) // (_positive_integer("VSR_PARALLEL_STAGES") or 1)
-        cpus = _positive_integer("VSR_TRAIN_CPUS") or max(1, share)
-        workers = Workers(count, cpus, gpus > 0, _positive_integer("VSR_TRAIN_SHARDED") is not None)
+        share = (min(shares) if gpus else max(shares)) // parallel_stages()
+        cpus = positive_integer("VSR_TRAIN_CPUS") or max(1, share)
+        workers = Workers(count, cpus, gpus > 0, positive_integer("VSR_TRAIN_SHARDED") is not None)
         if count > (room := workers.room()):  # Ray would wait for more nodes
             raise VSRError(
                 f"the training needs {count} workers with {'a GPU and ' if gpus else ''}{cpus} CPU each, but the cluster has room for {room}: "
@@ -354,17 +355,3 @@ def _worker_error(error: TrainingFailedError) -> Exception:
 def _last_line(error: Exception) -> str:
     lines = [line.strip() for line in str(error).splitlines() if line.strip()]
     return lines[-1].rstrip(".") + "." if lines else type(error).__name__
-
-
-def _positive_integer(variable: str) -> int | None:
-    """The value of an environment variable, None if it is not set.
-
-    Raises:
-        VSRError: it is not a positive whole number.
-    """
-    value = os.environ.get(variable)
-    if not value:
-        return None
-    if not value.isdigit() or int(value) < 1:
-        raise VSRError(f"{variable} is {value!r}: set it to a whole number, at least 1.")
-    return int(value)

@@ -88,7 +88,9 @@ def restore(
         typer.Option("--compile", help="Compile the network first, for a GPU; takes a minute or more, and needs a C++ compiler."),
     ] = False,
     precision: Annotated[str | None, typer.Option(help="float32 (default), or bfloat16, which is less exact.")] = None,
-    fast: Annotated[bool, typer.Option("--fast", help="Use bfloat16 where the GPU or processor is faster with it.")] = False,
+    fast: Annotated[
+        bool, typer.Option("--fast", help="Use bfloat16 where the GPU or processor has fast instructions for it.")
+    ] = False,
     raw: Annotated[
         str | None,
         typer.Option(

@@ -1,51 +1,69 @@
 """`vsr restore` from file to file, compared with its network alone on decoded frames.
 
 `python -m benchmarks.film VIDEO [--weights FILE | --method basicvsr]`; without a file, parameters are random. Both restore the whole video
-once, so take one of some hundred frames. Memory holds its frames.
+once, so take one of some hundred frames. Memory holds its frames. They take turns, so a machine whose speed varies slows both alike.
+The time of `vsr restore` includes its start; that of the network does not.
 """
 
 from __future__ import annotations
 
 import argparse
+import multiprocessing
+import os
 import subprocess
 import sys
 import tempfile
-import time
+from multiprocessing.synchronize import Event
 from pathlib import Path
 
 import models
 from benchmarks import restoring
+from benchmarks.timing import in_turns
 from pipelines.clips import footage
 from pipelines.errors import VSRError
 from pipelines.restoring.restore import restore
+from pipelines.restoring.speed import load_native
 
 
 def main(video: Path, weights: Path | None, method: str) -> None:
     """Print the frames per second of both.
 
     Raises:
-        VSRError: the video or the weights cannot be read.
+        VSRError: the video or the weights cannot be read, or the network cannot restore it.
     """
     (clip,) = footage.open_source(video).values()
-    frames = list(clip.frames())
     network = restoring.network(method, weights)
     with tempfile.TemporaryDirectory() as folder:
-        file = Path(folder, "network.safetensors")
+        file, spawning = Path(folder, "network.safetensors"), multiprocessing.get_context("spawn")
         models.save(network, file)
-        command = [sys.executable, "-m", "pipelines.cli", "restore", str(video), f"{folder}/restored.mp4", "--weights", str(file)]
-        began = time.perf_counter()
-        subprocess.run(command, check=True)
-        whole = time.perf_counter() - began
-    began = time.perf_counter()
+        ready = spawning.Event()
+        bare = spawning.Process(target=_network_alone, args=(video, file, ready), daemon=True)
+        bare.start()
+        assert bare.pid is not None
+        ready.wait()
+        words = [sys.executable, "-m", "pipelines.cli", "restore", str(video), f"{folder}/restored.mp4", "--weights", str(file)]
+        with subprocess.Popen([*words, "--device", "cpu"]) as command:
+            alone, whole = in_turns([bare.pid, command.pid])
+        bare.join()
+    if command.returncode or bare.exitcode:
+        raise VSRError(f"{video} was not restored: see the error above.")
+    height, width = clip.size
+    print(
+        f"  {clip.count} frames of {width}x{height}, x{network.scale}: {clip.count / whole:.3f} frames/s from file to file, "
+        f"{clip.count / alone:.3f} by the network alone, ratio {alone / whole:.3f}"
+    )
+
+
+def _network_alone(video: Path, weights: Path, ready: Event) -> None:
+    try:
+        (clip,) = footage.open_source(video).values()
+        frames, network = list(clip.frames()), models.load(weights)
+        load_native()
+    finally:
+        ready.set()
     for _ in restore(network, frames, window=30, overlap=5, device="cpu"):
         pass
-    alone = time.perf_counter() - began
-    height, width, _ = frames[0].shape
-    print(
-        f"  {len(frames)} frames of {width}x{height}, x{network.scale}: {len(frames) / whole:.3f} frames/s from file to file, ",
-        end="",
-    )
-    print(f"{len(frames) / alone:.3f} by the network alone, ratio {alone / whole:.2f}")
+    os._exit(0)  # the interpreter's teardown is not the network's time
 
 
 if __name__ == "__main__":

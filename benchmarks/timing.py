@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import signal
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 
 
 def best(candidates: Mapping[str, Callable[[], object]], rounds: int = 5) -> dict[str, float]:
@@ -15,6 +17,38 @@ def best(candidates: Mapping[str, Callable[[], object]], rounds: int = 5) -> dic
             call()
             seconds[name] = min(seconds[name], time.perf_counter() - start)
     return seconds
+
+
+def in_turns(pids: Sequence[int], turn: float = 1.0) -> list[float]:
+    """The seconds that running child processes take until they end, for work that is too long to repeat. Only one runs at a time, with its
+    own children, for `turn` seconds. A process that sleeps or waits for a disk goes on doing so in the turns of the others."""
+    import psutil  # `benchmarks.gpu` runs without it
+
+    def send(process: psutil.Process, number: signal.Signals) -> None:
+        process.send_signal(number)
+        for child in process.children(recursive=True):
+            with suppress(psutil.NoSuchProcess):
+                child.send_signal(number)
+
+    def runs(process: psutil.Process) -> bool:
+        return bool(process.status() != psutil.STATUS_ZOMBIE)
+
+    seconds = dict.fromkeys(map(psutil.Process, pids), 0.0)
+    try:
+        for process in seconds:
+            send(process, signal.SIGSTOP)
+        while any(map(runs, seconds)):
+            for process in filter(runs, seconds):
+                start = time.perf_counter()
+                send(process, signal.SIGCONT)
+                while runs(process) and time.perf_counter() - start < turn:
+                    time.sleep(turn / 10)
+                seconds[process] += time.perf_counter() - start
+                send(process, signal.SIGSTOP)
+    finally:
+        for process in seconds:
+            send(process, signal.SIGCONT)
+    return list(seconds.values())
 
 
 def table(seconds: Mapping[str, float], base: str, unit: float = 1.0, of: str = "call") -> dict[str, float]:

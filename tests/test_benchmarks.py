@@ -6,13 +6,23 @@ import subprocess
 import sys
 from pathlib import Path
 
-from benchmarks import ratios, upsamplers
+from benchmarks import ratios, timing, upsamplers
 
 
 def test_the_upsamplers_run() -> None:
     """Both `make bench` and the benchmark of a GPU call the inner parts of networks there."""
     found = upsamplers.main((8, 8), rounds=1, threads=1)
     assert tuple(found) == upsamplers.HEADS and found[upsamplers.SHUFFLE] == 1
+
+
+def test_processes_take_turns_with_their_children(tmp_path: Path) -> None:
+    """Side by side, their letters would alternate hundreds of times."""
+    script = '(for i in $(seq 300); do printf "$0" >> letters; sleep 0.002; done); exit 7'
+    processes = [subprocess.Popen(["sh", "-c", script, letter], cwd=tmp_path) for letter in "ab"]
+    seconds = timing.in_turns([process.pid for process in processes], turn=0.2)
+    assert [process.wait() for process in processes] == [7, 7]
+    letters = (tmp_path / "letters").read_text()
+    assert len(letters) == 600 and 1 <= letters.count("ba") <= sum(seconds) / 0.2 + 50
 
 
 def test_ratios_that_moved_are_named_and_the_largest_comes_first() -> None:

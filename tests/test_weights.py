@@ -9,6 +9,7 @@ import threading
 from collections.abc import Iterator
 from pathlib import Path
 
+import pooch
 import pytest
 import torch
 
@@ -18,7 +19,7 @@ from pipelines import params, weights
 from pipelines.errors import VSRError
 from pipelines.report import published
 from pipelines.report.sources import TEST_SETS
-from pipelines.weights import REGISTRY, Weights, checkpoint, download, resolve
+from pipelines.weights import REGISTRY, Weights, checkpoint, resolve
 from pipelines.weights.registry import network_weights
 
 CONTENT = bytes(range(256)) * 5000
@@ -98,13 +99,13 @@ def test_a_bad_download_leaves_nothing(
 
 
 def test_a_download_cut_by_the_user_leaves_nothing(publisher: str, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    class Cut(download.HTTPDownloader):  # type: ignore[misc]
+    class Cut(pooch.HTTPDownloader):  # type: ignore[misc]
         def __call__(self, url: str, output_file: str, pooch: object, check_only: bool = False) -> None:
             Path(output_file).write_bytes(CONTENT[:100])
             raise KeyboardInterrupt
 
     publish(monkeypatch, publisher)
-    monkeypatch.setattr(download, "HTTPDownloader", Cut)
+    monkeypatch.setattr(pooch, "HTTPDownloader", Cut)
     with pytest.raises(KeyboardInterrupt):
         resolve("toy")
     assert list(cache.iterdir()) == []

@@ -11,7 +11,6 @@ import math
 from typing import get_args
 
 import torch
-from scipy.special import j1
 from torch import Tensor
 
 from pipelines.errors import VSRError, unknown
@@ -88,6 +87,8 @@ def sinc(size: int, cutoff: float) -> Tensor:
         size: side length of the kernel, pixels.
         cutoff: cutoff frequency in radians per pixel; pi is the Nyquist frequency along an axis.
     """
+    from scipy.special import j1  # its import takes longer than most degradations of a clip
+
     offsets = _offsets(size)
     radius = torch.hypot(offsets[:, None], offsets)
     middle = radius == 0

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 import sys
 import tempfile
 from pathlib import Path
-
-import requests
-from pooch import HTTPDownloader, file_hash
 
 from pipelines.errors import VSRError
 
@@ -39,7 +37,8 @@ def download(name: str, url: str, target: Path, sha256: str) -> None:
     partial = Path(temporary)
     try:
         _fetch(url, partial)
-        actual = file_hash(temporary)
+        with partial.open("rb") as file:
+            actual = hashlib.file_digest(file, "sha256").hexdigest()
         if not actual.startswith(sha256):
             raise VSRError(
                 f"{url} is not the published {name} (its sha256 starts with {actual[:12]}, not {sha256[:12]}) and was deleted: "
@@ -53,6 +52,10 @@ def download(name: str, url: str, target: Path, sha256: str) -> None:
 
 def _fetch(url: str, file: Path) -> None:
     """Download to a file, with a progress bar on a terminal."""
+    # Imported here to keep the start of commands and workers short.
+    import requests
+    from pooch import HTTPDownloader
+
     print(f"downloading {url}", file=sys.stderr, flush=True)
     try:
         HTTPDownloader(progressbar=sys.stderr.isatty(), chunk_size=_CHUNK, timeout=_TIMEOUT)(url, str(file), None)

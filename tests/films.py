@@ -57,7 +57,10 @@ def remade(source: Path, target: Path, size: tuple[int, int] | None = None, sile
             rows, columns = (np.arange(new) * old // new for new, old in zip(to, frame.shape, strict=False))
             yield frame[rows][:, columns]
 
-    return video.remake(plan, target, frames)
+    report = video.remake(plan, target, frames)
+    decoded, by_packets = video.probe(target), video.probe(target, by_packets=True)  # the comparison relies on the latter
+    assert by_packets == decoded and by_packets.times() == decoded.times()
+    return report
 
 
 def same_times(source: Path, target: Path, tolerance: float = 0.001) -> None:

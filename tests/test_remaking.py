@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from fractions import Fraction
 from pathlib import Path
 
+import av
 import numpy as np
 import pytest
 from films import remade
@@ -102,6 +103,28 @@ def test_an_interrupted_video_resumes(
         video.remake(plan, tmp_path / "b.mp4", until(10), "network")
     video.remake(plan, tmp_path / "b.mp4", until(99), "another network")
     assert asked[-1] == 0  # nothing of the other network's is taken
+
+
+@pytest.mark.parametrize("damage", ["empty", "cut", "zeros"])
+def test_a_part_that_a_crash_damaged_is_made_again(
+    recording: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, damage: str
+) -> None:
+    def interrupt(kept: keeping.KeptFrames, end: int) -> None:
+        if end == 24:
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(remaking, "PART", 12)
+    remade(recording, tmp_path / "undisturbed.mp4")
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr(keeping.KeptFrames, "discard", interrupt)
+        remade(recording, tmp_path / "out.mp4")
+    part = tmp_path / ".out.mp4.parts" / "000001.mkv"
+    with av.open(part) as file:
+        packet = max([*map(bytes, file.demux())][6:], key=len)
+    before, after = part.read_bytes().split(packet)
+    part.write_bytes({"empty": b"", "cut": before, "zeros": before + packet[:5].ljust(len(packet), b"\0") + after}[damage])
+    remade(recording, tmp_path / "out.mp4")
+    assert (tmp_path / "out.mp4").read_bytes() == (tmp_path / "undisturbed.mp4").read_bytes()
 
 
 @pytest.mark.parametrize(

@@ -31,7 +31,7 @@ def compare(planned: Plan, file: Path, target: Path) -> dict[str, Any]:
     Raises:
         VSRError: there is an unintended difference.
     """
-    info, found = planned.info, probe(file)
+    info, found = planned.info, probe(file, by_packets=True)
     error = _time_error(planned, found, file)
     wrong = [*_picture(planned, found), *_other_tracks(planned, found, target.suffix.lower())]
     if info.frames > 1:  # libav does not tell where a Matroska file with a single frame begins

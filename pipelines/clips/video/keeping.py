@@ -58,6 +58,8 @@ class KeptFrames:
             partial = self.folder / "partial"
             with partial.open("wb") as file:
                 np.save(file, frame)
+                file.flush()
+                os.fsync(file.fileno())  # or a crash of the machine may leave an empty file
             os.replace(partial, self._file(index))
 
     def _file(self, index: int) -> Path:

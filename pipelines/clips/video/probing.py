@@ -20,7 +20,7 @@ from av.sidedata.sidedata import Type as SideData
 
 from pipelines.clips.video.frames import rational
 from pipelines.clips.video.process import damaged
-from pipelines.clips.video.reader import Extras, Sound, VideoReader, side_data
+from pipelines.clips.video.reader import Extras, Sound, VideoReader, packet_times, side_data
 from pipelines.errors import VSRError
 
 # Code points of ITU-T H.273 | ISO/IEC 23091-2, tables 2 to 4, by ffmpeg's names; 2 is "unspecified".
@@ -137,8 +137,13 @@ class VideoInfo:
         return [self.start + int(tick) * self.base for tick in self.ticks]
 
 
-def probe(path: Path) -> VideoInfo:
+def probe(path: Path, *, by_packets: bool = False) -> VideoInfo:
     """Decode a video file once and return what it holds.
+
+    Args:
+        path: the file.
+        by_packets: decode only the first frame, and take every packet for a frame like it. That holds for videos that `encoding`
+            has written. Damage and transparency in later frames go unnoticed.
 
     Raises:
         VSRError: the file is missing, has no video, is truncated or damaged, or its frames change size.
@@ -162,6 +167,9 @@ def probe(path: Path) -> VideoInfo:
             within |= {_WITHIN[data.type] for data in side_data(frame) if data.type in _WITHIN}
             if opaque and first.alpha:
                 opaque = bool(frame.reformat(format="rgba").to_ndarray()[..., 3].min() == 255)
+            if by_packets:
+                stamps, durations = map(list, zip(*packet_times(path, file.stream.index), strict=True))
+                break
         file.check()
         if first is None:
             raise damaged(path, "none of its frames can be decoded")

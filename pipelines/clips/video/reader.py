@@ -211,6 +211,13 @@ def packet_sizes(path: Path, container: str) -> list[int]:
         return [packet.size for packet in file.demux(file.streams.video[0]) if packet.size]
 
 
+def packet_times(path: Path, stream: int) -> list[tuple[int, int]]:
+    """The time and the duration of every displayed packet of the stream with this index, in its ticks and in display order."""
+    with av.open(url(path), metadata_errors="replace") as file:
+        packets = (packet for packet in file.demux(file.streams[stream]) if packet.size and not packet.is_discard)
+        return sorted((packet.pts or 0, packet.duration or 0) for packet in packets)
+
+
 def side_data(frame: av.VideoFrame) -> Iterator[Any]:
     return iter(cast(Any, frame.side_data))
 

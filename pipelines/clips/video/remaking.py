@@ -14,6 +14,7 @@ import os
 import shutil
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import replace
 from fractions import Fraction
 from pathlib import Path
@@ -27,7 +28,7 @@ from pipelines.clips.video.comparison import compare
 from pipelines.clips.video.encoding import MUXERS, start_encoding
 from pipelines.clips.video.keeping import KeptFrames
 from pipelines.clips.video.planning import MOV, MP4, Plan
-from pipelines.clips.video.probing import VideoInfo
+from pipelines.clips.video.probing import VideoInfo, probe
 from pipelines.clips.video.process import Sink, capture, check_log, find_binary, url
 from pipelines.errors import VSRError
 
@@ -67,7 +68,7 @@ def remake(
     kept = KeptFrames(work / "frames")
     try:
         _open_work(work, planned, identity)
-        done = len(list(itertools.takewhile(Path.exists, parts)))
+        done = _intact_parts(parts, info.frames, notify)
         if resumed := min(kept.end(done * PART), info.frames):
             notify(f"resumes after frame {resumed} of {info.frames}, where an interrupted run ended")
         if not done:
@@ -111,6 +112,20 @@ def _open_work(work: Path, planned: Plan, identity: object) -> None:
         shutil.rmtree(work, ignore_errors=True)
         work.mkdir(parents=True)
         record.write_text(text)
+
+
+def _intact_parts(parts: Sequence[Path], frames: int, notify: Callable[[str], None]) -> int:
+    """The number of parts to resume after. They are decoded, because a crash of the machine may have damaged the last ones."""
+    found = list(itertools.takewhile(Path.exists, parts))
+    for index, part in enumerate(found):
+        if index and not index % 10:
+            notify(f"checked {index} of the {len(found)} parts of an interrupted run")
+        with suppress(VSRError):
+            if probe(part).frames == min(PART, frames - index * PART):
+                continue
+        notify(f"an interrupted run left a damaged part: restores again after frame {index * PART}")
+        return index
+    return len(found)
 
 
 def _encode_parts(

@@ -67,7 +67,7 @@ def test_a_network_of_whole_clips(monkeypatch: pytest.MonkeyPatch, window: int, 
     network = Whole()
     monkeypatch.setattr(measuring.networks, "load", lambda path: network)
     found = measure(Path("checkpoint"), clip(), Passes(window=window, overlap=1), "cpu")
-    timed, on_disk = network.passes[WARM_UP["cpu"] : WARM_UP["cpu"] + 3], network.passes[WARM_UP["cpu"] + 3 :]
+    timed, on_disk = network.passes[-3:], network.passes[WARM_UP["cpu"] : -3]
     assert network.passes[: WARM_UP["cpu"]] == [frames] * WARM_UP["cpu"] and timed == [frames] * 3
     assert found.frames == 3 * frames >= FRAMES["cpu"] and found.window == frames
     assert on_disk[0] == min(window, 30) and found.throughput > 0
@@ -111,7 +111,7 @@ def test_a_network_of_windows(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(measuring.networks, "load", lambda path: network)
     found = measure(Path("checkpoint"), clip(), Passes(window=100, overlap=10), "cpu")
     assert set(network.passes) == {5} and found.frames == 30
-    assert len(network.passes) == 30 * (WARM_UP["cpu"] + 1 + 1)  # to warm up, timed, and from disk to disk
+    assert len(network.passes) == 30 * (WARM_UP["cpu"] + 1 + 1)  # to warm up, from disk to disk, and timed
     assert found.delay_frames == 2 and found.delay == pytest.approx(2 / 25 + found.seconds_per_frame)
 
 

@@ -29,8 +29,8 @@ from pipelines.restoring.restore import Runner, can_mirror, neighbours, restore
 from pipelines.restoring.speed import PLAIN, accelerate, load_native
 from pipelines.results import Timing
 
-WARM_UP = {"cpu": 2, "cuda": 10}
-"""Untimed passes at the start, in which libraries choose their kernels and clocks rise."""
+WARM_UP = {"cpu": 1, "cuda": 10}
+"""Untimed passes at the start, in which libraries choose their kernels and clocks rise. `throughput` adds one before frames are timed."""
 
 FRAMES = {"cpu": 30, "cuda": 100}
 """Minimum number of timed frames."""
@@ -91,6 +91,7 @@ def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adapta
     frame_times(calls, device, 1)
     peak = memory.peak()  # the first pass only: later ones reuse memory that the allocator has kept
     frame_times(calls, device, WARM_UP[device] - 1)
+    from_disk = throughput(network, clip, passes, device, adaptation)
     times = frame_times(calls, device, PASSES if network.window is None else 1, SECONDS)
     learning = _adaptation_time(network, clip, window, adaptation, device) if adaptation else 0.0
     times = [seconds + learning for seconds in times]
@@ -101,7 +102,7 @@ def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adapta
         seconds_p95=float(np.percentile(times, 95)),
         seconds_p99=float(np.percentile(times, 99)),
         frames=len(times),
-        throughput=throughput(network, clip, passes, device, adaptation),
+        throughput=from_disk,
         delay=waited / clip.fps + per_frame * (network.output_frames(window) if network.lookahead is None else 1),
         delay_frames=waited,
         fps=clip.fps,

@@ -2,7 +2,7 @@
 
 `python -m benchmarks.film VIDEO [--weights FILE | --method basicvsr]`; without a file, parameters are random. Both restore the whole video
 once, so take one of some hundred frames. Memory holds its frames. They take turns, so a machine whose speed varies slows both alike.
-The time of `vsr restore` includes its start; that of the network does not.
+The time of `vsr restore` includes its start; that of the network does not. In the background, run it under `nohup`.
 """
 
 from __future__ import annotations
@@ -46,7 +46,9 @@ def main(video: Path, weights: Path | None, method: str) -> None:
             alone, whole = in_turns([bare.pid, command.pid])
         bare.join()
     if command.returncode or bare.exitcode:
-        raise VSRError(f"{video} was not restored: see the error above.")
+        raise VSRError(
+            f"`vsr restore` ended with status {command.returncode}, the network alone with {bare.exitcode}: run again."
+        )
     height, width = clip.size
     print(
         f"  {clip.count} frames of {width}x{height}, x{network.scale}: {clip.count / whole:.3f} frames/s from file to file, "

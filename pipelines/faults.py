@@ -10,7 +10,7 @@ import signal
 import sys
 import threading
 import time
-from _thread import interrupt_main, start_new_thread
+from _thread import start_new_thread
 from collections.abc import Iterator
 from contextlib import contextmanager
 from types import TracebackType
@@ -157,4 +157,4 @@ def _lost_signals_repeated() -> Iterator[None]:
 
 def _repeat(number: signal.Signals) -> None:
     time.sleep(0.01)  # until the main thread has left the method that dropped the exception
-    interrupt_main(number)
+    os.kill(os.getpid(), number)  # a real signal, which also ends a wait for input

@@ -10,7 +10,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -108,9 +107,14 @@ def test_a_signal_whose_exception_is_dropped_interrupts_all_the_same(
 
     before = signal.signal(number, handler)
     try:
-        with pytest.raises(SystemExit) as ended, translate_errors():
-            Interrupted()
-            time.sleep(10)
+        with subprocess.Popen(["sh", "-c", "sleep 10; echo late"], stdout=subprocess.PIPE) as writer:
+            assert writer.stdout
+            received = bytearray(4)
+            with pytest.raises(SystemExit) as ended, translate_errors():
+                Interrupted()
+                os.readv(writer.stdout.fileno(), [received])
+            writer.kill()
+        assert not any(received)  # it did not wait for the input
         assert ended.value.code == 128 + number
         assert len(capsys.readouterr().err.splitlines()) == 1  # nothing of the dropped exception
     finally:

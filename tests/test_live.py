@@ -9,6 +9,7 @@ import shlex
 import signal
 import subprocess
 import sys
+import tempfile
 import weakref
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -73,13 +74,6 @@ def by_ffmpeg(given_: bytes, *options: object) -> bytes:
     ).stdout
 
 
-class Pipe(io.TextIOWrapper):
-    """Replaces standard input or output."""
-
-    def __init__(self, data: bytes = b"") -> None:
-        super().__init__(io.BytesIO(data))
-
-
 class Piped:
     """Runs the command in this process, between pipes."""
 
@@ -87,11 +81,13 @@ class Piped:
         self._patch, self._capture = patch, capture
 
     def __call__(self, data: bytes, *words: object, out: io.TextIOWrapper | None = None) -> tuple[Done, bytes]:
-        target = out or Pipe()
+        target = out or io.TextIOWrapper(io.BytesIO())
         code: object = 0
-        with self._patch.context() as patch:
+        with self._patch.context() as patch, tempfile.TemporaryFile() as source:
+            source.write(data)
+            source.seek(0)
             patch.setattr(sys, "argv", ["vsr", "restore", *map(str, words)])
-            patch.setattr(sys, "stdin", Pipe(data))
+            patch.setattr(sys, "stdin", source)
             patch.setattr(sys, "stdout", target)
             try:
                 cli.main()
@@ -381,6 +377,16 @@ def test_live_until_ctrl_c() -> None:
     finally:
         process.kill()
         process.wait()
+
+
+def test_a_signal_that_does_not_end_the_read_is_noticed() -> None:
+    """`interrupt_main` leaves Python as a signal just before the read does."""
+    script = (
+        "import _thread, io, threading; from pipelines.cli.live import _Interruptible\n"
+        "threading.Timer(0.3, _thread.interrupt_main).start(); io.BufferedReader(_Interruptible(0)).readline()"
+    )
+    with subprocess.Popen([sys.executable, "-c", script], stdin=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+        assert process.wait(timeout=60) == -signal.SIGINT
 
 
 # ---------------------------------------------------------------- memory

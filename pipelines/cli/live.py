@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import io
 import os
+import select
 import sys
 import time
 from collections.abc import Callable
@@ -61,7 +63,8 @@ def restore(
     for stream, name in ((sys.stdin, "input"), (sys.stdout, "output")):
         if stream is None or stream.isatty():
             raise VSRError(f"standard {name} is a terminal: use a pipe, e.g. `ffmpeg … | vsr restore - - | ffmpeg …`.")
-    source = video.Stream(sys.stdin.buffer, "standard input", headerless, matrix)  # type: ignore[arg-type]  # checked above
+    stdin = io.BufferedReader(_Interruptible(sys.stdin.fileno(), closefd=False))
+    source = video.Stream(stdin, "standard input", headerless, matrix)  # type: ignore[arg-type]  # checked above
     header = source.header
     rate = f" at {float(header.fps):g} frames per second" if header.fps else ""
     typer.echo(f"{network.name}: {header.width}x{header.height}{rate}, {_delay(passes, header.fps)}", err=True)
@@ -83,6 +86,15 @@ def restore(
     typer.echo(f"{network.name}: {count} frames in {seconds:.1f} s, {count / seconds:.1f} per second", err=True)
     if source.fault:
         raise source.fault
+
+
+class _Interruptible(io.FileIO):
+    """A file that waits for data in short steps. A plain read would not notice a signal that came just before it, until data arrives."""
+
+    def readinto(self, buffer: Any) -> int:
+        while not select.select([self], [], [], 0.2)[0]:
+            pass
+        return super().readinto(buffer)
 
 
 def _delay(passes: Any, fps: Any) -> str:

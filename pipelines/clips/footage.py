@@ -17,6 +17,7 @@ from pipelines.atomic import atomic_folder
 from pipelines.clips import video
 from pipelines.clips.images import PICTURES, read_picture, write_png
 from pipelines.clips.layouts.clips import listed
+from pipelines.clips.read_ahead import read_ahead
 from pipelines.clips.readers import FRAMES_FPS, clip_folders, frame_files, probe_video, video_files
 from pipelines.clips.transparency import Alpha, grey_alpha
 from pipelines.errors import VSRError
@@ -93,8 +94,8 @@ class Footage:
 
     def _read(self, alpha: Alpha) -> Iterator[np.ndarray]:
         if self.kind == "frames":
-            return (read_picture(file, deep=self.deep, alpha=alpha) for file in self.files)
-        return video.decode(self.path, self.info, deep=self.deep, alpha=alpha)
+            return read_ahead(read_picture(file, deep=self.deep, alpha=alpha) for file in self.files)
+        return read_ahead(video.decode(self.path, self.info, deep=self.deep, alpha=alpha))
 
 
 @dataclass(frozen=True)

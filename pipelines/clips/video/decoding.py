@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Generator
 from fractions import Fraction
 from pathlib import Path
 
@@ -29,7 +29,9 @@ READABLE = frozenset(
 """Suffixes of the files that count as videos."""
 
 
-def decode(path: Path, info: VideoInfo | None = None, *, deep: bool = False, alpha: Alpha = "refuse") -> Iterator[np.ndarray]:
+def decode(
+    path: Path, info: VideoInfo | None = None, *, deep: bool = False, alpha: Alpha = "refuse"
+) -> Generator[np.ndarray, None, None]:
     """Yield all frames of a video: (H, W, 3) RGB, or (H, W, 4) RGBA to "keep" alpha.
 
     Frames are uint8, or uint16 of full scale if the file has more than 8 bits. Each is yielded once, whatever its time stamp, and

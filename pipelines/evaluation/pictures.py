@@ -71,7 +71,7 @@ class ClipPictures:
         """
         with tempfile.TemporaryDirectory(prefix="vsr-video-") as folder:
             path = Path(folder) / "clip.mp4"
-            video.encode(self._video, path, fps, preset="veryfast")
+            video.encode(self._video, path, fps)
             return path.read_bytes()
 
 

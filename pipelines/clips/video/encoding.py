@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any
 
 import ffmpeg
 import numpy as np
@@ -15,7 +15,7 @@ import numpy as np
 from pipelines.clips.video.decoding import matrix_of
 from pipelines.clips.video.frames import SCALE_MATRICES, SWSCALE, check_size, checked_frames, raw_format, raw_input
 from pipelines.clips.video.probing import HdrMetadata, VideoInfo
-from pipelines.clips.video.process import Sink, arguments_of, check_encoder, start_feeding, url
+from pipelines.clips.video.process import Sink, arguments_of, check_encoder, url
 from pipelines.errors import VSRError, unknown
 
 
@@ -44,8 +44,11 @@ class Codec:
 _MP4 = frozenset({".mp4", ".m4v", ".mov", ".mkv"})
 _YUV420 = ("yuv420p", "yuv420p10le")
 
+_X264 = {"preset": "faster", "refs": 1, "partitions": "i8x8", "subq": 2, "trellis": 0, "threads": 4}
+"""Half the work of the preset. At so low a rate factor, that hardly changes size or quality (docs/performance.md)."""
+
 CODECS: dict[str, Codec] = {
-    "h264": Codec("H.264", "libx264", {"preset": "faster", "threads": 4}, _YUV420, _MP4, (12, 51)),
+    "h264": Codec("H.264", "libx264", _X264, _YUV420, _MP4, (12, 51)),
     "hevc": Codec(
         "HEVC",
         "libx265",
@@ -202,13 +205,7 @@ def coding(
     return Coding(name, factor, deep, matrix, info.primaries, info.transfer, levels, info.hdr, alpha=alpha)
 
 
-def encode(
-    frames: Iterable[np.ndarray],
-    path: Path,
-    fps: Fraction | float,
-    how: Coding = UNTAGGED,
-    preset: Literal["veryfast"] | None = None,
-) -> None:
+def encode(frames: Iterable[np.ndarray], path: Path, fps: Fraction | float, how: Coding = UNTAGGED) -> None:
     """Write frames as a video without sound. The file appears only when it is complete.
 
     The same frames give the same bytes.
@@ -219,7 +216,6 @@ def encode(
         path: the file; its suffix selects the container, and an existing file is replaced.
         fps: frames per second.
         how: see `coding`.
-        preset: an x264 preset instead of the codec's own.
 
     Raises:
         VSRError: there are no frames, their sizes differ or are odd, the container is unknown, the encoder is missing, or the
@@ -235,7 +231,7 @@ def encode(
     path.parent.mkdir(parents=True, exist_ok=True)
     partial = path.with_name(f".{path.stem}.{os.getpid()}.partial{path.suffix}")
     try:
-        start_encoding(frames, partial, fps, how, path.name, **({"preset": preset} if preset else {}))[1].finish()
+        start_encoding(frames, partial, fps, how, path.name)[1].finish()
         os.replace(partial, path)
     finally:
         partial.unlink(missing_ok=True)
@@ -280,7 +276,9 @@ def start_encoding(
     if hdr := _hdr_option(how):
         key, value = hdr
         options[key] = ":".join(part for part in (options.get(key), value) if part)
-    return start_feeding(arguments_of(ffmpeg.output(picture, url(path), **options)), checked, str(path.with_name(title)))
+    sink = Sink(arguments_of(ffmpeg.output(picture, url(path), **options)), str(path.with_name(title)))
+    sink.lower_priority()
+    return sink.write_all(checked), sink
 
 
 def _hdr_option(how: Coding) -> tuple[str, str] | None:

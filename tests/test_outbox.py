@@ -78,8 +78,9 @@ class Deaf:
     asked: int = 0
     heard: list[tuple[str, int, Any]] = field(default_factory=list)
 
-    def metrics(self, step: int, values: dict[str, float]) -> None:
-        self._hear("metrics", step, values)
+    def curves(self, points: dict[int, dict[str, float]]) -> None:
+        for step, values in points.items():
+            self._hear("curves", step, values)
 
     def images(self, step: int, images: dict[str, np.ndarray]) -> None:
         self._hear("images", step, images)
@@ -97,17 +98,17 @@ def test_what_waits_is_sent_first_and_silence_is_not_asked_often(tmp_path: Path,
     tracker, said = Deaf(), list[str]()
     box = Outbox(tracker, tmp_path / "unsent", said.append)
     for step in range(12):
-        box.metrics(step, {"loss": float(step)})
+        box.curves({step: {"loss": float(step)}})
     assert tracker.asked == 1 and len(said) == 1
     # Another process goes on, as after a kill.
     again = Outbox(tracker, tmp_path / "unsent", said.append)
     again.images(12, {"x": np.zeros((1, 1, 3), np.uint8)})
     assert tracker.asked == 2
     tracker.answers = True
-    again.metrics(13, {"loss": 13.0})
+    again.curves({13: {"loss": 13.0}})
     assert not tracker.heard
     now[0] += outbox.RETRY_SECONDS + 1
-    again.metrics(14, {"loss": 14.0})
+    again.curves({14: {"loss": 14.0}})
     assert [step for _, step, _ in tracker.heard] == list(range(15)) and tracker.heard[12][0] == "images"
     assert said[-1] == "MLflow answers again: sent 14 stored metrics and images"
     assert not list((tmp_path / "unsent").iterdir())

@@ -84,9 +84,9 @@ class FileTracker:
 
     path: Path
 
-    def metrics(self, step: int, values: dict[str, float]) -> None:
+    def curves(self, points: dict[int, dict[str, float]]) -> None:
         with self.path.open("a") as file:
-            file.write(f"{step} {','.join(sorted(values))}\n")
+            file.writelines(f"{step} {','.join(sorted(values))}\n" for step, values in points.items())
 
     def images(self, step: int, images: dict[str, np.ndarray]) -> None:
         with self.path.open("a") as file:

@@ -421,11 +421,11 @@ def test_spynet_learns(hr: Store, truth: Store) -> None:
 
 def test_progress_is_printed_and_tracked() -> None:
     lines: list[str] = []
-    points: list[tuple[int, dict[str, float]]] = []
+    sent: list[dict[int, dict[str, float]]] = []
 
     class Kept:
-        def metrics(self, step: int, values: dict[str, float]) -> None:
-            points.append((step, values))
+        def curves(self, points: dict[int, dict[str, float]]) -> None:
+            sent.append(points)
 
         def images(self, step: int, images: dict[str, np.ndarray]) -> None:
             assert step == 2 and set(images) == {"x"}
@@ -434,13 +434,9 @@ def test_progress_is_printed_and_tracked() -> None:
     progress.log(1, {"loss": 3.0, "discriminator/loss/real": 5.0, "rate": 2.0, "waiting": 0.5})
     progress.log(2, {"loss": 1.0, "discriminator/loss/real": 7.0, "rate": 1.0, "waiting": 0.5})
     progress.validated(2, {"psnr": 30.0}, {"x": np.zeros((1, 1, 3), np.uint8)})
-    progress.log(400, {"loss": 0.5, "waiting": 0.0})
-    assert (
-        points[0][0] == 2
-        and points[0][1]["loss"] == 2.0
-        and points[0][1]["discriminator/loss/real"] == 6.0
-        and points[0][1]["rate"] == 1.0
-        and points[0][1]["waiting"] == pytest.approx(0.5)
-    )
-    assert points[1] == (2, {"validation/psnr": 30.0})
+    for step in 398, 399, 400:
+        progress.log(step, {"loss": 0.5, "waiting": 0.0})
+    assert [[*points] for points in sent] == [[2], [398, 400]]
+    expected = {"loss": 2.0, "discriminator/loss/real": 6.0, "rate": 1.0, "waiting": pytest.approx(0.5), "validation/psnr": 30.0}
+    assert {name: sent[0][2][name] for name in expected} == expected
     assert lines == [lines[-1]] and lines[-1].startswith("step 400/400  loss 0.50000  psnr 30.000")

@@ -8,7 +8,7 @@ from typing import Protocol
 
 import numpy as np
 
-from pipelines.monitoring import Images, Metrics
+from pipelines.monitoring import Images, Metrics, Points
 
 _INTERVAL = 5.0
 """Seconds between lines."""
@@ -21,8 +21,8 @@ _MAX_OFFSET = 50.0
 class Tracker(Protocol):
     """Stores the curves and images of a run. Must be picklable, because it is sent to the worker that calls it."""
 
-    def metrics(self, step: int, values: dict[str, float]) -> None:
-        """Log values after `step` steps, by name."""
+    def curves(self, points: Points) -> None:
+        """Log points of curves."""
         ...
 
     def images(self, step: int, images: dict[str, np.ndarray]) -> None:
@@ -32,7 +32,8 @@ class Tracker(Protocol):
 
 class TrainingLog:
     """Callbacks for `fit` that print a line every few seconds and log about 200 points of each curve. Points of losses are means over the
-    steps since the last point, those of `waiting` over their time.
+    steps since the last point, those of `waiting` over their time. They are sent with every line and validation, so before each checkpoint:
+    a request can take as long as a step.
 
     Args:
         iterations: steps of the whole run.
@@ -44,6 +45,7 @@ class TrainingLog:
         self._iterations, self._say, self._tracker = iterations, say, tracker
         self._interval = max(1, iterations // _POINTS)
         self._losses: dict[str, list[float]] = {}
+        self._unsent: Points = {}
         self._validated: Metrics = {}
         self._steps = 0
         self._warned = False
@@ -74,20 +76,25 @@ class TrainingLog:
             self._losses.clear()
             times = {"steps_per_second": self._steps / self._seconds, "waiting": self._waited / self._since_point}
             self._since_point = self._waited = 0.0
-            if self._tracker is not None:
-                self._tracker.metrics(step, {**metrics, **means, **times})
+            self._unsent[step] = {**metrics, **means, **times}
         if now - self._last_line >= _INTERVAL or step == self._iterations:
             self._last_line = now
+            self._send()
             self._say(self._line(step, metrics))
 
     def validated(self, step: int, metrics: Metrics, images: Images) -> None:
         """The callback `on_validate`. Excludes the time of the validation from the steps per second."""
         self._validated = metrics
-        if self._tracker is not None:
-            self._tracker.metrics(step, {f"validation/{name}": value for name, value in metrics.items()})
-            if images:
-                self._tracker.images(step, images)
+        self._unsent.setdefault(step, {}).update({f"validation/{name}": value for name, value in metrics.items()})
+        self._send()
+        if self._tracker is not None and images:
+            self._tracker.images(step, images)
         self._last_step = time.monotonic()
+
+    def _send(self) -> None:
+        points, self._unsent = self._unsent, {}
+        if self._tracker is not None and points:
+            self._tracker.curves(points)
 
     def _line(self, step: int, metrics: Metrics) -> str:
         speed = self._steps / self._seconds

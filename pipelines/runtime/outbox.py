@@ -13,9 +13,10 @@ import numpy as np
 
 from pipelines.atomic import write
 from pipelines.errors import VSRError
+from pipelines.monitoring import Points
 from pipelines.monitoring.progress import Tracker
 
-Kind = Literal["metrics", "images"]
+Kind = Literal["curves", "images"]
 RETRY_SECONDS = 60.0
 """Pause after a failed request, but at least ten times its duration, so that a training hardly waits for the server."""
 
@@ -35,9 +36,9 @@ class Outbox:
     say: Callable[[str], None] = print
     _retry_at: float | None = None
 
-    def metrics(self, step: int, values: dict[str, float]) -> None:
+    def curves(self, points: Points) -> None:
         """See `Tracker`."""
-        self._send("metrics", step, values)
+        self._send("curves", points)
 
     def images(self, step: int, images: dict[str, np.ndarray]) -> None:
         """See `Tracker`."""
@@ -58,32 +59,32 @@ class Outbox:
         if stored:
             self.say(f"MLflow answers again: sent {stored} stored metrics and images")
 
-    def _send(self, kind: Kind, step: int, values: dict[str, Any]) -> None:
+    def _send(self, kind: Kind, *arguments: Any) -> None:
         began = time.monotonic()
         if self._retry_at is not None and began < self._retry_at:
-            return self._store(kind, step, values)
+            return self._store(kind, arguments)
         try:
             self.flush()
-            getattr(self.tracker, kind)(step, values)
+            getattr(self.tracker, kind)(*arguments)
             self._retry_at = None
         except VSRError as error:
             if self._retry_at is None:
                 self.say(f"metrics and images are stored until MLflow answers: {error}")
             now = time.monotonic()
             self._retry_at = now + max(RETRY_SECONDS, 10 * (now - began))
-            self._store(kind, step, values)
+            self._store(kind, arguments)
 
     def _send_stored(self) -> None:
         for path in self._stored():
-            kind, step, values = pickle.loads(path.read_bytes())
-            getattr(self.tracker, kind)(step, values)
+            kind, *arguments = pickle.loads(path.read_bytes())
+            getattr(self.tracker, kind)(*arguments)
             path.unlink()
 
-    def _store(self, kind: Kind, step: int, values: dict[str, Any]) -> None:
+    def _store(self, kind: Kind, arguments: tuple[Any, ...]) -> None:
         self.folder.mkdir(parents=True, exist_ok=True)
         stored = self._stored()
         number = int(stored[-1].stem) + 1 if stored else 0
-        write(self.folder / f"{number:08}.pkl", pickle.dumps((kind, step, values)))
+        write(self.folder / f"{number:08}.pkl", pickle.dumps((kind, *arguments)))
 
     def _stored(self) -> list[Path]:
         return sorted(self.folder.glob("*.pkl"))

@@ -32,7 +32,7 @@ from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from pipelines.computing import keep_freed_memory
 from pipelines.errors import VSRError, mistake
-from pipelines.monitoring import Images, Metrics
+from pipelines.monitoring import Images, Points
 from pipelines.monitoring.progress import Tracker, TrainingLog
 from pipelines.params import Schedule
 from pipelines.runtime.checkpoint_copies import copying
@@ -298,18 +298,18 @@ class _DriverTracker:
     driver: Driver
     outbox: Outbox
 
-    def metrics(self, step: int, values: Metrics) -> None:
+    def curves(self, points: Points) -> None:
         """See `Tracker`."""
-        self.outbox = self.driver.call(_forward, self.outbox, "metrics", step, values)
+        self.outbox = self.driver.call(_forward, self.outbox, "curves", points)
 
     def images(self, step: int, images: Images) -> None:
         """See `Tracker`."""
         self.outbox = self.driver.call(_forward, self.outbox, "images", step, images)
 
 
-def _forward(outbox: Outbox, kind: str, step: int, values: Any) -> Outbox:
+def _forward(outbox: Outbox, kind: str, *arguments: Any) -> Outbox:
     """Pass values to an outbox and return it, since it remembers when to try the tracker again."""
-    getattr(outbox, kind)(step, values)
+    getattr(outbox, kind)(*arguments)
     return outbox
 
 

@@ -132,7 +132,7 @@ def fit(
     state = resume
     updates = _Updates(task, schedule.precision, device, world)
     for step, batch, waited in _prefetched(task, range(start, schedule.iterations), indices, device):
-        torch.manual_seed(int(np.random.SeedSequence([schedule.seed % 2**64, step, rank]).generate_state(1)[0]))
+        _seed(int(np.random.SeedSequence([schedule.seed % 2**64, step, rank]).generate_state(1)[0]), device)
         began = time.monotonic()
         metrics = updates.run(step, batch)
         if on_log is not None:
@@ -187,6 +187,13 @@ class _Updates:
         # DistributedDataParallel exchanges the gradients of those parameters that require them when it is created.
         loss = _Loss(self._task, learner)
         return DistributedDataParallel(loss, broadcast_buffers=False) if self._world > 1 else loss
+
+
+def _seed(seed: int, device: torch.device) -> None:
+    """`torch.manual_seed`, which formats a traceback for every kind of device that is not in use, in two milliseconds."""
+    torch.default_generator.manual_seed(seed)
+    if device.type == "cuda":
+        torch.cuda.manual_seed_all(seed)
 
 
 def _indices_of_rank(batch: int, rank: int, world: int) -> range:

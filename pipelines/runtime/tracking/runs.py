@@ -76,7 +76,11 @@ class Run:
         return cls(store, run.info.run_id)
 
     def metrics(self, step: int, values: Mapping[str, float]) -> None:
-        """Log the value of each metric at a step, unless the metric has reached that step already.
+        """Log the value of each metric at one step, see `curves`."""
+        self.curves({step: values})
+
+    def curves(self, points: Mapping[int, Mapping[str, float]]) -> None:
+        """Log the values of metrics by step and name, except at steps that a metric has reached already.
 
         An infinite PSNR is logged as 100 dB, any other infinity as NaN.
 
@@ -88,13 +92,14 @@ class Run:
         now = int(time.time() * 1000)
         with self._connect() as client:
             reached = {point.key: point.step for point in client.get_run(self.id).data.to_proto().metrics}
-            points = [
+            new = [
                 Metric(valid_key(key), finite(key, value), now, step)
+                for step, values in points.items()
                 for key, value in values.items()
                 if reached.get(valid_key(key), -1) < step
             ]
-            for first in range(0, len(points), 1000):
-                client.log_batch(self.id, metrics=points[first : first + 1000])
+            for first in range(0, len(new), 1000):
+                client.log_batch(self.id, metrics=new[first : first + 1000])
 
     def update(self, values: Mapping[str, float]) -> None:
         """Log metrics that have no steps, such as a cost. If one has changed, they are logged again at the next step.

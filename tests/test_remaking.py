@@ -12,12 +12,11 @@ from pathlib import Path
 
 import av
 import numpy as np
-import psutil
 import pytest
 from films import remade
 
 from pipelines.clips import video
-from pipelines.clips.video import keeping, process, remaking
+from pipelines.clips.video import keeping, remaking
 from pipelines.errors import VSRError
 
 
@@ -150,15 +149,3 @@ def test_signals_leave_finished_parts_alone(
     done = subprocess.run(words, capture_output=True, start_new_session=True)
     assert done.returncode == 128 + number, done.stderr.decode()
     assert sorted(tmp_path.rglob("*")) == [tmp_path / ".out.mp4.parts" / name for name in left]
-
-
-def test_the_encoder_has_a_lower_priority(tmp_path: Path) -> None:
-    found: set[int] = set()
-
-    def frames() -> Iterator[np.ndarray]:
-        for _ in range(3):
-            yield np.zeros((16, 16, 3), np.uint8)
-            found.update(child.nice() for child in psutil.Process().children() if str(tmp_path) in " ".join(child.cmdline()))
-
-    video.encode(frames(), tmp_path / "out.mp4", 25)
-    assert found == {min(19, psutil.Process().nice() + process.NICENESS)}

@@ -15,7 +15,7 @@ import numpy as np
 from pipelines.clips.video.decoding import matrix_of
 from pipelines.clips.video.frames import SCALE_MATRICES, SWSCALE, check_size, checked_frames, raw_format, raw_input
 from pipelines.clips.video.probing import HdrMetadata, VideoInfo
-from pipelines.clips.video.process import Sink, arguments_of, check_encoder, url
+from pipelines.clips.video.process import Sink, arguments_of, check_encoder, start_feeding, url
 from pipelines.errors import VSRError, unknown
 
 
@@ -276,9 +276,7 @@ def start_encoding(
     if hdr := _hdr_option(how):
         key, value = hdr
         options[key] = ":".join(part for part in (options.get(key), value) if part)
-    sink = Sink(arguments_of(ffmpeg.output(picture, url(path), **options)), str(path.with_name(title)))
-    sink.lower_priority()
-    return sink.write_all(checked), sink
+    return start_feeding(arguments_of(ffmpeg.output(picture, url(path), **options)), checked, str(path.with_name(title)))
 
 
 def _hdr_option(how: Coding) -> tuple[str, str] | None:

@@ -30,9 +30,6 @@ DAMAGE = re.compile(r"^\[.*(?:ended prematurely|corrupt|partial file|moov atom n
 WAITING = 2**27
 """Bytes of frames that may wait for ffmpeg. A network that restores many frames at once can then go on while they are encoded."""
 
-NICENESS = 10
-"""Of an encoder, relative to this process. Each of its threads still gets a tenth of a busy core."""
-
 SINGLE_THREAD = {"threads": 1}
 """For decoders and encoders of streams: with more threads they hold frames back."""
 
@@ -178,34 +175,6 @@ class Sink:
             return False
         return True
 
-    def write_all(self, frames: Iterable[np.ndarray]) -> int:
-        """Send frames and close the stream; returns their number. ffmpeg may still be busy with the last ones: call `finish`.
-
-        A thread writes the frames while the next ones are made, so they must not share memory.
-        """
-        count = 0
-        with ThreadPoolExecutor(1, thread_name_prefix="frames") as pool:
-            waiting: deque[Future[bool]] = deque()
-            try:
-                for frame in frames:
-                    while waiting and (waiting[0].done() or len(waiting) * frame.nbytes >= WAITING):
-                        if not waiting.popleft().result():
-                            return count
-                    waiting.append(pool.submit(self.write, frame))
-                    count += 1
-                for written in waiting:
-                    written.result()  # raises what the thread met
-            except BaseException:
-                self.close()
-                raise
-        self.end()
-        return count
-
-    def lower_priority(self) -> None:
-        """Let ffmpeg work where the maker of the frames leaves a core idle, instead of holding up one of its threads, for which the others
-        then wait. Call this before the first frame: ffmpeg's later threads inherit it."""
-        os.setpriority(os.PRIO_PROCESS, self._process.pid, os.getpriority(os.PRIO_PROCESS, 0) + NICENESS)
-
     def end(self) -> None:
         """Close the stream. ffmpeg goes on with the frames that it still has."""
         with contextlib.suppress(BrokenPipeError):
@@ -267,10 +236,35 @@ def _stop(process: subprocess.Popen[bytes], log: Callable[[], str]) -> None:
 
 def feed(arguments: Sequence[str], frames: Iterable[np.ndarray], target: str, folder: Path | None = None) -> int:
     """Run ffmpeg on raw frames and return their number. For the arguments and errors, see `Sink`."""
-    sink = Sink(arguments, target, folder)
-    count = sink.write_all(frames)
+    count, sink = start_feeding(arguments, frames, target, folder)
     sink.finish()
     return count
+
+
+def start_feeding(
+    arguments: Sequence[str], frames: Iterable[np.ndarray], target: str, folder: Path | None = None
+) -> tuple[int, Sink]:
+    """Like `feed`, but returns when ffmpeg has all frames and may still be busy with the last ones: call `finish` of the sink.
+
+    A thread writes the frames while the next ones are made, so they must not share memory.
+    """
+    count, sink = 0, Sink(arguments, target, folder)
+    with ThreadPoolExecutor(1, thread_name_prefix="frames") as pool:
+        waiting: deque[Future[bool]] = deque()
+        try:
+            for frame in frames:
+                while waiting and (waiting[0].done() or len(waiting) * frame.nbytes >= WAITING):
+                    if not waiting.popleft().result():
+                        return count, sink
+                waiting.append(pool.submit(sink.write, frame))
+                count += 1
+            for written in waiting:
+                written.result()  # raises what the thread met
+        except BaseException:
+            sink.close()
+            raise
+    sink.end()
+    return count, sink
 
 
 # ---------------------------------------------------------------- its errors

@@ -1,8 +1,9 @@
-"""`vsr restore` from file to file, compared with its network alone on decoded frames.
+"""`vsr restore` from file to file, compared with its network alone, called on the same passes as tensors.
 
 `python -m benchmarks.film VIDEO [--weights FILE | --method basicvsr]`; without a file, parameters are random. Both restore the whole video
 once, so take one of some hundred frames. Memory holds its frames. They take turns, so a machine whose speed varies slows both alike.
-The time of `vsr restore` includes its start; that of the network does not. In the background, run it under `nohup`.
+The time of `vsr restore` includes its start; that of the network does not. `vsr restore` also decodes, rounds and encodes
+frames, but estimates the flow that two passes share only once. In the background, run it under `nohup`.
 """
 
 from __future__ import annotations
@@ -16,13 +17,16 @@ import tempfile
 from multiprocessing.synchronize import Event
 from pathlib import Path
 
+import torch
+
 import models
 from benchmarks import restoring
 from benchmarks.timing import in_turns
 from pipelines.clips import footage
+from pipelines.clips.levels import to_tensor
 from pipelines.errors import VSRError
-from pipelines.restoring.restore import restore
-from pipelines.restoring.speed import load_native
+from pipelines.restoring.restore import Runner, windows
+from pipelines.restoring.speed import PLAIN, accelerate
 
 
 def main(video: Path, weights: Path | None, method: str) -> None:
@@ -33,6 +37,8 @@ def main(video: Path, weights: Path | None, method: str) -> None:
     """
     (clip,) = footage.open_source(video).values()
     network = restoring.network(method, weights)
+    if not network.skips or network.priors:
+        raise VSRError(f"{network.name} is not a recurrent network without priors: choose one like basicvsr.")
     with tempfile.TemporaryDirectory() as folder:
         file, spawning = Path(folder, "network.safetensors"), multiprocessing.get_context("spawn")
         models.save(network, file)
@@ -59,12 +65,12 @@ def main(video: Path, weights: Path | None, method: str) -> None:
 def _network_alone(video: Path, weights: Path, ready: Event) -> None:
     try:
         (clip,) = footage.open_source(video).values()
-        frames, network = list(clip.frames()), models.load(weights)
-        load_native()
+        frames, network = list(to_tensor(list(clip.frames()))), accelerate(models.load(weights), PLAIN)
     finally:
         ready.set()
-    for _ in restore(network, frames, window=30, overlap=5, device="cpu"):
-        pass
+    runner = Runner(network, torch.device("cpu"), PLAIN, mirrored=False)
+    for inputs, first, last in windows(frames, window=30, overlap=5):
+        runner.forward(torch.stack(inputs)[None], {}, None, range(first, last))
     os._exit(0)  # the interpreter's teardown is not the network's time
 
 

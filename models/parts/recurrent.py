@@ -10,6 +10,7 @@ from torch import Tensor, nn
 from models.parts.blocks import SubPixelNetwork, run_in_batches
 from models.parts.priors import FLOW_CHANNELS, check_prior
 from models.parts.registry import unknown_name
+from models.parts.shared_flow import estimate_once
 from models.spynet import SPyNet
 
 FLOWS = ("own", "dis", "given")
@@ -79,8 +80,10 @@ class RecurrentFeatures(nn.Module):
         if frames == 1:
             empty = clip.new_zeros(count, 0, 2, height, width)
             return empty, empty
-        if hasattr(self, "dis"):
-            return self.dis(clip)
+        return estimate_once(self.dis if hasattr(self, "dis") else self._spynet_flows, clip)
+
+    def _spynet_flows(self, clip: Tensor) -> tuple[Tensor, Tensor]:
+        count, frames, _, height, width = clip.shape
         earlier, later = clip[:, :-1].flatten(0, 1), clip[:, 1:].flatten(0, 1)
         flows = run_in_batches(self.spynet, torch.cat([earlier, later]), torch.cat([later, earlier]))
         to_next, to_previous = flows.view(2, count, frames - 1, 2, height, width)

@@ -2,7 +2,7 @@
 
 A clip of at most `window` frames is restored in one pass, as recurrent networks are evaluated in the literature. A longer one is restored in
 passes of `window` frames. At each inner edge a pass drops `overlap` frames, which its neighbour restores with more context. Memory does not
-grow with the clip.
+grow with the clip. The flow of frames that two passes share is estimated once.
 
 - A network that restores the middle frame of a window gets the window around each frame (`neighbours`) within its pass.
 - A network that interpolates frames restores each frame with the ones that follow it, so passes drop at least one frame at inner edges.
@@ -28,6 +28,7 @@ from torch import Tensor
 
 from models import Network
 from models.parts.online import OnlineNetwork, State
+from models.parts.shared_flow import SharedFlow
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.errors import VSRError
 from pipelines.priors import kinds
@@ -207,6 +208,7 @@ class Runner:
     device: torch.device
     speed: Speed
     mirrored: bool
+    shared_flow: SharedFlow = field(default_factory=SharedFlow)
 
     def outputs(self, inputs: Sequence[Input], first: int, last: int) -> range:
         """The indices, among the restored frames of a pass, of those for its LR frames `first` to `last` (excluded). They include the
@@ -220,7 +222,9 @@ class Runner:
         priors = {name: torch.from_numpy(np.stack([planes[name] for _, planes in inputs]))[None] for name in inputs[0][1]}
         priors = {name: prior.to(self.device) for name, prior in priors.items()}
         if self.network.window is None:
-            yield from self.forward(clip, priors, size, self.outputs(inputs, first, last))[0]
+            with self.shared_flow.around(2 * first, 2 * (len(inputs) - last)):
+                restored = self.forward(clip, priors, size, self.outputs(inputs, first, last))
+            yield from restored[0]
         else:
             for t in range(first, last):
                 around = neighbours(t, self.network.window, clip.shape[1])

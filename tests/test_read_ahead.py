@@ -17,7 +17,7 @@ from pipelines.errors import VSRError
 
 @pytest.mark.parametrize("size, ahead", [(1, MAX_FRAMES), (MAX_BYTES // 4, 4), (2 * MAX_BYTES, 1)])
 def test_frames_are_read_while_the_first_is_worked_on(size: int, ahead: int) -> None:
-    threads, full, closed = [], threading.Event(), []
+    threads, full, closed = [], threading.Event(), threading.Event()
 
     def frames() -> Generator[np.ndarray, None, None]:
         try:
@@ -27,12 +27,12 @@ def test_frames_are_read_while_the_first_is_worked_on(size: int, ahead: int) -> 
                     full.set()
                 yield np.broadcast_to(np.uint8(index), size)
         finally:
-            closed.append(threading.get_ident())
+            closed.set()
 
     reading = read_ahead(frames())
     assert next(reading)[0] == 0 and full.wait(60)
     del reading
-    assert threads == closed * (1 + ahead) and closed != [threading.get_ident()]
+    assert closed.is_set() and len(threads) == 1 + ahead and threading.get_ident() not in threads
 
 
 def test_an_error_follows_the_frames_before_it() -> None:

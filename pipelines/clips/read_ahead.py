@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Generator, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing
 
 import numpy as np
 
@@ -14,11 +14,8 @@ MAX_FRAMES, MAX_BYTES = 32, 2**26
 
 
 def read_ahead(frames: Generator[np.ndarray, None, None]) -> Iterator[np.ndarray]:
-    """The same frames. An error of the generator is raised after the frames before it.
-
-    The generator runs and is closed in a single thread, because PyAV keeps a log for each thread.
-    """
-    with ThreadPoolExecutor(1, thread_name_prefix="reading") as thread:
+    """The same frames. An error of the generator is raised after the frames before it."""
+    with closing(frames), ThreadPoolExecutor(1, thread_name_prefix="reading") as thread:
         upcoming = deque([thread.submit(next, frames, None)])
         try:
             while (frame := upcoming.popleft().result()) is not None:
@@ -28,5 +25,3 @@ def read_ahead(frames: Generator[np.ndarray, None, None]) -> Iterator[np.ndarray
         finally:
             for each in upcoming:
                 each.cancel()
-            with suppress(RuntimeError):  # the interpreter is exiting, and the thread has ended
-                thread.submit(frames.close)

@@ -26,6 +26,9 @@ from models.parts.registry import Network, create, names, network_class, unknown
 METADATA = "vsr"
 """The only metadata key. The order of several keys in the file would differ from run to run."""
 
+VERSION = 2
+"""Of the format of this project's files, which state it as `version` beside the name and options."""
+
 WRAPPERS = (
     *("params_ema", "params-ema", "generator_ema", "net_g_ema", "model_ema", "ema_model", "state_dict_ema", "ema"),
     *("params", "state_dict", "model_state_dict", "generator", "net_g", "netG", "model", "net", "weights", "module", "_orig_mod"),
@@ -67,7 +70,7 @@ def save(network: Network, path: Path | str) -> None:
     """
     path = Path(path)
     path.parent.mkdir(parents=True, exist_ok=True)
-    identity = json.dumps({"network": network.name, "options": network.options}, sort_keys=True)
+    identity = json.dumps({"network": network.name, "options": network.options, "version": VERSION}, sort_keys=True)
     state = {key: value.detach().cpu().contiguous() for key, value in network.state_dict().items()}
     partial = path.with_name(f".{path.name}.partial")
     # `save_file` would create a file that only its owner can read.
@@ -84,7 +87,7 @@ def load(path: Path | str, expect: str | None = None) -> Network:
         expect: the required network, or None for any.
 
     Raises:
-        ValueError: the file is missing or damaged, or it belongs to another network than `expect` or to an unknown one.
+        ValueError: the file is missing, damaged or of a newer format, or it belongs to another network than `expect` or to an unknown one.
     """
     path = Path(path)
     if expect is not None and expect not in names():
@@ -143,8 +146,7 @@ def _read(path: Path) -> tuple[Any, tuple[str, dict[str, Any]] | None]:
             raise ValueError(f"{path} cannot be read as safetensors ({error}): download it again.") from error
         if METADATA not in metadata:
             return state, None
-        identity = json.loads(metadata[METADATA])
-        return state, (identity["network"], identity["options"])
+        return state, _identity(json.loads(metadata[METADATA]), path)
     try:
         return torch.load(path, map_location="cpu", weights_only=True), None
     except pickle.UnpicklingError as error:
@@ -154,6 +156,20 @@ def _read(path: Path) -> tuple[Any, tuple[str, dict[str, Any]] | None]:
     except Exception as error:  # torch raises many different errors for files that are no checkpoints
         reason = str(error).strip().split("\n")[0].split(". ")[0] or type(error).__name__
         raise ValueError(f"{path} cannot be read as a PyTorch checkpoint ({reason}): download it again.") from error
+
+
+def _identity(stored: Mapping[str, Any], path: Path) -> tuple[str, dict[str, Any]]:
+    """The name and options of the network in a file of this project, from its metadata."""
+    version = stored.get("version")
+    if version is not None and version not in range(1, VERSION + 1):
+        # The sentence of `pipelines.errors.check_version`, which this package cannot import.
+        raise ValueError(
+            f"the network {path} has format version {version!r}, and this vsr reads up to version {VERSION}: upgrade vsr."
+        )
+    name, options = stored["network"], stored["options"]
+    if version is None and name in ("basicvsr_lte", "basicvsr_plusplus_lte"):
+        options = {"clip_cell": False, **options}  # version 1 had no such option, and did not clip
+    return name, options
 
 
 def _tensors(content: Any) -> dict[str, Tensor]:

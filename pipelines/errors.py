@@ -28,6 +28,22 @@ def unknown(kind: str, name: str, known: Iterable[str]) -> VSRError:
     return VSRError(f"unknown {kind} {name!r}: {hint} Known: {', '.join(listed) or 'none'}.")
 
 
+def check_version(what: str, where: object, found: object, known: int) -> None:
+    """Check that a stored file is not of a newer format than this release reads.
+
+    Args:
+        what: the kind of file, e.g. `clip store`.
+        where: its path.
+        found: the version that it states; None if it states none, as the files of the first releases.
+        known: the newest version that the caller reads.
+
+    Raises:
+        VSRError: it is newer.
+    """
+    if found is not None and found not in range(1, known + 1):
+        raise VSRError(f"the {what} {where} has format version {found!r}, and this vsr reads up to version {known}: upgrade vsr.")
+
+
 def mistake(error: Exception, traceback: str) -> str:
     """An error in the code in one line, with the last line of its traceback outside of installed packages, if there is one:
     `IndexError: tuple index out of range (models/x.py, line 7)`."""

@@ -8,6 +8,8 @@
 | | `samples/<clip>/` | pictures and a video of the clip, see `pipelines/evaluation/pictures.py` |
 | `results/<method>/<corpus>/_measured` | `cost.json` | `Cost` |
 | | `timing.json` | `Timing`, which differs from run to run |
+
+Version 1 had no `_measured`: the cost was a part of `metrics.json`, and `timing.json` lay beside it.
 """
 
 from __future__ import annotations
@@ -23,10 +25,13 @@ import pyarrow.parquet as pq
 from pydantic import BaseModel, ConfigDict, FiniteFloat, ValidationError, model_validator
 
 from pipelines.atomic import atomic_folder, file_name
-from pipelines.errors import VSRError
+from pipelines.errors import VSRError, check_version
 
 if TYPE_CHECKING:
     import pandas as pd
+
+VERSION = 2
+"""Of the format of the JSON files, which state it as `version`."""
 
 METRICS = "metrics.json"
 VALUES = "frames.parquet"
@@ -156,21 +161,24 @@ class Cost(Record):
 
 
 class Timing(Record):
-    """The speed and memory of a network, measured while nothing else of this project runs."""
+    """The speed and memory of a network, measured while nothing else of this project runs.
+
+    Version 1 timed a network while it was scored. It has None for the percentiles, `frames`, `throughput`, the delays and `fps`.
+    """
 
     seconds_per_frame: FiniteFloat
     """Median time of the network alone. `seconds_p95` and `seconds_p99` are percentiles of the same times."""
-    seconds_p95: FiniteFloat
-    seconds_p99: FiniteFloat
-    frames: int
+    seconds_p95: FiniteFloat | None
+    seconds_p99: FiniteFloat | None
+    frames: int | None
     """Number of frames timed."""
-    throughput: FiniteFloat
+    throughput: FiniteFloat | None
     """Frames per second from LR frames on disk to restored frames on disk."""
-    delay: FiniteFloat
+    delay: FiniteFloat | None
     """Maximum time in seconds from the arrival of a frame, at `fps` frames per second, to the restored frame."""
-    delay_frames: int
+    delay_frames: int | None
     """Number of later frames that have to arrive before a frame can be restored."""
-    fps: FiniteFloat
+    fps: FiniteFloat | None
     peak_memory: int | None
     """Bytes above what was in use before the network was loaded; None if the machine does not report it."""
     device: str
@@ -186,7 +194,8 @@ class Timing(Record):
     def place(self) -> str:
         """The hardware and settings of the measurement as text."""
         threads = f"{self.threads} thread{'' if self.threads == 1 else 's'}"
-        return f"{self.hardware or self.device}, {threads}, {self.precision}, passes of {self.window}"
+        busy = ", while other work ran" if self.frames is None else ""
+        return f"{self.hardware or self.device}, {threads}, {self.precision}, passes of {self.window}{busy}"
 
 
 class Cell(Result):
@@ -251,15 +260,16 @@ def write_measured(folder: Path, cost: Cost, timing: Timing) -> None:
 
 
 def write_json(path: Path, record: Record) -> None:
-    """Write a record as JSON with sorted keys."""
-    path.write_text(json.dumps(record.model_dump(mode="json"), indent=2, sort_keys=True, allow_nan=False) + "\n")
+    """Write a record as JSON with sorted keys, and the version of the format."""
+    content = {**record.model_dump(mode="json"), "version": VERSION}
+    path.write_text(json.dumps(content, indent=2, sort_keys=True, allow_nan=False) + "\n")
 
 
 def load(results: Path) -> list[Cell]:
     """All results under `results`, sorted by method, corpus and degradation.
 
     Raises:
-        VSRError: a file is damaged, or a result is in the wrong folder.
+        VSRError: a file is damaged or of a newer format, or a result is in the wrong folder.
     """
     return [_cell(path) for path in sorted(results.glob(f"*/*/*/{METRICS}"))]
 
@@ -268,25 +278,43 @@ def read_measured(folder: Path) -> tuple[Cost | None, Timing | None]:
     """The cost of a method on a corpus, from the folder of the measurement; None if it was not measured.
 
     Raises:
-        VSRError: a file is damaged.
+        VSRError: a file is damaged or of a newer format.
     """
     if not folder.is_dir():
         return None, None
-    return _parse(Cost, folder, COST), _parse(Timing, folder, TIMING)
+    return _parse(Cost, _read(folder, COST), folder, COST), _parse(Timing, _read(folder, TIMING), folder, TIMING)
 
 
 def read(folder: Path) -> Result:
     """The result in a folder.
 
     Raises:
-        VSRError: its file is missing or damaged.
+        VSRError: its file is missing, damaged or of a newer format.
     """
-    return _parse(Result, folder, METRICS)
+    return _result(_read(folder, METRICS), folder)
+
+
+def _result(found: dict[str, Any], folder: Path) -> Result:
+    if isinstance(found.get("cost"), dict):  # version 1
+        found = {"lr": found["cost"].get("lr"), **found}
+    if found.get("masks"):  # likewise; it did not name the prior
+        found = {"prior": {"kind": "masks", "name": None, "model": found["masks"]}, **found}
+    return _parse(Result, found, folder, METRICS)
+
+
+def _measured_by_version_1(found: Mapping[str, Any], folder: Path) -> tuple[Cost, Timing | None]:
+    """The cost in the content of a `metrics.json`, and the timing beside it."""
+    cost = _parse(Cost, found["cost"], folder, METRICS)
+    if not (folder / TIMING).is_file():
+        return cost, None
+    unknown = dict.fromkeys(("seconds_p95", "seconds_p99", "frames", "throughput", "delay", "delay_frames", "fps"))
+    return cost, _parse(Timing, {**unknown, **_read(folder, TIMING)}, folder, TIMING)
 
 
 def _cell(path: Path) -> Cell:
     folder = path.parent
-    result = read(folder)
+    found = _read(folder, METRICS)
+    result = _result(found, folder)
     place = folder.parts[-3:]
     if place != (result.method, result.corpus, result.degradation):
         raise VSRError(
@@ -296,16 +324,23 @@ def _cell(path: Path) -> Cell:
     cost, timing = read_measured(folder.with_name(MEASURED)) if result.applicable else (None, None)
     if cost and cost.lr != result.lr:  # networks for any scale are measured at one
         cost = timing = None
+    if cost is None and found.get("cost"):
+        cost, timing = _measured_by_version_1(found, folder)
     return Cell(**result.model_dump(), cost=cost, timing=timing, folder=folder)
 
 
-def _parse(kind: type[T], folder: Path, name: str) -> T:
+def _read(folder: Path, name: str) -> dict[str, Any]:
     try:
         found = json.loads((folder / name).read_text(encoding="utf-8"))
     except (OSError, ValueError) as error:
         raise _damaged(folder, f"{name}: {error}") from error
     if not isinstance(found, dict):
         raise _damaged(folder, f"{name} is not a mapping")
+    check_version("result" if name == METRICS else "measurement", folder / name, found.get("version"), VERSION)
+    return found
+
+
+def _parse(kind: type[T], found: object, folder: Path, name: str) -> T:
     try:
         return kind.model_validate(found)
     except ValidationError as error:

@@ -36,9 +36,11 @@ import pyarrow.parquet as pq
 
 from pipelines import files
 from pipelines.atomic import atomic_folder, file_name, write
-from pipelines.errors import VSRError, unknown
+from pipelines.errors import VSRError, check_version, unknown
 
 MANIFEST = "manifest.parquet"
+VERSION = 1
+"""Of the format. Later ones state it as `version` in the manifest's metadata. This one does not: trainings depend on the hashes of stores."""
 SHARD_BYTES = 256 * 2**20
 """Maximum size of a shard (one Arrow file) that holds more than one clip."""
 
@@ -236,7 +238,7 @@ class Store:
         path: the store's folder.
 
     Raises:
-        VSRError: the folder is not a store, or is damaged.
+        VSRError: the folder is not a store, is damaged, or is of a newer format.
     """
 
     def __init__(self, path: Path | str) -> None:
@@ -248,8 +250,10 @@ class Store:
             table = pq.read_table(manifest)
         except (pa.ArrowException, OSError) as error:
             raise _damaged(self.path / MANIFEST, manifest, error) from error
+        metadata = table.schema.metadata or {}
+        check_version("clip store", self.path, json.loads(metadata.get(b"version", b"1")), VERSION)
         self.clips: Mapping[str, Clip] = _Rows(table)
-        self.about: dict[str, Any] = json.loads((table.schema.metadata or {}).get(_ABOUT, b"{}"))
+        self.about: dict[str, Any] = json.loads(metadata.get(_ABOUT, b"{}"))
         self._readers: dict[str, pa.ipc.RecordBatchFileReader] = {}
         self._views: dict[tuple[str, int, str], np.ndarray] = {}
 

@@ -82,11 +82,14 @@ class Elsewhere:
     why: str
 
 
-def costs(methods: Sequence[str], cells: Iterable[Cell]) -> list[CostRow]:
+def costs(methods: Sequence[str], cells: Sequence[Cell]) -> list[CostRow]:
     """One row per method and corpus on whose frames the method was measured."""
     folders = {(cell.method, cell.corpus): cell.folder.with_name(MEASURED) for cell in cells if cell.applicable}
     measured = [(method, corpus, *read_measured(folder)) for (method, corpus), folder in folders.items()]
     rows = [CostRow(method, corpus, cost, timing) for method, corpus, cost, timing in measured if cost and timing]
+    # Results of version 1 have no such folder, but each its own measurement.
+    own = {(cell.method, cell.corpus, cell.lr): cell for cell in cells if cell.timing and cell.timing.frames is None}
+    rows += [CostRow(cell.method, cell.corpus, cell.cost, cell.timing) for cell in own.values() if cell.cost and cell.timing]
     return sorted(rows, key=lambda row: (methods.index(row.method), row.cost.lr))
 
 
@@ -99,6 +102,8 @@ def real_time(rows: Sequence[CostRow]) -> list[str]:
     frames are restored before the next one arrives, in the slowest measurement if there are several."""
     measured: dict[tuple[str, tuple[int, int]], dict[str, float]] = {}
     for row in rows:
+        if row.timing.seconds_p99 is None:
+            continue
         slowest = measured.setdefault((row.timing.place, row.cost.lr), {})
         slowest[row.method] = max(row.timing.seconds_p99, slowest.get(row.method, 0))
     said = []
@@ -137,13 +142,17 @@ def significant(value: float, digits: int = 3) -> str:
     return f"{value:,.{max(0, digits - 1 - exponent)}f}"
 
 
-def human(value: float) -> str:
-    """A number with two significant digits, or all digits before the point: 0.23, 4.3, 377, 1,234."""
+def human(value: float | None) -> str:
+    """A number with two significant digits, or all digits before the point: 0.23, 4.3, 377, 1,234. A dash if it was not measured."""
+    if value is None:
+        return "–"
     return f"{value:,.0f}" if abs(value) >= 99.5 else significant(value, 2)
 
 
-def duration(seconds: float) -> str:
-    """A time in seconds or milliseconds: 0.23 s, 12 ms."""
+def duration(seconds: float | None) -> str:
+    """A time in seconds or milliseconds: 0.23 s, 12 ms. A dash if it was not measured."""
+    if seconds is None:
+        return "–"
     return f"{human(seconds)} s" if seconds >= 0.0995 or seconds == 0 else f"{human(1000 * seconds)} ms"
 
 

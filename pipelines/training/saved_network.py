@@ -11,13 +11,15 @@ from typing import TYPE_CHECKING, Any
 
 from pipelines import files, params
 from pipelines.atomic import atomic_folder
-from pipelines.errors import VSRError
+from pipelines.errors import VSRError, check_version
 
 if TYPE_CHECKING:  # importing torch takes seconds, and reading a record does not need it
     from models import Network
 
 WEIGHTS = "model.safetensors"
 RECORD = "model.json"
+VERSION = 2
+"""Of the format of a record, which states it as `version`. In a join, each of the `parts` does."""
 
 Record = dict[str, Any]
 """The record of a network has `name`, `method`, `network`, `run_key`, `sha256` (of the weights), `trained_on` (a pair or null), `precision`
@@ -56,21 +58,44 @@ def write(folder: Path, network: Network, record: Record) -> Record:
     of_network |= {name: getattr(network, name) for name in ("scale", "time_scale", "any_scale")}
     with atomic_folder(folder) as building:
         models.save(network, building / WEIGHTS)
-        record = {**record, **of_network, "sha256": hashlib.sha256((building / WEIGHTS).read_bytes()).hexdigest()}
+        sha256 = hashlib.sha256((building / WEIGHTS).read_bytes()).hexdigest()
+        record = {**record, **of_network, "sha256": sha256, "version": VERSION}
         (building / RECORD).write_text(json.dumps(record, indent=2, sort_keys=True) + "\n")
     return record
 
 
 def read(folder: Path) -> Record:
-    """Read the record in a folder.
+    """Read the record in a folder. One of version 1 is completed with the entries that it lacks.
 
     Raises:
-        VSRError: there is none.
+        VSRError: there is none, or it is of a newer format.
     """
     try:
-        return json.loads(files.local(folder / RECORD).read_text())
+        record = json.loads(files.local(folder / RECORD).read_text())
     except (OSError, ValueError) as error:
         raise VSRError(f"{folder} holds no trained network ({error}): run its stage, or `dvc pull {folder}`.") from error
+    return _current(record, folder / RECORD)
+
+
+def _current(record: Record, path: Path) -> Record:
+    check_version("record of a network", path, record.get("version"), VERSION)
+    if "parts" in record:
+        return {**record, "parts": [_current(part, path) for part in record["parts"]]}
+    if "scale" in record or "network" not in record:
+        return record
+    # Version 1. It had few networks, and their names tell the rest without the seconds that importing torch takes.
+    network = record["network"]
+    filled = {
+        "scale": 1 if network == "spynet" else record["params"].get("options.scale", 4),
+        "time_scale": 1,
+        "any_scale": network.endswith(("bicubic", "_metasr", "_liif", "_lte", "_dcgu")),
+        "priors": ["masks"] if network.startswith("seem_") else [],
+    }
+    if "masks_model" in record:
+        model = record["masks_model"]
+        fixed = {"masks_per_point": 3} if "points_per_side" in model else {}  # SAM had no such option
+        filled["prior"] = {"kind": "masks", "name": record["masks"], "model": {**model, **fixed}}
+    return {**record, **filled}
 
 
 def adaptation(record: Record) -> params.Adaptation | None:

@@ -11,7 +11,10 @@ from typing import Any, BinaryIO
 import torch
 from torch import Tensor
 
-from pipelines.errors import VSRError
+from pipelines.errors import VSRError, check_version
+
+VERSION = 2
+"""Of the format of a state's file, which states it as `version`."""
 
 State = dict[str, Any]
 """`step` (steps done), `frozen` (the sha256 of files of pretrained parameters that stay frozen, by name) and `learners` (the state of
@@ -30,13 +33,13 @@ def save(state: State, path: Path) -> None:
     Raises:
         VSRError: it cannot be written; the previous states are unchanged.
     """
-    _write(path, lambda file: torch.save(state, file))
+    _write(path, lambda file: torch.save({**state, "version": VERSION}, file))
 
 
 def packed(state: State) -> bytes:
     """A state as bytes, for `put`."""
     buffer = io.BytesIO()
-    torch.save(state, buffer)
+    torch.save({**state, "version": VERSION}, buffer)
     return buffer.getvalue()
 
 
@@ -71,19 +74,20 @@ def newest(path: Path, say: Callable[[str], None]) -> State | None:
         None if there is no state.
 
     Raises:
-        VSRError: no state can be read.
+        VSRError: no state can be read, or the newest is of a newer format.
     """
     previous = _previous(path)
     if not path.is_file():
         return load(previous) if previous.is_file() else None
     try:
-        return load(path)
+        stored = _read(path)
     except VSRError as error:
         if not previous.is_file():
             raise
         state = load(previous)
         say(f"resuming from the previous state, of step {state['step']}: {str(error).partition(': remove')[0]}")
         return state
+    return _current(stored, path)
 
 
 def _previous(path: Path) -> Path:
@@ -94,8 +98,23 @@ def load(path: Path) -> State:
     """Read a state onto the CPU.
 
     Raises:
-        VSRError: it cannot be read.
+        VSRError: it cannot be read, or is of a newer format.
     """
+    return _current(_read(path), path)
+
+
+def _current(stored: dict[str, Any], path: Path) -> State:
+    """The content of a file of any version as a `State`."""
+    check_version("training state", path, stored.pop("version", None), VERSION)
+    if "optimiser" not in stored:
+        return stored
+    # Version 1 had a single learner: SPyNet, or a network that restores.
+    name = "flow" if any(key.startswith("basic_module.") for key in stored["network"]) else "restorer"
+    learner = {key: stored[key] for key in ("network", "optimiser", "average")}
+    return {"step": stored["step"], "frozen": {}, "learners": {name: {**learner, "scaler": None}}}
+
+
+def _read(path: Path) -> dict[str, Any]:
     try:
         return torch.load(path, map_location="cpu", weights_only=True)
     except Exception as error:  # each kind of damage raises a different exception in torch

@@ -6,6 +6,7 @@ Source: Huang et al., "Arbitrary-Scale Video Super-Resolution Guided by Dynamic 
 from __future__ import annotations
 
 from models.heads.dcgu import DCGU
+from models.heads.dcgu_version1 import DCGUVersion1
 from models.parts.any_scale import AnyScaleNetwork
 from models.parts.basicvsr import BasicVSRFeatures
 from models.parts.registry import register
@@ -21,6 +22,7 @@ class BasicVSRDCGU(BasicVSRFeatures, AnyScaleNetwork):
         hidden, neighbours, patch, context, points, gate, gps, range_filter: see `models.heads.dcgu.DCGU`.
         base: how the LR frames are upsampled before the residual is added: "bilinear" or "bicubic".
         flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or "given" to take it as a prior.
+        lps, tbfm: options of the first release. Either selects its head, see `models.heads.dcgu_version1`.
 
     Raises:
         ValueError: an option has an invalid value.
@@ -40,6 +42,9 @@ class BasicVSRDCGU(BasicVSRFeatures, AnyScaleNetwork):
         range_filter: str = "similarity",
         base: str = "bilinear",
         flow: str = "own",
+        lps: bool | None = None,
+        tbfm: bool | None = None,
     ) -> None:
         super().__init__(channels, blocks, flow)
-        self.add_head(DCGU(channels, hidden, neighbours, patch, context, points, gate, gps, range_filter), base)
+        options = channels, hidden, neighbours, patch, context, points, gate, gps, range_filter
+        self.add_head(DCGU(*options) if lps is None and tbfm is None else DCGUVersion1(*options, lps, tbfm), base)

@@ -30,7 +30,7 @@ class Bicubic(Network):
             raise ValueError(f"option 'scale' of bicubic is {scale!r}: give a positive number.")
         self.scale = scale
 
-    def forward(self, clip: Tensor, *, size: tuple[int, int] | None = None) -> Tensor:
+    def forward(self, clip: Tensor, size: tuple[int, int] | None = None) -> Tensor:
         """Resize every frame independently.
 
         Args:

@@ -7,6 +7,8 @@ latter follow Zhang et al., RCAN, ECCV 2018: ReLUs between the layers and a fina
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
@@ -62,6 +64,22 @@ class SEEM(nn.Module):
         attention = F.relu(self.fc_up(F.relu(self.fc_down(residual.mean(dim=(2, 3))))))
         attention = self.fc(attention).sigmoid()
         return residual + residual * attention[..., None, None]
+
+
+def with_three_layers(state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
+    """The parameters of a network, where those of the first release are converted to ones that compute the same.
+
+    Its attention had no `fc`. Its `fc_up` becomes `fc`, and the new `fc_up` passes the bottleneck on, which is never negative.
+    """
+    if any(key.endswith(".fc.weight") for key in state):
+        return state
+    converted = dict(state)
+    for module in (key.removesuffix(".fc_up.bias") for key in state if key.endswith(".fc_up.bias")):
+        weight, bias = state[f"{module}.fc_up.weight"], state[f"{module}.fc_up.bias"]
+        channels, reduced = weight.shape
+        converted |= {f"{module}.fc_up.weight": torch.eye(channels, reduced), f"{module}.fc_up.bias": torch.zeros_like(bias)}
+        converted |= {f"{module}.fc.weight": F.pad(weight, (0, channels - reduced)), f"{module}.fc.bias": bias}
+    return converted
 
 
 def modules(channels: int, places: tuple[str, ...]) -> nn.ModuleDict:

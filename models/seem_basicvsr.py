@@ -5,6 +5,7 @@ Source: Lu et al., "Can SAM Boost Video Super-Resolution?", arXiv:2305.06524, Se
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial
 
 from torch import Tensor
@@ -62,8 +63,11 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
         self.seem = seem.modules(channels, tuple(f"{branch}_{place}" for branch in self.directions for place in ("pre", "post")))
         self.add_upsampler(channels, upsample_channels, base)
 
+    def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
+        return seem.with_three_layers(state)
+
     def forward(
-        self, clip: Tensor, *, masks: Tensor | None = None, flow: Tensor | None = None, kept: range | None = None
+        self, clip: Tensor, masks: Tensor | None = None, *, flow: Tensor | None = None, kept: range | None = None
     ) -> Tensor:
         """Restore a clip.
 

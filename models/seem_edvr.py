@@ -5,6 +5,8 @@ Source: Lu et al., "Can SAM Boost Video Super-Resolution?", arXiv:2305.06524, Se
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 import torch
 from torch import Tensor
 
@@ -41,7 +43,10 @@ class SEEMEDVR(EDVR):
         super().__init__(channels, frames, extraction_blocks, reconstruction_blocks, groups, tsa, upsample_channels, base)
         self.seem = seem.modules(channels, ("align", "fusion", "recon"))
 
-    def forward(self, clip: Tensor, *, masks: Tensor | None = None) -> Tensor:
+    def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
+        return seem.with_three_layers(state)
+
+    def forward(self, clip: Tensor, masks: Tensor | None = None) -> Tensor:
         """Restore the centre frame.
 
         Args:

@@ -44,6 +44,10 @@ class PatchSearch(nn.Module):
         # A bias of the keys would add the same value to all scores of a query.
         self.theta = nn.Linear(patch * patch * EMBEDDING, EMBEDDING, bias=False)
 
+    def arrange(self, patches: Tensor) -> tuple[Tensor, int]:
+        """The order of patches (N, M, pixels, C) by their hashes, (N, M) int64, and the length of the chunks that it is cut into."""
+        return lsh(patches.flatten(2)).argsort(dim=1, stable=True), min(patches.shape[1], CHUNK)
+
     def forward(self, patches: Tensor) -> tuple[Tensor, Tensor]:
         """Search all patches of a frame.
 
@@ -57,8 +61,7 @@ class PatchSearch(nn.Module):
         embedded = self.embed(patches).flatten(2)
         queries, keys = self.phi(embedded), self.theta(embedded)
         count = patches.shape[1]
-        size = min(count, CHUNK)
-        order = lsh(patches.detach().flatten(2)).argsort(dim=1, stable=True)
+        order, size = self.arrange(patches.detach())
         chunks = -(-count // size)
         start = torch.arange(chunks, device=patches.device).mul(size).clamp(max=count - size)
         members = order[:, start[:, None] + torch.arange(size, device=patches.device)]
@@ -72,16 +75,17 @@ class PatchSearch(nn.Module):
         return torch.zeros_like(matches).scatter(1, order, matches), torch.zeros_like(attention).scatter(1, order, attention)
 
 
-def lsh(vectors: Tensor) -> Tensor:
+def lsh(vectors: Tensor, count: int | None = None) -> Tensor:
     """Cross-polytope hash (Eq. 4): the index of the nearest in angle among random directions and their opposites.
 
     Args:
         vectors: (N, M, D), of any length.
+        count: number of directions; by default one for every chunk, at most `HASHES`.
 
     Returns:
         (N, M) int64.
     """
-    directions = _directions(vectors.shape[2], min(-(-vectors.shape[1] // CHUNK), HASHES))
+    directions = _directions(vectors.shape[2], count or min(-(-vectors.shape[1] // CHUNK), HASHES))
     projected = vectors @ directions.to(vectors)
     return torch.cat([projected, -projected], dim=-1).argmax(dim=-1)
 

@@ -73,7 +73,7 @@ class AnyScaleNetwork(RecurrentFeatures, Network):
         """The output layer."""
         return self.head.last
 
-    def forward(self, clip: Tensor, *, size: Size | None = None, flow: Tensor | None = None, kept: range | None = None) -> Tensor:
+    def forward(self, clip: Tensor, size: Size | None = None, *, flow: Tensor | None = None, kept: range | None = None) -> Tensor:
         """Restore a clip.
 
         Args:

@@ -148,7 +148,9 @@ def pixels(option: str, text: str) -> tuple[int, int]:
     return int(height), int(width)
 
 
-def guiding(network: Any, weights: Path | None, name: str | None, device: str) -> Callable[[Any], tuple[Any, Any]]:
+def guiding(
+    network: Any, weights: Path | None, name: str | None, device: str, masks: str | None = None
+) -> Callable[[Any], tuple[Any, Any]]:
     """A function from a clip to the network's inputs: the frames, and their priors by keyword.
 
     Args:
@@ -156,6 +158,7 @@ def guiding(network: Any, weights: Path | None, name: str | None, device: str) -
         weights: its parameters; a training record beside them contains the prior that it was trained with.
         name: a prior of params.yaml, None for the one in the record.
         device: for computing the prior.
+        masks: instead of `name`, an entry of `masks` in params.yaml or its prior. It need not be the one in the record.
 
     Raises:
         VSRError: the network uses no prior or another one, or the prior cannot be computed from footage.
@@ -163,12 +166,21 @@ def guiding(network: Any, weights: Path | None, name: str | None, device: str) -
     from pipelines import params
     from pipelines.priors import computed
 
+    if masks is not None and name is not None:
+        raise VSRError("--masks and --prior exclude each other: choose one.")
+    if masks is not None and "masks" not in network.priors:
+        raise VSRError(f"{network.name} is not guided by masks: omit --masks.")
     if not network.priors:
         if name is not None:
             raise VSRError(f"{network.name} uses no prior: omit --prior.")
         return lambda clip: (clip.frames(), {})
-    known = params.load().priors_of(network.priors)
+    loaded = params.load()
+    known = loaded.priors_of(network.priors)
     trained = _trained_prior(weights)
+    if masks is not None:
+        segmenters = {prior: prior for prior in loaded.priors_of(("masks",))}
+        name = params.entry("masks", segmenters | {key: entry.prior for key, entry in loaded.masks.items()}, masks)
+        trained = None
     kinds = " and ".join(network.priors)
     if not known or (trained and trained["kind"] == "rendered"):
         raise VSRError(

@@ -6,7 +6,7 @@ import contextlib
 import hashlib
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from pathlib import Path
 from typing import Annotated, Any
@@ -23,7 +23,7 @@ UNCHANGED_FRAMES = {"source", "destination", "codec", "crf", "fps", "no_sound", 
 """The parameters of `restore` that no restored frame depends on. `fast` only chooses the precision."""
 
 OF_STREAMS = {"source", "destination", "raw", "matrix", "method", "weights", "scale", "size"}
-OF_STREAMS |= {"window", "overlap", "device", "compile_network", "precision", "fast"}
+OF_STREAMS |= {"window", "overlap", "device", "compile_network", "precision", "fast", "channels_last"}
 """The parameters of `restore` that apply to streams."""
 
 TILES = (1024, 512, 256, 128)
@@ -53,6 +53,10 @@ def restore(
     prior: Annotated[
         str | None,
         typer.Option(help="Masks or flows of params.yaml, for guided networks; by default those that it was trained with."),
+    ] = None,
+    masks: Annotated[
+        str | None,
+        typer.Option(help="Instead of --prior: an entry of `masks` in params.yaml, whatever the network was trained with."),
     ] = None,
     adapt: Annotated[
         int | None,
@@ -86,6 +90,10 @@ def restore(
     compile_network: Annotated[
         bool,
         typer.Option("--compile", help="Compile the network first, for a GPU; takes a minute or more, and needs a C++ compiler."),
+    ] = False,
+    channels_last: Annotated[
+        bool,
+        typer.Option("--channels-last", help="Keep a pixel's channels together in a GPU's memory; on a CPU they always are."),
     ] = False,
     precision: Annotated[str | None, typer.Option(help="float32 (default), or bfloat16, which is less exact.")] = None,
     fast: Annotated[
@@ -140,7 +148,7 @@ def restore(
         from pipelines.restoring.restore import uses_other_frames
 
     device = _device(device)
-    speed = _speed(compile_network, precision, fast, device)
+    speed = replace(_speed(compile_network, precision, fast, device), channels_last=channels_last)
     if device == "cpu":
         limit_memory()
     if protocol is not None and (window, overlap, tile) != (None, None, None):
@@ -160,7 +168,7 @@ def restore(
     restorer = _Restorer(
         network,
         sized,
-        networks.guiding(network, checkpoint, prior, device),
+        networks.guiding(network, checkpoint, prior, device, masks),
         networks.adapting(network, checkpoint, adapt, device),
         window=window if protocol is None else None,
         by_scene=cuts == "auto" and protocol is None and uses_other_frames(network),
@@ -178,6 +186,9 @@ def restore(
     if report is not None and report.exists() and str(report.resolve()) != before["report"]:
         raise VSRError(f"{report} already exists: remove it or choose another name.")
     identity = {name: value for name, value in sorted(context.params.items()) if name not in UNCHANGED_FRAMES}
+    for name in ("masks", "channels_last"):  # what a release without them began is resumed
+        if not identity[name]:
+            del identity[name]
     identity |= {"weights": checkpoint and _file_stamp(checkpoint), "device": device, "precision": speed.precision}
     check_name(destination)
     reading = footage.Reading(deep=not network.priors, alpha="refuse" if alpha is None else "keep" if alpha else "drop")

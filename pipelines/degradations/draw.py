@@ -165,6 +165,10 @@ def entry_of_frame(entry: Mapping[str, Any], frame: int) -> Entry:
     return {**{key: value for key, value in entry.items() if key != "frames"}, **varying, "frame": frame}
 
 
+at = entry_of_frame
+"""Its name in the first release."""
+
+
 def _draw_steps(steps: Sequence[params.Step], generator: np.random.Generator, state: _State) -> list[Entry]:
     return [entry for step in steps for entry in _draw_step(step, generator, state)]
 

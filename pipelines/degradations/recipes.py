@@ -188,6 +188,10 @@ def intermediate_frames(drawn: DrawnRecipe, frames: Sequence[np.ndarray], index:
     return found
 
 
+# Their names in the first release.
+kept, stages, Drawn = hr_indices, intermediate_frames, DrawnRecipe
+
+
 def _pixels(frame: np.ndarray) -> Tensor:
     """A view of (H, W, C) uint8 as (C, H, W)."""
     with warnings.catch_warnings():

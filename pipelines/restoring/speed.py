@@ -30,6 +30,7 @@ class Speed:
         compile: compile the network for every new frame size, which takes a minute and needs a C++ compiler.
         precision: of convolutions and matrix products. "bfloat16" has 8 significant bits; flow and sampling positions stay in
             single precision.
+        channels_last: keep the channels of a pixel together in memory also on a GPU in float32; everywhere else they always are.
 
     Raises:
         VSRError: there is no such precision.
@@ -37,6 +38,7 @@ class Speed:
 
     compile: bool = False
     precision: Precision = "float32"
+    channels_last: bool = False
 
     def __post_init__(self) -> None:
         if self.precision not in get_args(Precision):
@@ -52,8 +54,8 @@ def accelerate(network: Network, speed: Speed) -> Network:
     Compiles its larger parts. On a GPU, the step of an online network is compiled as a whole and replayed as a CUDA graph.
     """
     on_gpu = any(parameter.is_cuda for parameter in network.parameters())
-    single = speed.precision == "float32"
-    networks.set_layout(network, torch.contiguous_format if single and on_gpu else torch.channels_last)
+    planar = on_gpu and speed.precision == "float32" and not speed.channels_last
+    networks.set_layout(network, torch.contiguous_format if planar else torch.channels_last)
     if not on_gpu and not speed.compile:
         use_native(network)
         load_native()

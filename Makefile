@@ -1,5 +1,5 @@
 # make demo      the embedded corpus, degraded, restored, compared: a few small methods
-# make demo-all  likewise with all methods of all suites
+# make demo-all  likewise with all small studies, in a workspace of its own
 # make test      style, types and tests (pytest -m long for the long forms)
 # make chaos     a small run repeated under random kills, for half an hour or fifty of them
 # make bench     the speed tables
@@ -12,8 +12,9 @@ READY := .venv/.ready
 # An environment that was made elsewhere and moved has the old place in all of its scripts.
 MOVED := $(shell test -f .venv/bin/activate && ! test -L .venv && ! grep -qF '$(CURDIR)/.venv' .venv/bin/activate && echo moved)
 DEMO := bicubic basicvsr_bi basicvsr_tuned_bi seem_basicvsr_bi basicvsr_plusplus_bi dap_bi cascade_flow cascade_basicvsr
-DEMO_SUITES := fidelity guided robustness online realworld space_time
-SUITES := $(DEMO_SUITES) arbitrary_scale rendering compressed
+DEMO_SUITES := downscaled blurred degraded frame_rate
+STUDIES := fidelity guided robustness online realworld space_time arbitrary_scale rendering compressed
+ALL := workspaces/demo-all
 unexport PYTHONDONTWRITEBYTECODE  # images of containers often set it, and every process would compile the project again
 
 setup: $(READY)
@@ -28,14 +29,19 @@ $(READY): pyproject.toml constraints.txt
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt --editable '.[dev]'
 	@touch $@
 
-demo: METHODS := $(DEMO) $(addprefix --suite ,$(DEMO_SUITES))
-demo: NEXT := "More:    dvc repro or make demo-all train every other method too; vsr repro --dry says which, and how long it takes"
-demo-all: METHODS := $(addprefix --suite ,$(SUITES))
-demo demo-all: $(READY)
-	$(BIN)/vsr repro --jobs 2 $(METHODS)
+demo: $(READY)
+	$(BIN)/vsr repro --jobs 2 $(DEMO) $(addprefix --suite ,$(DEMO_SUITES))
 	@echo
 	@echo "Runs:    make ui, then http://127.0.0.1:5000"
-	@$(if $(NEXT),echo $(NEXT))
+	@echo "Priors:  this demo downloads nothing, so Felzenszwalb's masks stand in for SAM's and DIS's flow for RAFT's."
+	@echo "         SAM and RAFT, with SEEM and SDATC on them: $(BIN)/vsr repro -j 2 seem_basicvsr_sam sdatc_mini_raft"
+	@echo "         All seven systems: $(BIN)/dvc repro"
+
+demo-all: $(READY)
+	test -f $(ALL)/params.yaml || $(BIN)/vsr init $(ALL) $(addprefix --study ,$(STUDIES))
+	cd $(ALL) && "$(CURDIR)/$(BIN)/vsr" repro --jobs 2 $(addprefix --suite ,$(STUDIES))
+	@echo
+	@echo "These paths are in $(ALL); for MLflow, run vsr ui there."
 
 # The tests of memory run alone, as they fill what the others would need.
 test: $(READY)

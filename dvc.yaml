@@ -30,6 +30,34 @@ plots: # for `dvc plots show` and `dvc plots diff`; the templates are in .dvc/pl
       y_label: PSNR (dB)
 
 stages:
+  code:
+    desc: fingerprints of the code of every stage and network, without comments and docstrings
+    cmd: python -m stages.code
+    deps:
+      - models
+      - networks
+      - pipelines
+      - stages
+    outs:
+      - data/code:
+          cache: false
+
+  # Nothing depends on this stage, so a single stage needs only its own weights. `dvc repro` runs it early because it stands here.
+
+  check:
+    desc: weights that cannot be had and networks that cannot be created, named before any training starts
+    cmd: python -m stages.check
+    params:
+      - baselines
+      - experiments
+      - flows
+      - masks
+      - priors
+      - starts
+      - tests.corpora
+    deps:
+      - recipes/methods.yaml
+
   ingest:
     foreach: ${corpora}
     do:
@@ -39,7 +67,7 @@ stages:
         - corpora.${key}
       deps:
         - ${item.source}
-        - stages/sources/ingest
+        - data/code/stages/ingest.json
       outs:
         - data/hr/${key}
         - data/lr/${key}/rendered
@@ -57,7 +85,7 @@ stages:
           - ${item.degradation}
     deps:
       - data/hr/${item.corpus}
-      - stages/sources/degrade
+      - data/code/stages/degrade.json
     outs:
       - data/lr/${item.corpus}/${item.degradation}
 
@@ -71,7 +99,7 @@ stages:
         - priors.${item.prior}
       deps:
         - data/${item.frames}
-        - stages/sources/masks
+        - data/code/stages/masks.json
       outs:
         - data/priors/${item.prior}/${item.frames}
 
@@ -85,7 +113,7 @@ stages:
         - priors.${item.prior}
       deps:
         - data/${item.frames}
-        - stages/sources/flows
+        - data/code/stages/flows.json
       outs:
         - data/priors/${item.prior}/${item.frames}
 
@@ -95,7 +123,7 @@ stages:
     desc: placeholders for no start and no prior
     cmd: python -m stages.scratch
     deps:
-      - stages/sources/scratch
+      - data/code/stages/scratch.json
     outs:
       - data/priors/none
       - data/trained/scratch
@@ -106,7 +134,7 @@ stages:
       desc: placeholder for the LR clips of ${key} that are degraded in the training step
       cmd: python -m stages.in_step --corpus ${key}
       deps:
-        - stages/sources/in_step
+        - data/code/stages/in_step.json
       outs:
         - data/lr/${key}/in_step
 
@@ -120,8 +148,8 @@ stages:
       deps:
         - data/hr/${item.corpus}
         - data/truth/${item.corpus}
-        - models/sources/${item.network}
-        - stages/sources/start
+        - data/code/networks/${item.network}.json
+        - data/code/stages/start.json
       outs:
         - data/trained/${key}
 
@@ -135,7 +163,7 @@ stages:
       deps:
         - data/trained/${item.first}
         - data/trained/${item.second}
-        - stages/sources/join
+        - data/code/stages/join.json
       outs:
         - data/trained/${key}
 
@@ -152,7 +180,7 @@ stages:
         - tests.degradations
       deps: &guide_deps
         - data/priors/${item.prior}
-        - stages/sources/guide
+        - data/code/stages/guide.json
       outs: &guide_outs
         - data/guides/${key}
 
@@ -182,8 +210,8 @@ stages:
         - data/hr/${item.corpus}
         - data/lr/${item.corpus}/${item.degradation}
         - data/trained/${item.start}
-        - models/sources/${item.method}
-        - stages/sources/train
+        - data/code/networks/${item.method}.json
+        - data/code/stages/train.json
       outs:
         - data/trained/${key}
 
@@ -197,8 +225,8 @@ stages:
         - recipes/methods.yaml:
             - ${item.method}.${item.profile}
       deps:
-        - models/sources/${item.method}
-        - stages/sources/adopt
+        - data/code/networks/${item.method}.json
+        - data/code/stages/adopt.json
       outs:
         - data/trained/${key}
 
@@ -219,7 +247,7 @@ stages:
       - data/hr/${item.corpus}
       - data/lr/${item.corpus}/${item.degradation}
       - data/trained/${item.method}
-      - stages/sources/restore
+      - data/code/stages/restore.json
     outs: &restore_outs
       - data/restored/${item.method}/${item.corpus}/${item.degradation}
 
@@ -244,7 +272,7 @@ stages:
       - data/hr/${item.corpus}
       - data/lr/${item.corpus}/${item.degradation}
       - data/restored/${item.method}/${item.corpus}/${item.degradation}
-      - stages/sources/score
+      - data/code/stages/score.json
     outs: &score_outs
       - results/${item.method}/${item.corpus}/${item.degradation}
 
@@ -270,7 +298,7 @@ stages:
     deps: &measure_deps
       - data/hr/${item.corpus}
       - data/trained/${item.method}
-      - stages/sources/measure
+      - data/code/stages/measure.json
     outs: &measure_outs
       - results/${item.method}/${item.corpus}/_measured
 
@@ -301,6 +329,6 @@ stages:
       - recipes/degradations.yaml
       - recipes/methods.yaml
       - results
-      - stages/sources/report
+      - data/code/stages/report.json
     outs:
       - report

@@ -14,8 +14,8 @@ from ray.train import RunConfig, ScalingConfig
 from ray.train.torch import TorchTrainer
 
 from benchmarks.timing import table
-from pipelines.runtime.fork_server import forked_workers
-from pipelines.runtime.local_ray import local_ray
+from pipelines.runtime.shortcuts.fork_server import forked_workers
+from pipelines.runtime.shortcuts.local_ray import local_ray
 
 ACTORS = 4
 

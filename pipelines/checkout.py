@@ -1,13 +1,51 @@
-"""Check that the running code belongs to the checkout in the working directory."""
+"""Where the running code and the workspace lie, and a check that they belong together."""
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 from pipelines.errors import VSRError
 
 CODE = Path(__file__).resolve().parent.parent
-"""The checkout that contains the running code."""
+"""The folder with the packages `models`, `pipelines` and `stages`: a checkout, or the site-packages of an environment."""
+
+_IN_WHEEL = CODE / "pipelines" / "shipped"
+
+INSTALLED = _IN_WHEEL.is_dir()
+"""Whether the code was installed from a wheel, and so lies in no workspace."""
+
+SHIPPED = _IN_WHEEL if INSTALLED else CODE
+"""The folder with the shipped params.yaml, dvc.yaml, recipes and studies; pyproject.toml copies them into the wheel."""
+
+PLAIN, SAFE = "python -m", "python -P -m"
+"""How a checkout and any other workspace run a module. -P keeps the user's own folders `models` and `stages` from being imported."""
+
+NETWORKS = Path("networks")
+"""The folder of a workspace with the user's own networks."""
+
+
+def workspace_here() -> Path | None:
+    """The workspace that the working directory lies in. Projects of other kinds have a params.yaml and a dvc.yaml too."""
+    here = Path.cwd()
+    for folder in (here, *here.parents):
+        graph = folder / "dvc.yaml"
+        if not ((folder / "params.yaml").is_file() and graph.is_file()):
+            continue
+        if (folder / "recipes" / "degradations.yaml").is_file() or b"-m stages." in graph.read_bytes():
+            return folder
+    return None
+
+
+def use_networks(folder: Path) -> None:
+    """Let this process, and those that it starts, find the user's own networks in a folder, if it exists; see `models.parts.registry`."""
+    if folder.is_dir():
+        os.environ["VSR_NETWORKS"] = str(folder)
+
+
+def python(root: Path) -> str:
+    """The command that runs a module of this project in a workspace."""
+    return PLAIN if root.resolve() == CODE else SAFE
 
 
 def check() -> None:
@@ -17,9 +55,18 @@ def check() -> None:
         VSRError: it is, so the code of one checkout would run on the files of the other.
     """
     here = Path.cwd()
-    there = next((folder for folder in (here, *here.parents) if (folder / "pipelines" / "errors.py").is_file()), CODE)
-    if there != CODE:
+    there = next((folder for folder in (here, *here.parents) if _is_checkout(folder) or _runs_installed_code(folder)), CODE)
+    if there != CODE and not _runs_installed_code(there):
         raise VSRError(
             f"this `vsr` runs the code of {CODE}, but the working directory is in another checkout, {there}: "
-            f"run `make setup` and `source .venv/bin/activate` in {there}, or change to {CODE}."
+            f"run `make setup` and `source .venv/bin/activate` in {there}, or `vsr migrate` to use this `vsr` there."
         )
+
+
+def _is_checkout(folder: Path) -> bool:
+    return (folder / "pipelines" / "errors.py").is_file()
+
+
+def _runs_installed_code(folder: Path) -> bool:
+    graph = folder / "dvc.yaml"
+    return graph.is_file() and f"{SAFE} stages.".encode() in graph.read_bytes()

@@ -86,10 +86,15 @@ def limit_memory() -> None:
     resource.setrlimit(resource.RLIMIT_DATA, (most if hard == resource.RLIM_INFINITY else min(most, hard), hard))
 
 
+def usable_cores() -> int:
+    """The number of logical cores that this process may use; all of them on macOS, which cannot confine it."""
+    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+
+
 def all_threads() -> int:
     """The default of PyTorch: `OMP_NUM_THREADS`, else one thread per physical core that this process may use."""
     import psutil  # imported here to keep the start of `vsr` short
 
     chosen = os.environ.get("OMP_NUM_THREADS", "")
-    usable = len(os.sched_getaffinity(0))
+    usable = usable_cores()
     return int(chosen) if chosen.isdigit() else min(psutil.cpu_count(logical=False) or usable, usable)

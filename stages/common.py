@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from pipelines import params
+from pipelines import checkout, params
 from pipelines.errors import VSRError
 from pipelines.faults import translate_errors
 from pipelines.runtime import lineage
@@ -25,7 +25,9 @@ def main(work: Callable[[argparse.Namespace], None], *arguments: str, about: str
     for argument in arguments:
         parser.add_argument(f"--{argument}", required=True, metavar="NAME")
     with translate_errors():
-        work(parser.parse_args())
+        given = parser.parse_args()
+        checkout.use_networks(params.workspace() / checkout.NETWORKS)
+        work(given)
 
 
 def begin(name: str) -> tuple[lineage.Stage, params.Params]:

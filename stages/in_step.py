@@ -2,26 +2,24 @@
 
 from __future__ import annotations
 
-import hashlib
-import json
+import shutil
 from argparse import Namespace
 
 from pipelines.atomic import atomic_folder
 from pipelines.params.references import IN_STEP
-from pipelines.runtime import sources
+from pipelines.runtime import fingerprints
 from stages.common import ROOT, begin, data, end, main
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/lr/<corpus>/in_step`, which has no clips, only the sha256 of the degradation code.
+    """Make `data/lr/<corpus>/in_step`, which has no clips, only the fingerprint of the degradation code.
 
     Dependencies in DVC cannot be conditional. Trainings that degrade in the step depend on this folder as others depend on their LR clips. An
     edit of the degradation code therefore makes them stale, and no others.
     """
     stage, _ = begin(f"in_step@{arguments.corpus}")
-    code = {name: hashlib.sha256(file.read_bytes()).hexdigest() for name, file in sources.of_stage(IN_STEP, ROOT).items()}
     with atomic_folder(data("lr", arguments.corpus, IN_STEP)) as building:
-        (building / "code.json").write_text(json.dumps(code, indent=2) + "\n")
+        shutil.copyfile(ROOT / fingerprints.STAGES / f"{IN_STEP}.json", building / "code.json")
     end(stage)
 
 

@@ -17,7 +17,7 @@ import choices
 import psutil
 import yaml
 
-from pipelines.runtime.fork_server import ADDRESS
+from pipelines.runtime.shortcuts.fork_server import ADDRESS
 
 ROOT = Path(__file__).resolve().parent.parent
 IDENTITY = ("-c", "user.name=test", "-c", "user.email=test@example.org")
@@ -124,7 +124,7 @@ def one_cluster(project: Project) -> Iterator[subprocess.Popen[str]]:
     """One Ray cluster and fork server for all commands in the block; else every stage starts and ends its own, for seconds. Gives the process
     that they belong to, which ends with them."""
     script = (
-        "import os, ray, sys; from pipelines.runtime.cluster import connect; from pipelines.runtime.fork_server import ADDRESS\n"
+        "import os, ray, sys; from pipelines.runtime.cluster import connect; from pipelines.runtime.shortcuts.fork_server import ADDRESS\n"
         "with connect(): print(ray.get_runtime_context().gcs_address, os.environ.get(ADDRESS, ''), flush=True); sys.stdin.read()"
     )
     process = subprocess.Popen(

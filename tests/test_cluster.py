@@ -48,7 +48,7 @@ import os, subprocess, sys
 from functools import partial
 import ray
 from pipelines.runtime.cluster import on_gpu
-from pipelines.runtime.local_ray import local_ray
+from pipelines.runtime.shortcuts.local_ray import local_ray
 if len(sys.argv) == 1:  # a stage
     print(on_gpu(partial(os.getenv, "CUDA_VISIBLE_DEVICES")), on_gpu(os.getpid) == os.getpid())
 else:

@@ -12,8 +12,8 @@ import yaml
 from dvc.dependency.param import read_param_file
 from dvc.fs import localfs
 
-from pipelines.runtime.dvc_command import HEADER, with_entries
-from pipelines.runtime.dvc_params import cached_params
+from pipelines.runtime.shortcuts.dvc_command import HEADER, with_entries
+from pipelines.runtime.shortcuts.dvc_reading import cached_params
 
 STAGES = """
 stages:
@@ -58,7 +58,7 @@ def test_params_are_parsed_once_for_each_text(tmp_path: Path) -> None:
 def test_the_lock_is_the_one_that_dvc_writes(project: Path) -> None:
     """Stages run one after another, not in the order of dvc.yaml, and one of them twice."""
     lock, written = project / "dvc.lock", {}
-    for module in ("dvc", "pipelines.runtime.dvc_command"):
+    for module in ("dvc", "pipelines.runtime.shortcuts.dvc_command"):
         lock.unlink(missing_ok=True)
         (project / "first.txt").write_text("first")
         for stage in ("first", "each@b.c", "each@a"):

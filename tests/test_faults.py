@@ -37,7 +37,7 @@ STAGE = (sys.executable, "-m", "stages.ingest", "--corpus", "parallax")
 SCRATCH = (sys.executable, "-m", "stages.scratch")
 REPRO = (sys.executable, "-m", "pipelines.cli", "repro")
 REPORT = (sys.executable, "-m", "pipelines.cli", "report")
-DVC = (sys.executable, "-m", "pipelines.runtime.dvc_command", "repro")
+DVC = (sys.executable, "-m", "pipelines.runtime.shortcuts.dvc_command", "repro")
 
 
 def file_error(number: int) -> OSError:

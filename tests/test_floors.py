@@ -12,8 +12,9 @@ ROOT = Path(__file__).resolve().parent.parent
 
 LAYERS = (
     {"pipelines.errors", "models"},
-    {"pipelines.atomic", "pipelines.checkout", "pipelines.faults", "pipelines.files", "pipelines.params", "pipelines.computing"},
-    {"pipelines.clips", "pipelines.networks", "pipelines.results", "pipelines.weights"},
+    {"pipelines.atomic", "pipelines.checkout", "pipelines.faults", "pipelines.files", "pipelines.computing"},
+    {"pipelines.params"},
+    {"pipelines.clips", "pipelines.networks", "pipelines.results", "pipelines.weights", "pipelines.workspace"},
     {"pipelines.degradations", "pipelines.priors"},
     {"pipelines.exporting", "pipelines.metrics", "pipelines.restoring"},
     {"pipelines.diagnosis", "pipelines.evaluation", "pipelines.monitoring"},

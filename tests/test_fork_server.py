@@ -16,7 +16,7 @@ import pytest
 import ray
 
 from pipelines.runtime.cluster import connect
-from pipelines.runtime.fork_server import ADDRESS, CLIENT, WORKER_MODULES, forked_python, forked_workers, preload
+from pipelines.runtime.shortcuts.fork_server import ADDRESS, CLIENT, WORKER_MODULES, forked_python, forked_workers, preload
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="workers are forked only on Linux")
 
@@ -85,7 +85,7 @@ def test_workers_draw_different_ids(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_one_server_forks_the_workers_of_several_clusters() -> None:
     """Each cluster counts its jobs anew, and its workers end if they are told that they belong to another one."""
     code = (
-        "import ray; from pipelines.runtime.cluster import connect; from pipelines.runtime.fork_server import forked_workers\n"
+        "import ray; from pipelines.runtime.cluster import connect; from pipelines.runtime.shortcuts.fork_server import forked_workers\n"
         "with forked_workers():\n"
         "    for _ in range(2):\n"
         "        with connect(): print(ray.get(ray.remote(lambda: 'done').remote()))"
@@ -103,7 +103,7 @@ def servers() -> list[psutil.Process]:
 def test_a_server_cleans_up_after_a_killed_program(tmp_path: Path) -> None:
     code = (
         "import os, signal\n"
-        "from pipelines.runtime.fork_server import ADDRESS, forked_workers\n"
+        "from pipelines.runtime.shortcuts.fork_server import ADDRESS, forked_workers\n"
         "with forked_workers():\n"
         "    print(os.environ[ADDRESS], flush=True)\n"
         "    os.kill(os.getpid(), signal.SIGKILL)\n"

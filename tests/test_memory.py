@@ -19,8 +19,8 @@ from ray._private.utils import get_used_memory  # as Ray's monitor counts, of th
 from pipelines.clips.store import ClipAttributes, Frame, Store
 from pipelines.errors import VSRError
 from pipelines.runtime import pool, store_builder
-from pipelines.runtime.fork_server import forked_workers
-from pipelines.runtime.local_ray import local_ray
+from pipelines.runtime.shortcuts.fork_server import forked_workers
+from pipelines.runtime.shortcuts.local_ray import local_ray
 
 ROOM = 5 * 2**29
 """Memory in bytes, beyond the current use, at which Ray starts to kill workers; other programs are unlikely to need as much."""

@@ -24,9 +24,9 @@ from pipelines.runtime import lineage, workspace_lock
 from pipelines.runtime import repro as module
 from pipelines.runtime.cleaning import clean
 from pipelines.runtime.display import display
-from pipelines.runtime.fork_server import ADDRESS, forked_workers
 from pipelines.runtime.plan import Times
 from pipelines.runtime.repro import Graph, _methods, _reproduce, _run, _startable, repro
+from pipelines.runtime.shortcuts.fork_server import ADDRESS, forked_workers
 from pipelines.runtime.stage_graph import StageGraph
 
 GRAPH = """

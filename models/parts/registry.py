@@ -1,4 +1,7 @@
-"""Registry of networks by name. The file `models/<name>.py` is imported when its network is requested."""
+"""Registry of networks by name. The file `models/<name>.py` is imported when its network is requested.
+
+The files in the folder that `VSR_NETWORKS` names count as files of `models/`: they are the user's own networks.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +9,9 @@ import difflib
 import functools
 import importlib
 import inspect
+import os
 import re
+import sys
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
@@ -126,17 +131,23 @@ def register(name: str) -> Callable[[NetworkClass], NetworkClass]:
 _FOLDER = Path(__file__).resolve().parent.parent
 
 
+def _folders() -> list[Path]:
+    own = os.environ.get("VSR_NETWORKS")
+    return [_FOLDER, *([Path(own).absolute()] if own else [])]
+
+
 @functools.cache
-def _files() -> frozenset[str]:
-    """The files of `models/` that register a network under their own name, found without importing them."""
+def _files(folder: Path) -> frozenset[str]:
+    """The files of a folder that register a network under their own name, found without importing them."""
+    texts = {path.stem: path.read_text(encoding="utf-8", errors="replace") for path in folder.glob("*.py") if path.is_file()}
     return frozenset(
-        path.stem for path in _FOLDER.glob("*.py") if re.search(rf"""^@register\(['"]{path.stem}['"]\)""", path.read_text(), re.M)
+        name for name, text in texts.items() if re.search(rf"""^@register\(['"]{re.escape(name)}['"]\)""", text, re.M)
     )
 
 
 def names() -> list[str]:
     """The names of all networks, sorted. Imports none of them."""
-    return sorted(_files() | _IMPORTED.keys())
+    return sorted(set(_IMPORTED).union(*map(_files, _folders())))
 
 
 def network_class(name: str) -> type[Network]:
@@ -146,12 +157,14 @@ def network_class(name: str) -> type[Network]:
         ValueError: no network has this name.
     """
     if name not in _IMPORTED:
-        if name not in _files():
-            if (_FOLDER / f"{name}.py").is_file():
-                raise ValueError(
-                    f'models/{name}.py registers no network of this name: write @register("{name}") above its class.'
-                )
+        folder = next((folder for folder in _folders() if (folder / f"{name}.py").is_file()), None)
+        if folder is None:
             raise ValueError(unknown_name("network", name, names()))
+        if name not in _files(folder):
+            raise ValueError(
+                f'{folder.name}/{name}.py registers no network of this name: write @register("{name}") above its class.'
+            )
+        sys.modules["models"].__path__ = list(map(str, _folders()))
         importlib.import_module(f"models.{name}")
     return _IMPORTED[name]
 

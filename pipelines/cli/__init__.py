@@ -22,24 +22,30 @@ def main() -> None:
 def _run() -> None:
     from pipelines import checkout
 
-    if sys.argv[1:2] != ["doctor"]:  # `doctor` reports it with its other checks
+    if sys.argv[1:2] not in (["doctor"], ["migrate"]):  # `doctor` reports it with its other checks, and `migrate` is a remedy
         checkout.check()
+    if root := checkout.workspace_here():
+        checkout.use_networks(root / checkout.NETWORKS)
     import typer  # imported here, so that `translate_errors` handles Ctrl-C during the import
 
     from pipelines.cli.cluster import jobs, submit
     from pipelines.cli.diagnose import diagnose, pick
     from pipelines.cli.footage import degrade, export
     from pipelines.cli.networks import card, export_network
-    from pipelines.cli.project import clean, doctor, report, repro, sources, ui
+    from pipelines.cli.project import clean, doctor, options, report, repro, sources, ui
     from pipelines.cli.restore import restore
     from pipelines.cli.scores import compare, score
+    from pipelines.cli.workspace import add, init
 
     app = typer.Typer(
         help="Video super-resolution: degrade, restore and score footage, and reproduce the comparison defined in params.yaml.",
         no_args_is_help=True,
         pretty_exceptions_enable=False,
     )
+    app.callback()(options)
     commands = (
+        init,
+        add,
         repro,
         report,
         submit,

@@ -8,6 +8,7 @@ from typing import Annotated
 
 import typer
 
+from pipelines.cli.workspace import with_studies
 from pipelines.errors import VSRError
 
 Address = Annotated[
@@ -33,8 +34,8 @@ def submit(
     from pipelines.runtime import submit as submitting
 
     logging.disable(logging.INFO)  # Ray logs its uploads
-    protocols.check(params.load())
-    root = params.find().parent
+    root = params.workspace()
+    protocols.check(with_studies(root, targets or ()))
     wanted = submitting.submission(root, targets or (), jobs)
     client = submitting.connect(address)
     name, new = submitting.attach_or_start(client, wanted)

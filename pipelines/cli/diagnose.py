@@ -46,7 +46,7 @@ def diagnose(
 
     _check_picture(picture)
     if recipe is not None:
-        recipes.check_new(params.find(), recipe, scale)
+        recipes.check_new(params.workspace() / "params.yaml", recipe, scale)
     opened = _opened(clips)
     if picture is not None and len(opened) > 1:
         raise VSRError(f"--picture takes a single clip, not {len(opened)}: give one.")
@@ -60,7 +60,7 @@ def diagnose(
 
         draw(picture, next(iter(found.values())))
     if recipe is not None:
-        typer.echo(recipes.add(params.find(), recipe, list(found.values()), scale), err=True)
+        typer.echo(recipes.add(params.workspace() / "params.yaml", recipe, list(found.values()), scale), err=True)
 
 
 def _check_picture(path: Path | None) -> None:
@@ -132,7 +132,7 @@ def pick(
 
     _check_picture(picture)
     chosen = params.load()
-    cells = results.load(params.find().parent / "results")
+    cells = results.load(params.workspace() / "results")
     if not cells:
         raise VSRError(
             f"there are no results to pick a method from: run `make demo`, or `vsr diagnose {shlex.quote(str(clip))} --recipe mine` and `vsr repro --suite mine`."

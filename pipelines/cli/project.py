@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from pipelines.cli.workspace import with_studies
 from pipelines.errors import VSRError
 
 if TYPE_CHECKING:
@@ -16,12 +17,29 @@ if TYPE_CHECKING:
     from pipelines.results import Cell
 
 
+def _print_version(wanted: bool) -> None:
+    if wanted:
+        from importlib import metadata
+
+        print(f"vsr {metadata.version('vsr')}")
+        raise typer.Exit
+
+
+def options(
+    version: Annotated[
+        bool, typer.Option("--version", callback=_print_version, is_eager=True, help="Print the version.")
+    ] = False,
+) -> None:
+    """The options of `vsr` itself."""
+
+
 def repro(
     targets: Annotated[
         list[str] | None,
         typer.Argument(
             metavar="[NAME]...",
-            help="Methods to train, test and report, or stages; with everything that they depend on. The whole pipeline by default.",
+            help="Methods to train, test and report, or stages; with everything that they depend on. The whole pipeline by default. "
+            "The study of one that params.yaml lacks is added.",
         ),
     ] = None,
     suite: Annotated[
@@ -37,8 +55,11 @@ def repro(
     from pipelines.evaluation import protocols
     from pipelines.runtime.repro import REPORT
     from pipelines.runtime.repro import repro as reproduce
+    from pipelines.workspace.creating import ensure_repository
 
-    root, loaded = params.find().parent, params.load()
+    root = params.workspace()
+    loaded = with_studies(root, targets or (), suite or ())
+    ensure_repository(root)
     protocols.check(loaded)
     suites = [params.entry("suite", loaded.suites, name) for name in suite or loaded.suites]
     if suite:
@@ -74,7 +95,7 @@ def report() -> None:
     from pipelines import params
     from pipelines.report import formats, page
 
-    root, loaded = params.find().parent, params.load()
+    root, loaded = params.workspace(), params.load()
     cells = page.publish(loaded, root)
     formats.show_tables(loaded, cells, Console())
     _show_answers(loaded, cells, root)
@@ -101,6 +122,7 @@ def ui(port: Annotated[int, typer.Option(min=1, max=65535, help="Port on this ma
         print(f"{suite}: http://127.0.0.1:{port}/{address}", flush=True)
     command = [
         sys.executable,
+        "-P",
         "-m",
         "mlflow",
         "ui",
@@ -116,7 +138,6 @@ def ui(port: Annotated[int, typer.Option(min=1, max=65535, help="Port on this ma
 
 def doctor() -> None:
     """Check that this machine has everything that the pipeline needs, and say how to fix what is missing."""
-    from pipelines import params
     from pipelines.runtime.doctor import examine, next_step
 
     healthy = True
@@ -126,7 +147,7 @@ def doctor() -> None:
         healthy &= mark != "NO"
     if not healthy:
         raise VSRError("the pipeline cannot run on this machine yet: fix the checks that are marked NO.")
-    print(f"\nNext: {next_step(params.find().parent)}")
+    print(f"\nNext: {next_step()}")
 
 
 def clean() -> None:
@@ -134,7 +155,7 @@ def clean() -> None:
     from pipelines import params
     from pipelines.runtime import cleaning, workspace_lock
 
-    root = params.find().parent
+    root = params.workspace()
     params.load()  # gives better error messages than DVC
     with workspace_lock.hold(root, "vsr clean"):
         removed = cleaning.clean(root)
@@ -145,10 +166,9 @@ def clean() -> None:
 
 
 def sources() -> None:
-    """Update the links to the source files of stages and networks (stages/sources, models/sources); run this after an import changed."""
-    import models
+    """Refresh the fingerprints of the code (data/code), as `dvc repro` and `vsr repro` do first; for `dvc status` and `dvc repro -s`."""
     from pipelines import params
-    from pipelines.runtime.sources import write
+    from pipelines.runtime import fingerprints
 
-    changed = write(models.names(), params.find().parent)
-    print(f"Updated {', '.join(map(str, changed))}." if changed else "All links are up to date.")
+    changed = [path.stem for path in fingerprints.write(params.workspace())]
+    print(f"Updated the fingerprints of {', '.join(changed)}." if changed else "All fingerprints are up to date.")

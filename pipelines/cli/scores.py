@@ -101,7 +101,7 @@ def compare(
 
     if as_json and as_csv:
         raise VSRError("--json and --csv exclude each other: choose one.")
-    cells = results.load(params.find().parent / "results")
+    cells = results.load(params.workspace() / "results")
     loaded = params.load()
     found = comparing.compare(
         loaded,

@@ -120,7 +120,7 @@ def compare(path: Path, clip: Footage, found: Diagnosis, methods: Iterable[str],
 
 def _restored(method: str, part: Part, scale: int) -> Iterator[np.ndarray]:
     """The part as restored by a method of params.yaml, at the clip's frame rate."""
-    weights = params.find().parent / "data" / "trained" / method / WEIGHTS
+    weights = params.workspace() / "data" / "trained" / method / WEIGHTS
     network = creating.load(weights)
     size = networks.sized(network, scale if network.any_scale else None, None)(part.size)
     frames, priors = networks.guiding(network, weights, None, "cpu")(part)

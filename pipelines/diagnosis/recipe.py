@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import json
 import math
-import os
 import re
-import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -14,12 +12,12 @@ from typing import Any
 import yaml
 
 from pipelines import params
-from pipelines.atomic import temporary_path
 from pipelines.degradations.draw import scale_of, time_scale_of
 from pipelines.diagnosis.diagnose import Diagnosis
 from pipelines.diagnosis.halos import SHARPENED
 from pipelines.diagnosis.words import ENLARGED
 from pipelines.errors import VSRError
+from pipelines.workspace import editing
 
 VISIBLE = 1.0
 """Minimum noise, in 8-bit levels, for a recipe to have a noise step. The interval of at least one clip must begin above a quarter of it."""
@@ -161,18 +159,9 @@ def add(path: Path, name: str, found: Sequence[Diagnosis], scale: int) -> str:
     recipes = path.parent / params.FILES["recipes"]
     text = recipes.read_text(encoding="utf-8").rstrip("\n")
     sources = ", ".join(one.name for one in found)
-    text += f"\n{name}:  # diagnosed from {sources}\n" + "".join(f"  - {_flow(step)}\n" for step in made)
-    changed = {recipes: text, path: _with_suite(path, name, methods, corpora, found)}
-    _check(path, changed)
-    building = {file: temporary_path(file, ".new") for file in changed}
-    try:
-        for file, new in changed.items():
-            building[file].write_text(new, encoding="utf-8")
-        for file, temporary in building.items():  # recipes first: an unused one changes nothing
-            os.replace(temporary, file)
-    finally:
-        for temporary in building.values():
-            temporary.unlink(missing_ok=True)
+    text += f"\n{name}:  # diagnosed from {sources}\n" + "".join(f"  - {editing.flow(step)}\n" for step in made)
+    changed = {params.FILES["recipes"]: text, Path(path.name): _with_suite(path, name, methods, corpora, found)}
+    editing.save(path.parent, changed)  # recipes first: an unused one changes nothing
     trained = [method for method in methods if (path.parent / "data" / "trained" / method).is_dir()]
     command = f"vsr repro --suite {name}"
     said = [f"Added the recipe {name} to {recipes}, and a suite of that name to {path}."]
@@ -201,26 +190,17 @@ def _methods(known: params.Params, scale: int) -> list[str]:
 def _with_suite(path: Path, name: str, methods: list[str], corpora: list[str], found: Sequence[Diagnosis]) -> str:
     """The text of params.yaml with the degradation in use, tested, and shown by a suite that keeps what was diagnosed."""
     text = path.read_text(encoding="utf-8")
-    tree = yaml.compose(text, yaml.SafeLoader)
-    suites = _at(tree, "suites")
-    indent = " " * suites.start_mark.column
     sources = ", ".join(one.name for one in found)
     lines = [f"{name}:", f"  title: {json.dumps(f'Footage as degraded as {sources}', ensure_ascii=False)}"]
     rows = {"methods": methods, "corpora": corpora, "degradations": [name], "metrics": ["psnr", "ssim"]}
-    lines += [f"  {key}: {_flow(values)}" for key, values in rows.items()]
-    lines += ["  footage:", *(f"    {json.dumps(one.name, ensure_ascii=False)}: {_flow(_diagnosed(one))}" for one in found)]
-    last = _end(suites)
-    last = text.find("\n", last) if "\n" in text[last:] else len(text)  # after the comment of that line
-    put = [(last, "".join(f"\n{indent}{line}" for line in lines))]
-    for place in (("degradations",), ("tests", "degradations")):
-        names = _at(tree, *place)
-        if names.flow_style:
-            put.append((_end(names) - 1, f", {name}" if names.value else name))
-        else:
-            put.append((_end(names), f"\n{' ' * names.start_mark.column}- {name}"))
-    for index, more in sorted(put, reverse=True):
-        text = text[:index] + more + text[index:]
-    return text
+    lines += [f"  {key}: {editing.flow(values)}" for key, values in rows.items()]
+    lines += [
+        "  footage:",
+        *(f"    {json.dumps(one.name, ensure_ascii=False)}: {editing.flow(_diagnosed(one))}" for one in found),
+    ]
+    for keys in (("degradations",), ("tests", "degradations")):
+        text = editing.with_items(text, keys, [name])
+    return editing.with_entry(text, ("suites",), "\n".join(lines))
 
 
 def _diagnosed(one: Diagnosis) -> dict[str, Any]:
@@ -231,37 +211,3 @@ def _diagnosed(one: Diagnosis) -> dict[str, Any]:
     if factor := one.estimate("crf"):
         kept["crf"] = round(factor.value, 1)
     return kept
-
-
-def _at(tree: Any, *keys: str) -> Any:
-    """The node of a value in a tree of YAML nodes."""
-    for key in keys:
-        tree = next(value for name, value in tree.value if name.value == key)
-    return tree
-
-
-def _end(node: Any) -> int:
-    """The end of a node's text. For block mappings and sequences, PyYAML's own end mark is the start of the next node."""
-    if isinstance(node, yaml.ScalarNode) or node.flow_style:
-        return int(node.end_mark.index)
-    last = node.value[-1]
-    return _end(last[1] if isinstance(node, yaml.MappingNode) else last)
-
-
-def _flow(value: Any) -> str:
-    """A value as YAML on one line."""
-    if isinstance(value, dict):
-        return "{" + ", ".join(f"{key}: {_flow(each)}" for key, each in value.items()) + "}"
-    if isinstance(value, list):
-        return "[" + ", ".join(map(_flow, value)) + "]"
-    return str(value)
-
-
-def _check(path: Path, changed: dict[Path, str]) -> None:
-    """Check that params.yaml and the files beside it stay valid with the changes."""
-    with tempfile.TemporaryDirectory(prefix="vsr-params-") as folder:
-        for file in (path, *(path.parent / name for name in params.FILES.values())):
-            copy = Path(folder) / file.relative_to(path.parent)
-            copy.parent.mkdir(exist_ok=True)
-            copy.write_text(changed.get(file) or file.read_text(encoding="utf-8"), encoding="utf-8")
-        params.load(Path(folder) / path.name)

@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 import yaml
 from pydantic import ValidationError
 
+from pipelines import checkout
 from pipelines.errors import VSRError, unknown
 from pipelines.params import faults, references
 from pipelines.params.base import Name, Names, Split, Strict
@@ -77,11 +78,15 @@ from pipelines.params.priors import Dis, Felzenszwalb, FlowModel, FramesPrior, M
 
 T = TypeVar("T")
 
-ROOT = Path(__file__).resolve().parent.parent.parent
-"""The repository. Stages run here, and its params.yaml is used if the working directory has none."""
+VERSION = 3
+"""The version of the format of params.yaml, which its key `version` states. Without that key it is 2, or 1 if it has the `recipes`."""
 
 FILES = {"recipes": Path("recipes/degradations.yaml"), "methods": Path("recipes/methods.yaml")}
 """The maps of `Params` that have their own files next to params.yaml."""
+
+
+ROOT = checkout.workspace_here() or checkout.SHIPPED
+"""The workspace in which this process started, else the folder with the shipped params.yaml. Stages run here."""
 
 
 class Params(Strict):
@@ -117,12 +122,20 @@ class Params(Strict):
 
 
 def find() -> Path:
-    """The params.yaml in the working directory or a folder above it, else the one of the repository."""
-    here = Path.cwd()
-    for folder in (here, *here.parents):
-        if (folder / "params.yaml").is_file() and (folder / "dvc.yaml").is_file():
-            return folder / "params.yaml"
-    return ROOT / "params.yaml"
+    """The params.yaml of the workspace that the working directory lies in, else the one in `ROOT`."""
+    return (checkout.workspace_here() or ROOT) / "params.yaml"
+
+
+def workspace() -> Path:
+    """The folder of `find`, to read results from or write to.
+
+    Raises:
+        VSRError: there is none, since the project is installed and the working directory lies in no workspace.
+    """
+    root = find().parent
+    if checkout.INSTALLED and root == checkout.SHIPPED:
+        raise VSRError(f"{Path.cwd()} is not in a workspace: change to one, or make one with `vsr init DIR`.")
+    return root
 
 
 def load(path: Path | None = None) -> Params:
@@ -134,6 +147,7 @@ def load(path: Path | None = None) -> Params:
     """
     path = path or find()
     tree = _read(path)
+    _check_version(tree, path)
     for name, file in FILES.items():
         if name in tree:
             raise VSRError(f"{path.name}: {name!r} belongs in another file: move it to {file}.")
@@ -144,6 +158,21 @@ def load(path: Path | None = None) -> Params:
         raise VSRError(_fault(error, path.name)) from error
     references.check(params)
     return params
+
+
+def _check_version(tree: dict[str, Any], path: Path) -> None:
+    """Take the key `version` out of the content of params.yaml.
+
+    Raises:
+        VSRError: this release cannot read that version as it is.
+    """
+    version = tree.pop("version", 1 if FILES.keys() <= tree.keys() else 2)
+    if version == 1:
+        raise VSRError(f"{path} has the format of an earlier release: run `vsr migrate` there, which keeps all that was trained.")
+    if not isinstance(version, int) or version < 1:
+        raise VSRError(f"{path.name}: 'version' is {version!r}: set it to {VERSION}, the version of this file's format.")
+    if version > VERSION:
+        raise VSRError(f"{path} has version {version} of its format, and this vsr reads up to {VERSION}: upgrade vsr.")
 
 
 class _Loader(yaml.CSafeLoader):
@@ -164,7 +193,7 @@ def _read(path: Path) -> dict[str, Any]:
     try:
         tree = yaml.load(path.read_text(encoding="utf-8"), _Loader)
     except FileNotFoundError as error:
-        raise VSRError(f"{path} does not exist: run this in a clone of the repository.") from error
+        raise VSRError(f"{path} does not exist: restore it, e.g. from a new workspace that `vsr init DIR` makes.") from error
     except UnicodeDecodeError as error:
         line = error.object[: error.start].count(b"\n") + 1
         raise VSRError(f"{path} is not UTF-8 at line {line}: save it as UTF-8, e.g. with `iconv -f latin1 -t utf-8`.") from error
@@ -175,7 +204,7 @@ def _read(path: Path) -> dict[str, Any]:
             f"{path} is not valid YAML{where} ({getattr(error, 'problem', None) or error}): correct that line."
         ) from error
     if not isinstance(tree, dict):
-        raise VSRError(f"{path} is not a mapping: it needs the same top-level keys as the one of the repository.")
+        raise VSRError(f"{path} is not a mapping: it needs the same top-level keys as the one that `vsr init` writes.")
     return tree
 
 

@@ -37,7 +37,7 @@ Choices = Annotated[list[str], Field(min_length=1), AfterValidator(_check_unique
 def is_path(weights: str) -> bool:
     """Whether `weights` is a path and not the name of published weights: it contains a `/`, or starts with `.` or `~`.
 
-    Paths are relative to the repository.
+    Paths are relative to the workspace.
     """
     return "/" in weights or weights.startswith((".", "~"))
 

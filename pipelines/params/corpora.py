@@ -1,4 +1,4 @@
-"""Corpora. `source` is a folder, absolute or relative to the repository, or `s3://bucket/prefix`."""
+"""Corpora. `source` is a folder, absolute or relative to the workspace, or `s3://bucket/prefix`."""
 
 from __future__ import annotations
 

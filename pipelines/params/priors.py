@@ -19,6 +19,7 @@ class Sam(Strict):
     The network is prompted with a grid of points. Of the masks that pass the thresholds, the `max_masks` largest are kept. `weights` is the
     name of published weights, or a local folder in the format of transformers. `masks_per_point` is 3, parts of different size as in the
     authors' generator, or 1, the mask for an unambiguous prompt. `batch` is the number of points per pass of the mask decoder.
+    `side` is the side of the square that frames are resized to, by default the published 1024; SAM 2 also works on smaller ones, faster.
     """
 
     backend: Literal["sam", "sam2"]
@@ -30,6 +31,7 @@ class Sam(Strict):
     nms_threshold: PositiveFloat
     max_masks: Masks
     batch: PositiveInt
+    side: Annotated[int, Field(ge=128, le=2048, multiple_of=32)] | None = None
 
 
 class Felzenszwalb(Strict):

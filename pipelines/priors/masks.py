@@ -6,6 +6,7 @@ predicts, or NaN. Masks are in descending order of area, because methods that st
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import lru_cache
@@ -14,6 +15,7 @@ from typing import Any, Protocol
 
 import numpy as np
 import torch
+import torch.nn.functional as F
 from torch import Tensor
 
 from pipelines import params, weights
@@ -199,8 +201,37 @@ def _load(model: params.Sam) -> tuple[Any, Any]:
             f"{folder / 'model.safetensors'} lacks {len(missing)} of the parameters of {kind.__name__}, first {missing[0]}: "
             "download it again, or use a folder with all parameters."
         )
+    if model.side not in (None, network.config.prompt_encoder_config.image_size):
+        network = _for_side(network, model)
     side = network.config.prompt_encoder_config.image_size
     square = {"height": side, "width": side}
     if model.backend == "sam":
         return network.eval(), SamImageProcessor(size={"longest_edge": side}, pad_size=square)
     return network.eval(), Sam2ImageProcessor(size=square)
+
+
+def _for_side(network: Any, model: params.Sam) -> Any:
+    """The network for frames that are resized to `model.side`. SAM's learnt positions are interpolated, as for any vision transformer
+    (Dosovitskiy et al., ICLR 2021, Sec. 3.2); SAM 2 interpolates its own."""
+    config, side = copy.deepcopy(network.config), model.side
+    assert side
+    vision, prompts = config.vision_config, config.prompt_encoder_config
+    if model.backend == "sam":
+        vision.image_size, prompts.image_embedding_size = side, side // prompts.patch_size
+    else:
+        vision.backbone_feature_sizes = [
+            [length * side // prompts.image_size for length in size] for size in vision.backbone_feature_sizes
+        ]
+    prompts.image_size = side
+    resized, state = type(network)(config), network.state_dict()
+    for name, wanted in resized.state_dict().items():
+        if wanted.shape == state[name].shape:
+            continue
+        if wanted.dim() == 4:  # absolute positions, (1, H, W, C)
+            state[name] = F.interpolate(state[name].movedim(3, 1), wanted.shape[1:3], mode="bicubic", antialias=True).movedim(
+                1, 3
+            )
+        else:  # relative ones, (2 H - 1, C)
+            state[name] = F.interpolate(state[name].T[None], len(wanted), mode="linear", align_corners=True)[0].T
+    resized.load_state_dict(state)
+    return resized

@@ -6,9 +6,11 @@ import logging
 import os
 import signal
 import socket
+import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, chdir, contextmanager, nullcontext, suppress
+from pathlib import Path
 from types import FrameType
 from typing import Any, TypeVar
 
@@ -17,11 +19,12 @@ import ray
 from ray.exceptions import RayError, RayTaskError
 
 from pipelines.checkout import CODE
+from pipelines.computing import usable_cores
 from pipelines.errors import VSRError
+from pipelines.runtime import shortcuts
 from pipelines.runtime.driver import Driver
-from pipelines.runtime.fork_server import ADDRESS as FORK_SERVER
-from pipelines.runtime.fork_server import forked_workers
-from pipelines.runtime.local_ray import local_ray
+from pipelines.runtime.shortcuts.fork_server import ADDRESS as FORK_SERVER
+from pipelines.runtime.shortcuts.fork_server import forked_workers
 
 T = TypeVar("T")
 
@@ -61,9 +64,9 @@ def connect() -> Iterator[None]:
 
 
 def _code() -> dict[str, Any]:
-    """Runtime environment with the packages of this project, for nodes that do not see the checkout. Ray uploads each version once."""
+    """Runtime environment with the packages of this project, for nodes that do not have them. Ray uploads each version once."""
     packages = [str(CODE / name) for name in ("models", "pipelines", "stages")]
-    return {"py_modules": packages, "excludes": ["__pycache__", "sources/"]}
+    return {"py_modules": packages, "excludes": ["__pycache__"]}
 
 
 @contextmanager
@@ -126,7 +129,8 @@ def _init(options: dict[str, Any]) -> None:
     address = options["address"]
     handler = signal.getsignal(signal.SIGTERM)
     try:
-        with local_ray() if address == "local" else nullcontext():
+        # Ray puts the working directory first on the path of every worker, where the user's own `models` would hide this project's.
+        with chdir(CODE if Path.cwd() == CODE else sys.prefix), _shortcuts(address):
             ray.init(**options)
     except Exception as error:  # Ray raises plain ones
         if isinstance(error, OSError) and not isinstance(error, ConnectionError):  # `translate_errors` names its file
@@ -135,6 +139,14 @@ def _init(options: dict[str, Any]) -> None:
     finally:
         if threading.current_thread() is threading.main_thread():
             signal.signal(signal.SIGTERM, handler)
+
+
+def _shortcuts(address: str) -> AbstractContextManager[None]:
+    if address != "local" or not shortcuts.enabled("ray"):
+        return nullcontext()
+    from pipelines.runtime.shortcuts.local_ray import local_ray
+
+    return local_ray()
 
 
 def _not_started(error: Exception) -> VSRError:
@@ -178,7 +190,7 @@ def cores() -> int:
     """
     setting = os.environ.get("VSR_WORKERS")
     if not setting:
-        return len(os.sched_getaffinity(0))
+        return usable_cores()
     if not setting.isdigit() or int(setting) < 1:
         raise VSRError(f"VSR_WORKERS is {setting!r}: set it to a whole number of cores, at least 1.")
     return int(setting)

@@ -8,7 +8,6 @@ import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from importlib import metadata
-from pathlib import Path
 
 import psutil
 
@@ -29,11 +28,10 @@ class Check:
 def examine() -> Iterator[Check]:
     """Run all checks and yield each result as soon as it is known."""
     python = ".".join(map(str, sys.version_info[:3]))
-    yield Check(
-        "python",
-        sys.version_info[:2] == (3, 11),
-        f"{python}" + ("" if sys.version_info[:2] == (3, 11) else ", but 3.11 is required"),
-    )
+    supported = (3, 11) <= sys.version_info[:2] <= (3, 13)
+    yield Check("python", supported, python + ("" if supported else ", but 3.11, 3.12 or 3.13 is required"))
+    git = shutil.which("git")
+    yield Check("git", bool(git), git or "not installed, but DVC needs it: install git")
     yield _run("checkout", _checkout)
     yield _torch()
     yield _gpu()
@@ -47,9 +45,12 @@ def examine() -> Iterator[Check]:
     yield Check("memory", memory > 7, f"{memory:.0f} GiB" + ("" if memory > 7 else ", but the demo needs 8"))
 
 
-def next_step(root: Path) -> str:
+def next_step() -> str:
     """What to do next on a machine that passes all checks."""
-    if not (root / "results").is_dir():
+    root = params.find().parent
+    if checkout.INSTALLED and root == checkout.SHIPPED:
+        return "`vsr init DIR` makes a workspace; `vsr restore`, `degrade`, `score` and `diagnose` need none."
+    if root == checkout.CODE and not (root / "results").is_dir():
         return "`make demo` compares a few small methods in minutes; docs/first-hour.md then shows how to use your own footage."
     return "`vsr repro --dry` lists outdated stages, `vsr repro` runs them, `vsr report` shows the existing results."
 
@@ -106,6 +107,8 @@ def _encoders() -> str:
 def _mlflow() -> str:
     from pipelines.runtime import tracking
 
+    if checkout.INSTALLED and not checkout.workspace_here() and not os.environ.get("MLFLOW_TRACKING_URI"):
+        return "every workspace has its own database"
     tracking.preflight()
     return (
         "the server answers" if os.environ.get("MLFLOW_TRACKING_URI", "").startswith("http") else "mlflow.db beside params.yaml"

@@ -19,7 +19,7 @@ import ray
 from ray.exceptions import RayActorError, RayError, RayTaskError
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
-from pipelines import files, params
+from pipelines import checkout, files, params
 from pipelines.errors import VSRError
 from pipelines.runtime import dvc_remote
 from pipelines.runtime.file_cache import CHUNK_BYTES, Cache, RemoteFiles, ahead
@@ -41,7 +41,7 @@ class Driver:
 
     Args:
         node: Ray's id of the node.
-        root: the repository; paths in params.yaml are relative to it.
+        root: the workspace; paths in params.yaml are relative to it.
         weights: the folders of published weights.
     """
 
@@ -54,7 +54,7 @@ class Driver:
         """The current process, which must be connected to Ray."""
         if sum(node["Alive"] for node in ray.nodes()) > 1:
             _server(_job(), _node())  # starts while the workers do
-        return Driver(_node(), params.ROOT, tuple(folders()))
+        return Driver(_node(), params.ROOT, tuple(folder.absolute() for folder in folders()))
 
     @property
     def here(self) -> bool:
@@ -62,11 +62,11 @@ class Driver:
         return self.node == _node()
 
     def join(self) -> None:
-        """Make the driver's files available to the current process, a worker, under their own paths."""
-        if self.here:
-            return
-        files.use_remote(_DriverFiles(self, Cache.of_this_node()))
+        """Make the driver's files available to the current process, a worker, under their own paths, and the user's networks."""
+        if not self.here:
+            files.use_remote(_DriverFiles(self, Cache.of_this_node()))
         params.ROOT = self.root
+        checkout.use_networks(files.local(self.root / checkout.NETWORKS))
         os.environ[VARIABLE] = os.pathsep.join(map(str, self.weights))
 
     def call(self, function: Callable[P, T], *args: P.args, **named: P.kwargs) -> T:

@@ -1,55 +1,79 @@
-"""Finds the modules of this project that a module imports, by parsing the sources.
+"""Finds the modules of this project that a module uses, by parsing the sources.
 
-Imports inside functions count, since workers run them; imports under `TYPE_CHECKING` do not. Imports by a computed name, as in
-`models.create`, are not found: networks have their own links (`runtime.sources`).
+Imports by a computed name, as in `models.create`, are not found: networks have their own fingerprints (`fingerprints.py`).
 """
 
 from __future__ import annotations
 
-import ast
+import hashlib
+import json
 import os
 from collections.abc import Collection, Iterator
-from functools import cache
+from contextlib import suppress
 from pathlib import Path
+
+from pipelines import atomic
+from pipelines.errors import VSRError
+from pipelines.runtime import syntax
+from pipelines.runtime.syntax import ALL, Syntax
 
 PACKAGES = ("stages", "pipelines", "models")
 
-_BLOCKS = ("body", "orelse", "handlers", "finalbody", "cases")
-"""Attributes of syntax nodes that contain statements."""
+_ANALYSIS = Path(syntax.__file__).read_bytes()
+_analysed: dict[str, Syntax] = {}
+"""By a hash of the analysis, the module's name and its code, so that no entry can be outdated."""
+_used: set[str] = set()
 
 
-def follow(module: str, root: Path, excluded: Collection[str] = ()) -> dict[str, Path]:
-    """A module and all modules of the project that it imports, directly or indirectly, with their packages.
+def follow(module: str, root: Path, excluded: Collection[str] = (), own: Path | None = None) -> dict[str, Path]:
+    """A module and all modules of the project that it uses, directly or indirectly, with their packages.
+
+    Of a package that only imports names for others, such as `pipelines.clips.video`, those modules count whose names are used.
 
     Args:
         module: its dotted name, e.g. `stages.train`.
-        root: the repository.
+        root: the folder with the packages.
         excluded: modules and whole packages to leave out, with their imports.
+        own: a folder with further modules of `models`, the user's own networks.
 
     Returns:
         The files by module name, sorted.
 
     Raises:
         FileNotFoundError: the module does not exist.
+        VSRError: a file is not valid Python.
     """
-    if file_of(module, root) is None:
+    if file_of(module, root, own) is None:
         raise FileNotFoundError(f"{root} has no module {module}")
     found: dict[str, Path] = {}
-    queue = [module]
+    exports: dict[str, dict[str, str]] = {}
+    seen: set[str] = set()
+    queue = [f"{module}.{ALL}"]
     while queue:
         for name in with_packages(queue.pop()):
-            if name not in found and (file := file_of(name, root)) and not within(name, excluded):
+            if name in seen or name.partition(".")[0] not in PACKAGES:
+                continue
+            seen.add(name)
+            package, _, last = name.rpartition(".")
+            queue.extend(f"{source}.{ALL}" for alias, source in exports.get(package, {}).items() if last in (alias, ALL))
+            if (file := file_of(name, root, own)) and not within(name, excluded):
                 found[name] = file
-                queue.extend(imported(name, file))
+                code = analyse(name, file)
+                if code.exports is None:
+                    queue.extend([*code.imports, *code.uses])
+                else:
+                    exports[name] = code.exports
     return dict(sorted(found.items()))
 
 
-def file_of(module: str, root: Path) -> Path | None:
-    """The file of a module of this project, None for any other name."""
-    if module.partition(".")[0] not in PACKAGES:
+def file_of(module: str, root: Path, own: Path | None = None) -> Path | None:
+    """The file of a module of this project, None for any other name. See `follow`."""
+    top, *rest = module.split(".")
+    if top not in PACKAGES:
         return None
-    path = f"{root}/{module.replace('.', '/')}"
-    return next((Path(file) for file in (f"{path}.py", f"{path}/__init__.py") if os.path.isfile(file)), None)
+    folders = [f"{root}/{top}", *([str(own)] if own and top == "models" else [])]
+    paths = ["/".join((folder, *rest)) for folder in folders]
+    return next((Path(file) for path in paths for file in (f"{path}.py", f"{path}/__init__.py") if os.path.isfile(file)), None)
 
 
 def with_packages(module: str) -> Iterator[str]:
@@ -64,34 +88,34 @@ def within(module: str, packages: Collection[str]) -> bool:
 
 
 def imported(module: str, file: Path) -> frozenset[str]:
-    """The dotted names that a file imports. `from a import b` gives `a` and `a.b`, whether or not `b` is a module."""
-    status = file.stat()
-    return _imported(module, file, status.st_mtime_ns, status.st_size)
+    """The dotted names that a file imports, see `Syntax`."""
+    return frozenset(analyse(module, file).imports)
 
 
-@cache
-def _imported(module: str, file: Path, modified: int, size: int) -> frozenset[str]:
-    package = module if file.name == "__init__.py" else module.rpartition(".")[0]
-    names: set[str] = set()
-    for node in _statements(ast.parse(file.read_text(), str(file))):
-        if isinstance(node, ast.Import):
-            names.update(alias.name for alias in node.names)
-        elif isinstance(node, ast.ImportFrom):
-            above = package.split(".")[: len(package.split(".")) - node.level + 1] if node.level else []
-            source = ".".join([*above, *([node.module] if node.module else [])])
-            names.add(source)
-            names.update(f"{source}.{alias.name}" for alias in node.names)
-    return frozenset(names)
+def analyse(module: str, file: Path) -> Syntax:
+    """The syntax of a module's file as it is now.
+
+    Raises:
+        VSRError: it is not valid Python.
+    """
+    code = file.read_bytes()
+    key = hashlib.sha256(b"\0".join((_ANALYSIS, module.encode(), file.name.encode(), code))).hexdigest()
+    if key not in _analysed:
+        try:
+            _analysed[key] = syntax.read(code, module, file.name == "__init__.py")
+        except (SyntaxError, ValueError) as error:
+            raise VSRError(f"{file} is not valid Python ({str(error).replace('<unknown>, ', '')}): correct that line.") from error
+    _used.add(key)
+    return _analysed[key]
 
 
-def _statements(node: ast.AST) -> Iterator[ast.AST]:
-    """All statements below a node, except those under `TYPE_CHECKING`."""
-    for name in _BLOCKS:
-        if name != "body" or not isinstance(node, ast.If) or not _for_type_checkers(node.test):
-            for statement in getattr(node, name, ()):
-                yield statement
-                yield from _statements(statement)
+def recall(path: Path) -> None:
+    """Take over the analyses that `remember` saved, if the file can be read: they only save time."""
+    with suppress(OSError, ValueError, TypeError, AttributeError):
+        _analysed.update({key: Syntax(*fields) for key, fields in json.loads(path.read_text()).items()})
 
 
-def _for_type_checkers(test: ast.expr) -> bool:
-    return ast.unparse(test) in ("TYPE_CHECKING", "typing.TYPE_CHECKING")
+def remember(path: Path) -> None:
+    """Save the analyses that this process has used."""
+    path.parent.mkdir(exist_ok=True)
+    atomic.write(path, json.dumps({key: _analysed[key] for key in sorted(_used)}).encode())

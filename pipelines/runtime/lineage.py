@@ -20,17 +20,16 @@ import hashlib
 import json
 import os
 import shutil
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from pipelines.errors import VSRError
-from pipelines.runtime import sources
-from pipelines.runtime.dvc_params import cached_params
+from pipelines.runtime import fingerprints
 from pipelines.runtime.imports import PACKAGES
+from pipelines.runtime.shortcuts.dvc_reading import cached_params, defined_stage
 
 _STAGE_FILE = "stage"
 """File in a work folder with the name of its stage."""
@@ -44,13 +43,12 @@ class Stage:
 
     Args:
         name: in DVC, e.g. `degrade@parallax-bi_x4`.
-        root: the repository.
+        root: the workspace.
         run_key: see above.
         params: the values that it depends on, by file and key.
         hashes: DVC's hashes of its other dependencies, by path.
         outs: the paths of its outputs.
         work: the folder for unfinished work.
-        began: time at which the run key was computed, in seconds since the epoch.
     """
 
     name: str
@@ -60,7 +58,6 @@ class Stage:
     hashes: dict[str, str]
     outs: tuple[Path, ...]
     work: Path
-    began: float = field(compare=False)
 
     @property
     def inputs(self) -> dict[str, str]:
@@ -74,19 +71,18 @@ def stage(name: str, root: Path) -> Stage:
 
     Args:
         name: in DVC, e.g. `degrade@parallax-bi_x4`.
-        root: the repository.
+        root: the workspace.
 
     Raises:
-        VSRError: dvc.yaml has no such stage, a dependency is missing, or the links to its source files are outdated.
+        VSRError: dvc.yaml has no such stage, a dependency is missing, or its code differs from the fingerprints.
     """
     from dvc.exceptions import DvcException
     from dvc.stage.exceptions import StageNotFound
 
-    began = time.time()
     try:
         found = _defined(name, root, b"".join((root / file).read_bytes() for file in ("dvc.yaml", "params.yaml")))
         paths = [Path(str(dependency.def_path)) for dependency in found.deps]
-        sources.check(filter(sources.is_linked, paths), root)
+        fingerprints.check(filter(fingerprints.is_fingerprint, paths), root)
         params, hashes, key = _identity(name, found)
         outs = tuple(Path(str(out.fs_path)) for out in found.outs)
     except FileNotFoundError as error:
@@ -97,7 +93,7 @@ def stage(name: str, root: Path) -> Stage:
         raise VSRError(f"{name}: dvc.yaml has no such stage: list all stages with `dvc stage list --all`.") from error
     except DvcException as error:
         raise VSRError(f"{name}: DVC cannot read the stage ({error}): run `dvc status {name}` for details.") from error
-    return Stage(name, root, key, params, hashes, outs, root / ".vsr" / "work" / key, began)
+    return Stage(name, root, key, params, hashes, outs, root / ".vsr" / "work" / key)
 
 
 @cached_params()
@@ -166,13 +162,8 @@ def stage_of(work: Path) -> str | None:
 
 @functools.lru_cache(maxsize=1)
 def _defined(name: str, root: Path, files: bytes) -> Any:
-    """DVC's stage of that name without its entry in dvc.lock, cached by the contents of dvc.yaml and params.yaml (`files`)."""
-    from dvc.dvcfile import ProjectFile
-    from dvc.repo import Repo
-
-    pipeline = ProjectFile(Repo(str(root)), str(root / "dvc.yaml"))
-    pipeline.lockfile_contents = {}  # reading the file is slow, and DVC writes it in place
-    return pipeline.stages[name]
+    """DVC's stage of that name, cached by the contents of dvc.yaml and params.yaml (`files`)."""
+    return defined_stage(name, root)
 
 
 def verify(begun: Stage) -> None:
@@ -211,11 +202,9 @@ def verify_outputs(begun: Stage) -> None:
 
 
 def edited_since(begun: Stage, moment: float) -> list[str]:
-    """The source files of a stage that changed after `moment`, in seconds since the epoch."""
-    paths = [begun.root / path for path in begun.hashes if _is_code(path)]
-    return sorted(
-        {str(file.resolve().relative_to(begun.root)) for path in paths for file in _files(path) if _changed_at(file) > moment}
-    )
+    """The fingerprints of a stage that changed after `moment`, in seconds since the epoch: it may have imported the code before."""
+    paths = filter(fingerprints.is_fingerprint, map(Path, begun.hashes))
+    return sorted(str(path) for path in paths if (begun.root / path).stat().st_mtime > moment)
 
 
 def _edits(begun: Stage) -> Iterator[str]:
@@ -223,7 +212,7 @@ def _edits(begun: Stage) -> Iterator[str]:
     try:
         now = stage(begun.name, begun.root)
     except VSRError as error:
-        yield str(error).rstrip(".")
+        yield error.edits if isinstance(error, fingerprints.Outdated) else str(error).rstrip(".")
         return
     old, new = _flat(begun.params), _flat(now.params)
     for key in [*old, *(key for key in new if key not in old)]:
@@ -232,9 +221,7 @@ def _edits(begun: Stage) -> Iterator[str]:
             yield f"{key} was {was} and now is {is_now}"
     for path in [*begun.hashes, *(path for path in now.hashes if path not in begun.hashes)]:
         if begun.hashes.get(path) != now.hashes.get(path):
-            edited = [file for file in _files(begun.root / path) if _changed_at(file) > begun.began] if _is_code(path) else []
-            names = [str(file.resolve().relative_to(begun.root)) for file in edited] or [path]
-            yield f"{' and '.join(names)} changed"
+            yield f"{path} changed"
 
 
 def _flat(params: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
@@ -250,12 +237,6 @@ def _flat(params: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
 
 
 def _is_code(path: str) -> bool:
-    return path.partition("/")[0] in PACKAGES
-
-
-def _files(path: Path) -> list[Path]:
-    return [file for file in path.rglob("*") if file.is_file() and "__pycache__" not in file.parts] if path.is_dir() else [path]
-
-
-def _changed_at(file: Path) -> float:
-    return file.stat().st_ctime if file.exists() else float("inf")
+    return (
+        fingerprints.is_fingerprint(Path(path)) or path.partition("/")[0] in PACKAGES
+    )  # the `source` of parallax may be its package

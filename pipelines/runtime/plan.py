@@ -23,6 +23,11 @@ def kind(stage: str) -> str:
     return stage.partition("@")[0].removesuffix("_baseline")
 
 
+def keys(stage: str) -> list[str]:
+    """The names of params.yaml in the name of a stage, e.g. its method, corpus and degradation; [""] if it has none."""
+    return stage.partition("@")[2].split("-")
+
+
 class Times:
     """How many seconds each stage took when it last ran, stored in the file `path`.
 
@@ -90,7 +95,7 @@ def summary(graph: Graph, todo: set[str], times: Times, jobs: int) -> list[str]:
 
 def _methods(todo: set[str], kinds: tuple[str, ...]) -> list[str]:
     """The methods of the stages of these kinds, from their names: `train@NAME`, `restore@NAME-…`."""
-    return sorted({stage.partition("@")[2].partition("-")[0] for stage in todo if kind(stage) in kinds})
+    return sorted({keys(stage)[0] for stage in todo if kind(stage) in kinds})
 
 
 def _estimate(graph: Graph, todo: set[str], times: Times, jobs: int) -> str:

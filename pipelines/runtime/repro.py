@@ -20,19 +20,20 @@ from itertools import product
 from pathlib import Path
 from typing import NamedTuple
 
+from pipelines import checkout
 from pipelines.errors import unknown
 from pipelines.params import Suite
-from pipelines.runtime import sources, workspace_lock
+from pipelines.runtime import fingerprints, readiness, shortcuts, workspace_lock
 from pipelines.runtime.display import LineDisplay, display
-from pipelines.runtime.fork_server import STAGE_MODULES, TRAINING_MODULES, forked_workers, preload
-from pipelines.runtime.plan import MEASURE, Graph, Times, summary
+from pipelines.runtime.plan import MEASURE, Graph, Times, keys, kind, summary
+from pipelines.runtime.shortcuts.fork_server import STAGE_MODULES, TRAINING_MODULES, forked_python, forked_workers, preload
 from pipelines.runtime.stage_graph import StageGraph
 
-DVC = "pipelines.runtime.dvc_command"
-"""The module that runs as the command `dvc`."""
+DVC = "pipelines.runtime.shortcuts.dvc_command"
+"""The module that runs as the command `dvc` where shortcuts are on."""
 
-CHECK = "pipelines.training.checking"
-"""The module that checks experiments."""
+CHECK = "check"
+"""The stage that checks all others."""
 
 TRAIN = "train@"
 """How the names of stages that train an experiment begin."""
@@ -78,7 +79,7 @@ def _repro(root: Path, jobs: int, targets: Iterable[str], suites: Sequence[Suite
     """Print what is outdated and how long it will take, then reproduce it.
 
     Args:
-        root: the repository.
+        root: the workspace.
         jobs: how many stages may run at a time.
         targets: stages or methods to reproduce with all their dependencies; empty for the whole pipeline. A method stands for the stages
             that create it and test it on the pairs of its `suites`; the report follows last.
@@ -91,9 +92,9 @@ def _repro(root: Path, jobs: int, targets: Iterable[str], suites: Sequence[Suite
         Whether all stages succeeded; failed and skipped ones are printed.
 
     Raises:
-        VSRError: the pipeline cannot be read or has no such target, or links to source files are outdated.
+        VSRError: the pipeline cannot be read or has no such target, or a source file is not valid Python.
     """
-    sources.check(sources.linked(root), root)
+    fingerprints.write(root)
     graph, todo, reported, has_remote = _selected(root, targets, suites, pull)
     if not todo and not reported:
         print("Everything is up to date.")
@@ -105,7 +106,7 @@ def _repro(root: Path, jobs: int, targets: Iterable[str], suites: Sequence[Suite
     from pipelines.runtime.cluster import preflight
 
     preflight()
-    if not pull and not _check_experiments(root, jobs, todo):  # networks from the remote are not trained here
+    if not pull and not _are_ready(root, jobs, todo):  # results from the remote need no weights
         return False
     if not pull and has_remote:
         print("A DVC remote is configured: `vsr repro --pull` downloads the results that it already has.")
@@ -121,10 +122,11 @@ def _repro(root: Path, jobs: int, targets: Iterable[str], suites: Sequence[Suite
     return not failed
 
 
-def _check_experiments(root: Path, jobs: int, stages: Iterable[str]) -> bool:
-    """Check the experiments to train, since the networks that they start from may take days. Prints what is wrong."""
-    names = [stage.removeprefix(TRAIN) for stage in sorted(stages) if stage.startswith(TRAIN)]
-    return not names or not subprocess.run(["python", "-m", CHECK, *names], cwd=root, env=_environment(jobs)).returncode
+def _are_ready(root: Path, jobs: int, stages: Iterable[str]) -> bool:
+    """Check the networks and weights of stages, and print what is wrong."""
+    checked = sorted(stage for stage in stages if kind(stage) in readiness.KINDS)
+    command = [*checkout.python(root).split(), readiness.__name__, *checked]
+    return not checked or not subprocess.run(command, cwd=root, env=_environment(jobs)).returncode
 
 
 @contextmanager
@@ -154,7 +156,10 @@ def _selected(root: Path, targets: Iterable[str], suites: Sequence[Suite], pull:
         methods = _methods(graph, suites)
         wanted = _upstream(graph, methods, targets) if targets else set(graph)
         changed = stages.changed(wanted | ({REPORT} & graph.keys()))
-        todo = {stage for stage in _outdated(graph, changed) if stage in wanted}
+        # The fingerprints are already refreshed, so the stages that an edit affects are among the changed ones themselves.
+        todo = wanted & (changed | _outdated(graph, changed - {fingerprints.STAGE}))
+        if pull:
+            todo.discard(CHECK)
         if not pull:  # results from the remote do not need the footage that they were made of
             stages.check_inputs(todo)
         # The report depends on all results, so no method depends on it.
@@ -177,8 +182,7 @@ def _methods(graph: Graph, suites: Sequence[Suite]) -> dict[str, list[str]]:
     wanted = cells | {cell[:2] for cell in cells}  # of a stage of a pair, and of a measurement on a corpus
     methods: dict[str, list[str]] = {}
     for stage in graph:
-        group, _, key = stage.partition("@")
-        method, *pair = key.split("-")
+        group, (method, *pair) = kind(stage), keys(stage)
         tests = group.startswith(("restore", "score", "measure"))
         if group.startswith(("train", "adopt")) or (tests and (method not in listed or (method, *pair) in wanted)):
             methods.setdefault(method, []).append(stage)
@@ -272,7 +276,16 @@ def _interrupt(process: subprocess.Popen[str]) -> None:
 def _reproduce(root: Path, environment: Mapping[str, str], pull: bool, lock: int, shown: LineDisplay, stage: str) -> int:
     """Run one stage and return its exit status."""
     # By default, DVC gives up if another command holds its lock on the repository.
-    command = ["python", "-m", DVC, "--wait-for-lock", "repro", "--single-item", *(["--pull"] if pull else []), stage]
+    dvc = DVC if shortcuts.enabled("dvc") else "dvc"
+    command = [
+        *checkout.python(root).split(),
+        dvc,
+        "--wait-for-lock",
+        "repro",
+        "--single-item",
+        *(["--pull"] if pull else []),
+        stage,
+    ]
     process = subprocess.Popen(
         command,
         cwd=root,
@@ -299,8 +312,6 @@ def _environment(jobs: int) -> dict[str, str]:
     """The environment of the stages: this interpreter first on PATH, through the fork server if there is one, the address of the running
     cluster, and the number of parallel stages, which share the cores."""
     import ray
-
-    from pipelines.runtime.fork_server import forked_python
 
     environment = {**os.environ, "VSR_PARALLEL_STAGES": str(jobs)}
     pythons = [python.parent for python in (forked_python(), Path(sys.executable)) if python]

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+import json
 import os
-from collections.abc import Collection, Iterable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 from pipelines.errors import VSRError
-from pipelines.runtime import sources
-from pipelines.runtime.dvc_params import cached_params
+from pipelines.runtime import fingerprints
+from pipelines.runtime.shortcuts.dvc_reading import read_at_once
 
 
 class StageGraph:
@@ -38,8 +38,12 @@ class StageGraph:
             VSRError: DVC cannot compare them.
         """
         stages = {name: self._stages[name] for name in names}
-        with self._translate_errors(), self._repo.lock, _read_at_once(self._repo, stages.values()):
-            return {name for name, stage in stages.items() if stage.status()}
+        with self._translate_errors(), self._repo.lock:
+            _remove_damaged_locks(self._repo)
+            with read_at_once(self._repo, stages.values()):
+                reasons = {name: stage.status().get(stage.addressing, []) for name, stage in stages.items()}
+        # `code` always counts as changed where the code is installed, but `vsr repro` has refreshed its outputs, which would show.
+        return {name for name, found in reasons.items() if found and (name, found) != (fingerprints.STAGE, ["always changed"])}
 
     def check_inputs(self, names: Collection[str]) -> None:
         """Check that files which no stage makes exist, such as the footage of a corpus.
@@ -54,9 +58,9 @@ class StageGraph:
                 path = Path(needed.fs_path)
                 local = needed.protocol == "local"
                 if local and path not in around and made.isdisjoint((path, *path.parents)) and not path.exists():
-                    links = sources.is_linked(Path(str(needed.def_path)))
-                    remedy = "run `vsr sources`" if links else "create it, or correct its path in params.yaml"
-                    raise VSRError(f"{name} needs {needed.def_path}, which does not exist: {remedy}.")
+                    raise VSRError(
+                        f"{name} needs {needed.def_path}, which does not exist: create it, or correct its path in params.yaml."
+                    )
 
     def close(self) -> None:
         """Release the files that DVC holds open."""
@@ -75,45 +79,22 @@ class StageGraph:
         try:
             yield
         except NotDvcRepoError as error:
-            raise VSRError(
-                f"{self._root} is not a DVC repository: change to a clone of the project, or run `dvc init` there."
-            ) from error
+            raise VSRError(f"{self._root} is not a DVC repository: run `dvc init` there.") from error
         except (DvcException, OSError) as error:
             home = os.path.expanduser("~")
             mend = "" if os.path.isdir(home) else f"; set HOME, which is {home}, to a folder that you own"
             raise VSRError(f"DVC cannot read the stages of {self._root}: {' '.join(str(error).split())}{mend}.") from error
 
 
-@contextmanager
-def _read_at_once(repo: Any, stages: Iterable[Any]) -> Iterator[None]:
-    """Within the block, DVC locks the files of all stages together, hashes each of them once, and reads params.yaml once, instead of doing
-    so for every stage."""
-    from dvc import rwlock
-    from dvc.output import Output
-
-    hashed, hashes = Output.get_hash, {}
-
-    def get_hash(output: Output) -> Any:
-        place = output.protocol, output.fs_path
-        if place not in hashes:
-            hashes[place] = hashed(output)
-        return hashes[place]
-
-    def lock(files: Iterable[str]) -> AbstractContextManager[None]:
-        return rwlock.rwlock(repo.tmp_dir, repo.fs, "vsr repro", [*files], [], repo.config["core"].get("hardlink_lock", False))
-
+def _remove_damaged_locks(repo: Any) -> None:
+    """Remove DVC's list of locked files if DVC was killed while it wrote the list."""
+    locks = Path(repo.tmp_dir, "rwlock")
     try:
-        with lock(()):
-            pass
-    except (rwlock.RWLockFileCorruptedError, rwlock.RWLockFileFormatError):  # DVC was killed while it wrote the file
-        Path(repo.tmp_dir, rwlock.RWLOCK_FILE).unlink(missing_ok=True)
-    with (
-        lock({file.fs_path for stage in stages for file in (*stage.deps, *stage.outs) if file.protocol == "local"}),
-        patch.object(rwlock, "rwlock", lambda *paths: nullcontext()),
-        patch.object(Output, "get_hash", get_hash),
-        cached_params(),
-    ):
-        yield
+        json.loads(locks.read_text())
+    except FileNotFoundError:
+        pass
+    except ValueError:
+        locks.unlink()
 
 
 def _name(stage: Any) -> str:

@@ -11,7 +11,9 @@ between would lose them.
 from __future__ import annotations
 
 import os
+import threading
 from collections.abc import Callable, Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -21,12 +23,9 @@ from typing import Any
 import ray
 import ray.train.torch
 import torch
-from ray._raylet import PlacementGroupID
 from ray.exceptions import OutOfMemoryError, RayActorError
 from ray.train import FailureConfig, RunConfig, ScalingConfig, TrainingFailedError, WorkerGroupError
 from ray.train.torch import TorchTrainer
-from ray.train.v2._internal.callbacks.datasets import DatasetsCallback
-from ray.train.v2._internal.callbacks.placement_group_callback import PlacementGroupCleanerCallback
 from ray.util.placement_group import PlacementGroup, placement_group_table, remove_placement_group
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
@@ -35,6 +34,7 @@ from pipelines.errors import VSRError, mistake
 from pipelines.monitoring import Images, Points
 from pipelines.monitoring.progress import Tracker, TrainingLog
 from pipelines.params import Schedule
+from pipelines.runtime import shortcuts
 from pipelines.runtime.checkpoint_copies import copying
 from pipelines.runtime.cluster import parallel_stages, positive_integer
 from pipelines.runtime.driver import Driver
@@ -195,15 +195,13 @@ def _attempt(config: dict[str, Any], workers: Workers, name: str, storage: Path)
         VSRError: raised by a worker.
     """
     resources = {"CPU": float(workers.cpus)} | ({"GPU": 1.0} if workers.gpu else {})
-    trainer = _Trainer(
-        _work,
-        train_loop_config=config,
-        scaling_config=ScalingConfig(num_workers=workers.count, use_gpu=workers.gpu, resources_per_worker=resources),
-        # Retried by `run` and not by Ray, which would also retry errors that only the user can fix.
-        run_config=RunConfig(name=name, storage_path=str(storage.resolve()), failure_config=FailureConfig(max_failures=0)),
-    )
     try:
-        trainer.fit()
+        _fit(
+            train_loop_config=config,
+            scaling_config=ScalingConfig(num_workers=workers.count, use_gpu=workers.gpu, resources_per_worker=resources),
+            # Retried by `run` and not by Ray, which would also retry errors that only the user can fix.
+            run_config=RunConfig(name=name, storage_path=str(storage.resolve()), failure_config=FailureConfig(max_failures=0)),
+        )
     except TrainingFailedError as error:
         return _worker_error(error)
     except (RayActorError, OutOfMemoryError) as error:  # the controller of Ray Train died
@@ -211,20 +209,27 @@ def _attempt(config: dict[str, Any], workers: Workers, name: str, storage: Path)
     return None
 
 
-class _Trainer(TorchTrainer):
-    """Without two processes: one for Ray's datasets, which are not used here, and one that cleans up after a dead controller but needs the
-    dashboard for it. `_remove_reservations` does that instead.
+def _fit(**settings: Any) -> None:
+    """`TorchTrainer(_work, **settings).fit()`.
 
     Ctrl-C raises KeyboardInterrupt as everywhere else, and the workers end with the connection to Ray. Ray Train's own handler would stay
-    after the training, and treat an interrupted one as finished.
+    after the training, and treat an interrupted one as finished; it is only set in the main thread.
     """
+    if shortcuts.enabled("ray"):
+        from pipelines.runtime.shortcuts.ray_train import LeanTrainer
 
-    def _create_default_callbacks(self) -> list[Any]:
-        callbacks = super()._create_default_callbacks()  # type: ignore[misc]
-        return [callback for callback in callbacks if not isinstance(callback, (DatasetsCallback, PlacementGroupCleanerCallback))]
+        LeanTrainer(_work, **settings).fit()
+        return
+    outcome: Future[object] = Future()
 
-    def _register_sigint_handler(self, controller: Any) -> None:
-        pass
+    def work() -> None:
+        try:
+            outcome.set_result(TorchTrainer(_work, **settings).fit())
+        except BaseException as error:
+            outcome.set_exception(error)
+
+    threading.Thread(target=work, daemon=True).start()
+    outcome.result()
 
 
 def _find_dead_nodes() -> None:
@@ -245,7 +250,7 @@ def _remove_reservations() -> None:
     job = ray.get_runtime_context().get_job_id()
     for group, found in placement_group_table().items():
         if group.endswith(job) and found["state"] != "REMOVED":  # the id of a placement group ends with that of its job
-            remove_placement_group(PlacementGroup(PlacementGroupID(bytes.fromhex(group))))
+            remove_placement_group(PlacementGroup(ray.PlacementGroupID(bytes.fromhex(group))))
 
 
 def _work(config: dict[str, Any]) -> None:

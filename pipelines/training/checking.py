@@ -1,15 +1,12 @@
-"""Checks experiments before anything is trained: `python -m pipelines.training.checking EXPERIMENT …`."""
+"""Checks experiments before anything is trained."""
 
 from __future__ import annotations
-
-import sys
 
 import torch
 
 from models import Network
-from pipelines import networks, params
+from pipelines import networks
 from pipelines.errors import VSRError
-from pipelines.faults import translate_errors
 from pipelines.params import Params, Training
 from pipelines.params.references import NO_PRIOR
 from pipelines.training import objective
@@ -52,10 +49,3 @@ def check_discriminator(network: Network, training: Training) -> None:
             f"the recipe of {network.name} uses the discriminator {chosen!r}, but the network declares {found}: "
             f"import {chosen} in models/{network.name}.py and set it as the network's `discriminator`."
         )
-
-
-if __name__ == "__main__":
-    with translate_errors():
-        found = params.load()
-        for experiment in sys.argv[1:]:
-            check(found, experiment)

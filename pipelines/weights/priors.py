@@ -28,7 +28,7 @@ def provenance(model: params.Sam | params.Felzenszwalb | params.Raft | params.Di
     if not isinstance(model, params.Sam | params.Raft):
         return model.model_dump()
     path = resolve(model.weights)
-    settings = {**model.model_dump(), "sha256": digest(path)}
+    settings = {**model.model_dump(exclude_none=True), "sha256": digest(path)}
     if isinstance(model, params.Sam):
         model_type = _model_type(path)
         if model_type not in _TYPES[model.backend]:

@@ -56,7 +56,7 @@ def uri() -> str:
 
 def _workspace() -> Path:
     """The folder of params.yaml; in a temporary copy made by `dvc exp run --temp`, the folder of the original."""
-    root = params.find().parent
+    root = params.workspace()
     return next((folder for folder in root.parents if root.is_relative_to(folder / ".dvc" / "tmp" / "exps")), root)
 
 

@@ -1,0 +1,140 @@
+"""Commands that make and extend a workspace: init, add."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+import sys
+import textwrap
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from pipelines.errors import VSRError
+
+if TYPE_CHECKING:
+    from pipelines.params import Params
+    from pipelines.workspace.studies import Merged
+
+
+def init(
+    folder: Annotated[Path, typer.Argument(metavar="DIR", help="The folder of the new workspace; it may contain other files.")],
+    study: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="NAME", help="A study to begin with; can be repeated. `vsr add --list` shows all. By default `starter`."
+        ),
+    ] = None,
+) -> None:
+    """Make a workspace: params.yaml, the stages and the recipes, with git and DVC set up."""
+    from pipelines.workspace import creating, studies
+
+    names = study or [studies.STARTER]
+    merged = creating.params_of(names)
+    loaded = _loaded(merged)
+    root = folder.expanduser().resolve()
+    creating.create(root, merged.text)
+    creating.commit(root)
+    print(f"Made a workspace in {root} with {_named(names)}.")
+    _say_kept(merged)
+    _say_needs(loaded)
+    scripts = Path(sys.executable).parent
+    found = shutil.which("python")
+    activate = [] if found and Path(found).parent == scripts else [f'export PATH={shlex.quote(str(scripts))}{os.pathsep}"$PATH"']
+    print("", "Next:", f"cd {shlex.quote(str(folder))}", *activate, "vsr repro -j 2    # or: dvc repro", sep="\n  ")
+
+
+def add(
+    names: Annotated[list[str] | None, typer.Argument(metavar="[NAME]...", help="Studies to merge into params.yaml.")] = None,
+    show: Annotated[bool, typer.Option("--list", help="Only print all studies, with what each needs and costs.")] = False,
+) -> None:
+    """Merge studies into params.yaml. Entries and comments that are there stay as they are."""
+    from pipelines import params
+    from pipelines.workspace import creating, studies
+
+    if show:
+        chosen = [params.entry("study", studies.shipped(), name) for name in names or studies.shipped()]
+        for study in sorted(chosen, key=lambda study: not study.embedded):
+            print(f"{study.name}: {study.title}")
+            _say_needs(_loaded(creating.params_of([study.name])))
+            print()
+        return
+    if not names:
+        raise VSRError("no study is named: run `vsr add NAME`; `vsr add --list` shows all.")
+    _add(params.workspace(), names)
+    _say_needs(params.load())
+
+
+def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ()) -> Params:
+    """params.yaml, after the studies were added that define the methods, stages and suites which a command names and it lacks.
+
+    Raises:
+        VSRError: a name belongs to a study that needs footage, or as `studies.add`.
+    """
+    from pipelines import params
+    from pipelines.runtime.plan import keys
+    from pipelines.workspace import studies
+
+    loaded = params.load()
+    known = {*loaded.tested, *loaded.corpora, *loaded.degradations, *loaded.tests.degradations}
+    known |= {*loaded.masks, *loaded.flows, *loaded.starts, *loaded.joins}
+    names = [name for target in targets for name in (keys(target) if "@" in target else [target]) if name not in known]
+    lacking = [suite for suite in suites if suite not in loaded.suites]
+    if not (names or lacking):
+        return loaded
+    small = studies.providing(names, lacking)
+    for name in (*names, *lacking):
+        papers = [study.name for study in studies.shipped().values() if name in study.names]
+        if papers and not studies.providing([name]):
+            raise VSRError(f"{name} belongs to the study {papers[0]}, which needs footage: run `vsr add {papers[0]}` first.")
+    if small:
+        _add(root, small)
+    return params.load()
+
+
+def _add(root: Path, names: Sequence[str]) -> None:
+    from pipelines.runtime import workspace_lock
+    from pipelines.workspace import studies
+
+    with workspace_lock.hold(root, "vsr add"):  # stages that run would discard their outputs
+        merged = studies.add(root, names)
+    counts = Counter(entry.partition(".")[0] for entry in merged.added)
+    added = ", ".join(f"{count} to {key}" for key, count in counts.items())
+    print(f"Added {_named(names)} to params.yaml: {added}." if added else f"params.yaml already has {_named(names)}.", flush=True)
+    _say_kept(merged)
+
+
+def _named(names: Sequence[str]) -> str:
+    return f"the stud{'y' if len(names) == 1 else 'ies'} {', '.join(names)}"
+
+
+def _loaded(merged: Merged) -> Params:
+    """The text of a params.yaml, checked with the shipped recipes."""
+    from pipelines import checkout
+    from pipelines.workspace import editing
+
+    return editing.check(checkout.SHIPPED, {Path("params.yaml"): merged.text})
+
+
+def _say_kept(merged: Merged) -> None:
+    if merged.kept:
+        kept = ", ".join(dict.fromkeys(merged.kept))
+        print(
+            f"Left as it was, although a study defines it otherwise: {kept}. For the study's own values, give it a workspace of its own."
+        )
+
+
+def _say_needs(loaded: Params) -> None:
+    from pipelines.workspace import costs
+
+    trainings = costs.trainings(loaded)
+    steps = sum(training.iterations for training in trainings)
+    cost = f"{costs.stages(loaded):,} stages; {len(trainings)} training{'s' * (len(trainings) != 1)}, {steps:,} steps in all"
+    rows = {"costs": [cost], "footage": costs.footage(loaded), "weights": costs.weights(loaded), "extras": costs.extras(loaded)}
+    for label, values in rows.items():
+        if values:
+            print(textwrap.fill(", ".join(values), 100, initial_indent=f"  {label + ':':9}", subsequent_indent=" " * 11))

@@ -1,0 +1,78 @@
+"""Checks the networks and weights of stages before any of them runs, since the stages before them may take days.
+
+`python -m pipelines.runtime.readiness STAGE …` checks these stages in a process of its own, as it imports torch.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable
+
+from pipelines import params, weights
+from pipelines.errors import VSRError
+from pipelines.faults import translate_errors
+from pipelines.params import Params
+from pipelines.runtime.plan import keys, kind
+
+KINDS = ("masks", "flows", "start", "adopt", "train", "score")
+"""The kinds of stages that have something to check."""
+
+
+def all_stages(loaded: Params) -> list[str]:
+    """Stages that together need all that the pipeline needs."""
+    maps = (loaded.masks, loaded.flows, loaded.starts, loaded.baselines, loaded.experiments)
+    scores = [loaded.stage("score", method, corpus) for corpus in loaded.tests.corpora for method in list(loaded.tested)[:1]]
+    return [f"{group}@{name}" for group, entries in zip(KINDS, maps, strict=False) for name in entries] + scores
+
+
+def check(loaded: Params, stages: Iterable[str]) -> None:
+    """Check that stages can create their networks and have their weights. Missing ones are downloaded, except those of metrics.
+
+    Raises:
+        VSRError: some cannot; has a sentence for each cause.
+    """
+    faults = []
+    for group, name in dict.fromkeys(_entry(loaded, stage) for stage in stages if kind(stage) in KINDS):
+        try:
+            _check_entry(loaded, group, name)
+        except VSRError as error:
+            faults.append(str(error) if group == "experiments" else f"params.yaml: {group}.{name}: {error}")
+    if faults:
+        raise VSRError("\nerror: ".join(faults))
+
+
+def _entry(loaded: Params, stage: str) -> tuple[str, str]:
+    """The map of params.yaml and the name of the entry that says what a stage needs."""
+    group, (name, *pair) = kind(stage), keys(stage)
+    if group in ("masks", "flows"):
+        return "priors", {"masks": loaded.masks, "flows": loaded.flows}[group][name].prior
+    if group == "score":
+        return "tests.corpora", pair[0]
+    return {"start": "starts", "adopt": "baselines", "train": "experiments"}[group], name
+
+
+def _check_entry(loaded: Params, group: str, name: str) -> None:
+    # Imported here, because they import torch.
+    from models.parts import registry
+    from pipelines.evaluation import score
+    from pipelines.training import checking
+
+    if group == "priors":
+        weights.provenance(loaded.priors[name])
+    elif group == "experiments":
+        checking.check(loaded, name)
+    elif group == "tests.corpora":
+        score.available(loaded.tests.corpora[name].metrics, None)
+    else:
+        given = loaded.starts[name] if group == "starts" else loaded.baselines[name]
+        try:
+            registry.network_class(given.network if isinstance(given, params.Start) else given.method)
+        except ValueError as error:
+            raise VSRError(str(error)) from error
+        if given.weights:
+            weights.checkpoint(given.weights, given.sha256)
+
+
+if __name__ == "__main__":
+    with translate_errors():
+        check(params.load(), sys.argv[1:])

@@ -1,0 +1,49 @@
+"""All patches of private parts of DVC and Ray. They save time and change no result.
+
+`VSR_SHORTCUTS=0` switches them off. They also switch themselves off on a version of DVC or Ray that they were not written for.
+
+| module | saves |
+|---|---|
+| `dvc_command` | parsing and writing all of dvc.lock for every stage of `vsr repro` |
+| `dvc_reading` | parsing params, reading dvc.lock, and locking and hashing files more than once |
+| `fork_server`, `fork_client` | importing libraries in every worker and stage |
+| `local_ray` | the dashboard, monitors and metrics agent of a local cluster |
+| `ray_train` | two idle processes of every training |
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from functools import cache
+from importlib import metadata
+
+from pipelines.errors import VSRError
+
+VARIABLE = "VSR_SHORTCUTS"
+
+KNOWN = {"dvc": "3.67.1", "ray": "2.60.0"}
+"""The versions that the patches were tested with."""
+
+
+def enabled(library: str) -> bool:
+    """Whether to patch `dvc` or `ray`.
+
+    Raises:
+        VSRError: `VSR_SHORTCUTS` is neither 0 nor 1.
+    """
+    setting = os.environ.get(VARIABLE) or "1"
+    if setting not in ("0", "1"):
+        raise VSRError(f"{VARIABLE} is {setting!r}: set it to 0 to run DVC and Ray unpatched, or unset it.")
+    return setting == "1" and _is_known(library, KNOWN[library])
+
+
+@cache  # so that a process says it once
+def _is_known(library: str, known: str) -> bool:
+    installed = metadata.version(library)
+    if installed != known:
+        print(
+            f"note: the shortcuts for {library} {known} are off, as {installed} is installed: stages start more slowly.",
+            file=sys.stderr,
+        )
+    return installed == known

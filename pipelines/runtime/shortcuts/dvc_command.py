@@ -1,0 +1,98 @@
+"""The command `dvc` for `vsr repro`: DVC with faster access to dvc.lock.
+
+Before and after every stage, DVC parses all of dvc.lock, and then writes all of it. That takes seconds for the hundred stages of the demo
+and more for the whole pipeline. Here only the entry of the stage is read and written. The file is the same, byte for byte, except that DVC
+writes a value that a stage has twice only once, with an alias.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Mapping, Sequence
+from functools import partialmethod
+from pathlib import Path
+from typing import Any
+
+from pipelines.faults import set_hooks
+
+if __name__ == "__main__":
+    set_hooks()  # before the next imports, which take long enough to be interrupted
+
+from dvc import cli
+from dvc.dvcfile import Lockfile
+from dvc.stage.serialize import to_lockfile
+from dvc.utils.serialize import dumps_yaml, parse_yaml
+
+from pipelines.atomic import write
+from pipelines.runtime.shortcuts.dvc_reading import cached_params
+
+HEADER = "schema: '2.0'\nstages:\n"
+
+
+def with_entries(text: str, entries: Mapping[str, Any]) -> str | None:
+    """Replace the entries of some stages in dvc.lock; new ones are appended.
+
+    Args:
+        text: of dvc.lock, empty if there is no such file.
+        entries: by stage.
+
+    Returns:
+        The new text, or None if `text` is not formatted as DVC formats it.
+    """
+    blocks = _blocks(text)
+    if blocks is None:
+        return None
+    for name, entry in entries.items():
+        block = dumps_yaml({"stages": {name: _unshared(entry)}}).partition("\n")[2]
+        blocks[block.partition("\n")[0]] = block
+    return HEADER + "".join(blocks.values())
+
+
+def _blocks(text: str) -> dict[str, str] | None:
+    """The entries in the text of dvc.lock by their first line, or None if it is not formatted as DVC formats it."""
+    head, body = text[: len(HEADER)] or HEADER, text[len(HEADER) :]
+    if head != HEADER or re.search(r"^(?!  \S|   )", body.removesuffix("\n"), re.MULTILINE) and body:
+        return None
+    return {block.partition("\n")[0]: block for block in re.split(r"^(?=  \S)", body, flags=re.MULTILINE) if block}
+
+
+def _unshared(value: Any) -> Any:
+    """A copy in which no two values are the same object, so that YAML needs no alias, whose name could clash with another stage's."""
+    if isinstance(value, Mapping):
+        return {key: _unshared(each) for key, each in value.items()}
+    return [_unshared(each) for each in value] if isinstance(value, list) else value
+
+
+def _dump_stages(lock: Lockfile, stages: Sequence[Any], **options: Any) -> None:
+    path = Path(lock.path)
+    text = path.read_text() if path.exists() else ""
+    entries: dict[str, Any] = {}
+    for stage in stages:
+        entries |= to_lockfile(stage, **options)
+    new = with_entries(text, entries)
+    if new is None:
+        return _dump_all(lock, stages, **options)
+    if new != text:
+        write(path, new.encode())
+        lock.repo.scm_context.track_file(lock.relpath)
+
+
+def _load_entry(lock: Lockfile, stage: str) -> Any:
+    """The contents of dvc.lock with only the entry of `stage`, and others whose names contain its name."""
+    path = Path(lock.path)
+    blocks = _blocks(path.read_text()) if path.exists() else None
+    if not blocks:
+        return _load_all(lock)
+    found = [block for first_line, block in blocks.items() if stage in first_line]
+    return parse_yaml(HEADER + "".join(found), str(path)) if found else {}
+
+
+_dump_all, _load_all = Lockfile.dump_stages, Lockfile.load
+
+if __name__ == "__main__":
+    Lockfile.dump_stages = _dump_stages
+    if "--single-item" in sys.argv and "--pull" not in sys.argv:  # else other stages are looked up too
+        Lockfile.load = partialmethod(_load_entry, sys.argv[-1])
+    with cached_params():
+        sys.exit(cli.main())

@@ -1,0 +1,74 @@
+"""Keeps DVC from reading the same files again and again."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, nullcontext
+from functools import lru_cache, partial
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+from pipelines.runtime import shortcuts
+
+
+@contextmanager
+def cached_params() -> Iterator[None]:
+    """Within the block, DVC parses a YAML file of params only if this process has not seen its text, and not whenever it needs a value."""
+    if not shortcuts.enabled("dvc"):
+        yield
+        return
+    from dvc.utils.serialize import LOADERS, _common
+
+    with patch.dict(LOADERS, {".yaml": partial(_common._load_data, parser=_parse)}):
+        yield
+
+
+@lru_cache(maxsize=8)
+def _parse(text: str, path: str) -> Any:
+    from dvc.utils.serialize import parse_yaml
+
+    return parse_yaml(text, path)
+
+
+def defined_stage(name: str, root: Path) -> Any:
+    """DVC's stage of that name, which may lack its entry of dvc.lock: that file is slow to read."""
+    from dvc.repo import Repo
+
+    if not shortcuts.enabled("dvc"):
+        repo = Repo(str(root), _wait_for_lock=True)
+        with repo.lock:  # the DVC of a parallel stage writes dvc.lock in place
+            return repo.stage.load_one(str(root / "dvc.yaml"), name)
+    from dvc.dvcfile import ProjectFile
+
+    pipeline = ProjectFile(Repo(str(root)), str(root / "dvc.yaml"))
+    pipeline.lockfile_contents = {}
+    return pipeline.stages[name]
+
+
+@contextmanager
+def read_at_once(repo: Any, stages: Iterable[Any]) -> Iterator[None]:
+    """Within the block, DVC locks the files of all stages together, hashes each of them once, and reads params.yaml once, instead of doing
+    so for every stage."""
+    if not shortcuts.enabled("dvc"):
+        yield
+        return
+    from dvc import rwlock
+    from dvc.output import Output
+
+    hashed, hashes = Output.get_hash, {}
+
+    def get_hash(output: Output) -> Any:
+        place = output.protocol, output.fs_path
+        if place not in hashes:
+            hashes[place] = hashed(output)
+        return hashes[place]
+
+    files = {file.fs_path for stage in stages for file in (*stage.deps, *stage.outs) if file.protocol == "local"}
+    with (
+        rwlock.rwlock(repo.tmp_dir, repo.fs, "vsr repro", [*files], [], repo.config["core"].get("hardlink_lock", False)),
+        patch.object(rwlock, "rwlock", lambda *paths: nullcontext()),
+        patch.object(Output, "get_hash", get_hash),
+        cached_params(),
+    ):
+        yield

@@ -1,0 +1,305 @@
+"""Starts Ray workers and the stages of `vsr repro` in a fraction of a second, by forking a process that has already imported the libraries.
+
+Run as a program, this file is the server: it imports `WORKER_MODULES`, then forks a child for each request, which becomes the requested
+program. It imports no module of this project, so each child runs the current code. Ray reads settings and the job's id from the environment
+at import, so there is a second server for each job, forked from the first, that has imported Ray and forks the job's workers.
+`fork_client.py` sends the requests, in place of Ray's script for workers and of `python -m MODULE`.
+"""
+
+from __future__ import annotations
+
+import atexit
+import gc
+import importlib
+import json
+import os
+import runpy
+import select
+import shlex
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import threading
+import weakref
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from types import SimpleNamespace
+from typing import NoReturn
+
+ADDRESS = "VSR_FORK_SERVER"
+"""Environment variable with the path of the server's socket."""
+
+CLIENT = Path(__file__).with_name("fork_client.py")
+
+WORKER_MODULES = (
+    "torch",
+    "cv2",
+    "pandas",
+    "pyarrow.parquet",
+    "av",
+    "rich.progress",
+    "requests",
+    "jsonschema",
+    "yaml",
+    "pydantic.v1",
+    "pydantic.main",
+    "llvmlite.ir",
+    "PIL.Image",
+)
+"""Modules of workers and of Ray that are slow to import and start no thread."""
+
+STAGE_MODULES = (
+    "mlflow.store.tracking.sqlalchemy_store",
+    "dvc.cli.parser",
+    "dvc.dvcfile",
+    "dvc.parsing",
+    "dvc.repo.datasets",
+    "dvc.repo.fetch",
+    "pyparsing",
+    "scmrepo.git",
+    "tabulate",
+)
+"""The same of stages and DVC, imported at the latest when the first of them is requested."""
+
+TRAINING_MODULES = ("torch._dynamo",)
+"""The same of optimisers, and of counting operations."""
+
+JOB_IDLE_SECONDS = 60.0
+"""Time without requests after which the server of a job ends."""
+
+
+@contextmanager
+def forked_workers() -> Iterator[None]:
+    """Run a fork server during the block, for the workers of a cluster that `ray.init` starts in it. One that already runs is used.
+
+    Linux only: on other systems some libraries do not survive a fork, so this does nothing.
+    """
+    from pipelines.runtime import shortcuts
+
+    if sys.platform != "linux" or ADDRESS in os.environ or not shortcuts.enabled("ray"):
+        yield
+        return
+    folder = tempfile.mkdtemp(prefix="vsr-", dir="/tmp")
+    address = os.path.join(folder, "fork")  # a socket's path must be short
+    server = _start(address)
+    python = Path(folder, "python")
+    client, plain = shlex.join([sys.executable, "-IS", str(CLIENT)]), shlex.quote(sys.executable)
+    safe = 'test "$1 $2" = "-P -m" && shift && export PYTHONSAFEPATH=1'
+    python.write_text(f'#!/bin/sh\n{safe}\ntest "$1" = -m && exec {client} "$@"\nexec {plain} "$@"\n')
+    python.chmod(0o700)
+    os.environ[ADDRESS] = address
+    try:
+        yield
+    finally:
+        del os.environ[ADDRESS]
+        server.terminate()  # it may still be importing modules
+        server.communicate()
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+def forked_python() -> Path | None:
+    """This interpreter, but with `-m MODULE` forked by the server; None if there is no server."""
+    address = os.environ.get(ADDRESS)
+    return Path(address).with_name("python") if address else None
+
+
+def preload(modules: Iterable[str]) -> None:
+    """Have the fork server, if there is one, import modules for all processes that it starts from now on."""
+    with socket.socket(socket.AF_UNIX) as server, suppress(KeyError, OSError):
+        server.connect(os.environ[ADDRESS])
+        server.sendall(json.dumps({"modules": [*modules]}).encode())
+
+
+def _start(address: str) -> subprocess.Popen[bytes]:
+    from pipelines.computing import ENVIRONMENT
+
+    with _listen(address) as listener:
+        # One thread, as Ray sets it: this fixes the order of summation.
+        environment = {**ENVIRONMENT, **os.environ, "OMP_NUM_THREADS": "1"}
+        command = [sys.executable, "-P", __file__, address, str(listener.fileno())]
+        return subprocess.Popen(
+            command, stdin=subprocess.PIPE, pass_fds=[listener.fileno()], env=environment, start_new_session=True
+        )
+
+
+def serve(address: str, listener: socket.socket, modules: Iterable[str] = WORKER_MODULES, idle: float | None = None) -> None:
+    """Fork a child for each request until standard input is closed, which happens however the parent process ends, or no request has come for
+    `idle` seconds.
+
+    Returns only in a child, which then runs the requested program.
+    """
+    _preload(modules)
+    while True:
+        ready, _, _ = select.select([listener, sys.stdin], [], [], idle)
+        if sys.stdin in ready:
+            shutil.rmtree(os.path.dirname(address), ignore_errors=True)
+            os._exit(0)  # the interpreter's teardown would take a second
+        if not ready:
+            Path(address).unlink(missing_ok=True)
+            if not select.select([listener], [], [], 0)[0]:  # nobody has connected before
+                os._exit(0)
+        connection, _ = listener.accept()
+        request, files = _receive(connection)
+        program = json.loads(request or "null")
+        if program and "modules" in program:
+            _preload(program["modules"])
+        elif program and "job" in program:
+            own = address + program["job"]
+            if not os.path.exists(own):  # else another worker was first
+                with _listen(own) as workers:
+                    if os.fork() == 0:
+                        listener.close()
+                        connection.close()
+                        return _serve_job(own, workers, program["environment"])
+        elif program:
+            if program["arguments"][0] == "-m" and STAGE_MODULES[0] not in sys.modules:
+                _preload(STAGE_MODULES)
+            if os.fork() == 0:
+                break
+        connection.close()
+        for file in files:
+            os.close(file)
+    listener.close()
+    weakref.finalize._registry.clear()  # type: ignore[attr-defined]  # what the server has to clean up
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+    if program["arguments"][0] == "-m":
+        _supervise(connection, files)
+    connection.close()
+    os.setpgid(0, 0)  # Ray kills the process group of a worker that has ended
+    for number, file in enumerate(files):
+        os.dup2(file, number)
+        os.close(file)
+    os.chdir(program["folder"])
+    os.environ.clear()
+    os.environ.update(program["environment"])
+    if "ray" in sys.modules:
+        sys.modules["ray"]._raylet.Config.initialize("")  # with this environment, not that of the job's first worker
+    sys.argv = program["arguments"]
+
+
+def _serve_job(address: str, listener: socket.socket, environment: dict[str, str]) -> None:
+    """Serve the workers of a job; see `serve`."""
+    os.environ.clear()
+    os.environ.update(environment)
+    training = any(name.startswith("RAY_TRAIN_") for name in environment)  # Ray Train has several processes beside its workers
+    with _without_random_ids():
+        _preload(["ray.train.torch" if training else "ray"])
+    serve(address, listener, [], JOB_IDLE_SECONDS)
+
+
+@contextmanager
+def _without_random_ids() -> Iterator[None]:
+    """Leave Ray's generator of random ids untouched while modules with actor classes are imported. Otherwise all workers would inherit its
+    state and draw the same ids, and Ray ends a worker that creates an object with the id of another one's."""
+    from unittest.mock import patch
+
+    from ray import actor
+
+    ids = actor.ActorClassID
+    with patch.object(actor, "ActorClassID", SimpleNamespace(from_random=lambda: ids(os.urandom(ids.size())))):
+        yield
+
+
+def _listen(address: str) -> socket.socket:
+    """Listen at an address, where requests wait until a server is ready."""
+    listener = socket.socket(socket.AF_UNIX)
+    listener.bind(address)
+    listener.listen(1024)
+    return listener
+
+
+def _preload(modules: Iterable[str]) -> None:
+    """Import modules for all children to come."""
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # some start a program and wait for it
+    gc.disable()  # imports leave little garbage
+    for name in modules:
+        with suppress(ImportError):
+            importlib.import_module(name)
+    gc.freeze()  # otherwise garbage collection would copy the memory into every child
+    gc.enable()
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # children that end from now on leave no zombies
+    with suppress(ChildProcessError):
+        while os.waitpid(-1, os.WNOHANG)[0]:  # reap those that ended during the imports
+            pass
+
+
+def _supervise(client: socket.socket, files: list[int]) -> None:
+    """Fork again and return in the child. The parent sends the child's process id and exit status to the client, and kills the child if
+    the client ends first. The system kills it if the parent ends."""
+    import ctypes  # by now imported with torch
+
+    program = os.fork()
+    if program == 0:
+        ctypes.CDLL(None).prctl(1, signal.SIGKILL)  # PR_SET_PDEATHSIG
+        return
+    for file in files:
+        os.close(file)
+    null = os.open(os.devnull, os.O_RDWR)
+    for number in range(3):
+        os.dup2(null, number)
+    with suppress(PermissionError):  # the child has already done so
+        os.setpgid(program, program)
+    client.sendall(b"%d\n" % program)
+    ended, poll = os.pidfd_open(program), select.poll()
+    poll.register(ended, select.POLLIN)
+    poll.register(client, 0)  # reports that it hung up
+    if ended not in dict(poll.poll()):
+        os.killpg(program, signal.SIGKILL)
+    _, status = os.waitpid(program, 0)
+    with suppress(OSError):
+        client.sendall(b"%d\n" % os.waitstatus_to_exitcode(status))
+    os._exit(0)
+
+
+def _receive(connection: socket.socket) -> tuple[bytes, list[int]]:
+    """A request, and the file descriptors of its standard input, output and error."""
+    request, files, _, _ = socket.recv_fds(connection, 2**16, 3)
+    while more := connection.recv(2**16):
+        request += more
+    return request, files
+
+
+def _run() -> None:
+    """Run the requested program."""
+    if sys.argv[0] == "-m":
+        sys.path[:0] = [] if os.environ.get("PYTHONSAFEPATH") else [os.getcwd()]
+        name = sys.argv.pop(1)
+        with suppress(OSError):  # /proc can be read-only
+            Path("/proc/self/comm").write_text(name.rpartition(".")[2])  # for `ps` and `top`
+        runpy.run_module(name, run_name="__main__", alter_sys=True)
+    else:
+        runpy.run_path(sys.argv[0], run_name="__main__")
+
+
+def _exit(code: object) -> NoReturn:
+    """Like `sys.exit(code)`, but without the interpreter's teardown, which takes half a second, as it copies memory shared with the server."""
+    if code is not None and not isinstance(code, int):
+        print(code, file=sys.stderr)
+        code = 1
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # a second Ctrl-C would end Ray's shutdown with a traceback
+    threading._shutdown()  # type: ignore[attr-defined]
+    atexit._run_exitfuncs()
+    for stream in (sys.stdout, sys.stderr):
+        with suppress(OSError, ValueError):
+            stream.flush()
+    os._exit(int(code or 0) & 0xFF)
+
+
+if __name__ == "__main__":
+    try:
+        serve(sys.argv[1], socket.socket(fileno=int(sys.argv[2])))
+    except KeyboardInterrupt:
+        os._exit(128 + signal.SIGINT)
+    try:
+        _run()
+    except SystemExit as ended:
+        _exit(ended.code)
+    except KeyboardInterrupt:
+        if sys.excepthook is not sys.__excepthook__:  # the program reports it
+            raise
+        _exit(128 + signal.SIGINT)
+    _exit(0)

@@ -1,0 +1,69 @@
+"""Starts a local Ray cluster with forked workers and without the services that nothing here uses."""
+
+from __future__ import annotations
+
+import inspect
+import os
+import socket
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any
+from unittest.mock import patch
+
+from ray import _raylet
+from ray._private import parameter, services
+
+from pipelines.runtime.shortcuts.fork_server import ADDRESS, CLIENT
+
+_ports: Any = _raylet  # its stub lacks these names
+
+UNUSED = (_ports.METRICS_AGENT_PORT_NAME, _ports.METRICS_EXPORT_PORT_NAME, _ports.DASHBOARD_AGENT_LISTEN_PORT_NAME)
+"""Ports of the agent for metrics."""
+
+
+@contextmanager
+def local_ray() -> Iterator[None]:
+    """Within the block, `ray.init` starts no monitors of logs and load, no dashboard and no agent for metrics, and forks workers if
+    there is a fork server."""
+    settings: dict[str, Any] = {"include_log_monitor": False, "no_monitor": True, "runtime_env_agent_port": _free_port()}
+    if ADDRESS in os.environ:
+        settings["setup_worker_path"] = str(CLIENT)
+
+    class Settings(parameter.RayParams):
+        def __init__(self, *values: Any, **named: Any) -> None:
+            super().__init__(*values, **{**named, **settings})
+
+    start = partial(_start_raylet, services.start_raylet)
+    with (
+        patch.object(parameter, "RayParams", Settings),
+        patch.object(services, "start_raylet", start),
+        patch.object(services, "start_api_server", _no_dashboard),
+    ):
+        yield
+
+
+def _no_dashboard(*values: Any, **named: Any) -> tuple[str, None]:
+    """In place of a dashboard's address and process. Ray starts one even without `include_dashboard`, only with fewer pages."""
+    return "", None
+
+
+def _start_raylet(start: Callable[..., Any], *values: Any, **named: Any) -> Any:
+    """Start `raylet` as Ray does, but with an idle process as its agent for metrics, and tell it that nobody serves them."""
+    given = inspect.signature(start).bind(*values, **named).arguments
+    for name in UNUSED:
+        _ports.persist_port(given["session_dir"], given["node_id"], name, -1)
+    with patch.object(services, "start_ray_process", partial(_with_idle_agent, services.start_ray_process)):
+        return start(*values, **named)
+
+
+def _with_idle_agent(start: Callable[..., Any], command: list[str], *values: Any, **named: Any) -> Any:
+    """Start `raylet` with `cat` as its agent, as it wants one: `cat` waits for its input, which ends with `raylet`."""
+    option = "--dashboard_agent_command="
+    return start([f"{option}cat" if word.startswith(option) else word for word in command], *values, **named)
+
+
+def _free_port() -> int:
+    with socket.socket() as free:
+        free.bind(("", 0))
+        return int(free.getsockname()[1])

@@ -1,0 +1,119 @@
+"""What a Python file does and what it uses, read from its syntax tree without running it.
+
+Imports inside functions count, since workers run them; imports under `TYPE_CHECKING` do not.
+"""
+
+from __future__ import annotations
+
+import ast
+import hashlib
+from collections.abc import Iterator
+from typing import NamedTuple
+
+ALL = "*"
+"""Ends a dotted name that is used as a whole."""
+
+_BLOCKS = ("body", "orelse", "handlers", "finalbody", "cases")
+"""Attributes of syntax nodes that contain statements."""
+
+
+class Syntax(NamedTuple):
+    """A Python file.
+
+    Args:
+        digest: SHA-256 of its code without comments, docstrings and layout, the same in every version of Python; empty if it has no code.
+        imports: the dotted names that it imports. `from a import b` gives `a` and `a.b`, whether or not `b` is a module.
+        uses: what it takes of them: `a.b.c.*` for `b.c`, and `a.b.*` if it passes `b` on.
+        exports: of a package that only imports names for others, where each of them comes from; otherwise None.
+    """
+
+    digest: str
+    imports: list[str]
+    uses: list[str]
+    exports: dict[str, str] | None
+
+
+def read(code: bytes, module: str, is_package: bool) -> Syntax:
+    """Analyse the code of a module with this dotted name.
+
+    Raises:
+        SyntaxError: it is not Python.
+    """
+    tree = ast.parse(code)
+    bound = list(_bindings(tree, module if is_package else module.rpartition(".")[0]))
+    imports = {name for _, _, names in bound for name in names}
+    chains = set(_chains(tree))
+    uses = set()
+    for alias, target, _ in bound:
+        tails = [chain[1:] for chain in chains if chain[0] == alias] or [()]
+        uses |= {".".join((target, *tail, ALL)) for tail in tails}
+    statements = [statement for statement in tree.body if not _is_prose(statement)]
+    only_exports = is_package and all(map(_is_export, statements))
+    digest = hashlib.sha256(_canonical(tree).encode()).hexdigest() if statements else ""
+    return Syntax(digest, sorted(imports), sorted(uses), {alias: target for alias, target, _ in bound} if only_exports else None)
+
+
+def _bindings(tree: ast.AST, package: str) -> Iterator[tuple[str, str, list[str]]]:
+    """For every import: the name that it binds, what that stands for, and the dotted names that it imports."""
+    for node in _statements(tree):
+        if isinstance(node, ast.Import):
+            for alias in node.names:
+                top = alias.name.partition(".")[0]
+                yield alias.asname or top, alias.name if alias.asname else top, [alias.name]
+        elif isinstance(node, ast.ImportFrom):
+            above = package.split(".")[: len(package.split(".")) - node.level + 1] if node.level else []
+            source = ".".join([*above, *([node.module] if node.module else [])])
+            for alias in node.names:
+                yield alias.asname or alias.name, f"{source}.{alias.name}", [source, f"{source}.{alias.name}"]
+
+
+def _statements(node: ast.AST) -> Iterator[ast.AST]:
+    """All statements below a node, except those under `TYPE_CHECKING`."""
+    for name in _BLOCKS:
+        if name != "body" or not isinstance(node, ast.If) or not _for_type_checkers(node.test):
+            for statement in getattr(node, name, ()):
+                yield statement
+                yield from _statements(statement)
+
+
+def _for_type_checkers(test: ast.expr) -> bool:
+    return ast.unparse(test) in ("TYPE_CHECKING", "typing.TYPE_CHECKING")
+
+
+def _chains(tree: ast.AST) -> Iterator[tuple[str, ...]]:
+    """Every name with the attributes that follow it: (a, b, c) for `a.b.c`."""
+    queue: list[tuple[ast.AST, tuple[str, ...]]] = [(tree, ())]
+    while queue:
+        node, tail = queue.pop()
+        if isinstance(node, ast.Attribute):
+            queue.append((node.value, (node.attr, *tail)))
+        elif isinstance(node, ast.Name):
+            yield (node.id, *tail)
+        else:
+            queue.extend((child, ()) for child in ast.iter_child_nodes(node))
+
+
+def _is_export(statement: ast.stmt) -> bool:
+    if isinstance(statement, ast.ImportFrom):
+        return statement.names[0].name != ALL
+    return isinstance(statement, ast.Assign) and ast.unparse(statement.targets[0]) == "__all__"
+
+
+def _is_prose(node: object) -> bool:
+    """Whether a node is a text that stands alone, such as a docstring."""
+    return isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant) and isinstance(node.value.value, str)
+
+
+def _canonical(node: object) -> str:
+    """A syntax tree as text. Unlike `ast.dump`, it omits empty fields and empty parts of f-strings, in which versions of Python differ."""
+    if isinstance(node, ast.Constant):
+        return ascii(node.value)
+    if isinstance(node, list):
+        return ",".join(_canonical(each) for each in node if not _is_prose(each))
+    if isinstance(node, ast.JoinedStr):
+        parts = [part for part in node.values if not (isinstance(part, ast.Constant) and part.value == "")]
+        return f"JoinedStr({_canonical(parts)})"
+    if isinstance(node, ast.AST):
+        fields = ((name, _canonical(value)) for name, value in ast.iter_fields(node) if value is not None)
+        return f"{type(node).__name__}({';'.join(f'{name}=[{text}]' for name, text in fields if text)})"
+    return ascii(node)

@@ -1,0 +1,30 @@
+"""The files that every workspace has besides params.yaml, made of the shipped ones."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from pipelines import checkout, params
+
+_CODE_IN_CHECKOUT = "    deps:\n      - models\n      - networks\n      - pipelines\n      - stages\n"
+_CODE_INSTALLED = (
+    "    always_changed: true # the installed package lies outside the workspace; unchanged fingerprints make nothing stale\n"
+)
+
+_GITIGNORE = "/.venv/\n/.vsr/\n/data/\n/results/\n/report/\n/mlflow.db*\n/mlruns/\n__pycache__/\n.*.partial\n"
+
+
+def files(root: Path) -> dict[Path, str]:
+    """The texts of the files of a workspace at `root`, by their paths within it."""
+    plots = [path.relative_to(checkout.SHIPPED) for path in sorted((checkout.SHIPPED / ".dvc" / "plots").glob("*.json"))]
+    copied = [
+        *map(Path, ("dvc.yaml", ".dvcignore", ".dvc/config")),
+        checkout.NETWORKS / "README.md",
+        *params.FILES.values(),
+        *plots,
+    ]
+    texts = {path: (checkout.SHIPPED / path).read_text(encoding="utf-8") for path in copied}
+    if checkout.python(root) == checkout.PLAIN:
+        return texts | {Path(".gitignore"): (root / ".gitignore").read_text(encoding="utf-8")}
+    graph = texts[Path("dvc.yaml")].replace(f"{checkout.PLAIN} stages.", f"{checkout.SAFE} stages.")
+    return texts | {Path("dvc.yaml"): graph.replace(_CODE_IN_CHECKOUT, _CODE_INSTALLED), Path(".gitignore"): _GITIGNORE}

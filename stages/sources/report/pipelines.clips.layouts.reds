@@ -1,1 +1,0 @@
-../../../pipelines/clips/layouts/reds.py

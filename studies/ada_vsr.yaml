@@ -1,0 +1,38 @@
+# Ada-VSR at paper size: blind upscaling in space and time (Gupta et al., ACM MM 2021)
+# Its protocols restore Vimeo-90K in other passes than those of the other papers, so give it a workspace of its own.
+
+corpora:
+  vimeo90k: {kind: vimeo90k, source: ../vimeo_septuplet}
+  vid4: {kind: vid4, source: ../Vid4}
+
+degradations: [bi_x4_t2, aniso_x4_t2, bi_x4]
+
+experiments:
+  ada_ssr: {method: ada_ssr, profile: published, corpus: vimeo90k, degradation: bi_x4, prior: none, start: scratch}
+  ada_first: {method: ada_vsr, profile: tsr, corpus: vimeo90k, degradation: in_step, prior: none, start: ada_ssr}
+  ada_vsr: {method: ada_vsr, profile: vimeo, corpus: vimeo90k, degradation: in_step, prior: none, start: ada_first}
+  ada_only_ssr: {method: ada_vsr, profile: vimeo, corpus: vimeo90k, degradation: in_step, prior: none, start: ada_ssr}
+  ada_tsr: {method: ada_vsr, profile: tsr, corpus: vimeo90k, degradation: in_step, prior: none, start: scratch}
+  ada_only_tsr: {method: ada_vsr, profile: vimeo, corpus: vimeo90k, degradation: in_step, prior: none, start: ada_tsr}
+  zooming_slowmo: {method: zooming_slowmo, profile: published, corpus: vimeo90k, degradation: bi_x4_t2, prior: none, start: scratch}
+  temporal_profile: {method: temporal_profile, profile: published, corpus: vimeo90k, degradation: in_step, prior: none, start: scratch}
+
+tests:
+  corpora:
+    vimeo90k: {split: test, passes: {window: 7, overlap: 1}, protocols: [space_time, space_time_slow, space_time_medium, space_time_fast], metrics: [psnr, ssim]}
+    vid4: {split: test, passes: {window: 50, overlap: 10}, protocols: [space_time], metrics: [psnr, ssim]}
+  degradations: [bi_x4_t2, aniso_x4_t2]
+
+suites:
+  ada_vsr_results:
+    title: Ada-VSR, Tables 2 and 3
+    methods: [zooming_slowmo, temporal_profile, ada_vsr]
+    corpora: [vimeo90k, vid4]
+    degradations: [bi_x4_t2, aniso_x4_t2]
+    metrics: [psnr, ssim]
+  ada_vsr_ablations:
+    title: Ada-VSR, Table 4, what is trained before meta-training
+    methods: [ada_only_ssr, ada_only_tsr, ada_vsr]
+    corpora: [vimeo90k, vid4]
+    degradations: [bi_x4_t2, aniso_x4_t2]
+    metrics: [psnr, ssim]

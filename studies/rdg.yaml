@@ -1,0 +1,32 @@
+# RDG at paper size: rendered frames, guided by G-buffers (Zheng et al., CVPR 2025)
+# The paper's footage is not public: set `source` and `splits` to those of your own.
+
+corpora:
+  game: {kind: gbuffers, source: ../game, split: train, splits: {level2: test}, fps: 60}
+
+starts:
+  spynet_game: {network: spynet, corpus: game, weights: spynet_sintel}
+
+experiments:
+  safmn_game: {method: safmn, profile: published, corpus: game, degradation: rendered, prior: none, start: scratch}
+  smfanet_game: {method: smfanet, profile: published, corpus: game, degradation: rendered, prior: none, start: scratch}
+  rdg_game: {method: rdg, profile: published, corpus: game, degradation: rendered, prior: rendered, start: scratch}
+  rdg_s_game: {method: rdg_s, profile: published, corpus: game, degradation: rendered, prior: rendered, start: scratch}
+  basicvsr_game: {method: basicvsr, profile: reduced, corpus: game, degradation: rendered, prior: none, start: spynet_game}
+  plusplus_game: {method: basicvsr_plusplus, profile: reduced, corpus: game, degradation: rendered, prior: none, start: spynet_game}
+
+baselines:
+  bicubic: {method: bicubic, profile: published, prior: none}
+
+tests:
+  corpora:
+    game: {split: test, passes: {window: 100, overlap: 10}, protocols: [rendering], metrics: [psnr, ssim]}
+  degradations: [rendered]
+
+suites:
+  rdg_results:
+    title: RDG, results
+    methods: [bicubic, safmn_game, smfanet_game, basicvsr_game, plusplus_game, rdg_s_game, rdg_game]
+    corpora: [game]
+    degradations: [rendered]
+    metrics: [psnr, ssim]

@@ -1,0 +1,25 @@
+# A small BasicVSR beside bicubic, to begin with
+
+corpora:
+  parallax: {kind: parallax, source: data/code/parallax.json, seed: 0, height: 216, width: 384, frames: 20, clips: {train: 12, validation: 2, test: 4}, rendered: {scale: 4}}
+
+degradations: [bi_x4]
+
+experiments:
+  basicvsr_bi: {method: basicvsr, profile: small, corpus: parallax, degradation: bi_x4, prior: none, start: scratch}
+
+baselines:
+  bicubic: {method: bicubic, profile: published, prior: none}
+
+tests:
+  corpora:
+    parallax: {split: test, passes: {window: 100, overlap: 10}, protocols: [y, rgb], metrics: [psnr, ssim]}
+  degradations: [bi_x4]
+
+suites:
+  starter:
+    title: A small BasicVSR beside bicubic
+    methods: [bicubic, basicvsr_bi]
+    corpora: [parallax]
+    degradations: [bi_x4]
+    metrics: [psnr, ssim]

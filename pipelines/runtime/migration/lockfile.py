@@ -1,0 +1,73 @@
+"""Reads and writes dvc.lock, and tells which release wrote an entry."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from pipelines import atomic
+from pipelines.errors import VSRError
+
+LOCK = Path("dvc.lock")
+LINKS = re.compile(r"(stages|models)/sources/(\w+)")
+"""The folders of links that stages of version 2 depended on."""
+
+TRAININGS = ("start@", "join@", "train@")
+
+Entry = dict[str, Any]
+Entries = dict[str, Entry]
+
+
+def read(root: Path) -> Entries:
+    """The entries by stage; none if there is no such file.
+
+    Raises:
+        VSRError: the file is damaged.
+    """
+    from dvc.exceptions import DvcException
+    from dvc.utils.serialize import parse_yaml
+
+    if not (root / LOCK).is_file():
+        return {}
+    try:
+        return parse_yaml((root / LOCK).read_text(encoding="utf-8"), str(LOCK))["stages"]
+    except (DvcException, KeyError) as error:
+        raise VSRError(f"{root / LOCK} is damaged ({error}): restore it from git or a backup.") from error
+
+
+def write(root: Path, entries: Entries) -> None:
+    """Replace the file atomically."""
+    from dvc.utils.serialize import dumps_yaml
+
+    atomic.write(root / LOCK, dumps_yaml({"schema": "2.0", "stages": entries}).encode())
+
+
+def of_version(entries: Entries, wanted: int) -> Entries:
+    """The entries that were written in version 1 or 2."""
+    return {name: entry for name, entry in entries.items() if version(entry) == wanted}
+
+
+def version(entry: Entry) -> int | None:
+    """1 if the stage depended on its source file, 2 if on links; None for today's stages and the user's own."""
+    if module := re.match(r"python -m stages\.(\w+)", str(entry["cmd"])):
+        paths = by_path(entry, "deps")
+        return 1 if f"stages/{module[1]}.py" in paths else 2 if f"stages/sources/{module[1]}" in paths else None
+    return None
+
+
+def by_path(entry: Entry, kind: str) -> dict[str, dict[str, Any]]:
+    """The `deps` or `outs` of an entry."""
+    return {item["path"]: item for item in entry.get(kind, [])}
+
+
+def values(entry: Entry) -> Iterator[tuple[str, list[str], Any]]:
+    """The params of an entry, each as its file, its keys and its value."""
+    recorded: Mapping[str, Mapping[str, Any]] = entry.get("params", {})
+    return ((file, key.split("."), value) for file, found in recorded.items() for key, value in found.items())
+
+
+def item(path: str, md5: str) -> dict[str, Any]:
+    """A dependency or output as dvc.lock lists it."""
+    return {"path": path, "hash": "md5", "md5": md5}

@@ -1,0 +1,27 @@
+"""Converts a params.yaml of version 2 to version 3, as text, so that nothing else in it changes."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from pipelines.runtime import fingerprints
+
+PARALLAX = "pipelines/clips/parallax"
+"""The `source` of the embedded corpus in versions 1 and 2."""
+
+
+def convert(text: str) -> str:
+    """The text with its version as the first key, and with the fingerprint as the source of the embedded corpus."""
+    text = re.sub(rf"""(\bsource:\s+(?:&\S+\s+)?["']?){PARALLAX}/?(?![\w/])""", rf"\g<1>{fingerprints.PARALLAX}", text)
+    return re.sub(r"^(?=\w+:)", "version: 3\n\n", text, count=1, flags=re.MULTILINE)
+
+
+def convert_values(value: Any) -> Any:
+    """The same for params that dvc.lock has recorded."""
+    if not isinstance(value, dict):
+        return value
+    embedded = str(value.get("source")).rstrip("/") == PARALLAX
+    return {key: convert_values(each) for key, each in value.items()} | (
+        {"source": str(fingerprints.PARALLAX)} if embedded else {}
+    )

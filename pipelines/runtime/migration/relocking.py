@@ -1,0 +1,104 @@
+"""Makes DVC take the outputs of an older release as up to date, once the workspace has today's files."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from pipelines.errors import VSRError
+from pipelines.runtime import fingerprints
+from pipelines.runtime.migration import lock1, lock2, lockfile
+
+_PLACEHOLDERS = ("scratch", "in_step", "guide")
+"""Stages that take no time but that trainings depend on, each of which can depend on those before it."""
+
+
+def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> list[str]:
+    """Convert dvc.lock and write the placeholders that trainings depend on. It can be repeated after an interruption.
+
+    Args:
+        root: the workspace.
+        kept: see `lock1.unchanged`.
+        interrupted: the stages of unfinished trainings.
+
+    Returns:
+        The trainings that have run and are outdated all the same.
+
+    Raises:
+        VSRError: DVC cannot read the stages, or one fails.
+    """
+    fingerprints.write(root)
+    entries = lock2.convert(lockfile.read(root), root)
+    with _repository(root) as repo:
+        stages, needs = _stages(repo), repo.index.graph
+        entries = lock1.convert(entries, stages, kept)
+        lockfile.write(root, entries)
+        trainings = [stages[name] for name in (*entries, *interrupted) if name in stages and name.startswith(lockfile.TRAININGS)]
+        needed = {stage.name for training in trainings for stage in _upstream(needs, training)}
+        placeholders = [name for kind in _PLACEHOLDERS for name in stages if name in needed and name.partition("@")[0] == kind]
+        # A guide is left out if its prior is still on a remote.
+        runnable = [
+            name for name in placeholders if all(dep.exists or dep.def_path.endswith("/none") for dep in stages[name].deps)
+        ]
+    with _repository(root) as repo:
+        _cache_outputs(repo)
+    _reproduce(root, [fingerprints.STAGE, *runnable])
+    if kept:
+        entries = lockfile.read(root)
+        with _repository(root) as repo:
+            lock1.complete(entries, _stages(repo), kept)
+        lockfile.write(root, entries)
+    with _repository(root) as repo:
+        stages = _stages(repo)
+        changed = {name for name in needed - {fingerprints.STAGE} if stages[name].changed()}
+        return sorted(
+            each.name for each in trainings if each.name in entries and changed & {stage.name for stage in _upstream(needs, each)}
+        )
+
+
+def _stages(repo: Any) -> dict[str, Any]:
+    return {stage.name: stage for stage in repo.index.stages if getattr(stage, "name", None)}
+
+
+def _upstream(graph: Any, stage: Any) -> list[Any]:
+    """A stage of dvc.yaml and all those that it depends on."""
+    from networkx import descendants
+
+    return [each for each in (stage, *descendants(graph, stage)) if getattr(each, "name", None)]
+
+
+def _cache_outputs(repo: Any) -> None:
+    """Put outputs into DVC's cache if they are as recorded and missing there, for which DVC would run their stages again."""
+    for out in (out for stage in repo.index.stages for out in stage.outs):
+        if out.use_cache and out.hash_info and out.exists and out.changed_cache() and not out.changed_checksum():
+            out.save()
+            out.commit()
+
+
+def _reproduce(root: Path, stages: list[str]) -> None:
+    """Run those of the stages that are outdated, in this order and without their dependencies."""
+    environment = {**os.environ, "PATH": os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])}
+    command = [sys.executable, "-P", "-m", "dvc", "repro", "--single-item", *stages]
+    done = subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True)
+    if done.returncode:
+        raise VSRError(f"DVC failed ({' '.join(done.stderr.split())[-400:]}): correct that, and run `vsr migrate` again.")
+
+
+@contextmanager
+def _repository(root: Path) -> Iterator[Any]:
+    """DVC's view of the workspace as it is now, locked against its other commands."""
+    from dvc.exceptions import DvcException
+    from dvc.repo import Repo
+
+    try:
+        with Repo(str(root)) as repo, repo.lock:
+            yield repo
+    except DvcException as error:
+        raise VSRError(
+            f"DVC cannot read {root} ({' '.join(str(error).split())}): correct that, and run `vsr migrate` again."
+        ) from error

@@ -1,0 +1,69 @@
+"""Carries the work folders of interrupted trainings of version 2 over to their new run keys."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterator
+from itertools import product
+from pathlib import Path
+
+from pipelines.errors import VSRError
+from pipelines.runtime import fingerprints, lineage, tracking
+from pipelines.runtime.migration import lock2, lockfile
+from pipelines.runtime.migration.lockfile import Entries
+
+_RELEASED = Path(__file__).with_name("released_code.json")
+"""DVC's hashes of the folders of links in version 2 as it was released. They are part of a run key, and `git pull` removes the folders."""
+
+
+def interrupted(root: Path) -> dict[Path, str]:
+    """The stages of unfinished trainings, by their work folders."""
+    stages = {folder: lineage.stage_of(folder) or "" for folder in sorted((root / ".vsr" / "work").glob("*"))}
+    return {folder: stage for folder, stage in stages.items() if stage.startswith(("train@", "start@"))}
+
+
+def carry_over(root: Path, before: Entries) -> Iterator[str]:
+    """Rename the work folders whose params and data are unchanged, and yield a line for every folder.
+
+    Args:
+        root: the workspace.
+        before: the entries of dvc.lock before the migration.
+
+    Raises:
+        VSRError: MLflow does not answer.
+    """
+    for folder, name in interrupted(root).items():
+        try:
+            stage = lineage.stage(name, root)
+        except VSRError as error:
+            yield f"the interrupted training in {folder.relative_to(root)} cannot resume: {error}"
+            continue
+        if folder != stage.work and not stage.work.exists() and folder.name in _old_keys(stage, before):
+            for run in tracking.find_runs("vsr/methods", f"tags.`{tracking.RUN_KEY}` = '{folder.name}'"):
+                run.tag({tracking.RUN_KEY: stage.run_key})
+            folder.rename(stage.work)
+        resumes = folder == stage.work or not folder.exists()
+        yield f"{name}: the interrupted training {'will resume' if resumes else 'had other params, data or code, and will start anew'}"
+
+
+def _old_keys(stage: lineage.Stage, before: Entries) -> Iterator[str]:
+    """The run keys that version 2 gave these params and data, with any code that is known to have run here."""
+    from dvc.dependency import Dependency
+    from dvc.repo import Repo
+    from dvc.stage import Stage
+
+    known = {*json.loads(_RELEASED.read_text()).items()}
+    known |= {(path, dep.get("md5")) for entry in before.values() for path, dep in lockfile.by_path(entry, "deps").items()}
+    with Repo(str(stage.root)) as repo:
+        for links in stage.root.glob("*/sources/*"):
+            path = links.relative_to(stage.root).as_posix()
+            if str(lock2.fingerprint(path)) in stage.hashes and all(link.exists() for link in links.iterdir()):
+                known.add((path, Dependency(Stage(repo, wdir=str(stage.root)), path).get_hash().value))
+    code = [Path(path) for path in stage.hashes if fingerprints.is_fingerprint(Path(path))]
+    data = {path: value for path, value in stage.hashes.items() if Path(path) not in code}
+    for hashes in product(*([pair for pair in known if lock2.fingerprint(pair[0]) == path] for path in code)):
+        identity = json.dumps(
+            {"stage": stage.name, "params": stage.params, "hashes": data | dict(hashes)}, sort_keys=True, default=str
+        )
+        yield hashlib.sha256(identity.encode()).hexdigest()[:16]

@@ -16,7 +16,11 @@ from pipelines.workspace import editing
 
 def load(text: str) -> CommentedMap:
     """The mapping of a valid YAML text."""
-    return _yaml().load(text)
+    document = _yaml().load(text)
+    for part in parts(document):
+        if isinstance(part, CommentedMap):
+            part._ref.clear()  # or ruamel.yaml 0.19 fails to delete a key of a mapping that another one merges
+    return document
 
 
 def dump(document: CommentedMap) -> str:
@@ -56,7 +60,8 @@ def replace(mapping: CommentedMap, old: str, new: str, value: Any) -> None:
         del mapping[key]
     for key, kept in items:
         name = new if key == old else key
-        mapping.pop(name, None)  # a merged key of that name would decide the position
+        if name in mapping:  # a merged key of that name would decide the position
+            del mapping[name]
         mapping[name] = value if key == old else kept
         if key in comments:
             mapping.ca.items[name] = comments[key]

@@ -102,7 +102,8 @@ def _trainings(document: CommentedMap) -> None:
 
 
 def _options(methods: CommentedMap) -> None:
-    for options in (part for part in documents.parts(methods) if isinstance(part, CommentedMap)):
+    chosen = [profile.get("options") for method in methods.values() for profile in method.values()]
+    for options in (part for each in chosen for part in documents.parts(each) if isinstance(part, CommentedMap)):
         if "tbfm" in documents.own(options):
             replace(options, "tbfm", "range_filter", "similarity" if options["tbfm"] else "none")
         if "lps" in documents.own(options):

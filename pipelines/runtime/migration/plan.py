@@ -83,10 +83,10 @@ def make(root: Path) -> Plan | None:
     kept = lock1.unchanged(entries, old_tree)
     changes += [f"{file}: {'rewritten' if (root / file).exists() else 'new'}" for file in files]
     changes += [f"{old}: moves to {new}" for old, new in moves.items()]
-    if entries:
-        changes.append(
-            f"dvc.lock: {len(second) + len(kept)} stages count as made by today's code, {len(first) - len(kept)} will run again"
-        )
+    if second or kept:
+        changes.append(f"dvc.lock: {len(second) + len(kept)} stages count as made by today's code")
+    if len(first) > len(kept):
+        changes.append(f"dvc.lock: {len(first) - len(kept)} stages of version 1 are left out and will run again")
     edited = [name for name in map(lock1.renamed, first) if name.startswith(lockfile.TRAININGS) and name not in kept]
     return Plan(files, moves, kept, edited, changes)
 

@@ -39,7 +39,7 @@ def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> l
         entries = lock1.convert(entries, stages, kept)
         lockfile.write(root, entries)
         trainings = [stages[name] for name in (*entries, *interrupted) if name in stages and name.startswith(lockfile.TRAININGS)]
-        needed = {stage.name for training in trainings for stage in _upstream(needs, training)}
+        needed = {name for training in trainings for name in _upstream(needs, training)}
         placeholders = [name for kind in _PLACEHOLDERS for name in stages if name in needed and name.partition("@")[0] == kind]
         # A guide is left out if its prior is still on a remote.
         runnable = [
@@ -56,20 +56,17 @@ def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> l
     with _repository(root) as repo:
         stages = _stages(repo)
         changed = {name for name in needed - {fingerprints.STAGE} if stages[name].changed()}
-        return sorted(
-            each.name for each in trainings if each.name in entries and changed & {stage.name for stage in _upstream(needs, each)}
-        )
+        return sorted(each.name for each in trainings if each.name in entries and changed & _upstream(needs, each))
 
 
 def _stages(repo: Any) -> dict[str, Any]:
     return {stage.name: stage for stage in repo.index.stages if getattr(stage, "name", None)}
 
 
-def _upstream(graph: Any, stage: Any) -> list[Any]:
-    """A stage of dvc.yaml and all those that it depends on."""
-    from networkx import descendants
-
-    return [each for each in (stage, *descendants(graph, stage)) if getattr(each, "name", None)]
+def _upstream(graph: Any, stage: Any) -> set[str]:
+    """The names of a stage and of all those in dvc.yaml that it depends on."""
+    own = {stage.name} if getattr(stage, "name", None) else set()
+    return own.union(*(_upstream(graph, need) for need in graph.successors(stage)))
 
 
 def _cache_outputs(repo: Any) -> None:

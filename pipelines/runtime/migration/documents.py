@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ruamel.yaml import YAML
-from ruamel.yaml.comments import CommentedBase, CommentedMap
+from ruamel.yaml.comments import CommentedMap, CommentedSeq
 from ruamel.yaml.representer import RoundTripRepresenter
 
 from pipelines.workspace import editing
@@ -37,9 +37,9 @@ def inline(value: Any) -> Any:
 
 def parts(node: Any) -> Iterator[Any]:
     """All mappings and lists of a document, those merged by `<<` included; aliased ones repeatedly."""
-    if isinstance(node, CommentedBase):
+    if isinstance(node, (CommentedMap, CommentedSeq)):
         yield node
-        for child in list([*node.merge, *node.values()] if isinstance(node, CommentedMap) else node):  # type: ignore[call-overload]
+        for child in [*node.merge, *node.values()] if isinstance(node, CommentedMap) else list(node):
             yield from parts(child)
 
 

@@ -26,7 +26,7 @@ def begin(root: Path, plan: Plan) -> Path:
     """Save the plan and all files that it replaces in a new folder, and return that."""
     backup = next(folder for number in count(1) if not (folder := root / _BACKUPS / str(number)).exists())
     with atomic.atomic_folder(backup) as building:
-        for file in (file for file in (*plan.files, LOCK) if (root / file).is_file()):
+        for file in (file for file in (*plan.files, str(LOCK)) if (root / file).is_file()):
             (building / file).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy2(root / file, building / file)
         (building / _PLAN).write_text(json.dumps(asdict(plan)))

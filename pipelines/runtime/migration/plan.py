@@ -12,7 +12,6 @@ import yaml
 from pipelines import checkout, params
 from pipelines.errors import VSRError
 from pipelines.runtime.migration import documents, lock1, lockfile, params1, params2, recorded
-from pipelines.runtime.migration.lockfile import Entries
 from pipelines.runtime.migration.params1 import PARAMS
 from pipelines.workspace import editing, templates
 

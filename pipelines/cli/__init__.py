@@ -31,6 +31,7 @@ def _run() -> None:
     from pipelines.cli.cluster import jobs, submit
     from pipelines.cli.diagnose import diagnose, pick
     from pipelines.cli.footage import degrade, export
+    from pipelines.cli.migrate import migrate
     from pipelines.cli.networks import card, export_network
     from pipelines.cli.project import clean, doctor, options, report, repro, sources, ui
     from pipelines.cli.restore import restore
@@ -46,6 +47,7 @@ def _run() -> None:
     commands = (
         init,
         add,
+        migrate,
         repro,
         report,
         submit,

@@ -17,11 +17,12 @@ corpora:                          # HR clips
   # Your own footage needs one entry, here for a folder of video files:
   # holidays: {kind: videos, source: ../holidays, split: test}
 
-degradations: [bi_x4, bd_x4, crf25_x4, realworld_x4, bi_x3, bi_x4_t2, aniso_x4_t2] # applied to every corpus
+degradations: [bi_x4, bd_x4, crf25_x4, realworld_x4, bi_x4_t2, aniso_x4_t2] # applied to every corpus
 
 priors:                           # models that compute masks or flow
-  sam_tiny: {backend: sam2, weights: sam2.1_hiera_tiny, side: 512, points_per_side: 8, masks_per_point: 3, pred_iou_threshold: 0.88,
-             stability_threshold: 0.95, nms_threshold: 0.7, max_masks: 64, batch: 8}
+  # Set for a CPU and frames of 96x54 pixels; the study `seem` has the published size, grid and thresholds.
+  sam_tiny: {backend: sam2, weights: sam2.1_hiera_tiny, side: 512, points_per_side: 6, masks_per_point: 3, pred_iou_threshold: 0.7,
+             stability_threshold: 0.9, nms_threshold: 0.7, max_masks: 64, batch: 4}
   raft: {backend: raft, weights: raft_small, updates: 12, enlarge: 4, batch: 4}
   # Their classical substitutes need no download, so `make demo` uses them.
   segments: {backend: felzenszwalb, scale: 60, sigma: 0.6, min_size: 24, max_masks: 64}
@@ -76,7 +77,7 @@ tests:                            # all experiments and baselines are tested on 
   corpora:
     # PSNR and SSIM are fast; docs/metrics.md lists the others, such as vmaf, consistency and lpips_alex
     parallax: {split: test, passes: {window: 100, overlap: 10}, protocols: [y, rgb], metrics: [psnr, ssim]}
-  degradations: [bi_x4, bd_x4, crf25_x4, realworld_x4, bi_x3, bi_x4_t2, aniso_x4_t2, rendered]
+  degradations: [bi_x4, bd_x4, crf25_x4, realworld_x4, bi_x4_t2, aniso_x4_t2, rendered]
 
 suites:                           # the tables of the report
   downscaled:
@@ -96,12 +97,6 @@ suites:                           # the tables of the report
     methods: [bicubic, basicvsr_bi, sdatc_mini_raft, star_mini_crf25]
     corpora: [parallax]
     degradations: [crf25_x4, realworld_x4]
-    metrics: [psnr, ssim]
-  scales:
-    title: One network for several scales
-    methods: [bicubic, basicvsr_dcgu]
-    corpora: [parallax]
-    degradations: [bi_x3, bi_x4]
     metrics: [psnr, ssim]
   frame_rate:
     title: Twice the frames and four times the size, under known and unknown blur

@@ -6,7 +6,10 @@
 # make ui        MLflow on http://127.0.0.1:5000
 .PHONY: setup demo demo-all test types tests chaos bench ui clean
 
-PYTHON ?= $(shell command -v python3.11 || command -v python3)
+PYTHON ?= $(shell command -v python3.11 || command -v python3.12 || command -v python3.13 || command -v python3)
+# uv does not read pip.conf: set UV_DEFAULT_INDEX for a mirror, or run make INSTALL=".venv/bin/pip install".
+INSTALL ?= $(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt uv && \
+	$(BIN)/uv pip install --python $(BIN)/python --compile-bytecode
 BIN := .venv/bin
 READY := .venv/.ready
 # An environment that was made elsewhere and moved has the old place in all of its scripts.
@@ -23,10 +26,11 @@ ifneq ($(MOVED),)
 endif
 
 $(READY): pyproject.toml constraints.txt
-	@"$(PYTHON)" -c "import sys; sys.exit(sys.version_info[:2] != (3, 11))" || { echo "error: Python 3.11 is needed: install it, or run make PYTHON=/path/to/python3.11."; exit 1; }
+	@"$(PYTHON)" -c "import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 13))" || { echo "error: Python 3.11, 3.12 or 3.13 is needed: install one, or run make PYTHON=/path/to/python."; exit 1; }
 	$(if $(MOVED),rm -rf .venv)
 	test -x $(BIN)/python || $(PYTHON) -m venv .venv
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt --editable '.[dev]'
+	$(INSTALL) --quiet --constraint constraints.txt --editable '.[dev]'
+	@test -e .git || git init --quiet  # DVC needs a repository, and a ZIP download has none
 	@touch $@
 
 demo: $(READY)

@@ -55,8 +55,8 @@ def check() -> None:
         VSRError: it is, so the code of one checkout would run on the files of the other.
     """
     here = Path.cwd()
-    there = next((folder for folder in (here, *here.parents) if _is_checkout(folder) or _runs_installed_code(folder)), CODE)
-    if there != CODE and not _runs_installed_code(there):
+    there = next((folder for folder in (here, *here.parents) if _is_checkout(folder) or runs_installed_code(folder)), CODE)
+    if there != CODE and not runs_installed_code(there):
         raise VSRError(
             f"this `vsr` runs the code of {CODE}, but the working directory is in another checkout, {there}: "
             f"run `make setup` and `source .venv/bin/activate` in {there}, or `vsr migrate` to use this `vsr` there."
@@ -67,6 +67,7 @@ def _is_checkout(folder: Path) -> bool:
     return (folder / "pipelines" / "errors.py").is_file()
 
 
-def _runs_installed_code(folder: Path) -> bool:
+def runs_installed_code(folder: Path) -> bool:
+    """Whether a folder is a workspace whose stages run the installed package, and not code of its own."""
     graph = folder / "dvc.yaml"
     return graph.is_file() and f"{SAFE} stages.".encode() in graph.read_bytes()

@@ -6,12 +6,14 @@ from argparse import Namespace
 
 from pipelines import params
 from pipelines.runtime import fingerprints
+from pipelines.runtime.migration import lockfile
 from stages.common import ROOT, main
 
 
 def run(arguments: Namespace) -> None:
     """Make `data/code`."""
     params.load()  # as the first stage, it explains errors in params.yaml before DVC stumbles over them
+    lockfile.check_migrated(ROOT)
     fingerprints.write(ROOT)
 
 

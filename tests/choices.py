@@ -10,12 +10,17 @@ from yaml import CSafeDumper, CSafeLoader, dump, load
 from pipelines.params import FILES, ROOT
 
 Tree = dict[str, Any]
+RELEASED = Path(__file__).with_name("params_d887e7c.yaml")
 
 
-def shipped(root: Path = ROOT) -> Tree:
-    """What a repository has, the maps that have files of their own among it."""
-    tree = load((root / "params.yaml").read_text(), CSafeLoader)
-    return tree | {name: load((root / file).read_text(), CSafeLoader) for name, file in FILES.items()}
+def shipped(root: Path | None = None) -> Tree:
+    """What a workspace has, the maps that have files of their own among it. By default all small studies of the suites: they are the
+    params.yaml of release d887e7c, see test_studies.py."""
+    tree = load((root / "params.yaml" if root else RELEASED).read_text(), CSafeLoader)
+    tree.pop("version", None)
+    if not root:
+        tree["corpora"]["parallax"]["source"] = "data/code/parallax.json"
+    return tree | {name: load(((root or ROOT) / file).read_text(), CSafeLoader) for name, file in FILES.items()}
 
 
 def put(folder: Path, tree: Tree) -> Path:

@@ -110,8 +110,9 @@ def clone(root: Path, edit: Callable[[dict[str, Any]], None]) -> Project:
     for name in filter(None, listed.stdout.split("\0")):
         if (ROOT / name).is_file() and name != "dvc.lock":
             (root / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copyfile(ROOT / name, root / name, follow_symlinks=False)
+            shutil.copyfile(ROOT / name, root / name)
     project = Project(root)
+    choices.put(root, choices.shipped())
     project.change(edit)
     project.run("git", "init", "--quiet")
     project.run("git", "add", "--all")

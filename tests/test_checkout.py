@@ -33,6 +33,7 @@ def test_other_folders_are_accepted(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     for folder in (tmp_path, ROOT, ROOT / "tests"):
         monkeypatch.chdir(folder)
         checkout.check()
+        assert checkout.workspace_here() == (None if folder == tmp_path else ROOT)
 
 
 @pytest.mark.parametrize("moved", [True, False])

@@ -61,7 +61,23 @@ def test_a_shell_completes_commands() -> None:
 
 @pytest.mark.parametrize(
     "command",
-    ["repro", "report", "degrade", "restore", "score", "card", "export", "ui", "doctor", "clean", "submit", "jobs", "sources"],
+    [
+        "repro",
+        "report",
+        "degrade",
+        "restore",
+        "score",
+        "card",
+        "export",
+        "ui",
+        "doctor",
+        "clean",
+        "submit",
+        "jobs",
+        "sources",
+        "init",
+        "add",
+    ],
 )
 def test_every_command_has_help(vsr: Vsr, command: str) -> None:
     done = vsr(command, "--help")

@@ -21,7 +21,7 @@ from rich.console import Console
 
 from pipelines import results
 from pipelines.errors import VSRError
-from pipelines.params import ROOT, Params, load
+from pipelines.params import Params
 from pipelines.report import answer, compare, facts, tables
 from pipelines.report.compare import COLUMNS
 
@@ -34,7 +34,7 @@ PSNR = {
 }
 
 
-PARAMS = load(ROOT / "params.yaml")
+PARAMS = Params.model_validate(choices.shipped())
 
 
 @pytest.fixture

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -10,16 +11,14 @@ from pathlib import Path
 
 import pytest
 import yaml
-from dvc.repo import Repo
-from project import clone
 from pydantic import BaseModel
 
 import models
 from models.parts.registry import network_class
-from pipelines import params
+from pipelines import checkout
 from pipelines.errors import VSRError
 from pipelines.params.base import Strict
-from pipelines.runtime import sources
+from pipelines.runtime import code_deps, fingerprints, syntax
 from pipelines.runtime.imports import follow
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -34,7 +33,11 @@ def dependencies() -> dict[str, tuple[str, list[Path]]]:
     for name, stage in stages.items():
         stage = stage.get("do", stage)
         module = stage["cmd"].split()[2].removeprefix("stages.")
-        found[name] = module, [Path(path) for path in stage["deps"] if path.startswith(("stages/", "pipelines/", "models/"))]
+        found[name] = (
+            module,
+            [Path(path) for path in stage["deps"] if path.startswith(("stages", "pipelines", "models", "data/code"))],
+        )
+    del found["code"], found["check"]  # they make no result
     return found
 
 
@@ -44,26 +47,19 @@ DEPENDENCIES = dependencies()
 @pytest.mark.parametrize("stage", DEPENDENCIES)
 def test_a_stage_depends_on_the_files_that_it_imports_and_on_no_other_code(stage: str) -> None:
     module, paths = DEPENDENCIES[stage]
-    of_networks = {sources.NETWORKS / "${item.method}", sources.NETWORKS / "${item.network}"}
-    assert {*paths} - of_networks == {sources.STAGES / module}
+    of_networks = {fingerprints.NETWORKS / "${item.method}.json", fingerprints.NETWORKS / "${item.network}.json"}
+    assert {*paths} - of_networks == {fingerprints.STAGES / f"{module}.json"}
     makes_networks = {"start", "train", "adopt"}
     assert bool(of_networks & {*paths}) == (module in makes_networks)
 
 
-def test_all_links_are_up_to_date() -> None:
-    wanted = [*(sources.NETWORKS / name for name in NAMES), *(sources.STAGES / module for module, _ in DEPENDENCIES.values())]
-    assert sources.linked(ROOT) == sorted({*wanted}), "run `vsr sources`"
-    assert [folder for folder in sources.linked(ROOT) if sources.outdated(folder, ROOT)] == [], "run `vsr sources`"
-
-
-def test_data_files_are_linked() -> None:
-    linked = {path.name: path.resolve() for path in (ROOT / sources.STAGES / "report").iterdir()}
-    for name in ("page.html.j2", "style.css.j2", "published.csv"):
-        assert linked[f"pipelines.report.{name}"] == ROOT / "pipelines/report" / name
+def test_data_files_count(tmp_path: Path) -> None:
+    found = fingerprints.of(fingerprints.STAGES / "report.json", tmp_path)
+    assert {f"pipelines/report/{name}" for name in ("page.html.j2", "style.css.j2", "published.csv")} <= found.keys()
 
 
 def test_modules_without_effect_exist() -> None:
-    names = [*sources.WITHOUT_EFFECT, *(name for names in sources.OF_STAGES.values() for name in names)]
+    names = [*code_deps.WITHOUT_EFFECT, *(name for names in code_deps.OF_STAGES.values() for name in names)]
     gone = [
         name for name in names if not (file := ROOT.joinpath(*name.split("."))).is_dir() and not file.with_suffix(".py").is_file()
     ]
@@ -97,84 +93,95 @@ def test_executed_imports_are_followed(tmp_path: Path) -> None:
 
 
 def test_all_modules_that_python_imports_are_found() -> None:
-    modules = [f"stages.{name}" for name in sources.stages(ROOT)]
+    modules = [f"stages.{name}" for name in {module for module, _ in DEPENDENCIES.values()}]
     report = "import importlib, json, sys\nfor name in sys.argv[1:]: importlib.import_module(name)\nprint(json.dumps(list(sys.modules)))"
     shown = subprocess.run([sys.executable, "-c", report, *modules], cwd=ROOT, capture_output=True, text=True, check=True).stdout
     loaded = {name for name in json.loads(shown) if name.partition(".")[0] in ("stages", "pipelines", "models")}
-    found = {name for module in modules for name in follow(module, ROOT)}
+    packages = ["pipelines.clips.video", "pipelines.weights"]  # they import all of their modules, of which a stage uses some
+    found = {name for module in (*modules, *packages) for name in follow(module, ROOT)}
     of_networks = {name for network in NAMES for name in follow(f"models.{network}", ROOT)}
     assert loaded >= {"stages.train", "pipelines.training.loop", "models.parts.registry"}
     assert loaded <= found | of_networks
 
 
-def test_links_follow_what_a_network_imports(tmp_path: Path) -> None:
-    (tmp_path / "models/parts").mkdir(parents=True)
+def test_of_a_package_of_exports_only_what_is_used_counts(tmp_path: Path) -> None:
     files = {
-        "__init__": "",
-        "parts/__init__": "",
-        "parts/warp": "",
-        "parts/resize": "",
-        "one": "import models.parts.warp\n",
-        "two": "",
+        "pipelines/__init__.py": "",
+        "pipelines/video/__init__.py": "from pipelines.video.a import one\nfrom .b import two as second\n__all__ = ['one', 'second']\n",
+        "pipelines/video/a.py": "one = 1",
+        "pipelines/video/b.py": "two = 2",
+        "pipelines/attribute.py": "from pipelines import video\nvideo.one.real",
+        "pipelines/name.py": "from pipelines.video import second",
+        "pipelines/dotted.py": "import pipelines.video\npipelines.video.second",
+        "pipelines/whole.py": "from pipelines import video as v\nv.one\ngetattr(v, input())",
     }
     for name, text in files.items():
-        (tmp_path / f"models/{name}.py").write_text(text)
-    (tmp_path / "dvc.yaml").write_text("stages:\n  work:\n    cmd: python -m stages.work --name x\n")
-    (tmp_path / "stages").mkdir()
-    (tmp_path / "stages/__init__.py").write_text("")
-    (tmp_path / "stages/work.py").write_text("def later():\n    import models.parts.warp\n")
-    folder, stage = tmp_path / sources.NETWORKS, sources.STAGES / "work"
-    one, two = sources.NETWORKS / "one", sources.NETWORKS / "two"
-    assert sources.write(["one", "two"], tmp_path) == [one, two, stage] and sources.write(["one", "two"], tmp_path) == []
-    assert {path.name for path in (tmp_path / stage).iterdir()} == {"models.parts.warp", "stages.work"}
-    assert {path.name for path in (folder / "one").iterdir()} == {"__init__", "one", "parts", "parts.warp"}
-    assert (folder / "one/parts.warp").resolve() == tmp_path / "models/parts/warp.py"
-    (tmp_path / "models/one.py").write_text("import models.parts.resize\n")
-    with pytest.raises(VSRError, match="models/sources/one does not match .*: run `vsr sources`"):
-        sources.check([one, two, stage], tmp_path)
-    assert sources.outdated(one, tmp_path) and not sources.outdated(two, tmp_path)
-    (tmp_path / "models/two.py").unlink()
-    assert sources.outdated(two, tmp_path) and sources.write(["one"], tmp_path) == [one, two]
-    assert sources.linked(tmp_path) == [one, stage] and (folder / "one/parts.resize").is_symlink()
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    for user, used in {"attribute": "a", "name": "b", "dotted": "b", "whole": "ab"}.items():
+        found = follow(f"pipelines.{user}", tmp_path)
+        assert {name[-1] for name in found if name.startswith("pipelines.video.")} == set(used), user
 
 
-def test_an_edit_of_a_part_affects_only_networks_that_use_it(tmp_path: Path) -> None:
-    project = clone(tmp_path / "clone", lambda params: None)
-    before = code_hashes(project.root)
-    part = project.root / "models/parts/recurrent.py"
-    part.write_text(part.read_text().replace('"""', '"""Edited: ', 1))
+def digest(code: str) -> str:
+    return syntax.read(code.encode(), "module", False).digest
+
+
+def test_only_code_changes_a_digest() -> None:
+    code = "def f(x, y=1.0):\n    return f'{x!r:>{y}} a' + 'b'\n"
+    assert digest(code).startswith("ce988d500b244334")  # in every version of Python
+    assert digest(code) == digest('"""A."""\r\n# b\r\ndef f(x,\r\n y = 1.):\r\n  "c"\r\n  return (f"{x!r:>{y}} a" + "b")')
+    edits = {"1.0": "1", "!r": "!s", " a": " b", "'b'": "b'b'", "+": "-", "x, y=1.0": "x, *, y=1.0", "return": "yield"}
+    assert len({digest(code), *(digest(code.replace(old, new)) for old, new in edits.items())}) == 1 + len(edits)
+    assert digest("x[1:]") != digest("x[:1]") and digest("{**a, b: c}") != digest("{b: a, **c}")
+
+
+@pytest.fixture
+def code(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A workspace with a copy of the code, and its fingerprints."""
+    for package in ("models", "pipelines", "stages"):
+        shutil.copytree(ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__"))
+    monkeypatch.setattr(checkout, "CODE", tmp_path)
+    fingerprints.write(tmp_path)
+    return tmp_path
+
+
+def affected(root: Path, file: str, line: str = "EDITED = True") -> set[str]:
+    """The fingerprints that change with a new last line of a file."""
+    with (root / file).open("a") as edited:
+        edited.write(f"{line}\n")
+    return {str(path.relative_to(fingerprints.FOLDER).with_suffix("")) for path in fingerprints.write(root)}
+
+
+def test_an_edit_affects_only_what_uses_it(code: Path) -> None:
     recurrent = {
-        name
-        for name in models.names()
-        if any(parent.__module__ == "models.parts.recurrent" for parent in network_class(name).__mro__)
+        name for name in NAMES if any(parent.__module__ == "models.parts.recurrent" for parent in network_class(name).__mro__)
     }
     assert {"basicvsr", "iconvsr", "basicvsr_plusplus_lte", "seem_basicvsr"} <= recurrent
-    assert recurrent.isdisjoint({"bicubic", "edvr_m", "edvr_l", "seem_edvr", "spynet"})
-    loaded = params.load(ROOT / "params.yaml")
-    made = loaded.tested
-    expected = {
-        stage for stage in before if stage.startswith(("train", "adopt@")) and made[stage.partition("@")[2]].method in recurrent
-    }
-    after = code_hashes(project.root)
-    assert expected and {stage for stage in before if before[stage] != after[stage]} == expected
+    found = affected(code, "models/parts/recurrent.py")
+    assert {f"networks/{name}" for name in recurrent} <= found and all(name.startswith("networks/") for name in found)
+    assert found.isdisjoint(f"networks/{name}" for name in ("bicubic", "edvr_m", "edvr_l", "spynet"))
+    assert affected(code, "pipelines/clips/video/vmaf.py") == {"stages/score", "stages/report"}
+    assert affected(code, "pipelines/clips/parallax/scene.py") == {"parallax"}
+    assert not affected(code, "models/parts/resize.py", '# a comment\n"""and a docstring"""')
     for words in ("pipelines/runtime/progress.py", "pipelines/monitoring/progress.py", "pipelines/errors.py"):
-        file = project.root / words
-        file.write_text(file.read_text().replace('"""', '"""Edited: ', 1))
-    assert code_hashes(project.root) == after
+        assert not affected(code, words)
 
 
-def code_hashes(root: Path) -> dict[str, dict[str, str]]:
-    """DVC's hashes of the code that each stage depends on, by the stage's name and the path."""
-    with Repo(str(root)) as repo:
-        found: dict[str, dict[str, str]] = {}
-        known: dict[str, str] = {}
-        for stage in repo.index.stages:
-            for dependency in stage.deps:
-                path = str(dependency.def_path)
-                if path.startswith(("stages/", "pipelines/", "models/")):
-                    known[path] = known.get(path) or str(dependency.get_hash().value)
-                    found.setdefault(stage.name, {})[path] = known[path]
-    return found
+def test_the_networks_of_a_workspace_have_fingerprints(code: Path) -> None:
+    (code / "networks").mkdir()
+    assert affected(code, "networks/part.py") == {"networks/part"}
+    assert affected(code, "networks/mine.py", "from .part import EDITED") == {"networks/mine"}
+    assert affected(code, "networks/part.py", "MORE = 1") == {"networks/mine", "networks/part"}
+    (code / "networks/part.py").write_text("def f(:\n")
+    with pytest.raises(VSRError, match=r"networks/part.py is not valid Python \(.*line 1\)"):
+        fingerprints.write(code)
+    (code / "networks/part.py").unlink()
+    with pytest.raises(VSRError, match="networks/part.py changed after the stage `code` ran"):
+        fingerprints.check([fingerprints.NETWORKS / "mine.json"], code)
+    assert len(fingerprints.write(code)) == 2 and not (code / fingerprints.NETWORKS / "part.json").exists()
+    with pytest.raises(VSRError, match="networks/bicubic.py is named like a module"):
+        affected(code, "networks/bicubic.py")
 
 
 ABSENT = (None, False, 0, [], {}, ())

@@ -121,7 +121,7 @@ def test_a_server_cleans_up_after_a_killed_program(tmp_path: Path) -> None:
 def test_the_server_of_a_job_ends_when_it_is_idle() -> None:
     code = (
         "import os, sys\n"
-        "from pipelines.runtime import fork_server\n"
+        "from pipelines.runtime.shortcuts import fork_server\n"
         "fork_server.JOB_IDLE_SECONDS = 0.1\n"
         "fork_server._serve_job(sys.argv[1], fork_server._listen(sys.argv[1]), dict(os.environ))\n"
     )

@@ -20,7 +20,7 @@ import yaml
 
 from pipelines.errors import VSRError
 from pipelines.params import Suite
-from pipelines.runtime import lineage, workspace_lock
+from pipelines.runtime import fingerprints, lineage, workspace_lock
 from pipelines.runtime import repro as module
 from pipelines.runtime.cleaning import clean
 from pipelines.runtime.display import display
@@ -207,15 +207,20 @@ def test_outputs_of_a_stage_that_was_edited_are_taken_away(root: Path) -> None:
 
 
 def test_code_that_is_edited_while_a_stage_imports_it_is_told(root: Path) -> None:
-    (root / "pipelines").mkdir()
-    (root / "pipelines/work.py").write_text("one = 1\n")
-    (root / "dvc.yaml").write_text("stages: {make: {cmd: 'true', deps: [pipelines, work.py]}}\n")
+    fingerprint = fingerprints.NETWORKS / "mine.json"
+    (root / "networks").mkdir()
+    (root / "networks/mine.py").write_text("one = 1\n")
+    fingerprints.write(root)
+    (root / "dvc.yaml").write_text(f"stages: {{make: {{cmd: 'true', deps: [{fingerprint}, work.py]}}}}\n")
     begun = lineage.stage("make", root)
-    changed = (root / "pipelines/work.py").stat().st_ctime
+    assert begun.inputs.keys() == {"work.py"}
+    changed = (root / fingerprint).stat().st_mtime
     assert lineage.edited_since(begun, changed) == []
-    assert lineage.edited_since(begun, changed - 1) == ["pipelines/work.py"]
-    (root / "pipelines/work.py").write_text("one = 2\n")
-    with pytest.raises(VSRError, match="pipelines/work.py changed"):
+    assert lineage.edited_since(begun, changed - 1) == [str(fingerprint)]
+    (root / "networks/mine.py").write_text("one = 1  # a comment\n")
+    lineage.verify(begun)
+    (root / "networks/mine.py").write_text("one = 2\n")
+    with pytest.raises(VSRError, match="networks/mine.py changed"):
         lineage.verify(begun)
 
 
@@ -324,7 +329,7 @@ def test_a_method_is_made_tested_and_shown_with_what_there_is(
     root: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (root / "dvc.yaml").write_text(METHODS)
-    monkeypatch.setattr(module, "_check_experiments", lambda *_: True)  # nothing is really trained
+    monkeypatch.setattr(module, "_are_ready", lambda *_: True)  # nothing is really trained
     assert repro(root, jobs=2, targets=["first"])
     assert set(locked(root)) == {
         *("train@first", "measure@first", "report"),
@@ -458,7 +463,7 @@ def test_a_stage_waits_until_a_killed_one_has_left_its_work_folder(root: Path, c
     (root / "hr_one").write_text("one")
     stage = lineage.stage("degrade@one-x2", root)
     code = (
-        "import shutil, sys, time; from pathlib import Path; from pipelines.runtime import lineage\n"
+        "import shutil, sys, time; from pathlib import Path; from pipelines.runtime import fingerprints, lineage\n"
         "stage = lineage.stage('degrade@one-x2', Path.cwd()); lineage.start_work(stage); print('working', flush=True)\n"
         "time.sleep(0.5); shutil.rmtree(stage.work); (stage.root / 'left').touch()"
     )

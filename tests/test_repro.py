@@ -132,10 +132,10 @@ def replace_text(path: Path, old: str, new: str) -> Callable[[], None]:
     return lambda: None if path.write_text(before) else None
 
 
-def add_comment(path: Path) -> Callable[[], None]:
-    """Add a comment to a Python file. Returns a function that undoes it."""
+def add_code(path: Path) -> Callable[[], None]:
+    """Add a statement to a Python file. Returns a function that undoes it."""
     before = path.read_text()
-    path.write_text(before + "# edited\n")
+    path.write_text(before + "EDITED = True\n")
     return lambda: None if path.write_text(before) else None
 
 
@@ -174,7 +174,7 @@ def test_edits_during_a_degradation_are_refused(project: Project) -> None:
 
     def edits() -> None:
         undo.append(replace_text(root / DEGRADATIONS, "scale: 4", "scale: 3"))
-        undo.append(add_comment(root / "models/parts/resize.py"))
+        undo.append(add_code(root / "models/parts/resize.py"))
         undo.append(add_file(root / "data/hr/parallax"))
 
     output = edit_during(project, DEGRADE, edits)
@@ -197,7 +197,7 @@ def test_edits_during_a_degradation_are_refused(project: Project) -> None:
 def test_a_checkout_of_another_commit_is_refused(project: Project) -> None:
     root = project.root
     replace_text(root / DEGRADATIONS, "scale: 4", "scale: 2")
-    add_comment(root / "models/parts/resize.py")
+    add_code(root / "models/parts/resize.py")
     project.run("git", "checkout", "--quiet", "-b", "other")
     project.run("git", *IDENTITY, "commit", "--quiet", "--all", "--message", "other")
     project.run("git", "checkout", "--quiet", "-")
@@ -214,7 +214,7 @@ def test_edits_during_a_training_are_refused(project: Project) -> None:
 
     def edits() -> None:
         undo.append(replace_text(root / PROFILES, "rate: 0.001", "rate: 0.005"))
-        undo.append(add_comment(root / "models/parts/recurrent.py"))
+        undo.append(add_code(root / "models/parts/recurrent.py"))
         undo.append(add_file(root / "data/lr/parallax/bi_x4"))
 
     output = edit_during(project, TRAIN, edits)
@@ -244,7 +244,7 @@ def test_edits_during_a_scoring_side_by_side_with_others_are_refused(project: Pr
 
     def edits() -> None:
         undo.append(replace_text(root / "params.yaml", "window: 8", "window: 7"))
-        undo.append(add_comment(root / "models/parts/resize.py"))
+        undo.append(add_code(root / "models/parts/resize.py"))
         undo.append(add_file(root / "data/lr/parallax/bi_x4"))
 
     output = edit_during(project, SCORE, edits, "vsr", "repro", "--jobs", "2", SCORE)
@@ -266,27 +266,32 @@ def test_edits_during_a_scoring_side_by_side_with_others_are_refused(project: Pr
 
 def test_stale_is_what_an_edit_can_change(project: Project) -> None:
     def stale() -> set[str]:
-        return set(json.loads(project.run("dvc", "status", "--json")))
+        project.run("vsr", "sources")
+        return set(json.loads(project.run("dvc", "status", "--json"))) - {"code"}
 
     assert not stale()
-    undo = replace_text(project.root / "models/parts/recurrent.py", '"""', '"""Edited: ')
+    undo = add_code(project.root / "models/parts/recurrent.py")
     assert stale() == {"train@seem", "train@dcgu"}
     undo()
-    undo = replace_text(project.root / "pipelines/runtime/progress.py", '"""', '"""Edited: ')
-    assert not stale()
-    undo()
+    undone = [
+        replace_text(project.root / "models/parts/recurrent.py", '"""', '# A comment.\n"""Edited: '),
+        add_code(project.root / "pipelines/runtime/progress.py"),
+    ]
+    assert stages_run(project.run("dvc", "repro")) == {"code"}
+    for undo in undone:
+        undo()
+    project.run("dvc", "repro", "code")
 
 
-def test_a_stage_whose_links_are_not_up_to_date_is_refused(project: Project) -> None:
-    undo = replace_text(project.root / "models/bicubic.py", "import math\n", "import math\n\nimport models.parts.warp\n")
-    output = project.run("dvc", "repro", "--single-item", "adopt@bicubic", status=255)
-    assert "models/sources/bicubic does not match the current imports: run `vsr sources`" in output
-    assert "Updated models/sources/bicubic." in project.run("vsr", "sources")
-    assert "parts.warp" in {path.name for path in (project.root / "models/sources/bicubic").iterdir()}
-    project.run("dvc", "repro", "--single-item", "adopt@bicubic")
+def test_a_stage_whose_fingerprint_is_outdated_is_refused(project: Project) -> None:
+    undo = replace_text(project.root / "models/bicubic.py", "import math\n", "import math\n\nimport models.parts.cleaning\n")
+    output = project.run("dvc", "repro", "--force", "--no-run-cache", "--single-item", "adopt@bicubic", status=255)
+    assert "models/bicubic.py and " in output and "changed after the stage `code` ran: run `dvc repro` without" in output
+    assert stages_run(project.run("dvc", "repro", "adopt@bicubic")) == {"code", "adopt@bicubic"}
+    assert "models/parts/cleaning.py" in json.loads((project.root / "data/code/networks/bicubic.json").read_text())
     undo()
-    assert "Updated models/sources/bicubic." in project.run("vsr", "sources") and "up to date" in project.run("vsr", "sources")
-    project.run("dvc", "repro", "--single-item", "adopt@bicubic")
+    assert "bicubic" in project.run("vsr", "sources") and "up to date" in project.run("vsr", "sources")
+    project.run("dvc", "repro", "adopt@bicubic")
 
 
 def test_a_metric_without_weights_and_a_clip_that_fails_are_named(project: Project, tmp_path: Path) -> None:
@@ -302,7 +307,7 @@ def test_a_metric_without_weights_and_a_clip_that_fails_are_named(project: Proje
     assert "Traceback" not in shown and not path.exists()
     measure("psnr", "tof_farneback")
     changed = json.loads(project.run("dvc", "status", "--json"))
-    assert {name.partition("@")[0] for name in changed} == {"score", "score_baseline", "report"}
+    assert {name.partition("@")[0] for name in changed} == {"check", "score", "score_baseline", "report"}
     assert stages_run(project.run("dvc", "repro", stage)) == {stage}  # nothing is restored
     found = json.loads(path.read_text())["protocols"]
     (clip,) = found["y"]["clips"]

@@ -53,11 +53,13 @@ def repro(
     """Run all outdated stages, like `dvc repro` but in parallel on one Ray cluster, and print the best methods."""
     from pipelines import params, results
     from pipelines.evaluation import protocols
+    from pipelines.runtime.migration import lockfile
     from pipelines.runtime.repro import REPORT
     from pipelines.runtime.repro import repro as reproduce
     from pipelines.workspace.creating import ensure_repository
 
     root = params.workspace()
+    lockfile.check_migrated(root)
     loaded = with_studies(root, targets or (), suite or ())
     ensure_repository(root)
     protocols.check(loaded)

@@ -1,6 +1,7 @@
 """The script that a submitted job runs on the cluster. It uses only the standard library, since it checks out the project itself.
 
-    python job.py        in a folder with job.json, commit.bundle and, for uncommitted edits, changes.diff
+    python job.py        in a folder with job.json, commit.bundle, for uncommitted edits changes.diff, and for a workspace without
+                         code of its own code.zip
 
 It checks out the commit, downloads results that the DVC remote already has, reproduces the rest, uploads the new results, and prints the
 new dvc.lock as its last line. The secrets that this needs are in the environment of the cluster.
@@ -14,12 +15,17 @@ import os
 import signal
 import subprocess
 import sys
+import zipfile
 import zlib
 from pathlib import Path
 from types import FrameType
 
 RESULT = "dvc.lock:"
 """Start of the last line of a job's log, followed by the compressed dvc.lock."""
+
+CODE = "code.zip"
+"""The packages of the project, if the commit lacks them."""
+_UNPACKED = Path(".vsr/code")
 
 
 def main(package: Path) -> int:
@@ -32,7 +38,9 @@ def main(package: Path) -> int:
     dvc = (sys.executable, "-m", "dvc")
     for option, value in {"cache.dir": str(home / "cache"), **job["remote"]}.items():
         _call(root, *dvc, "config", "--local", option, value)
-    status = _run(root, sys.executable, "-m", "pipelines.cli", "repro", "--pull", "--jobs", str(job["jobs"]), *job["targets"])
+    status = _run(
+        root, sys.executable, "-P", "-m", "pipelines.cli", "repro", "--pull", "--jobs", str(job["jobs"]), *job["targets"]
+    )
     if (root / "dvc.lock").is_file():
         print("uploading finished results to the DVC remote", flush=True)
         if _run(root, *dvc, "push", "--run-cache", "--quiet"):  # also after a failed run
@@ -63,6 +71,9 @@ def _check_out(package: Path, root: Path, commit: str) -> None:
     _call(partial, "git", "checkout", "--quiet", "--detach", commit)
     if (package / "changes.diff").is_file():
         _call(partial, "git", "apply", "--whitespace=nowarn", str((package / "changes.diff").resolve()))
+    if (package / CODE).is_file():
+        with zipfile.ZipFile(package / CODE) as archive:
+            archive.extractall(partial / _UNPACKED)
     partial.rename(root)
 
 
@@ -72,7 +83,8 @@ def _call(folder: Path, *command: str) -> None:
 
 def _run(root: Path, *command: str) -> int:
     """Run a command in the checkout; returns its exit status. If the job is stopped, the command ends first."""
-    path = os.pathsep.join(filter(None, (str(root), os.environ.get("PYTHONPATH"))))
+    code = root / _UNPACKED if (root / _UNPACKED).is_dir() else root
+    path = os.pathsep.join(filter(None, (str(code), os.environ.get("PYTHONPATH"))))
     process = subprocess.Popen(command, cwd=root, env={**os.environ, "PYTHONPATH": path})
     try:
         return process.wait()

@@ -1,6 +1,7 @@
 """`vsr submit`: reproduces the pipeline as a job on a remote Ray cluster and fetches the resulting dvc.lock.
 
-A submission has a *key*, a hash of the commit, the uncommitted edits, the targets and the DVC remote. Its jobs are named
+A submission has a *key*, a hash of the commit, the uncommitted edits, the targets and the DVC remote. A workspace that is
+no checkout sends the installed code along, which then counts too. Its jobs are named
 `vsr-<commit>-<key>-<attempt>`. If the same work is submitted again, the command attaches to the running or finished job.
 
 The job gets a git bundle of the commit, a diff and a mapping without secrets. S3 keys and passwords must be in the environment of the
@@ -19,6 +20,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import zipfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -26,9 +28,11 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from pipelines import checkout
 from pipelines.atomic import write
 from pipelines.errors import VSRError
 from pipelines.runtime import job
+from pipelines.runtime.imports import PACKAGES
 
 if TYPE_CHECKING:
     from ray.job_submission import JobDetails, JobSubmissionClient
@@ -39,6 +43,7 @@ FORWARDED = (
     "VSR_TRAIN_SHARDED",
     "VSR_GPU_SHARE",
     "VSR_CHECKPOINTS",
+    "VSR_SHORTCUTS",
     "MLFLOW_TRACKING_URI",
 )
 """Environment variables that are sent with a job."""
@@ -46,7 +51,7 @@ SECRETS = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "M
 """Environment variables that are not sent; the cluster must have its own."""
 REMOTE_OPTIONS = ("url", "endpointurl", "region")
 """Options of the DVC remote that are sent with a job."""
-NEW_FILES = ("models", "pipelines", "stages", "recipes", "dvc.lock")
+NEW_FILES = ("models", "pipelines", "stages", "networks", "recipes", "dvc.lock")
 """Untracked files that are sent: those here that git does not ignore."""
 STOP_SECONDS = "60"
 """Time that a stopped job has to clean up before Ray kills it."""
@@ -67,6 +72,7 @@ class Submission:
         targets, jobs: as for `vsr repro`.
         remote: options of the DVC remote, as in `dvc config`.
         variables: environment variables of the job.
+        code: the files of the installed packages by relative path; none for a checkout, whose commit has them.
     """
 
     root: Path
@@ -78,11 +84,13 @@ class Submission:
     jobs: int
     remote: Mapping[str, str]
     variables: Mapping[str, str] = field(default_factory=dict)
+    code: Mapping[str, bytes] = field(default_factory=dict, repr=False)
 
     @property
     def key(self) -> str:
         """Identity of the work; it does not depend on the number of parallel stages or workers."""
-        identity = json.dumps([self.commit, self.edited, self.targets, dict(self.remote)], sort_keys=True)
+        code = [(name, hashlib.sha256(content).hexdigest()) for name, content in self.code.items()]
+        identity = json.dumps([self.commit, self.edited, self.targets, dict(self.remote), *code], sort_keys=True)
         return f"{self.commit[:8]}-{hashlib.sha256(identity.encode()).hexdigest()[:8]}"
 
     def description(self) -> str:
@@ -117,7 +125,17 @@ def submission(root: Path, targets: Sequence[str], jobs: int, environment: Mappi
     commit = _git(root, "rev-parse", "HEAD").decode().strip()
     diff, own, files = _edits(root)
     edited = hashlib.sha256(own).hexdigest()[:8] if own else ""
-    return Submission(root, commit, diff, files, edited, tuple(targets), jobs, _remote(root), variables)
+    return Submission(root, commit, diff, files, edited, tuple(targets), jobs, _remote(root), variables, _installed_code(root))
+
+
+def _installed_code(root: Path) -> dict[str, bytes]:
+    """See `Submission.code`."""
+    if not checkout.runs_installed_code(root):
+        return {}
+    files = sorted(
+        file for package in PACKAGES for file in (checkout.CODE / package).rglob("*") if "__pycache__" not in file.parts
+    )
+    return {file.relative_to(checkout.CODE).as_posix(): file.read_bytes() for file in files if file.is_file()}
 
 
 def not_forwarded(environment: Mapping[str, str] = os.environ) -> list[str]:
@@ -294,6 +312,10 @@ def _packed(wanted: Submission) -> Iterator[Path]:
         _git(wanted.root, "bundle", "create", "--quiet", str(package / "commit.bundle"), "HEAD")
         if wanted.diff:
             (package / "changes.diff").write_bytes(wanted.diff)
+        if wanted.code:
+            with zipfile.ZipFile(package / job.CODE, "w", zipfile.ZIP_DEFLATED) as archive:
+                for name, content in wanted.code.items():
+                    archive.writestr(name, content)
         spec: dict[str, Any] = {"key": wanted.key, "commit": wanted.commit, "targets": wanted.targets, "jobs": wanted.jobs}
         (package / "job.json").write_text(json.dumps({**spec, "remote": dict(wanted.remote)}, indent=1))
         shutil.copyfile(job.__file__, package / "job.py")
@@ -341,7 +363,7 @@ def _git(root: Path, *words: str, **environment: str) -> bytes:
         raise VSRError("git is not installed, but `vsr submit` sends a commit: install git.") from error
     if done.returncode:
         reason = done.stderr.decode(errors="replace").strip().partition("\n")[0]
-        raise VSRError(f"`git {words[0]}` failed in {root} ({reason}): run `vsr submit` in a clone with at least one commit.")
+        raise VSRError(f"`git {words[0]}` failed in {root} ({reason}): run `vsr submit` in a workspace with at least one commit.")
     return done.stdout
 
 

@@ -37,6 +37,19 @@ def read(root: Path) -> Entries:
         raise VSRError(f"{root / LOCK} is damaged ({error}): restore it from git or a backup.") from error
 
 
+def check_migrated(root: Path) -> None:
+    """Check that no earlier release wrote dvc.lock: DVC would take all its trainings for outdated.
+
+    Raises:
+        VSRError: one did.
+    """
+    suspect = (root / LOCK).is_file() and b"path: stages/" in (root / LOCK).read_bytes()  # to parse the file takes a second
+    if suspect and any(map(version, read(root).values())):
+        raise VSRError(
+            f"{root / LOCK} was written by an earlier release: run `vsr migrate` first, or all networks are trained again."
+        )
+
+
 def write(root: Path, entries: Entries) -> None:
     """Replace the file atomically."""
     from dvc.utils.serialize import dumps_yaml

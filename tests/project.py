@@ -93,7 +93,7 @@ class Project:
     def locked(self) -> dict[str, dict[str, str]]:
         """The outputs' hashes by stage."""
         stages = yaml.safe_load((self.root / "dvc.lock").read_text())["stages"]
-        return {name: {out["path"]: out["md5"] for out in stage["outs"]} for name, stage in stages.items()}
+        return {name: {out["path"]: out["md5"] for out in stage.get("outs", [])} for name, stage in stages.items()}
 
     def runs(self) -> list[tuple[str, str]]:
         """MLflow's runs: name and run key."""

@@ -149,11 +149,11 @@ def test_networks_of_vimeo90k_are_those_of_the_papers(method: str, profile: str,
         ),
         ("{share: 0.2, steps: []}", "{share: 0.3, steps: []}", "the shares must add up to 1, not 1.1"),
         ("frames: lr/parallax/bi_x4", "frames: parallax/bi_x4", "it must be 'hr/<corpus>' or 'lr/<corpus>/<degradation>'"),
-        ("frames: lr/parallax/bi_x4", "frames: lr/parallax/bi_x5", "masks.segments_parallax_bi_x4: unknown degradation 'bi_x5'"),
+        ("frames: lr/parallax/bi_x4", "frames: lr/parallax/bi_x5", "masks.sam_parallax_bi_x4: unknown degradation 'bi_x5'"),
         ("degradations: [bi_x4, ", "degradations: [bi_x5, ", "degradations: unknown recipe 'bi_x5'"),
         ("experiments:  ", "experimentz:  ", "unknown key 'experimentz': did you mean 'experiments'?"),
         ("seed: 0\n    height", "sed: 0\n    height", "unknown key 'corpora.parallax.sed': did you mean 'seed'?"),
-        ("start: spynet_parallax}", "start: spynet}", "unknown start 'spynet': did you mean 'spynet_parallax'?"),
+        ("start: latents_parallax}", "start: latents}", "unknown start 'latents': did you mean 'latents_parallax'?"),
         (
             "method: basicvsr, profile: small",
             "method: basicvsr, profile: smal",
@@ -348,10 +348,11 @@ def test_params_yaml_is_read_in_two_minutes() -> None:
 
 def test_the_demo_is_of_known_methods_and_suites() -> None:
     loaded = params.load(SHIPPED)
-    chosen = dict(re.findall(r"^(DEMO|DEMO_SUITES|SUITES) := (.+)$", (params.ROOT / "Makefile").read_text(), re.MULTILINE))
+    chosen = dict(re.findall(r"^(DEMO|DEMO_SUITES|STUDIES) := (.+)$", (params.ROOT / "Makefile").read_text(), re.MULTILINE))
     suites = [loaded.suites[name] for name in chosen["DEMO_SUITES"].split()]
-    assert {*chosen["DEMO_SUITES"].split(), *chosen["SUITES"].split()[1:]} == {*loaded.suites}
+    assert {*chosen["STUDIES"].split()} == {*choices.shipped()["suites"]}
     demo = set(chosen["DEMO"].split())
+    assert not any(hasattr(loaded.priors.get(loaded.tested[name].prior), "weights") for name in demo)  # it downloads nothing
     assert demo <= {method for suite in suites for method in suite.methods}
     assert all(demo & set(suite.methods) - set(loaded.baselines) for suite in suites)  # each has one that is made here
 
@@ -372,4 +373,4 @@ def test_every_map_of_params_drives_the_graph() -> None:
             assert not re.search(rf"\b{entry}\b", text.split("stages:", 1)[1].replace("bicubic.py", "")), entry
     for name in loaded["tests"]:
         assert f"${{tests.{name}}}" in text
-    assert "cache: false" not in text
+    assert text.count("cache: false") == 1  # such a stage is never restored from the run cache, which suits only `code`

@@ -24,7 +24,7 @@ class Syntax(NamedTuple):
         digest: SHA-256 of its code without comments, docstrings and layout, the same in every version of Python; empty if it has no code.
         imports: the dotted names that it imports. `from a import b` gives `a` and `a.b`, whether or not `b` is a module.
         uses: what it takes of them: `a.b.c.*` for `b.c`, and `a.b.*` if it passes `b` on.
-        exports: of a package that only imports names for others, where each of them comes from; otherwise None.
+        exports: of a package that only imports names and lists them in `__all__`, where each of them comes from; otherwise None.
     """
 
     digest: str
@@ -48,7 +48,8 @@ def read(code: bytes, module: str, is_package: bool) -> Syntax:
         tails = [chain[1:] for chain in chains if chain[0] == alias] or [()]
         uses |= {".".join((target, *tail, ALL)) for tail in tails}
     statements = [statement for statement in tree.body if not _is_prose(statement)]
-    only_exports = is_package and all(map(_is_export, statements))
+    others = [statement for statement in statements if not isinstance(statement, ast.ImportFrom)]
+    only_exports = is_package and len(others) == 1 and _lists_exports(others[0]) and all(alias != ALL for alias, _, _ in bound)
     digest = hashlib.sha256(_canonical(tree).encode()).hexdigest() if statements else ""
     return Syntax(digest, sorted(imports), sorted(uses), {alias: target for alias, target, _ in bound} if only_exports else None)
 
@@ -93,9 +94,7 @@ def _chains(tree: ast.AST) -> Iterator[tuple[str, ...]]:
             queue.extend((child, ()) for child in ast.iter_child_nodes(node))
 
 
-def _is_export(statement: ast.stmt) -> bool:
-    if isinstance(statement, ast.ImportFrom):
-        return statement.names[0].name != ALL
+def _lists_exports(statement: ast.stmt) -> bool:
     return isinstance(statement, ast.Assign) and ast.unparse(statement.targets[0]) == "__all__"
 
 

@@ -39,9 +39,9 @@ RECIPE = moving.training(batch=2)
 blind = pytest.mark.skipif(not two_nodes.blinds(), reason="needs the right to hide folders from a process")
 
 
-def task(folder: Path) -> partial[trainer.Task]:
+def task(folder: Path, network: str = "basicvsr") -> partial[trainer.Task]:
     options = {"channels": 4, "blocks": 1, "upsample_channels": 4}
-    return partial(restoration_task, "basicvsr", options, RECIPE, folder / "hr", folder / "lr")
+    return partial(restoration_task, network, options, RECIPE, folder / "hr", folder / "lr")
 
 
 class Busy:
@@ -79,7 +79,8 @@ def drive(folder: Path) -> None:
         jobs = {clip: recipes.ClipJob(hr.path, clip) for clip in hr.clips}
         store_builder.build(jobs, recipe, {"lr": (folder / "lr", None)}, folder / "work", label="degrade")
         ray.kill(busy)
-        trainer.run(task(folder), RECIPE, name="training", storage=folder, workers=trainer.Workers(2, 1, False))
+        params.ROOT = folder  # the workspace, with the user's own network
+        trainer.run(task(folder, "mine"), RECIPE, name="training", storage=folder, workers=trainer.Workers(2, 1, False))
 
 
 @blind
@@ -87,6 +88,9 @@ def drive(folder: Path) -> None:
 def test_workers_that_see_no_disk_of_the_driver(tmp_path: Path) -> None:
     """Short form: what a store is made of, and what a training learns, is as on one node."""
     hr = moving.hr_store(tmp_path / "hr")
+    (tmp_path / "networks").mkdir()
+    imports = "from models.basicvsr import BasicVSR\nfrom models.parts.registry import register\n"
+    (tmp_path / "networks/mine.py").write_text(f'{imports}@register("mine")\nclass Mine(BasicVSR): ...\n')
     with two_nodes.nodes(tmp_path) as environment:
         driven(drive, tmp_path, environment)
         kept = {path.name for path in Path(environment["NODES"], "second", "tmp").rglob("*.arrow")}

@@ -1,6 +1,6 @@
 """Takes the screenshots of docs/mlflow.md in headless Chromium.
 
-Run it after `make demo-all`, whose runs they show: `.venv/bin/python docs/mlflow/screenshots.py`. It uses the browser `chromium` if it is
+Run it in the workspace of `make demo-all`, whose runs they show. It uses the browser `chromium` if it is
 installed, else Playwright's.
 """
 

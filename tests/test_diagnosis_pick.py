@@ -71,6 +71,8 @@ def test_the_nearest_degradation_answers(tmp_path: Path) -> None:
         found = pick(diagnose(clip), known, cells, "psnr", "my clip", 4)
         assert found.degradation == name and found.distance < 1.2
         said = found.as_json()
+        released = "clip degradation away method psnr gain next not_told_apart seconds_per_frame sure"
+        assert said.keys() >= set(released.split())
         scores = {cell.method: cell.lead.metrics["psnr"] for cell in cells if cell.degradation == name}
         assert said["method"] == max(scores, key=lambda method: scores[method]) and said["psnr"] == max(scores.values())
         assert said["method"] in found.text() and "vsr repro" in found.text() and name in found.text()

@@ -177,8 +177,7 @@ def test_the_networks_of_a_workspace_have_fingerprints(code: Path) -> None:
     with pytest.raises(VSRError, match=r"networks/part.py is not valid Python \(.*line 1\)"):
         fingerprints.write(code)
     (code / "networks/part.py").unlink()
-    with pytest.raises(VSRError, match="networks/part.py changed after the stage `code` ran"):
-        fingerprints.check([fingerprints.NETWORKS / "mine.json"], code)
+    assert fingerprints.edited([fingerprints.NETWORKS / "mine.json"], code) == ["networks/part.py"]
     assert len(fingerprints.write(code)) == 2 and not (code / fingerprints.NETWORKS / "part.json").exists()
     with pytest.raises(VSRError, match="networks/bicubic.py is named like a module"):
         affected(code, "networks/bicubic.py")

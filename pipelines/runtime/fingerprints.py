@@ -27,16 +27,6 @@ _ANALYSES = Path(".vsr/syntax.json")
 _LOCK = Path(".vsr/fingerprints.lock")
 
 
-class Outdated(VSRError):
-    """Source files differ from their fingerprint."""
-
-    def __init__(self, files: list[str]) -> None:
-        self.edits = f"{' and '.join(files)} changed"
-        super().__init__(
-            f"{self.edits} after the stage `{STAGE}` ran: run `dvc repro` without --single-item, or `vsr sources` first."
-        )
-
-
 def is_fingerprint(path: Path) -> bool:
     """Whether a path, relative to the workspace, is that of a fingerprint."""
     return path == PARALLAX or path.parent in (NETWORKS, STAGES)
@@ -63,25 +53,23 @@ def of(path: Path, root: Path) -> dict[str, str]:
     }
 
 
-def check(paths: Iterable[Path], root: Path) -> None:
-    """Check that fingerprints are those of the code as it is now: `dvc repro --single-item` does not refresh them.
+def edited(paths: Iterable[Path], root: Path) -> list[str]:
+    """The source files that differ from these fingerprints, which `dvc repro --single-item` does not refresh.
 
     Raises:
-        FileNotFoundError: one is missing.
-        VSRError: a file is not valid Python, or (`Outdated`) has changed.
+        VSRError: a file is not valid Python.
     """
     imports.recall(root / _ANALYSES)
-    edited: set[str] = set()
+    files: set[str] = set()
     for path in paths:
         before: dict[str, str] = {}
         with suppress(ValueError):
             before = json.loads((root / path).read_text())
         try:
-            edited |= {file for file, _ in before.items() ^ of(path, root).items()}
+            files |= {file for file, _ in before.items() ^ of(path, root).items()}
         except FileNotFoundError:
-            edited.add(f"{path.stem}.py")
-    if edited:
-        raise Outdated(sorted(edited))
+            files.add(f"{path.stem}.py")
+    return sorted(files)
 
 
 def write(root: Path) -> list[Path]:

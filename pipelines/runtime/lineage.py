@@ -65,7 +65,6 @@ class Stage:
         return {path: value for path, value in self.hashes.items() if not _is_code(path)}
 
 
-@cached_params()
 def stage(name: str, root: Path) -> Stage:
     """Compute the identity of a stage.
 
@@ -76,13 +75,26 @@ def stage(name: str, root: Path) -> Stage:
     Raises:
         VSRError: dvc.yaml has no such stage, a dependency is missing, or its code differs from the fingerprints.
     """
+    found = _as_dvc_sees_it(name, root)
+    if edited := _edited_code(found):
+        raise VSRError(
+            f"{name}: {' and '.join(edited)} changed after the stage `{fingerprints.STAGE}` ran: run `dvc repro` without --single-item, "
+            "or `vsr sources` first."
+        )
+    return found
+
+
+def _edited_code(found: Stage) -> list[str]:
+    return fingerprints.edited(filter(fingerprints.is_fingerprint, map(Path, found.hashes)), found.root)
+
+
+@cached_params()
+def _as_dvc_sees_it(name: str, root: Path) -> Stage:
     from dvc.exceptions import DvcException
     from dvc.stage.exceptions import StageNotFound
 
     try:
         found = _defined(name, root, b"".join((root / file).read_bytes() for file in ("dvc.yaml", "params.yaml")))
-        paths = [Path(str(dependency.def_path)) for dependency in found.deps]
-        fingerprints.check(filter(fingerprints.is_fingerprint, paths), root)
         params, hashes, key = _identity(name, found)
         outs = tuple(Path(str(out.fs_path)) for out in found.outs)
     except FileNotFoundError as error:
@@ -210,9 +222,10 @@ def edited_since(begun: Stage, moment: float) -> list[str]:
 def _edits(begun: Stage) -> Iterator[str]:
     """One phrase for each change since the stage began."""
     try:
-        now = stage(begun.name, begun.root)
+        now = _as_dvc_sees_it(begun.name, begun.root)
+        code = _edited_code(now)
     except VSRError as error:
-        yield error.edits if isinstance(error, fingerprints.Outdated) else str(error).rstrip(".")
+        yield str(error).rstrip(".")
         return
     old, new = _flat(begun.params), _flat(now.params)
     for key in [*old, *(key for key in new if key not in old)]:
@@ -222,6 +235,8 @@ def _edits(begun: Stage) -> Iterator[str]:
     for path in [*begun.hashes, *(path for path in now.hashes if path not in begun.hashes)]:
         if begun.hashes.get(path) != now.hashes.get(path):
             yield f"{path} changed"
+    if code:
+        yield f"{' and '.join(code)} changed"
 
 
 def _flat(params: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:

@@ -20,7 +20,7 @@ KINDS = ("masks", "flows", "start", "adopt", "train", "score")
 
 def all_stages(loaded: Params) -> list[str]:
     """Stages that together need all that the pipeline needs."""
-    maps = (loaded.masks, loaded.flows, loaded.starts, loaded.baselines, loaded.experiments)
+    maps: tuple[Iterable[str], ...] = (loaded.masks, loaded.flows, loaded.starts, loaded.baselines, loaded.experiments)
     scores = [loaded.stage("score", method, corpus) for corpus in loaded.tests.corpora for method in list(loaded.tested)[:1]]
     return [f"{group}@{name}" for group, entries in zip(KINDS, maps, strict=False) for name in entries] + scores
 

@@ -13,7 +13,7 @@ def stages(loaded: Params) -> int:
     """The number of stages of dvc.yaml."""
     once = len(("code", "check", "scratch", "report"))
     of_corpora = len(loaded.corpora) * (2 + len(loaded.degradations))  # ingest, in_step, degrade
-    of_entries = sum(map(len, (loaded.masks, loaded.flows, loaded.starts, loaded.joins)))
+    of_entries = len(loaded.masks) + len(loaded.flows) + len(loaded.starts) + len(loaded.joins)
     of_tests = len(loaded.tests.corpora) * (1 + 2 * len(loaded.tests.degradations))  # measure, restore, score
     return once + of_corpora + of_entries + len(loaded.tested) * (2 + of_tests)  # guide, and train or adopt
 
@@ -21,7 +21,8 @@ def stages(loaded: Params) -> int:
 def trainings(loaded: Params) -> list[params.Schedule]:
     """The schedules of all that is trained."""
     profiles = [loaded.methods[each.method][each.profile] for each in loaded.experiments.values()]
-    return [each.training for each in (*loaded.starts.values(), *profiles) if each.training]
+    schedules = [start.training for start in loaded.starts.values()] + [profile.training for profile in profiles]
+    return [schedule for schedule in schedules if schedule]
 
 
 def footage(loaded: Params) -> list[str]:

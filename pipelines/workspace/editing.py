@@ -110,10 +110,11 @@ class _Composer(yaml.SafeLoader):
     """Gives an alias a node at its own place in the text, and not that of its anchor."""
 
     def compose_node(self, parent: Any, index: Any) -> Any:
-        event = self.peek_event()
+        event: Any = self.peek_event()
         node = super().compose_node(parent, index)
+        marks = event.start_mark, event.end_mark
         if isinstance(event, yaml.AliasEvent):
-            return yaml.ScalarNode("alias", f"*{event.anchor}", event.start_mark, event.end_mark)
+            return yaml.ScalarNode("alias", f"*{event.anchor}", *marks)
         return node
 
 

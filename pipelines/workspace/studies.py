@@ -25,7 +25,7 @@ _MAPS = (
     ("tests", "corpora"),
     ("suites",),
 )
-_LISTS = (("degradations",), ("tests", "degradations"))
+_LISTS: tuple[tuple[str, ...], ...] = (("degradations",), ("tests", "degradations"))
 _OF_SUITES = ("methods", "corpora", "degradations")
 
 

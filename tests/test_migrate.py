@@ -192,6 +192,14 @@ def test_shipped_params_of_the_first_release_keep_their_meaning_and_comments(tmp
         assert options["range_filter"] == "none" and networks.create("basicvsr_plusplus_dcgu", **options).any_scale
 
 
+@pytest.mark.parametrize("anchor", ["shared", "id001"])
+def test_methods_that_share_their_profiles_get_their_own_shipped_ones(anchor):
+    shipped = (params.ROOT / params.FILES["methods"]).read_text()
+    text = documents.with_shipped(f"edvr_m: &{anchor}\n  tiny: {{}}\nseem_edvr: *{anchor}\n", shipped)
+    wanted = yaml.safe_load(shipped)
+    assert yaml.safe_load(text) == wanted | {name: wanted[name] | {"tiny": {}} for name in ("edvr_m", "seem_edvr")}
+
+
 def test_shipped_params_of_the_second_release_keep_every_key(tmp_path):
     root = unpack(SECOND, tmp_path)
     shutil.copyfile(root / "shipped/params.yaml", root / PARAMS)

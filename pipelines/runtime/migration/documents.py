@@ -82,7 +82,8 @@ def with_shipped(text: str, shipped: str) -> str:
             _adopt(ours, theirs, name)
             grown = True
         elif name in before and (lacking := [profile for profile in entry if profile not in before[name]]):
-            if ours[name].anchor.value:
+            # ruamel.yaml forgets anchors such as `&id001`, which programs write.
+            if ours[name].anchor.value or sum(other is ours[name] for other in ours.values()) > 1:
                 ours[name] = _extension(ours[name])
             for profile in lacking:
                 _adopt(ours[name], entry, profile)

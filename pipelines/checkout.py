@@ -26,13 +26,14 @@ NETWORKS = Path("networks")
 
 
 def workspace_here() -> Path | None:
-    """The workspace that the working directory lies in. Projects of other kinds have a params.yaml and a dvc.yaml too."""
+    """The workspace that the working directory lies in. A DVC project whose stages run other commands is none."""
     here = Path.cwd()
     for folder in (here, *here.parents):
         graph = folder / "dvc.yaml"
         if not ((folder / "params.yaml").is_file() and graph.is_file()):
             continue
-        if (folder / "recipes" / "degradations.yaml").is_file() or b"-m stages." in graph.read_bytes():
+        stages = graph.read_bytes()
+        if b"-m stages." in stages or b"cmd:" not in stages or (folder / "recipes" / "degradations.yaml").is_file():
             return folder
     return None
 

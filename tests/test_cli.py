@@ -15,6 +15,7 @@ import time
 from fractions import Fraction
 from pathlib import Path
 
+import choices
 import pytest
 from front_door import VSR, Vsr, error, film, moving, pngs, put, resized, tree
 
@@ -151,7 +152,10 @@ def test_bad_params(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, o
     assert tree(tmp_path) == before
 
 
-def test_targets_must_be_methods_of_the_suite(vsr: Vsr) -> None:
+def test_targets_must_be_methods_of_the_suite(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    choices.put(tmp_path, choices.shipped())
+    (tmp_path / "dvc.yaml").touch()
+    monkeypatch.chdir(tmp_path)
     assert "unknown suite 'onlin': did you mean 'online'?" in error(vsr("repro", "--suite", "onlin"))
     said = error(vsr("repro", "--suite", "online", "--suite", "rendering", "dap_bi", "edvr_l_bi"))
     assert (

@@ -255,6 +255,8 @@ def test_doctor_fails_only_for_required_checks_and_prints_the_next_step(
     choices.put(tmp_path, choices.shipped())
     (tmp_path / "dvc.yaml").touch()
     monkeypatch.chdir(tmp_path)
+    assert "\nNext: `vsr repro --dry` lists outdated stages" in vsr("doctor").out  # only a checkout has `make demo`
+    monkeypatch.setattr(doctor.checkout, "CODE", tmp_path)
     done = vsr("doctor")
     assert done.code == 0 and done.out.startswith("ok  a: x\n--  b: y\n\nNext: `make demo` compares")
     (tmp_path / "results").mkdir()

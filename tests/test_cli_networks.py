@@ -293,7 +293,7 @@ def test_another_prior_than_in_training_is_an_error(vsr: Vsr, tmp_path: Path) ->
         (lambda tmp, tiny: ["bicubic", "--prior", "segments"], "bicubic uses no prior: omit --prior"),
         (
             lambda tmp, tiny: ["seem_basicvsr", "--weights", _guided(tmp)],
-            "guided by masks: choose a prior with --prior, one of segments",
+            "guided by masks: choose a prior with --prior, one of sam_tiny, segments",
         ),
         (
             lambda tmp, tiny: ["seem_basicvsr", "--weights", _guided(tmp), "--prior", "segment"],

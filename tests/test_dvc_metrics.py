@@ -83,4 +83,4 @@ def test_the_sections_name_what_the_report_stage_makes() -> None:
     loaded = yaml.safe_load((ROOT / "dvc.yaml").read_text())
     named = [*loaded["metrics"], *(path for plot in loaded["plots"] for shown in plot.values() for path in shown["y"])]
     assert {Path(path).parts[0] for path in named} == set(loaded["stages"]["report"]["outs"])
-    assert "cache: false" not in (ROOT / "dvc.yaml").read_text()
+    assert loaded["stages"]["report"]["outs"] == ["report"]  # cached, or the run cache would not have the stage

@@ -286,7 +286,7 @@ def published(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def begun(name: str, root: Path) -> Stage:
     """A stage without DVC."""
-    return Stage(name, root, f"key of {name}", {}, {}, (), root / "work", 0)
+    return Stage(name, root, f"key of {name}", {}, {}, (), root / "work")
 
 
 def publish(folder: Path, name: str, **options: Any) -> dict[str, Tensor]:

@@ -170,7 +170,7 @@ def test_a_job_has_the_code_and_the_networks(workspace, tmp_path):
 def test_footage_needs_no_workspace(installed, tmp_path):
     outside = at(tmp_path, installed)
     for name in ("params.yaml", "dvc.yaml"):  # of another project
-        (tmp_path / name).write_text("stages: {}\n")
+        (tmp_path / name).write_text("stages: {train: {cmd: python train.py}}\n")
     film(tmp_path / "in.mp4", count=2, size="96x64")
     outside.run("vsr", "degrade", "in.mp4", "lr", "--recipe", "bi_x4")
     assert len(list((tmp_path / "lr").glob("*.png"))) == 2

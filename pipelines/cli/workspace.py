@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from pipelines.errors import VSRError
+from pipelines.errors import VSRError, unknown
 
 if TYPE_CHECKING:
     from pipelines.params import Params
@@ -86,6 +86,9 @@ def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ())
     lacking = [suite for suite in suites if suite not in loaded.suites]
     if not (names or lacking):
         return loaded
+    offered = {suite for study in studies.shipped().values() for suite in study.tree["suites"]}
+    if misspelt := [suite for suite in lacking if suite not in offered]:
+        raise unknown("suite", misspelt[0], {*loaded.suites, *offered})
     small = studies.providing(names, lacking)
     for name in (*names, *lacking):
         papers = [study.name for study in studies.shipped().values() if name in study.names]

@@ -387,7 +387,7 @@ def test_provenance_knows_a_folder_by_what_it_holds(tmp_path: Path, model: param
     _, attributes = run(model, write(tmp_path, [{"rgb": photograph()}]))
     sha256 = hashlib.sha256((Path(model.weights) / "model.safetensors").read_bytes()).hexdigest()
     changes = {"weights": "local", "model_type": model.backend, "sha256": sha256}
-    assert attributes.parameters == {**model.model_dump(), **changes}
+    assert attributes.parameters == {**model.model_dump(exclude_none=True), **changes}
     assert weights.provenance(model.model_copy(update={"weights": str(tmp_path / "elsewhere")})) == attributes.parameters
 
 
@@ -402,7 +402,7 @@ def test_a_published_name_is_the_same_as_its_folder(
     named = model.model_copy(update={"weights": model.backend})
     store = write(tmp_path, [{"rgb": photograph()}])
     found, attributes = run(named, store)
-    assert attributes.parameters == {**named.model_dump(), "sha256": sha256}
+    assert attributes.parameters == {**named.model_dump(exclude_none=True), "sha256": sha256}
     assert np.array_equal(found[0]["masks"], run(model, store)[0][0]["masks"])
     monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))

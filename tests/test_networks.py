@@ -206,7 +206,8 @@ def test_the_call_is_what_attributes_say(name: str) -> None:
     known = network_class(name)
     assert set(known.priors) <= set(KINDS)
     _, clip, *keywords = inspect.signature(known.forward).parameters.values()
-    assert clip.name == "clip" and all(keyword.kind == keyword.KEYWORD_ONLY for keyword in keywords)
+    positional = [keyword.name for keyword in keywords if keyword.kind != keyword.KEYWORD_ONLY]
+    assert clip.name == "clip" and set(positional) <= {"size", "masks"}  # as in the first release
     flow = ["flow"] * (issubclass(known, RecurrentFeatures) or name == "cascade")
     others = ["size"] * known.any_scale + ["kept"] * known.skips
     assert sorted(keyword.name for keyword in keywords) == sorted([*known.priors, *flow, *others])

@@ -61,11 +61,11 @@ def repro(
     root = params.workspace()
     lockfile.check_migrated(root)
     loaded = with_studies(root, targets or (), suite or ())
-    ensure_repository(root)
     protocols.check(loaded)
     suites = [params.entry("suite", loaded.suites, name) for name in suite or loaded.suites]
     if suite:
         targets = _of_suites(loaded, suite, targets or [])
+    ensure_repository(root)
     if not reproduce(root, jobs, targets or (), suites, dry=dry, pull=pull):
         raise typer.Exit(1)
     if not dry and (not targets or {*targets} & {*loaded.tested, REPORT}):

@@ -23,6 +23,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import warnings
 import weakref
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -244,7 +245,7 @@ def _supervise(client: socket.socket, files: list[int]) -> None:
     with suppress(PermissionError):  # the child has already done so
         os.setpgid(program, program)
     client.sendall(b"%d\n" % program)
-    ended, poll = os.pidfd_open(program), select.poll()
+    ended, poll = _ending_of(program), select.poll()
     poll.register(ended, select.POLLIN)
     poll.register(client, 0)  # reports that it hung up
     if ended not in dict(poll.poll()):
@@ -253,6 +254,18 @@ def _supervise(client: socket.socket, files: list[int]) -> None:
     with suppress(OSError):
         client.sendall(b"%d\n" % os.waitstatus_to_exitcode(status))
     os._exit(0)
+
+
+def _ending_of(child: int) -> int:
+    """A file descriptor that becomes readable when a child has ended. Builds of Python such as conda's lack `os.pidfd_open`."""
+    ended, writer = os.pipe()
+
+    def wait() -> None:
+        os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT)
+        os.write(writer, b".")
+
+    threading.Thread(target=wait, daemon=True).start()
+    return ended
 
 
 def _receive(connection: socket.socket) -> tuple[bytes, list[int]]:
@@ -290,6 +303,8 @@ def _exit(code: object) -> NoReturn:
 
 
 if __name__ == "__main__":
+    # From Python 3.12 on, the background thread of pyarrow's allocator causes this warning, although jemalloc prepares for forks.
+    warnings.filterwarnings("ignore", "This process .* is multi-threaded", DeprecationWarning, "__main__")
     try:
         serve(sys.argv[1], socket.socket(fileno=int(sys.argv[2])))
     except KeyboardInterrupt:

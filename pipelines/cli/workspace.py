@@ -45,7 +45,7 @@ def init(
     scripts = Path(sys.executable).parent
     found = shutil.which("python")
     activate = [] if found and Path(found).parent == scripts else [f'export PATH={shlex.quote(str(scripts))}{os.pathsep}"$PATH"']
-    print("", "Next:", f"cd {shlex.quote(str(folder))}", *activate, "vsr repro -j 2    # or: dvc repro", sep="\n  ")
+    print("\nNext:", f"cd {shlex.quote(str(folder))}", *activate, "vsr repro -j 2    # or: dvc repro", sep="\n  ")
 
 
 def add(

@@ -14,7 +14,7 @@ from torch import Tensor
 from models.parts.basicvsr import BasicVSRFeatures, feature_options
 from models.parts.recurrent import RecurrentNetwork
 from models.parts.registry import register
-from models.parts.weights import measured, openmmlab
+from models.parts.weights import basicsr, measured, openmmlab
 
 SOURCE = "mmagic, configs/basicvsr/README.md"
 
@@ -39,6 +39,24 @@ WEIGHTS = {
         trained_on="vimeo90k/bd_x4",
         reported=measured(udm10__bd_x4=(39.9953, 0.9695), vimeo90k__bd_x4=(37.5501, 0.9499), vid4__bd_x4=(27.9791, 0.8556)),
         source=SOURCE,
+    ),
+    "basicvsr_reds4_basicsr": basicsr(
+        "1wLWdz18lWf9Z7lomHPkdySZ-_GV2920p",
+        "BasicVSR_REDS4-543c8261.pth",
+        "543c826113a9efdc971572320a9e259833fc230f843d94f7ef7270c92b5ea4dc",
+        trained_on="reds/bi_x4",
+    ),
+    "basicvsr_vimeo90k_bi_basicsr": basicsr(
+        "1ykIu1jv5wo95Kca2TjlieJFxeV4VVfHP",
+        "BasicVSR_Vimeo90K_BIx4-2a29695a.pth",
+        "2a29695a2607a10db193234cae388a2b486862aacf636e0b6f8bc218a9cba401",
+        trained_on="vimeo90k/bi_x4",
+    ),
+    "basicvsr_vimeo90k_bd_basicsr": basicsr(
+        "1baaf4RSpzs_zcDAF_s2CyArrGvLgmXxW",
+        "BasicVSR_Vimeo90K_BDx4-e9bf46eb.pth",
+        "e9bf46ebb478abfc3002572ae67194f6b99fed5070262d75ec537f9b9df4477e",
+        trained_on="vimeo90k/bd_x4",
     ),
 }
 

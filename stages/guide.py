@@ -24,7 +24,8 @@ def run(arguments: Namespace) -> None:
     """
     method = arguments.method
     stage, loaded = begin(params.load().stage("guide", method))
-    chosen = params.entry("method", loaded.tested, method)
+    networks: dict[str, params.Experiment | params.Baseline] = {**loaded.baselines, **loaded.experiments}
+    chosen = params.entry("method", networks, method)
     pairs = {(corpus, degradation) for corpus in loaded.corpora for degradation in loaded.tests.degradations}
     if isinstance(chosen, params.Experiment):
         pairs.add((chosen.corpus, chosen.degradation))

@@ -65,7 +65,7 @@ class Project:
         self.root = root
         self.environment = {key: value for key, value in os.environ.items() if not key.startswith(("VSR_", "RAY_", "MLFLOW_"))}
         self.environment["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
-        self.environment["PYTHONPATH"] = str(root)
+        self.environment |= {"PYTHONPATH": str(root), "VSR_OFFLINE": "1"}
 
     def change(self, edit: Callable[[dict[str, Any]], None]) -> None:
         """Change params.yaml and the files beside it, see `choices`."""

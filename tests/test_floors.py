@@ -13,6 +13,7 @@ ROOT = Path(__file__).resolve().parent.parent
 LAYERS = (
     {"pipelines.errors", "models"},
     {"pipelines.atomic", "pipelines.checkout", "pipelines.faults", "pipelines.files", "pipelines.computing"},
+    {"pipelines.digests", "pipelines.downloading", "pipelines.spreadsheets"},
     {"pipelines.params"},
     {"pipelines.clips", "pipelines.networks", "pipelines.results", "pipelines.weights", "pipelines.workspace"},
     {"pipelines.degradations", "pipelines.priors"},

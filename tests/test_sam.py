@@ -19,7 +19,8 @@ SHAPES = {(220, 40, 40): (X - 26) ** 2 + (Y - 27) ** 2 < 17**2, (40, 60, 220): (
         pytest.param("sam", "sam_vit_b", 512, marks=pytest.mark.long),
     ],
 )
-def test_real_weights_find_known_shapes(backend, name, side):
+def test_real_weights_find_known_shapes(backend, name, side, monkeypatch):
+    monkeypatch.delenv("VSR_OFFLINE")
     try:
         weights.resolve(name)
     except VSRError as error:

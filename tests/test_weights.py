@@ -9,8 +9,8 @@ import threading
 from collections.abc import Iterator
 from pathlib import Path
 
-import pooch
 import pytest
+import requests
 import torch
 
 import models
@@ -99,13 +99,12 @@ def test_a_bad_download_leaves_nothing(
 
 
 def test_a_download_cut_by_the_user_leaves_nothing(publisher: str, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    class Cut(pooch.HTTPDownloader):  # type: ignore[misc]
-        def __call__(self, url: str, output_file: str, pooch: object, check_only: bool = False) -> None:
-            Path(output_file).write_bytes(CONTENT[:100])
-            raise KeyboardInterrupt
+    def cut(response, size):
+        yield CONTENT[:100]
+        raise KeyboardInterrupt
 
     publish(monkeypatch, publisher)
-    monkeypatch.setattr(pooch, "HTTPDownloader", Cut)
+    monkeypatch.setattr(requests.Response, "iter_content", cut)
     with pytest.raises(KeyboardInterrupt):
         resolve("toy")
     assert list(cache.iterdir()) == []

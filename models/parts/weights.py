@@ -48,16 +48,17 @@ def openmmlab(folder: str, file: str, source: str, **known: Any) -> Published:
     return Published(url, file, prefix(file), "Apache-2.0", source, **known)
 
 
-def basicsr(drive: str, file: str, **known: Any) -> Published:
+def basicsr(drive: str, file: str, sha256: str | None = None, **known: Any) -> Published:
     """A checkpoint of BasicSR's model zoo on Google Drive. File names end in the first 8 digits of the sha256.
 
     Args:
         drive: identifier of the file on Google Drive, from BasicSR's `scripts/download_pretrained_models.py`.
         file: name of the file.
+        sha256: all of its digits, if they are known.
         known: other fields of `Published`.
     """
     url = f"https://drive.google.com/uc?export=download&id={drive}"
-    return Published(url, file, prefix(file), "Apache-2.0", "BasicSR, docs/ModelZoo.md", **known)
+    return Published(url, file, sha256 or prefix(file), "Apache-2.0", "BasicSR, docs/ModelZoo.md", **known)
 
 
 def measured(**pairs: tuple[float, float]) -> dict[str, dict[str, float]]:

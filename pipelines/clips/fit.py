@@ -15,6 +15,14 @@ from pipelines.errors import VSRError
 Size = tuple[int, int]
 """(height, width) in pixels."""
 
+TRUTH = "truth"
+"""A parameter of clips, false for footage without ground truth."""
+
+
+def has_truth(clip: Clip) -> bool:
+    """Whether a clip has ground truth or is some."""
+    return bool(clip.attributes.parameters.get(TRUTH, True))
+
 
 def size(clip: Clip) -> Size:
     """(H, W) of a clip's frames."""

@@ -12,7 +12,7 @@ from typing import Any
 from pipelines import params
 from pipelines.clips import parallax, places, video
 from pipelines.clips.images import Header, picture_header
-from pipelines.clips.layouts import own, reds, testsets, vimeo90k
+from pipelines.clips.layouts import own, pairs, reds, testsets, vimeo90k
 from pipelines.clips.layouts.clips import FRAMES_FPS as FRAMES_FPS
 from pipelines.clips.layouts.clips import LrRender, SourceClip, Video, check_first_frames
 from pipelines.clips.places import Folder
@@ -75,6 +75,22 @@ def list_rendered(corpus: params.Corpus, root: Path) -> list[SourceClip]:
         return []
     provenance = {"backend": "rendered", "normals": "camera", "crop": list(parallax.covered(corpus))}
     clips = [SourceClip(name, split, name, parallax.FPS, LrRender(corpus), provenance) for name, split in parallax.clips(corpus)]
+    return sorted(clips, key=lambda clip: clip.name)
+
+
+def list_given(corpus: params.Corpus, root: Path) -> list[SourceClip]:
+    """List the LR clips of a corpus of pairs or of unpaired footage, by name; other corpora have none.
+
+    Args:
+        corpus, root: see `list_clips`.
+
+    Raises:
+        VSRError: see `pairs.given`.
+    """
+    if not isinstance(corpus, params.Pairs | params.Unpaired):
+        return []
+    clips = pairs.given(corpus, places.find(corpus.source, root))
+    check_first_frames(clips)
     return sorted(clips, key=lambda clip: clip.name)
 
 
@@ -158,7 +174,10 @@ def frame_files(folder: Path, *, deep: bool = False) -> dict[Path, Header]:
     return headers
 
 
-def _layout(corpus: params.Footage | params.Reds | params.Vimeo90k | params.TestSet, place: places.Place) -> list[SourceClip]:
+def _layout(corpus: params.Corpus, place: places.Place) -> list[SourceClip]:
+    assert not isinstance(corpus, params.Parallax)
+    if isinstance(corpus, params.Pairs | params.Unpaired):
+        return pairs.clips(corpus, place)
     if isinstance(corpus, params.Footage):
         return own.clips(corpus, place)
     if isinstance(corpus, params.Reds):

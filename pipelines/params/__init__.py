@@ -17,7 +17,19 @@ from pipelines import checkout
 from pipelines.errors import VSRError, unknown
 from pipelines.params import faults, references
 from pipelines.params.base import Name, Names, Split, Strict
-from pipelines.params.corpora import RENDERED, Corpus, Footage, Parallax, Reds, Rendered, TestSet, Vimeo90k
+from pipelines.params.corpora import (
+    GIVEN,
+    RENDERED,
+    Corpus,
+    Footage,
+    Pairs,
+    Parallax,
+    Reds,
+    Rendered,
+    TestSet,
+    Unpaired,
+    Vimeo90k,
+)
 from pipelines.params.degradations import (
     X264,
     Anisotropic,
@@ -38,6 +50,7 @@ from pipelines.params.degradations import (
     Step,
     Temporal,
 )
+from pipelines.params.externals import EXTERNAL, External
 from pipelines.params.learning import (
     L1,
     Adversarial,
@@ -103,6 +116,7 @@ class Params(Strict):
     joins: dict[Name, Join]
     experiments: dict[Name, Experiment]
     baselines: dict[Name, Baseline]
+    externals: dict[Name, External] = {}
     tests: Tests
     suites: dict[Name, Suite]
 
@@ -112,13 +126,14 @@ class Params(Strict):
         return {name: model for name, model in self.priors.items() if (masks if isinstance(model, MaskModel) else flow)}
 
     @property
-    def tested(self) -> dict[str, Experiment | Baseline]:
-        """All baselines and experiments by name."""
-        return {**self.baselines, **self.experiments}
+    def tested(self) -> dict[str, Experiment | Baseline | External]:
+        """All baselines, experiments and external methods by name."""
+        return {**self.baselines, **self.experiments, **self.externals}
 
     def stage(self, group: str, method: str, *keys: str) -> str:
-        """The name of the DVC stage that restores, scores or measures an experiment or baseline: `restore@<method>-<key>-…`."""
-        return f"{group}{'_baseline' if method in self.baselines else ''}@{'-'.join((method, *keys))}"
+        """The name of the DVC stage that restores, scores or measures a method: `restore@<method>-<key>-…`."""
+        suffix = "_baseline" if method in self.baselines else "_external" if method in self.externals else ""
+        return f"{group}{suffix}@{'-'.join((method, *keys))}"
 
 
 def find() -> Path:
@@ -148,6 +163,7 @@ def load(path: Path | None = None) -> Params:
     path = path or find()
     tree = _read(path)
     _check_version(tree, path)
+    _check_no_externals(tree)
     for name, file in FILES.items():
         if name in tree:
             raise VSRError(f"{path.name}: {name!r} belongs in another file: move it to {file}.")
@@ -173,6 +189,14 @@ def _check_version(tree: dict[str, Any], path: Path) -> None:
         raise VSRError(f"{path.name}: 'version' is {version!r}: set it to {VERSION}, the version of this file's format.")
     if version > VERSION:
         raise VSRError(f"{path} has version {version} of its format, and this vsr reads up to {VERSION}: upgrade vsr.")
+
+
+def _check_no_externals(tree: dict[str, Any]) -> None:
+    """Check that no external method stands among the networks, whose stages need a profile and a prior."""
+    for place in ("baselines", "experiments"):
+        for name, chosen in tree[place].items() if isinstance(tree.get(place), dict) else ():
+            if isinstance(chosen, dict) and chosen.get("method") == EXTERNAL and chosen.keys() & {"results", "command"}:
+                raise VSRError(f"params.yaml: {place}.{name} is an external method: move its line under the key `externals`.")
 
 
 class _Loader(yaml.CSafeLoader):

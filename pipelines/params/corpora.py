@@ -11,6 +11,9 @@ from pipelines.params.base import Seed, Split, Strict
 RENDERED = "rendered"
 """The name of the degradation, and of the prior, of LR clips that come with a corpus instead of being made by a recipe."""
 
+GIVEN = "given"
+"""The name of the degradation of the LR clips of `Pairs` and `Unpaired`."""
+
 
 class Rendered(Strict):
     """LR frames and G-buffers rendered at LR resolution, not derived from HR. `scale` is HR size / LR size."""
@@ -51,6 +54,31 @@ class Footage(Strict):
     normals: Literal["world", "camera"] | None = None
 
 
+class Pairs(Strict):
+    """HR clips with their LR clips, in the folders `hr` and `lr` of the source: videos or folders of frames with the same names.
+
+    The LR clips are the degradation `given`. `split` is `test` unless it is stated; `splits` and `fps` are as for `Footage`.
+    """
+
+    kind: Literal["pairs"]
+    source: str
+    hr: str
+    lr: str
+    split: Split | None = None
+    splits: dict[str, Split] = {}
+    fps: PositiveFloat | None = None
+
+
+class Unpaired(Strict):
+    """Footage without ground truth: videos or folders of frames, to be restored at `scale` under the degradation `given`. All its clips
+    are test clips."""
+
+    kind: Literal["unpaired"]
+    source: str
+    scale: PositiveInt
+    fps: PositiveFloat | None = None
+
+
 class Reds(Strict):
     """REDS. `partition` selects the test clips: `reds4`, four clips of the original training set, which leaves 266 clips for training; or
     `official`, the publisher's validation set, which leaves 240."""
@@ -70,8 +98,8 @@ class Vimeo90k(Strict):
 class TestSet(Strict):
     """A published test set. All its clips are test clips."""
 
-    kind: Literal["vid4", "udm10", "spmcs"]
+    kind: Literal["vid4", "udm10", "spmcs", "reds4"]
     source: str
 
 
-Corpus = Annotated[Parallax | Footage | Reds | Vimeo90k | TestSet, Field(discriminator="kind")]
+Corpus = Annotated[Parallax | Footage | Pairs | Unpaired | Reds | Vimeo90k | TestSet, Field(discriminator="kind")]

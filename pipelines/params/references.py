@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pipelines.errors import VSRError, unknown
-from pipelines.params.corpora import RENDERED, Footage, Parallax
+from pipelines.params.corpora import GIVEN, RENDERED, Footage, Pairs, Parallax, Unpaired
 from pipelines.params.degradations import Bicubic, Range
 from pipelines.params.priors import FlowModel, FramesPrior, MaskModel
 
@@ -29,10 +29,12 @@ def check(params: Params) -> None:
     Raises:
         VSRError: a name is not defined, belongs to two networks, or does not fit where it is used.
     """
-    if RENDERED in params.recipes:
+    for name in sorted(params.recipes.keys() & {RENDERED, GIVEN}):
         raise VSRError(
-            f"params.yaml: recipes.{RENDERED}: {RENDERED!r} is reserved for LR clips that come with a corpus: rename the recipe."
+            f"params.yaml: recipes.{name}: {name!r} is reserved for LR clips that come with a corpus: rename the recipe."
         )
+    for name in sorted({*params.degradations} & {RENDERED, GIVEN}):
+        raise VSRError(f"params.yaml: degradations: no recipe makes {name!r}: list it only under tests.degradations.")
     for degradation in params.degradations:
         _known("recipe", degradation, params.recipes, "degradations")
     for name, recipe in params.recipes.items():
@@ -46,6 +48,7 @@ def check(params: Params) -> None:
     _check_experiments(params)
     _check_starts(params)
     _check_tests(params)
+    _check_externals(params)
 
 
 def _known(kind: str, name: str, names: Iterable[str], user: str) -> None:
@@ -56,9 +59,13 @@ def _known(kind: str, name: str, names: Iterable[str], user: str) -> None:
 
 def _known_degradation(params: Params, corpus: str, degradation: str, user: str) -> None:
     """Check that LR clips of a corpus under a degradation are made, or come with the corpus."""
+    source = params.corpora[corpus]
+    if degradation == GIVEN:
+        if not isinstance(source, Pairs | Unpaired):
+            raise VSRError(f"params.yaml: {user}: the corpus {corpus} has no LR clips of its own: use another degradation.")
+        return None
     if degradation != RENDERED:
         return _known("degradation", degradation, params.degradations, user)
-    source = params.corpora[corpus]
     if not (isinstance(source, Parallax) and source.rendered) and not (isinstance(source, Footage) and source.kind == "gbuffers"):
         raise VSRError(f"params.yaml: {user}: the corpus {corpus} has no rendered LR clips: use another degradation.")
 
@@ -99,7 +106,7 @@ def _check_priors(params: Params) -> None:
 def _check_networks(params: Params) -> None:
     """Check that no two networks have the same name: all are saved in one folder."""
     places: dict[str, str] = {}
-    for place, names in _network_maps(params).items():
+    for place, names in {**_network_maps(params), "externals": params.externals}.items():
         for name in names:
             if name == SCRATCH:
                 raise VSRError(
@@ -127,6 +134,8 @@ def _check_experiments(params: Params) -> None:
     for key, experiment in params.experiments.items():
         user = f"experiments.{key}"
         _known("corpus", experiment.corpus, params.corpora, user)
+        if isinstance(params.corpora[experiment.corpus], Unpaired):
+            raise VSRError(f"params.yaml: {user}: the corpus {experiment.corpus} has no ground truth: train on another one.")
         if experiment.degradation != IN_STEP:
             _known_degradation(params, experiment.corpus, experiment.degradation, user)
         recipe = f"methods.{experiment.method}.{experiment.profile}.training"
@@ -188,7 +197,7 @@ def _check_tests(params: Params) -> None:
     for corpus in params.tests.corpora:
         _known("corpus", corpus, params.corpora, "tests.corpora")
     for degradation in params.tests.degradations:
-        if degradation != RENDERED:
+        if degradation not in (RENDERED, GIVEN):
             _known("degradation", degradation, params.degradations, "tests.degradations")
     for key, suite in params.suites.items():
         for method in suite.methods:
@@ -197,3 +206,16 @@ def _check_tests(params: Params) -> None:
             _known("tested corpus", corpus, params.tests.corpora, f"suites.{key}")
         for degradation in suite.degradations:
             _known("tested degradation", degradation, params.tests.degradations, f"suites.{key}")
+
+
+def _check_externals(params: Params) -> None:
+    """Check that it is clear which pair the results of another tool belong to."""
+    for key, external in params.externals.items():
+        for word, tested in (("corpus", params.tests.corpora), ("degradation", params.tests.degradations)):
+            if chosen := getattr(external, word):
+                _known(f"tested {word}", chosen, tested, f"externals.{key}")
+            elif external.results and f"{{{word}}}" not in external.results and len(tested) > 1:
+                raise VSRError(
+                    f"params.yaml: externals.{key} does not say which {word} its results belong to: add `{word}` with one of "
+                    f"{', '.join(tested)}, or write {{{word}}} in its path."
+                )

@@ -12,6 +12,7 @@ from pipelines.params import (
     Choice,
     Dis,
     Experiment,
+    External,
     Felzenszwalb,
     FramesPrior,
     Params,
@@ -121,9 +122,9 @@ def elsewhere(params: Params, methods: Sequence[str], cells: Sequence[Cell]) -> 
     rows = []
     for method in methods:
         own = [cell for cell in cells if cell.method == method and cell.applicable]
-        if not own or any(comparable(cell, params.methods)[0] for cell in own):
-            continue
         chosen = params.tested[method]
+        if not own or isinstance(chosen, External) or any(comparable(cell, params.methods)[0] for cell in own):
+            continue
         scale = params.methods[chosen.method][chosen.profile].options.get("scale", 4)
         figures = headline(own[0].network, scale)
         corpora = dict.fromkeys(cell.corpus for cell in own)

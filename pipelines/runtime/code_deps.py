@@ -28,6 +28,8 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "models.spynet": _OF_NETWORKS,
     PARALLAX: "its fingerprint is the `source` of its corpora, a dependency of ingest like any other source",
     "pipelines.checkout": "says where the code lies",
+    "pipelines.digests": "SHA-256 has one value",
+    "pipelines.downloading": "what it downloads is checked",
     "pipelines.errors": "messages",
     "pipelines.params": "checks values that DVC tracks; no field has a default that changes a result (tested)",
     "pipelines.priors.picture": "images for MLflow",

@@ -20,7 +20,7 @@ MEASURE = "measure"
 
 def kind(stage: str) -> str:
     """The kind of a stage, e.g. `restore` for `restore_baseline@bicubic-parallax-bi_x4`."""
-    return stage.partition("@")[0].removesuffix("_baseline")
+    return stage.partition("@")[0].removesuffix("_baseline").removesuffix("_external")
 
 
 def keys(stage: str) -> list[str]:

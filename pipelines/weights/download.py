@@ -2,20 +2,14 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
-import sys
 import tempfile
 from pathlib import Path
 
+from pipelines.digests import sha256 as digest
+from pipelines.downloading import Unreachable as Unreachable
+from pipelines.downloading import fetch
 from pipelines.errors import VSRError
-
-_CHUNK = 2**20
-_TIMEOUT = 30.0
-
-
-class Unreachable(Exception):
-    """The file cannot be downloaded; the message is a short reason."""
 
 
 def download(name: str, url: str, target: Path, sha256: str) -> None:
@@ -36,9 +30,8 @@ def download(name: str, url: str, target: Path, sha256: str) -> None:
     os.close(descriptor)
     partial = Path(temporary)
     try:
-        _fetch(url, partial)
-        with partial.open("rb") as file:
-            actual = hashlib.file_digest(file, "sha256").hexdigest()
+        fetch(url, partial)
+        actual = digest(partial)
         if not actual.startswith(sha256):
             raise VSRError(
                 f"{url} is not the published {name} (its sha256 starts with {actual[:12]}, not {sha256[:12]}) and was deleted: "
@@ -48,21 +41,3 @@ def download(name: str, url: str, target: Path, sha256: str) -> None:
         partial.replace(target)
     finally:
         partial.unlink(missing_ok=True)
-
-
-def _fetch(url: str, file: Path) -> None:
-    """Download to a file, with a progress bar on a terminal."""
-    # Imported here to keep the start of commands and workers short.
-    import requests
-    from pooch import HTTPDownloader
-
-    print(f"downloading {url}", file=sys.stderr, flush=True)
-    try:
-        HTTPDownloader(progressbar=sys.stderr.isatty(), chunk_size=_CHUNK, timeout=_TIMEOUT)(url, str(file), None)
-    except requests.RequestException as error:
-        if error.response is not None:
-            raise Unreachable(f"HTTP {error.response.status_code}") from error
-        cause: BaseException = error
-        while cause.__context__ is not None:  # the first error, e.g. of the socket, has the clearest message
-            cause = cause.__context__
-        raise Unreachable(str(cause) or type(cause).__name__) from error

@@ -2,21 +2,31 @@
 
 from __future__ import annotations
 
-import functools
-import hashlib
 import os
+from collections.abc import Iterator
 from pathlib import Path
 
-from pipelines import files, params
+from pipelines import digests, files, params
 from pipelines.errors import VSRError
 from pipelines.params.base import is_path
 from pipelines.weights.download import Unreachable, download
-from pipelines.weights.registry import REGISTRY, Weights, find
+from pipelines.weights.registry import REGISTRY, Weights, find, recognise
 
 VARIABLE = "VSR_WEIGHTS"
 """The folders to search for published weights before the cache, separated by colons."""
 
 _PICKLED = (".bin", ".pt", ".pth", ".ckpt", ".pkl", ".pickle")
+
+_SEARCHED = range(2**10, 2**30)
+"""Sizes in bytes of the files that are hashed to find weights under another name."""
+
+
+class Missing(VSRError):
+    """Published weights are not on this machine and cannot be downloaded. `brief` says so in few words."""
+
+    def __init__(self, message: str, brief: str = "") -> None:
+        super().__init__(message)
+        self.brief = brief
 
 
 def resolve(name: str) -> Path:
@@ -68,7 +78,7 @@ def checkpoint(name: str, sha256: str | None = None) -> Path:
         raise VSRError(
             f"weights {name!r}: the file {path} does not exist: use the path of a checkpoint, or the name of published weights."
         )
-    if sha256 is not None and not (actual := _sha256(path)).startswith(sha256):
+    if sha256 is not None and not (actual := digests.sha256(path)).startswith(sha256):
         raise VSRError(
             f"weights {name!r}: the sha256 of {path} is {actual}, but params.yaml has {sha256}: update params.yaml to use this file, or "
             "restore the old file."
@@ -79,12 +89,34 @@ def checkpoint(name: str, sha256: str | None = None) -> Path:
 def local(name: str) -> Path | None:
     """The verified file or folder of published weights on this machine, or None if they are missing.
 
+    A file is also recognised by its sha256, under any name and at any depth in the folders of `VSR_WEIGHTS`.
+
     Raises:
         VSRError: the name is unknown, or a file is not the published one.
     """
     weights = find(name)
     found = (_find(folder, name, weights) for folder in folders())
-    return next((path for path in found if path is not None), None)
+    return next((path for path in found if path is not None), None) or _renamed(weights)
+
+
+def _renamed(weights: Weights) -> Path | None:
+    """The file of weights under another name; a node cannot search the folders of the driver."""
+    if weights.folder or files.is_remote():
+        return None
+    wanted = (*weights.files.values(), *weights.ports.values())
+    with digests.remembered(_cache() / "digests.json") as sha256:
+        return next((path for folder in folders()[:-1] for path in _candidates(folder) if sha256(path).startswith(wanted)), None)
+
+
+def _candidates(folder: Path) -> Iterator[Path]:
+    for path in digests.files_below(folder):
+        if path.stat().st_size in _SEARCHED and os.access(path, os.R_OK):
+            yield path
+
+
+def identify(name: str, path: Path) -> str:
+    """The name of published weights if the file at `path` is theirs, else `name`, the value of `weights` in params.yaml."""
+    return (recognise(digest(path)) if is_path(name) else None) or name
 
 
 def how_to_get(name: str) -> str:
@@ -106,12 +138,13 @@ def record(name: str, path: Path) -> dict[str, str]:
         name: the value of `weights` in params.yaml.
         path: the file that `checkpoint` returned.
     """
+    name = identify(name, path)
     return {"weights": f"./{path.name}" if is_path(name) else name, "weights_sha256": digest(path)}
 
 
 def digest(path: Path) -> str:
     """The sha256 of a weights file, or of the weights in the folder of a transformers model."""
-    return _sha256(path / "model.safetensors" if path.is_dir() else path)
+    return digests.sha256(path / "model.safetensors" if path.is_dir() else path)
 
 
 def _model_folder(name: str) -> Path:
@@ -172,31 +205,21 @@ def _find(folder: Path, name: str, weights: Weights) -> Path | None:
     return None
 
 
-def _not_found(name: str, file: str, reason: Unreachable) -> VSRError:
+def _not_found(name: str, file: str, reason: Unreachable) -> Missing:
     """The error for weights that are neither on this machine nor downloadable."""
     weights = find(name)
     searched = ", ".join(map(str, folders()))
     url, relative = weights.address(file), f"{name}/{file}" if weights.folder else file
-    return VSRError(
+    return Missing(
         f"the weights {name!r} are not in {searched}, and {url} cannot be downloaded ({reason}): download it on a machine with internet "
-        f"access (`curl -L -o {file} '{url}'`), put it into a folder as {relative} and set VSR_WEIGHTS to that folder."
+        f"access (`curl -L -o {file} '{url}'`), put it into a folder as {relative} and set VSR_WEIGHTS to that folder.",
+        f"needs {url}, which cannot be downloaded ({reason})",
     )
 
 
 def _verify(name: str, path: Path, sha256: str) -> None:
-    if not (actual := _sha256(path)).startswith(sha256):
+    if not (actual := digests.sha256(path)).startswith(sha256):
         raise VSRError(
             f"{path} is not the published {name}, its sha256 starts with {actual[:12]}, not {sha256[:12]}: "
             "delete it, and it is downloaded again."
         )
-
-
-def _sha256(path: Path) -> str:
-    status = path.stat()
-    return _hashed(path, status.st_size, status.st_mtime_ns)
-
-
-@functools.cache  # metrics verify their weights for every clip, and VGG16 has half a gigabyte
-def _hashed(path: Path, size: int, modified: int) -> str:
-    with path.open("rb") as file:
-        return hashlib.file_digest(file, "sha256").hexdigest()

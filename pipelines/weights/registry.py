@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pipelines.errors import unknown
 
@@ -27,8 +27,12 @@ class Weights:
     ports: Mapping[str, str] = field(default_factory=dict)
     """Other files with the same weights that this project can load, with their sha256. They are used if present, but never downloaded."""
     trained_on: str | None = None
-    """Only for networks, as is `differs`; see `models.parts.weights.Published`."""
+    """Only for networks, as are the fields below; see `models.parts.weights.Published`."""
     differs: str | None = None
+    network: str | None = None
+    options: Mapping[str, Any] = field(default_factory=dict)
+    source: str = ""
+    reported: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
 
     def address(self, file: str) -> str:
         """The address of one of the files."""
@@ -133,11 +137,17 @@ def published(name: str) -> Weights | None:
     import models
     from models.parts import registry
 
-    networks = [network for network in models.names() if name.startswith(f"{network}_")]
-    found = registry.weights(max(networks, key=len)).get(name) if networks else None
+    network = max((network for network in models.names() if name.startswith(f"{network}_")), key=len, default=None)
+    found = registry.weights(network).get(name) if network else None
     if found is None:
         return None
-    return Weights(found.url, {found.file: found.sha256}, found.licence, trained_on=found.trained_on, differs=found.differs)
+    facts = {key: getattr(found, key) for key in ("trained_on", "differs", "options", "source", "reported")}
+    return Weights(found.url, {found.file: found.sha256}, found.licence, network=network, **facts)
+
+
+def recognise(sha256: str) -> str | None:
+    """The name of the pretrained network whose file has this sha256, or None. Imports all networks."""
+    return next((name for name, known in network_weights().items() if sha256.startswith(known.sha256)), None)
 
 
 def find(name: str) -> Weights:

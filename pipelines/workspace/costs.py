@@ -39,5 +39,6 @@ def weights(loaded: Params) -> list[str]:
 
 def extras(loaded: Params) -> list[str]:
     """The extras of the package that its networks need."""
-    networks = [*(each.method for each in loaded.tested.values()), *(each.network for each in loaded.starts.values())]
+    methods: list[params.MethodProfile] = [*loaded.baselines.values(), *loaded.experiments.values()]
+    networks = [*(each.method for each in methods), *(each.network for each in loaded.starts.values())]
     return sorted({_EXTRAS[word] for name in networks if (word := name.partition("_")[0]) in _EXTRAS})

@@ -1,4 +1,4 @@
-"""The test sets Vid4, UDM10 and SPMCS.
+"""The test sets Vid4, UDM10, SPMCS and REDS4.
 
 They are distributed in two layouts: `GT/<clip>/<frame>.png` (mmagic, BasicSR) and `<clip>/truth/<frame>.png` (the authors of
 SPMCS and PFNL). The names of frames differ, their order does not. The sources of the figures are in docs/datasets.md.
@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from pipelines import params
+from pipelines.clips.layouts import reds
 from pipelines.clips.layouts.clips import FRAMES_FPS, SourceClip
 from pipelines.clips.layouts.published import Release, Shape, Uniform, check
 from pipelines.clips.places import Place, map_concurrently
@@ -26,6 +27,7 @@ RELEASES: Mapping[str, Release] = {
     ),
     "udm10": Release("UDM10", Uniform(10, Shape(32, 720, 1272))),
     "spmcs": Release("SPMCS", Uniform(30, Shape(31, 540, 960))),
+    "reds4": Release("REDS4", dict.fromkeys(reds.REDS4, Shape(100, 720, 1280))),
 }
 
 
@@ -53,4 +55,5 @@ def clips(corpus: params.TestSet, place: Place, release: Release | None = None) 
         found = {name: (path, names) for (name, path), names in zip(paths.items(), files, strict=True)}
         subset = f"move its folders `<clip>/truth` to `GT/<clip>` and use {place / 'GT'} as a corpus of `kind: frames`"
     checked = check(release, {name: (place / path, files) for name, (path, files) in found.items()}, place, subset)
-    return [SourceClip(name, "test", found[name][0], FRAMES_FPS, frames) for name, frames in checked.items()]
+    fps = reds.FPS if corpus.kind == "reds4" else FRAMES_FPS
+    return [SourceClip(name, "test", found[name][0], fps, frames) for name, frames in checked.items()]

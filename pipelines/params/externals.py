@@ -1,0 +1,56 @@
+"""External methods: other tools, whose results are ranked beside those of the networks."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal, Self
+
+from pydantic import Field, PositiveFloat, model_validator
+
+from pipelines.params.base import Name, Strict
+
+EXTERNAL = "external"
+"""The method, and in results the network, of all external methods."""
+
+
+class External(Strict):
+    """The `results` that a tool made, or the `command` that makes those of one clip (docs/external.md).
+
+    `results` is a folder with a video or a folder of frames for every test clip; `{corpus}` and `{degradation}` in it stand for those of
+    the pair. `corpus` and `degradation` restrict the method to the pairs that have them.
+
+    `command` is a program with its arguments, which no shell reads. It runs in `folder`, by default the workspace, gets the LR clip as
+    `frames` or, with `input: video`, as a lossless video, and is stopped after `timeout` seconds, by default an hour.
+
+    Results must have all frames at the size of the ground truth, unless `frames` says that they begin with the `first` or lie in the
+    `middle`, and `size` that they show the `centre` or are to be `resized`.
+    """
+
+    method: Literal["external"] | None = None
+    results: str | None = None
+    command: Annotated[list[str | int | float], Field(min_length=1)] | None = None
+    corpus: Name | None = None
+    degradation: Name | None = None
+    folder: str | None = None
+    input: Literal["frames", "video"] | None = None
+    timeout: PositiveFloat | None = None
+    frames: Literal["first", "middle"] | None = None
+    size: Literal["centre", "resized"] | None = None
+
+    @model_validator(mode="after")
+    def _check_kind(self) -> Self:
+        if (self.results is None) == (self.command is None):
+            raise ValueError("an external method has either `results` or a `command`: give exactly one")
+        if self.results is not None and (self.folder or self.input or self.timeout):
+            raise ValueError("`folder`, `input` and `timeout` are only for a `command`: remove them")
+        if self.command is not None and not any("{output}" in word for word in self.words):
+            raise ValueError('its `command` does not say where to write: add "{output}", in quotes')
+        return self
+
+    @property
+    def words(self) -> list[str]:
+        """The command as text; empty for `results`."""
+        return [str(word) for word in self.command or []]
+
+    def applies_to(self, corpus: str, degradation: str) -> bool:
+        """Whether it is tested on a pair."""
+        return self.corpus in (None, corpus) and self.degradation in (None, degradation)

@@ -1,10 +1,11 @@
 # make demo      the embedded corpus, degraded, restored, compared: a few small methods
+# make benchmark pretrained networks on Vid4, beside their published figures, in a workspace of its own
 # make demo-all  likewise with all small studies, in a workspace of its own
 # make test      style, types and tests (pytest -m long for the long forms)
 # make chaos     a small run repeated under random kills, for half an hour or fifty of them
 # make bench     the speed tables
 # make ui        MLflow on http://127.0.0.1:5000
-.PHONY: setup demo demo-all test types tests chaos bench ui clean
+.PHONY: setup benchmark demo demo-all test types tests chaos bench ui clean
 
 PYTHON ?= $(shell command -v python3.11 || command -v python3.12 || command -v python3.13 || command -v python3)
 # uv does not read pip.conf: set UV_DEFAULT_INDEX for a mirror, or run make INSTALL=".venv/bin/pip install".
@@ -18,6 +19,7 @@ DEMO := bicubic basicvsr_bi basicvsr_tuned_bi seem_basicvsr_bi basicvsr_plusplus
 DEMO_SUITES := downscaled blurred degraded frame_rate
 STUDIES := fidelity guided robustness online realworld space_time arbitrary_scale rendering compressed
 ALL := workspaces/demo-all
+BENCHMARK := workspaces/benchmark
 unexport PYTHONDONTWRITEBYTECODE  # images of containers often set it, and every process would compile the project again
 
 setup: $(READY)
@@ -32,6 +34,14 @@ $(READY): pyproject.toml constraints.txt
 	$(INSTALL) --quiet --constraint constraints.txt --editable '.[dev]'
 	@test -e .git || git init --quiet  # DVC needs a repository, and a ZIP download has none
 	@touch $@
+
+# Paths that are relative to this folder would mean others in the workspace.
+FROM_HERE = for name in VSR_DATA VSR_WEIGHTS; do value=$$(printenv $$name); case $$value in ""|/*|\~*) ;; *) export $$name="$$PWD/$$value";; esac; done
+benchmark: $(READY)
+	test -f $(BENCHMARK)/params.yaml || $(BIN)/vsr init $(BENCHMARK) --study benchmark
+	@$(FROM_HERE); cd $(BENCHMARK) && vsr="$(CURDIR)/$(BIN)/vsr" && \
+		"$$vsr" fetch vid4 && "$$vsr" repro --jobs 2 --skip-missing && echo && "$$vsr" report
+	@echo "These paths are in $(BENCHMARK); for MLflow, run vsr ui there."
 
 demo: $(READY)
 	$(BIN)/vsr repro --jobs 2 $(DEMO) $(addprefix --suite ,$(DEMO_SUITES))

@@ -1,5 +1,8 @@
 # The stage graph. It iterates over the maps in params.yaml, so new entries there need no change here.
 
+vars:
+  - externals: {} # params.yaml need not have this key
+
 metrics: # for `dvc metrics show` and `dvc metrics diff`, one row per method
   - report/dvc/metrics
 
@@ -49,6 +52,7 @@ stages:
     cmd: python -m stages.check
     params:
       - baselines
+      - corpora
       - experiments
       - flows
       - masks
@@ -73,6 +77,19 @@ stages:
         - data/lr/${key}/rendered
         - data/priors/rendered/lr/${key}/rendered
         - data/truth/${key}
+
+  given:
+    foreach: ${corpora}
+    do:
+      desc: the LR clips that come with the corpus ${key}, if it has pairs or no ground truth
+      cmd: python -m stages.given --corpus ${key}
+      params:
+        - corpora.${key}
+      deps:
+        - ${item.source}
+        - data/code/stages/given.json
+      outs:
+        - data/lr/${key}/given
 
   degrade:
     matrix:
@@ -196,6 +213,19 @@ stages:
       deps: *guide_deps
       outs: *guide_outs
 
+  guide_external:
+    foreach: ${externals}
+    do:
+      desc: checksums of the results or the program of ${key}
+      cmd: python -m stages.guide_external --method ${key}
+      always_changed: true # only some entries have a folder of results; unchanged checksums make nothing stale
+      params:
+        - externals.${key}
+        - tests
+      deps:
+        - data/code/stages/guide_external.json
+      outs: *guide_outs
+
   train:
     foreach: ${experiments}
     do:
@@ -262,6 +292,23 @@ stages:
     deps: *restore_deps
     outs: *restore_outs
 
+  restore_external:
+    matrix: &external_pairs
+      method: ${externals}
+      corpus: *corpora
+      degradation: *degradations
+    desc: *restore_desc
+    cmd: python -m stages.restore_external --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}
+    params:
+      - externals.${item.method}
+      - tests.corpora.${item.corpus}.split
+    deps:
+      - data/guides/${item.method}/${item.corpus}/${item.degradation}.json
+      - data/hr/${item.corpus}
+      - data/lr/${item.corpus}/${item.degradation}
+      - data/code/stages/restore_external.json
+    outs: *restore_outs
+
   score:
     matrix: *pairs
     desc: &score_desc scores of ${item.method} on ${item.corpus} under ${item.degradation}
@@ -278,6 +325,14 @@ stages:
 
   score_baseline:
     matrix: *baseline_pairs
+    desc: *score_desc
+    cmd: *score_cmd
+    params: *score_params
+    deps: *score_deps
+    outs: *score_outs
+
+  score_external:
+    matrix: *external_pairs
     desc: *score_desc
     cmd: *score_cmd
     params: *score_params
@@ -310,6 +365,21 @@ stages:
     cmd: *measure_cmd
     params: *measure_params
     deps: *measure_deps
+    outs: *measure_outs
+
+  measure_external:
+    matrix:
+      method: ${externals}
+      corpus: *corpora
+    desc: *measure_desc
+    cmd: python -m stages.measure_external --method ${item.method} --corpus ${item.corpus}
+    params:
+      - externals.${item.method}
+      - tests.corpora.${item.corpus}.split
+    deps:
+      - data/guides/${item.method}/command.json
+      - data/hr/${item.corpus}
+      - data/code/stages/measure_external.json
     outs: *measure_outs
 
   report:

@@ -41,6 +41,8 @@ MEASURED = "_measured"
 """The folder of a measurement. It lies beside the folders of the degradations, whose names never start with `_`."""
 COST = "cost.json"
 TIMING = "timing.json"
+UNCOUNTED = "external"
+"""An empty file in the measurement of another tool, which has no cost, and a timing only if it was run here."""
 
 WHOLE_CLIP = -1
 """The frame number of a value that belongs to a whole clip."""
@@ -109,6 +111,8 @@ class Restored(Record):
     reason: str | None = None
     """Why the method cannot be applied to the pair, as part of a sentence."""
     notes: tuple[str, ...] = ()
+    partial: bool = False
+    """Whether the restored frames cover only a part of the ground truth, as those of another tool may."""
     inputs: dict[str, str] = {}
     """DVC hashes of the input data by path."""
     trained_on: str | None = None
@@ -167,9 +171,11 @@ class Timing(Record):
     """
 
     seconds_per_frame: FiniteFloat
-    """Median time of the network alone. `seconds_p95` and `seconds_p99` are percentiles of the same times."""
+    """Median time of the network alone. `seconds_p95` and `seconds_p99` are percentiles of the same times, None where too few calls
+    were timed for them, and `seconds_max` is the longest."""
     seconds_p95: FiniteFloat | None
     seconds_p99: FiniteFloat | None
+    seconds_max: FiniteFloat | None = None
     frames: int | None
     """Number of frames timed."""
     throughput: FiniteFloat | None
@@ -193,6 +199,8 @@ class Timing(Record):
     @property
     def place(self) -> str:
         """The hardware and settings of the measurement as text."""
+        if self.device == "external":
+            return f"{self.hardware}, a command of its own, with its start, {self.window} frames at once"
         threads = f"{self.threads} thread{'' if self.threads == 1 else 's'}"
         busy = ", while other work ran" if self.frames is None else ""
         return f"{self.hardware or self.device}, {threads}, {self.precision}, passes of {self.window}{busy}"
@@ -252,11 +260,15 @@ def write(folder: Path, result: Result, values: Iterable[FrameValue], pictures: 
                 (place / name).write_bytes(data)
 
 
-def write_measured(folder: Path, cost: Cost, timing: Timing) -> None:
-    """Write the cost of a method, replacing an older measurement atomically."""
+def write_measured(folder: Path, cost: Cost | None, timing: Timing | None) -> None:
+    """Write the cost of a method, replacing an older measurement atomically. Only external methods lack `cost` or `timing`."""
     with atomic_folder(folder) as building:
-        write_json(building / COST, cost)
-        write_json(building / TIMING, timing)
+        if cost:
+            write_json(building / COST, cost)
+        else:
+            (building / UNCOUNTED).touch()
+        if timing:
+            write_json(building / TIMING, timing)
 
 
 def write_json(path: Path, record: Record) -> None:
@@ -282,6 +294,8 @@ def read_measured(folder: Path) -> tuple[Cost | None, Timing | None]:
     """
     if not folder.is_dir():
         return None, None
+    if (folder / UNCOUNTED).exists():
+        return None, _parse(Timing, _read(folder, TIMING), folder, TIMING) if (folder / TIMING).exists() else None
     return _parse(Cost, _read(folder, COST), folder, COST), _parse(Timing, _read(folder, TIMING), folder, TIMING)
 
 
@@ -322,7 +336,7 @@ def _cell(path: Path) -> Cell:
             f"delete the folder {'/'.join(place)} and run `vsr repro`."
         )
     cost, timing = read_measured(folder.with_name(MEASURED)) if result.applicable else (None, None)
-    if cost and cost.lr != result.lr:  # networks for any scale are measured at one
+    if (measured := cost or timing) and measured.lr != result.lr:  # networks for any scale are measured at one
         cost = timing = None
     if cost is None and found.get("cost"):
         cost, timing = _measured_by_version_1(found, folder)

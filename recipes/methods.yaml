@@ -121,6 +121,18 @@ basicvsr:                       # CVPR 2021
       groups: [{prefix: spynet., rate: 0.125, frozen: 0}]
   vimeo_tuned:                  # SEEM, Table 5
     training: {<<: *basicvsr_tuned, clip_length: 7, mirror: true}
+  fine_tuned:                   # adapts pretrained weights to a degradation, in minutes on a CPU; `vsr diagnose --recipe` uses it
+    training: &fine_tuned
+      <<: *basicvsr
+      iterations: 200
+      batch: 1
+      crop: 32
+      clip_length: 5
+      rate: 5.0e-5
+      final_rate: 1.0e-6
+      groups: [{prefix: spynet., rate: 0, frozen: 0}]
+      clip_gradients: 1.0
+      validate_every: 200
   reduced:                      # with the parameter count in the tables of RDG (CVPR 2025), and BasicVSR's own training recipe
     options: {channels: 32, blocks: 4}
     training: *basicvsr
@@ -165,6 +177,8 @@ basicvsr_plusplus:              # CVPR 2022; `vimeo` starts from `published`, wi
       clip_length: 7
       mirror: true
       groups: [{prefix: spynet., rate: 0.25, frozen: 0}]
+  fine_tuned:
+    training: *fine_tuned
   reduced:                      # as `basicvsr`; the paper does not say which of the outer chains has the second block
     options: {channels: 32, blocks: 1, outer_blocks: 2, extraction_blocks: 1, groups: 8}
     training: *basicvsr_plusplus
@@ -231,6 +245,16 @@ basicvsr_liif: *any_scale
 basicvsr_lte: *any_scale
 basicvsr_dcgu:
   <<: *any_scale
+  frozen:                       # a narrow head on a pretrained backbone that does not learn, in minutes on a CPU
+    options: {hidden: 32, base: bicubic}
+    training:
+      <<: *small_any_scale
+      iterations: 400
+      crop: 32
+      clip_length: 3
+      groups: [{prefix: head., rate: 1, frozen: 0}, {prefix: "", rate: 0, frozen: 0}]
+      validate_every: 400
+      ema: null
   small_square:                 # Tables 4 to 6 in minutes (docs/results.md)
     options: {<<: *small_head, points: square, gate: false, gps: false, range_filter: none}
     training: *small_any_scale
@@ -300,8 +324,11 @@ safmn:                          # ICCV 2023; restores single frames, so it train
       seed: 0
       ema: 0.999
   ntire:                        # the entry in the NTIRE 2023 challenge, with the paper's training recipe
-    options: {variant: ntire, base: bilinear}
+    options: &ntire {variant: ntire, base: bilinear}
     training: *safmn
+  fine_tuned:
+    options: *ntire
+    training: &fine_tuned_frames {<<: *fine_tuned, iterations: 1000, batch: 4, clip_length: 1, rate: 1.0e-4, groups: []}
   small:
     options: &small_frames {channels: 16, blocks: 4, base: bicubic}
     training: &small_frames_training
@@ -312,6 +339,8 @@ safmn:                          # ICCV 2023; restores single frames, so it train
 smfanet:                        # ECCV 2024
   published:
     training: {<<: *safmn, iterations: 1000000, final_rate: 1.0e-6}
+  fine_tuned:
+    training: *fine_tuned_frames
   small:
     options: *small_frames
     training: *small_frames_training
@@ -695,6 +724,8 @@ realesrgan:                     # ICCVW 2021. `published` starts from `without_g
           discriminator: {<<: *judge, options: {channels: 8}, rate: 1.0e-3, final_rate: 1.0e-3}
 realesr_general: &compact       # released with Real-ESRGAN; their training is not published
   published: {}
+  fine_tuned:
+    training: *fine_tuned_frames
 realesr_animevideo: *compact
 
 
@@ -821,3 +852,6 @@ cascade:                        # interpolation, then upsampling: the baseline f
     options: {interpolate: flow}
   small_basicvsr:               # not trained: uses its start, a small BasicVSR
     options: {interpolate: flow, network: basicvsr, options: *small_basicvsr}
+resized:                        # a network of a fixed scale, then a bicubic resize: the baseline for any scale
+  basicvsr:                     # not trained: uses its start, a pretrained BasicVSR
+    options: {network: basicvsr}

@@ -5,13 +5,15 @@ from __future__ import annotations
 from argparse import Namespace
 
 from pipelines import params
+from pipelines.datasets import finding
 from pipelines.runtime import readiness
-from stages.common import main
+from stages.common import ROOT, main
 
 
 def run(arguments: Namespace) -> None:
-    """Check all of params.yaml, and download the weights that it needs. It has no output."""
+    """Check all of params.yaml, link the data sets that it names and download the weights that it needs. It has no output."""
     loaded = params.load()
+    finding.link_all(ROOT, loaded)
     readiness.check(loaded, readiness.all_stages(loaded))
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from argparse import Namespace
 from functools import partial
-from itertools import islice
 from pathlib import Path
 
 from pipelines import params, results
@@ -52,13 +51,12 @@ def measured(trained: Path, record: saved_network.Record, hr: Path, test: params
 
     from pipelines import networks
     from pipelines.restoring.cost import cost
-    from pipelines.restoring.measure import FRAMES, footage, measure
+    from pipelines.restoring.measure import FRAMES, measure, of_corpus
 
     store = Store(hr)
     first = store.split(test.split)[0]
     device = "cuda" if torch.cuda.is_available() else "cpu"
-    frames = list(islice(store.frames(first.name), FRAMES[device]))
-    clip = footage(frames, record["scale"], first.attributes.fps / record["time_scale"], FRAMES[device])
+    clip = of_corpus(store, first, record["scale"], first.attributes.fps / record["time_scale"], FRAMES[device])
     weights = trained / saved_network.WEIGHTS
     timing = measure(weights, clip, test.passes, device, saved_network.adaptation(record))
     network = networks.load(weights)

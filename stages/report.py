@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from argparse import Namespace
 
-from pipelines.report import answer, page, tables
-from pipelines.report.statistics import replicates
+from pipelines.report import answer, page, verdicts
 from pipelines.runtime import tracking
 from pipelines.runtime.lineage import verify_outputs
 from stages import tracked
@@ -19,12 +18,19 @@ def report(arguments: Namespace) -> None:
     cells = page.publish(loaded, ROOT)
     verify_outputs(stage)
     tracked.report(ROOT / "report", cells, loaded)
-    found = answer.answers(tables.tested_pairs(loaded), list(loaded.tested), cells, replicates=replicates(loaded))
-    print(
-        f"report: {answer.sentence(found)} `vsr report` prints the tables."
+    found = next(iter(answer.by_metric(loaded, cells)), [])
+    judged = verdicts.of_results(loaded, cells)
+    said = (
+        [
+            answer.caveat(found),
+            answer.sentence(found),
+            verdicts.count(judged) if judged else "",
+            "`vsr report` prints the tables.",
+        ]
         if found
-        else "report: there is nothing to compare yet."
+        else []
     )
+    print("report:", *filter(None, said or ["there is nothing to compare yet."]))
     end(stage)
 
 

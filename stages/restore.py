@@ -22,9 +22,9 @@ def run(arguments: Namespace) -> None:
     test = params.entry("tested corpus", loaded.tests.corpora, corpus)
     record = saved_network.read(data("trained", name))
     hr, lr = Store(data("hr", corpus)), Store(data("lr", corpus, degradation))
-    clips = [clip.name for clip in lr.split(test.split)]
+    clips = [clip.name for clip in lr.split(test.split)] if lr.clips else []
     prior = _prior(name, corpus, degradation)
-    reason = _misfit(record, hr, lr, clips)
+    reason = fit.untestable(hr, lr, degradation) or _misfit(record, hr, lr, clips)
     if reason is None and record["priors"] and prior is None:
         reason = f"the network sees {' and '.join(record['priors'])}, and none were computed of lr/{corpus}/{degradation}"
     about = Restored(
@@ -36,7 +36,7 @@ def run(arguments: Namespace) -> None:
         corpus=corpus,
         degradation=degradation,
         split=test.split,
-        lr=fit.size(lr.clip(clips[0])),
+        lr=fit.size(lr.clip(clips[0])) if clips else None,
         applicable=reason is None,
         reason=reason,
         notes=record["notes"],
@@ -97,6 +97,14 @@ def _restore(
 def _misfit(record: saved_network.Record, hr: Store, lr: Store, clips: list[str]) -> str | None:
     """The reason why a method's restored frames would not match the pair's HR frames, in size or in time; None if they do."""
     scale = None if record["any_scale"] else record["scale"]
+    if not fit.has_truth(first := lr.clip(clips[0])):
+        wanted = first.attributes.parameters["crop"][0] / first.attributes.height
+        fits = scale in (None, wanted) and record["time_scale"] == 1
+        return (
+            None
+            if fits
+            else f"the corpus is restored at a scale of {wanted:g} and its own frame rate, and the network has others"
+        )
     return next((why for clip in clips if (why := fit.misfit(hr.clip(clip), lr.clip(clip), scale, record["time_scale"]))), None)
 
 

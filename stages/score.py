@@ -11,6 +11,7 @@ from pipelines.clips.store import Store
 from pipelines.errors import VSRError
 from pipelines.evaluation import protocols
 from pipelines.evaluation.clips import ClipResult, Score, combine
+from pipelines.evaluation.incomplete import ScoreIncomplete, is_incomplete
 from pipelines.evaluation.pictures import pictured
 from pipelines.evaluation.score import available, metrics_by_protocol
 from pipelines.metrics import consistency
@@ -37,9 +38,15 @@ def run(arguments: Namespace) -> None:
         return end(stage)
     hr, lr = Store(data("hr", corpus)), Store(data("lr", corpus, degradation))
     clips = _chosen(hr, list(restored.clips), chosen, corpus)
-    chosen = protocols.with_parts(chosen, fit.time_factor(lr.clip(clips[0])))
+    incomplete = is_incomplete(restored, hr)
+    chosen = protocols.with_parts(chosen, 1 if incomplete else fit.time_factor(lr.clip(clips[0])))
     no_redegrading = (consistency.unavailable(lr.clip(clip).attributes.parameters) for clip in restored.clips)
-    measured, skipped = available(test.metrics, next(filter(None, no_redegrading), None))
+    blind = {} if fit.has_truth(hr.clip(clips[0])) else _needing_truth(test.metrics)
+    measured, skipped = available(
+        [metric for metric in test.metrics if metric not in blind],
+        next(filter(None, no_redegrading), "needs whole frames" if incomplete else None),
+    )
+    skipped |= blind
     reasons = {
         protocol: {metric: skipped[metric] for metric in names if metric in skipped}
         for protocol, names in metrics_by_protocol(chosen, test.metrics).items()
@@ -56,6 +63,11 @@ def run(arguments: Namespace) -> None:
 
     tracked.scores(stage, found, out, loaded)
     end(stage)
+
+
+def _needing_truth(names: Sequence[str]) -> dict[str, str]:
+    """The metrics that are skipped without ground truth, with the reason."""
+    return {name: "needs ground truth" for name in names if metrics.get(name).reference}
 
 
 def _score(
@@ -82,7 +94,8 @@ def _score(
         with connect():
             share = gpu_share()
             device = "cuda" if share else "cpu"
-            factory = partial(Score, restored.path, hr.path, lr.path, chosen, measured, device, pictured(clips))
+            worker = ScoreIncomplete if is_incomplete(restored, hr) else Score
+            factory = partial(worker, restored.path, hr.path, lr.path, chosen, measured, device, pictured(clips))
             try:
                 pool.run(todo, factory, kept, label=label, gpus=share)
             except VSRError:

@@ -23,6 +23,7 @@ from pipelines.params import Params, Suite
 from pipelines.results import Cell, Cost, Result, Timing
 from pipelines.runtime import tracking
 from pipelines.runtime.lineage import Stage
+from pipelines.spreadsheets import as_text
 from pipelines.training.saved_network import Record
 
 METHODS = "vsr/methods"
@@ -96,14 +97,15 @@ def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
     )
     run.metrics(0, _values(result))
     shown = list(results.samples(folder).values())[:_CLIPS]
-    run.images(0, {f"{corpus}/{clip.name}/{name}": read_picture(clip / f"{name}.png") for clip in shown for name in _SAMPLES})
+    names = [name for name in _SAMPLES if all((clip / f"{name}.png").exists() for clip in shown)]  # footage may have no truth
+    run.images(0, {f"{corpus}/{clip.name}/{name}": read_picture(clip / f"{name}.png") for clip in shown for name in names})
     table = stage.work / "clips.csv"
     _clips(result).to_csv(table, index=False)
     run.artifact(table)
     run.finish("FINISHED")
 
 
-def measurement(stage: Stage, record: Record, corpus: str, cost: Cost, timing: Timing, params: Params) -> None:
+def measurement(stage: Stage, record: Record, corpus: str, cost: Cost | None, timing: Timing, params: Params) -> None:
     """Log the cost of a method. Calling it again with the same cost changes nothing.
 
     Args:
@@ -121,7 +123,8 @@ def measurement(stage: Stage, record: Record, corpus: str, cost: Cost, timing: T
     run = tracking.Run.find_or_create(
         name=tracking.run_name(record["name"], corpus, None, params.tests.corpora),
         run_key=stage.run_key,
-        params={name.removeprefix("vsr."): value for name, value in tags.items()} | {"lr": f"{cost.lr[1]}x{cost.lr[0]}", **where},
+        params={name.removeprefix("vsr."): value for name, value in tags.items()}
+        | {"lr": f"{timing.lr[1]}x{timing.lr[0]}", **where},
         tags=tags,
         inputs=[(path, digest, "measurement") for path, digest in stage.inputs.items()],
         experiment=MEASUREMENTS,
@@ -155,11 +158,8 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
     )
     for path in sorted(folder.iterdir()):
         run.artifact(path)
-    costs = {
-        (str(cell.run_key), cell.corpus, cell.degradation): _costs(cell.cost, cell.timing)
-        for cell in cells
-        if cell.cost and cell.timing
-    }
+    costs = {(str(cell.run_key), cell.corpus, cell.degradation): _costs(cell.cost, cell.timing) for cell in cells if cell.timing}
+    judged = _verdicts(run, cells, params)
     networks = {cell.method: str(cell.run_key) for cell in cells}
     trainings: dict[str, tracking.Run] = {}
     for experiment, tag in ((METHODS, tracking.RUN_KEY), (EVALUATIONS, "vsr.network")):
@@ -173,6 +173,9 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
             suites = _suites(params, tags["vsr.name"], *pair)
             if suites != tags.get("vsr.suite"):
                 other.tag({"vsr.suite": suites})
+            verdict = judged.get((network, str(pair[0]), str(pair[1])), {})
+            if not verdict.items() <= tags.items():
+                other.tag(verdict)
             cost = costs.get((network, str(pair[0]), str(pair[1])))
             digest = hashlib.sha256(json.dumps(cost).encode()).hexdigest()[:16]
             if cost and tags.get("vsr.measured") != digest:  # for charts of quality against cost
@@ -185,6 +188,23 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
             if not (training and tracking.set_alias(MODEL, f"best-{key}", training)):
                 print(f"MLflow has no model of {leader}, the best of {key}: it was trained with another MLflow server.")
     run.finish("FINISHED")
+
+
+def _verdicts(report: tracking.Run, cells: list[Cell], params: Params) -> dict[tuple[str, str, str], dict[str, str]]:
+    """Tag the report with the count of verdicts on published figures; returns the tags of evaluations by network and pair."""
+    from pipelines.report import verdicts  # only this stage needs the published figures
+
+    found = verdicts.of_results(params, cells)
+    if found:
+        report.tag({"vsr.verdicts": verdicts.count(found), "mlflow.note.content": verdicts.count(found)})
+    tags: dict[tuple[str, str, str], dict[str, str]] = {}
+    for one in reversed(found):  # those of the lead protocol last
+        of_run = tags.setdefault((str(one.cell.run_key), one.cell.corpus, one.cell.degradation), {})
+        of_run |= {
+            f"vsr.verdict.{one.metric}": str(one),
+            f"vsr.published.{one.metric}": f"{one.figure.text} ({one.figure.where})",
+        }
+    return tags
 
 
 def of_suite(key: str) -> str:
@@ -281,12 +301,11 @@ def _values(result: Result) -> dict[str, float]:
     return values
 
 
-def _costs(cost: Cost, timing: Timing) -> dict[str, float]:
+def _costs(cost: Cost | None, timing: Timing) -> dict[str, float]:
     """The cost of a method. Values that depend on the machine are prefixed with the device."""
     timed = timing.model_dump(include={"seconds_per_frame", "seconds_p95", "seconds_p99", "throughput", "delay", "peak_memory"})
     return {
-        "cost/parameters": float(cost.parameters),
-        "cost/gmacs": cost.gmacs,
+        **({"cost/parameters": float(cost.parameters), "cost/gmacs": cost.gmacs} if cost else {}),
         **{f"cost/{timing.device}_{name}": float(value) for name, value in timed.items() if value is not None},
     }
 
@@ -294,7 +313,7 @@ def _costs(cost: Cost, timing: Timing) -> dict[str, float]:
 def _clips(result: Result) -> pd.DataFrame:
     """A table with one row per clip and protocol."""
     return pd.DataFrame(
-        {"clip": clip, "protocol": protocol, **one.metrics, "frames": one.frames, "lossless": one.lossless}
+        {"clip": as_text(clip), "protocol": protocol, **one.metrics, "frames": one.frames, "lossless": one.lossless}
         for protocol, means in result.protocols.items()
         for clip, one in means.clips.items()
     )

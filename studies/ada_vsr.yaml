@@ -2,8 +2,8 @@
 # Its protocols restore Vimeo-90K in other passes than those of the other papers, so give it a workspace of its own.
 
 corpora:
-  vimeo90k: {kind: vimeo90k, source: ../vimeo_septuplet}
-  vid4: {kind: vid4, source: ../Vid4}
+  vimeo90k: {kind: vimeo90k, source: datasets/vimeo_septuplet}
+  vid4: {kind: vid4, source: datasets/Vid4}
 
 degradations: [bi_x4_t2, aniso_x4_t2, bi_x4]
 

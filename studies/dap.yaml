@@ -1,9 +1,9 @@
 # DAP at paper size: online restoration (Fuoli et al., WACV 2023)
 
 corpora:
-  reds: {kind: reds, source: ../REDS, partition: reds4}
-  vimeo90k: {kind: vimeo90k, source: ../vimeo_septuplet}
-  udm10: {kind: udm10, source: ../UDM10}
+  reds: {kind: reds, source: datasets/REDS, partition: reds4}
+  vimeo90k: {kind: vimeo90k, source: datasets/vimeo_septuplet}
+  udm10: {kind: udm10, source: datasets/UDM10}
 
 degradations: [bi_x4, bd_x4]
 

@@ -1,9 +1,9 @@
 # DCGU at paper size: one network for all scales (Huang et al., AAAI 2024)
 
 corpora:
-  reds: {kind: reds, source: ../REDS, partition: reds4}
-  vimeo90k: {kind: vimeo90k, source: ../vimeo_septuplet}
-  vid4: {kind: vid4, source: ../Vid4}
+  reds: {kind: reds, source: datasets/REDS, partition: reds4}
+  vimeo90k: {kind: vimeo90k, source: datasets/vimeo_septuplet}
+  vid4: {kind: vid4, source: datasets/Vid4}
 
 degradations: [bi_x4, bi_x2, bi_x2_5, bi_x3, bi_x3_5, bi_x8, bi_x12]
 

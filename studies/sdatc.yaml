@@ -2,9 +2,9 @@
 # SDATC itself has no row, as it cannot start from Stable Diffusion's weights.
 
 corpora:
-  reds: {kind: reds, source: ../REDS, partition: reds4}
-  vid4: {kind: vid4, source: ../Vid4}
-  udm10: {kind: udm10, source: ../UDM10}
+  reds: {kind: reds, source: datasets/REDS, partition: reds4}
+  vid4: {kind: vid4, source: datasets/Vid4}
+  udm10: {kind: udm10, source: datasets/UDM10}
 
 degradations: [crf15_x4, crf25_x4, crf35_x4]
 

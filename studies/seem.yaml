@@ -1,9 +1,9 @@
 # SEEM at paper size: guidance by SAM's masks (Lu et al., 2023)
 
 corpora:
-  reds: {kind: reds, source: ../REDS, partition: reds4}
-  vimeo90k: {kind: vimeo90k, source: ../vimeo_septuplet}
-  vid4: {kind: vid4, source: ../Vid4}
+  reds: {kind: reds, source: datasets/REDS, partition: reds4}
+  vimeo90k: {kind: vimeo90k, source: datasets/vimeo_septuplet}
+  vid4: {kind: vid4, source: datasets/Vid4}
 
 degradations: [bi_x4]
 

@@ -2,7 +2,7 @@
 # STAR itself has no row, as its released denoiser restores nothing without its autoencoder and text encoder.
 
 corpora:
-  udm10: {kind: udm10, source: ../UDM10}
+  udm10: {kind: udm10, source: datasets/UDM10}
 
 degradations: [realworld_x4]
 

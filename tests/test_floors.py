@@ -16,7 +16,7 @@ LAYERS = (
     {"pipelines.digests", "pipelines.downloading", "pipelines.spreadsheets"},
     {"pipelines.params"},
     {"pipelines.clips", "pipelines.networks", "pipelines.results", "pipelines.weights", "pipelines.workspace"},
-    {"pipelines.degradations", "pipelines.priors"},
+    {"pipelines.datasets", "pipelines.degradations", "pipelines.external", "pipelines.priors"},
     {"pipelines.exporting", "pipelines.metrics", "pipelines.restoring"},
     {"pipelines.diagnosis", "pipelines.evaluation", "pipelines.monitoring"},
     {"pipelines.report", "pipelines.training"},

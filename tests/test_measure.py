@@ -71,7 +71,8 @@ def test_a_network_of_whole_clips(monkeypatch: pytest.MonkeyPatch, window: int, 
     assert network.passes[: WARM_UP["cpu"]] == [frames] * WARM_UP["cpu"] and timed == [frames] * 3
     assert found.frames == 3 * frames >= FRAMES["cpu"] and found.window == frames
     assert on_disk[0] == min(window, 30) and found.throughput > 0
-    assert found.seconds_per_frame <= found.seconds_p95 <= found.seconds_p99
+    assert found.seconds_p95 is None and found.seconds_p99 is None  # three passes are three samples
+    assert found.seconds_per_frame <= min(found.seconds_max, 1 / found.throughput)
     # The first frame of a pass waits for the others, then for the pass.
     assert found.delay_frames == frames - 1
     assert found.delay == pytest.approx((frames - 1) / 25 + frames * found.seconds_per_frame)
@@ -108,20 +109,22 @@ def test_the_delay_includes_the_frames_between(monkeypatch: pytest.MonkeyPatch) 
 
 def test_a_network_of_windows(monkeypatch: pytest.MonkeyPatch) -> None:
     network = Middle()
+    monkeypatch.setattr(measuring, "SECONDS", float("inf"))
     monkeypatch.setattr(measuring.networks, "load", lambda path: network)
     found = measure(Path("checkpoint"), clip(), Passes(window=100, overlap=10), "cpu")
-    assert set(network.passes) == {5} and found.frames == 30
-    assert len(network.passes) == 30 * (WARM_UP["cpu"] + 1 + 1)  # to warm up, from disk to disk, and timed
+    assert set(network.passes) == {5} and found.frames == 120
+    assert found.seconds_per_frame <= found.seconds_p95 <= found.seconds_p99 <= found.seconds_max
+    assert len(network.passes) == 30 * (WARM_UP["cpu"] + 1 + 4)  # to warm up, from disk to disk, and timed
     assert found.delay_frames == 2 and found.delay == pytest.approx(2 / 25 + found.seconds_per_frame)
 
 
-@pytest.mark.parametrize(("lookahead", "frames"), [(None, 14), (0, 7)])
-def test_a_network_that_sees_no_later_frames_is_timed_on_the_clip_as_it_is(lookahead: int | None, frames: int) -> None:
+@pytest.mark.parametrize(("lookahead", "frames"), [(None, [14]), (0, [1] * 7)])
+def test_a_network_that_sees_no_later_frames_is_timed_on_the_clip_as_it_is(lookahead: int | None, frames: list[int]) -> None:
     network = Whole()
     network.lookahead = lookahead
     for _, restored in prepare(network, clip(7), Passes(window=7, overlap=0, mirrored=True), "cpu")():
         restored()
-    assert network.passes == [frames]
+    assert network.passes == frames
 
 
 def test_a_network_with_priors_is_given_some(monkeypatch: pytest.MonkeyPatch) -> None:

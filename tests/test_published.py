@@ -27,6 +27,7 @@ COUNTS = {
         **{"Table I": 504, "Table II": 240, "Table III": 29, "Table IV": 20},
         **{"Table V": 20, "Table VI": 6, "Table VII": 28},
     },
+    "qbasicvsr": {"Table 1": 6},
 }
 """Figures per table, counted in the papers."""
 
@@ -34,7 +35,7 @@ COUNTS = {
 def test_every_table_is_there_whole() -> None:
     found = Counter((figure.source, figure.table) for figure in load())
     assert found == {(source, table): count for source, tables in COUNTS.items() for table, count in tables.items()}
-    assert len(load()) == 2037
+    assert len(load()) == 2043
     assert set(SOURCES) == set(COUNTS)
 
 

@@ -16,6 +16,7 @@ from pipelines.workspace import costs, creating, editing, studies
 
 RELEASED = choices.shipped()
 PAPERS = {"dcgu", "seem", "ada_vsr", "sdatc", "dap", "rdg", "star"}
+PRETRAINED = {"benchmark", "published"}
 
 
 @pytest.fixture
@@ -29,8 +30,8 @@ def root(initialised, tmp_path, monkeypatch):
 
 
 def test_there_is_a_study_for_every_suite_and_paper():
-    assert studies.shipped().keys() == {*RELEASED["suites"], *PAPERS, studies.STARTER, studies.SYSTEMS}
-    assert {name for name, study in studies.shipped().items() if not study.embedded} == PAPERS
+    assert studies.shipped().keys() == {*RELEASED["suites"], *PAPERS, *PRETRAINED, studies.STARTER, studies.SYSTEMS}
+    assert {name for name, study in studies.shipped().items() if not study.embedded} == PAPERS | PRETRAINED
 
 
 @pytest.mark.parametrize("name", studies.shipped())
@@ -46,7 +47,7 @@ def test_every_study_has_a_graph(root, name):
 def test_the_small_studies_are_the_released_params():
     merged = creating.params_of(RELEASED["suites"])
     tree = yaml.safe_load(merged.text)
-    assert not merged.kept and tree.pop("version") == params.VERSION
+    assert not merged.kept and tree.pop("version") == params.VERSION and tree.pop("externals") == {}
     for each in (tree, RELEASED, tree["tests"], RELEASED["tests"]):
         each["degradations"].sort()
     assert tree == {key: value for key, value in RELEASED.items() if key not in params.FILES}
@@ -141,7 +142,7 @@ def test_a_study_that_needs_footage_is_only_named(vsr, root):
 
 def test_the_list_says_needs_and_costs(vsr):
     shown = vsr("add", "--list", "seem", "starter").out
-    assert "17 stages; 1 training, 1,000 steps in all" in shown and "reds in ../REDS" in shown and "sam_vit_h" in shown
+    assert "18 stages; 1 training, 1,000 steps in all" in shown and "reds in datasets/REDS" in shown and "sam_vit_h" in shown
 
 
 @pytest.mark.parametrize(("version", "said"), [(4, "reads up to 3: upgrade vsr"), (1, "run `vsr migrate`"), ("x", "set it to 3")])

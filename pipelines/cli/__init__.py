@@ -34,6 +34,7 @@ def _run() -> None:
     from pipelines.cli.migrate import migrate
     from pipelines.cli.networks import card, export_network
     from pipelines.cli.project import clean, doctor, options, report, repro, sources, ui
+    from pipelines.cli.published import fetch, weights
     from pipelines.cli.restore import restore
     from pipelines.cli.scores import compare, score
     from pipelines.cli.workspace import add, init
@@ -48,6 +49,8 @@ def _run() -> None:
         init,
         add,
         migrate,
+        fetch,
+        weights,
         repro,
         report,
         submit,

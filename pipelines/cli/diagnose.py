@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -32,7 +33,8 @@ def diagnose(
         str | None,
         typer.Option(
             metavar="NAME",
-            help="Add a recipe that degrades clean footage in the same way, and a suite that compares the methods on it.",
+            help="Add a recipe that degrades clean footage in the same way, and a suite that compares the methods on it: pretrained "
+            "networks, which are downloaded, and the best of them fine-tuned.",
         ),
     ] = None,
     scale: Annotated[int, typer.Option(min=1, help="The factor by which the recipe reduces HR.")] = 4,
@@ -60,7 +62,21 @@ def diagnose(
 
         draw(picture, next(iter(found.values())))
     if recipe is not None:
-        typer.echo(recipes.add(params.workspace() / "params.yaml", recipe, list(found.values()), scale), err=True)
+        typer.echo(_add_recipe(recipe, list(found.values()), scale), err=True)
+
+
+def _add_recipe(name: str, found: list[Diagnosis], scale: int) -> str:
+    """Add a recipe with a suite of the pretrained networks; returns what to tell the user."""
+    from pipelines import params, results
+    from pipelines.diagnosis import recipe
+    from pipelines.diagnosis.candidates import candidates
+    from pipelines.report import pick as picking
+
+    root, known = params.workspace(), params.load()
+    cells, ranked = results.load(root / "results"), []
+    with suppress(VSRError):  # no result says which is best for the clip, and the candidates' note tells what counts instead
+        ranked = [one.method for one in picking.pick(found[0], known, cells, "psnr", "", scale).found[0].ranked]
+    return recipe.add(root / "params.yaml", name, found, scale, candidates(known, name, scale, ranked))
 
 
 def _check_picture(path: Path | None) -> None:
@@ -135,7 +151,7 @@ def pick(
     cells = results.load(params.workspace() / "results")
     if not cells:
         raise VSRError(
-            f"there are no results to pick a method from: run `make demo`, or `vsr diagnose {shlex.quote(str(clip))} --recipe mine` and `vsr repro --suite mine`."
+            f"there are no results to pick a method from: run `vsr diagnose {shlex.quote(str(clip))} --recipe mine` and `vsr repro --suite mine`."
         )
     opened = _opened([clip])
     if len(opened) > 1:

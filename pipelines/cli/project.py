@@ -49,6 +49,9 @@ def repro(
     jobs: Annotated[int, typer.Option("--jobs", "-j", min=1, help="Number of stages to run in parallel.")] = 1,
     dry: Annotated[bool, typer.Option("--dry", help="Only print what would run and the estimated time.")] = False,
     pull: Annotated[bool, typer.Option("--pull", help="Download results that the DVC remote already has.")] = False,
+    skip_missing: Annotated[
+        bool, typer.Option("--skip-missing", help="Name the weights and data sets that cannot be had, and run all the rest.")
+    ] = False,
 ) -> None:
     """Run all outdated stages, like `dvc repro` but in parallel on one Ray cluster, and print the best methods."""
     from pipelines import params, results
@@ -66,7 +69,7 @@ def repro(
     if suite:
         targets = _of_suites(loaded, suite, targets or [])
     ensure_repository(root)
-    if not reproduce(root, jobs, targets or (), suites, dry=dry, pull=pull):
+    if not reproduce(root, jobs, targets or (), suites, dry=dry, pull=pull, skip_missing=skip_missing):
         raise typer.Exit(1)
     if not dry and (not targets or {*targets} & {*loaded.tested, REPORT}):
         print()
@@ -90,7 +93,9 @@ def _of_suites(loaded: Params, suites: list[str], targets: list[str]) -> list[st
     return targets or list(methods)
 
 
-def report() -> None:
+def report(
+    latex: Annotated[str | None, typer.Option(metavar="SUITE", help="Only print the table of this suite, as LaTeX.")] = None,
+) -> None:
     """Write the report from the existing results, and print its tables and the best methods."""
     from rich.console import Console
 
@@ -98,17 +103,31 @@ def report() -> None:
     from pipelines.report import formats, page
 
     root, loaded = params.workspace(), params.load()
+    if latex is not None:
+        return _print_latex(loaded, root, latex)
     cells = page.publish(loaded, root)
     formats.show_tables(loaded, cells, Console())
     _show_answers(loaded, cells, root)
 
 
+def _print_latex(loaded: Params, root: Path, suite: str) -> None:
+    from pipelines import params, results
+    from pipelines.report import latex, tables
+
+    params.entry("suite", loaded.suites, suite)
+    table = tables.suite(loaded, suite, results.load(root / "results"))
+    if not table.shown:
+        raise VSRError(f"the suite {suite} has no results: run `vsr repro --suite {suite}`.")
+    print(latex.latex(table), end="")
+
+
 def _show_answers(loaded: Params, cells: list[Cell], root: Path) -> None:
-    """Print the best methods and the path of the report."""
+    """Print the verdicts on published figures, the best methods and the path of the report."""
     from rich.console import Console
 
     from pipelines.report import formats
 
+    formats.show_verdicts(loaded, cells, Console())
     formats.show_answers(loaded, cells, Console())
     print(f"\nReport:  {os.path.relpath(root / 'report' / 'index.html')} (open it in a browser)")
 

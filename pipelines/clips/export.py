@@ -18,7 +18,14 @@ from pipelines.errors import VSRError, unknown
 Frames = Iterable[np.ndarray]
 
 
-def export(store: Store, clips: Sequence[str], out: Path, as_video: bool, counted: Callable[[Frames], Frames] = iter) -> None:
+def export(
+    store: Store,
+    clips: Sequence[str],
+    out: Path,
+    as_video: bool,
+    counted: Callable[[Frames], Frames] = iter,
+    lossless: bool = False,
+) -> None:
     """Write clips as `<out>/<clip>/<frame>.png` or `<out>/<clip>.mp4`. `out` appears only when it is complete.
 
     Args:
@@ -27,6 +34,7 @@ def export(store: Store, clips: Sequence[str], out: Path, as_video: bool, counte
         out: a new folder.
         as_video: write videos instead of PNG files.
         counted: wraps the frames of each clip, e.g. to show progress.
+        lossless: write videos as `<clip>.mkv` in FFV1, which keeps every pixel.
 
     Raises:
         VSRError: `out` exists or cannot be written, the store lacks a clip, or see `video.encode`.
@@ -40,17 +48,20 @@ def export(store: Store, clips: Sequence[str], out: Path, as_video: bool, counte
         with atomic_folder(out) as folder:
             for clip in clips:
                 frames = counted(store.frames(clip))
-                if as_video:
-                    video.encode(frames, folder / f"{_file_name(clip)}.mp4", store.clips[clip].attributes.fps)
+                if as_video or lossless:
+                    path = folder / f"{exported_name(clip)}.{'mkv' if lossless else 'mp4'}"
+                    video.encode(
+                        frames, path, store.clips[clip].attributes.fps, video.coding(path, codec="ffv1" if lossless else None)
+                    )
                 else:
-                    _write(folder / _file_name(clip), frames)
+                    _write(folder / exported_name(clip), frames)
     except OSError as error:
         raise VSRError(
             f"{out} cannot be written ({error.strerror or error}): free some space or choose another place."
         ) from error
 
 
-def _file_name(clip: str) -> str:
+def exported_name(clip: str) -> str:
     """A file name for any clip name, neither hidden nor outside the folder."""
     name = re.sub(r"[^\w ().~-]", lambda found: urllib.parse.quote(found[0], safe=""), clip)
     return shorten("%2E" + name[1:] if name.startswith(".") else name, clip)

@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import numpy as np
 
-from pipelines.clips.store import Clip
+from pipelines.clips.store import Clip, Store
 from pipelines.errors import VSRError
+from pipelines.params import GIVEN
 
 Size = tuple[int, int]
 """(height, width) in pixels."""
@@ -18,10 +19,22 @@ Size = tuple[int, int]
 TRUTH = "truth"
 """A parameter of clips, false for footage without ground truth."""
 
+PART = "part"
+"""A parameter of restored clips: the `first` frame and the `top` and `left` pixel of the ground truth that they show, if not all."""
+
 
 def has_truth(clip: Clip) -> bool:
     """Whether a clip has ground truth or is some."""
     return bool(clip.attributes.parameters.get(TRUTH, True))
+
+
+def untestable(hr: Store, lr: Store, degradation: str) -> str | None:
+    """Why no method can be tested on a pair, as part of a sentence; None if one can."""
+    if not lr.clips:
+        return f"the corpus has no {degradation} LR clips"
+    if degradation != GIVEN and not has_truth(next(iter(hr.clips.values()))):
+        return f"the corpus has no ground truth, so it is tested only under `{GIVEN}`"
+    return None
 
 
 def size(clip: Clip) -> Size:

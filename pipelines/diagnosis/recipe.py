@@ -13,6 +13,7 @@ import yaml
 
 from pipelines import params
 from pipelines.degradations.draw import scale_of, time_scale_of
+from pipelines.diagnosis.candidates import Candidates
 from pipelines.diagnosis.diagnose import Diagnosis
 from pipelines.diagnosis.halos import SHARPENED
 from pipelines.diagnosis.words import ENLARGED
@@ -136,7 +137,7 @@ def check_new(path: Path, name: str, scale: int) -> tuple[params.Params, list[st
     return known, methods
 
 
-def add(path: Path, name: str, found: Sequence[Diagnosis], scale: int) -> str:
+def add(path: Path, name: str, found: Sequence[Diagnosis], scale: int, pretrained: Candidates | None = None) -> str:
     """Add the recipe to the file of recipes, and to params.yaml as a degradation in use, a tested one, and a suite.
 
     Comments and order stay. If an error is raised, nothing has changed.
@@ -146,6 +147,7 @@ def add(path: Path, name: str, found: Sequence[Diagnosis], scale: int) -> str:
         name: the name of the recipe and of the suite.
         found: the diagnoses.
         scale: the size of HR over that of LR.
+        pretrained: further methods for the suite.
 
     Returns:
         A message that says what was done and what to run next.
@@ -154,19 +156,29 @@ def add(path: Path, name: str, found: Sequence[Diagnosis], scale: int) -> str:
         VSRError: see `check_new`.
     """
     known, methods = check_new(path, name, scale)
+    pretrained = pretrained or Candidates()
+    methods = list(dict.fromkeys([*methods, *pretrained.methods]))
     made, left = steps(found, scale)
-    corpora = list(known.tests.corpora)
+    corpora = [corpus for corpus in known.tests.corpora if not isinstance(known.corpora[corpus], params.Unpaired)]
     recipes = path.parent / params.FILES["recipes"]
     text = recipes.read_text(encoding="utf-8").rstrip("\n")
     sources = ", ".join(one.name for one in found)
     text += f"\n{name}:  # diagnosed from {sources}\n" + "".join(f"  - {editing.flow(step)}\n" for step in made)
-    changed = {params.FILES["recipes"]: text, Path(path.name): _with_suite(path, name, methods, corpora, found)}
+    extended = _with_suite(path, name, methods, corpora, found)
+    for place, entries in pretrained.entries.items():
+        for key, entry in entries.items():
+            extended = editing.with_entry(extended, (place,), f"{key}: {editing.flow(entry)}")
+    changed = {params.FILES["recipes"]: text, Path(path.name): extended}
     editing.save(path.parent, changed)  # recipes first: an unused one changes nothing
     trained = [method for method in methods if (path.parent / "data" / "trained" / method).is_dir()]
     command = f"vsr repro --suite {name}"
     said = [f"Added the recipe {name} to {recipes}, and a suite of that name to {path}."]
     said += [f"{note[0].upper()}{note[1:]}." for note in left]
-    said += [f"To compare the {len(trained)} trained methods on it: {command} {' '.join(trained)}"] if trained else []
+    said += pretrained.notes
+    if pretrained.methods and pretrained.methods != methods:
+        said.append(f"To compare the pretrained networks on it: {command} {' '.join(pretrained.methods)}")
+    elif trained and not pretrained.methods:
+        said.append(f"To compare the {len(trained)} trained methods on it: {command} {' '.join(trained)}")
     said += [f"To train and compare all {len(methods)} methods: {command}"]
     return "\n".join(said)
 
@@ -184,7 +196,8 @@ def _methods(known: params.Params, scale: int) -> list[str]:
         for degradation in suite.degradations:
             if reduces(known, degradation, scale):
                 there |= set(suite.methods)
-    return [method for method in known.tested if method in there]
+    commands = {name for name, external in known.externals.items() if external.command and not external.degradation}
+    return [method for method in known.tested if method in there and (method not in known.externals or method in commands)]
 
 
 def _with_suite(path: Path, name: str, methods: list[str], corpora: list[str], found: Sequence[Diagnosis]) -> str:

@@ -16,7 +16,7 @@ import numpy as np
 from pipelines import metrics
 from pipelines.errors import VSRError, unknown
 from pipelines.metrics import luma
-from pipelines.params import Params
+from pipelines.params import Params, Unpaired
 
 Motion = Literal["slow", "medium", "fast"]
 MOTIONS: tuple[Motion, ...] = get_args(Motion)
@@ -179,8 +179,9 @@ def check(params: Params) -> None:
     for corpus, test in params.tests.corpora.items():
         with _prefixed(f"tests.corpora.{corpus}"):
             check_mirrored([get(name) for name in test.protocols], test.passes.mirrored, f"tests.corpora.{corpus}")
-            for name in test.metrics:
-                metrics.get(name)
+            blind = [name for name in test.metrics if not metrics.get(name).reference and not metrics.get(name).degraded]
+            if isinstance(params.corpora[corpus], Unpaired) and not blind:
+                raise VSRError("the corpus has no ground truth: add a metric that needs none, such as niqe.")
     for key, suite in params.suites.items():
         with _prefixed(f"suites.{key}"):
             for name in suite.metrics:

@@ -88,6 +88,7 @@ from pipelines.params.methods import (
     Training,
 )
 from pipelines.params.priors import Dis, Felzenszwalb, FlowModel, FramesPrior, MaskModel, Prior, Raft, Sam
+from pipelines.params.splits import splits
 
 T = TypeVar("T")
 

@@ -12,10 +12,12 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from pipelines.params import Params
+from pipelines import metrics
+from pipelines.params import Params, Unpaired
 from pipelines.report import facts, tables
 from pipelines.report.overview import difference
 from pipelines.report.statistics import LEVEL, Difference, Spread, spread
+from pipelines.report.statistics import replicates as replicates_of
 from pipelines.report.tables import Heading, Pair
 from pipelines.results import Cell, Scores
 
@@ -135,6 +137,25 @@ def _one_per_method(
 
 def _from(other: Scores | None, scores: Scores, metric: Heading) -> Difference | None:
     return None if other is None or other is scores else difference(scores, other, metric)
+
+
+def by_metric(params: Params, cells: Sequence[Cell]) -> list[list[Answer]]:
+    """The answers on all tested pairs, grouped by metric: PSNR, or where a pair has no ground truth, the first that needs none."""
+    pairs: dict[str, list[Pair]] = {"psnr": []}
+    for pair in tables.tested_pairs(params):
+        blind = [name for name in params.tests.corpora[pair.corpus].metrics if not metrics.get(name).reference]
+        pairs.setdefault(blind[0] if blind and isinstance(params.corpora[pair.corpus], Unpaired) else "psnr", []).append(pair)
+    methods, repeated = list(params.tested), replicates_of(params)
+    return [
+        found for metric, some in pairs.items() if methods and (found := answers(some, methods, cells, metric, None, repeated))
+    ]
+
+
+def caveat(found: Iterable[Answer]) -> str:
+    """The first line of answers whose best method or runner-up is one of the small networks; empty for others."""
+    if not any((one.cell.profile or "").startswith("small") for each in found for one in (each.best, each.second)):
+        return ""
+    return "This answer rests on small networks that were trained for minutes; `make benchmark` compares pretrained ones."
 
 
 def sentence(found: Sequence[Answer]) -> str:

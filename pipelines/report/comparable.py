@@ -46,7 +46,7 @@ def comparable(cell: Cell, methods: Methods, protocol: str | None = None) -> tup
     if not cell.applicable:
         return False, f"not evaluated: {cell.reason}"
     protocol = protocol or cell.lead_protocol or ""
-    reasons = [*_of_the_network(cell, methods), *(reason for why in _DIFFERENCES for reason in why(cell, protocol))]
+    reasons = [*_of_the_network(cell, methods), *other_setting(cell, protocol)]
     if reasons:
         return False, "; ".join(reasons)
     trained = _trained_on(cell)
@@ -56,6 +56,11 @@ def comparable(cell: Cell, methods: Methods, protocol: str | None = None) -> tup
     made = f"{made}, trained on {trained.replace('/', ' under ')}" if trained else "closed form"
     convention = _convention(cell.degradation)
     return True, "; ".join(filter(None, (made, convention.caveat if convention else "")))
+
+
+def other_setting(cell: Cell, protocol: str) -> list[str]:
+    """How the test set, degradation and protocol of a result differ from those of published figures."""
+    return [reason for why in _DIFFERENCES for reason in why(cell, protocol)]
 
 
 def _of_the_test_set(cell: Cell, protocol: str) -> list[str]:

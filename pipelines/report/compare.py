@@ -20,6 +20,7 @@ from pipelines.report.facts import significant
 from pipelines.report.overview import difference
 from pipelines.report.statistics import Difference, Spread
 from pipelines.results import Cell, Scores
+from pipelines.spreadsheets import as_text
 
 
 @dataclass(frozen=True)
@@ -205,7 +206,7 @@ def as_csv(compared: Iterable[Comparison]) -> str:
     text = io.StringIO()
     writer = csv.DictWriter(text, COLUMNS, lineterminator="\n")
     writer.writeheader()
-    writer.writerows(records(compared))
+    writer.writerows({column: as_text(value) for column, value in row.items()} for row in records(compared))
     return text.getvalue()
 
 

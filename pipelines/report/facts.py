@@ -36,7 +36,8 @@ class CostRow:
 
     method: str
     corpus: str
-    cost: Cost
+    cost: Cost | None
+    """None for another tool."""
     timing: Timing
 
 
@@ -87,11 +88,11 @@ def costs(methods: Sequence[str], cells: Sequence[Cell]) -> list[CostRow]:
     """One row per method and corpus on whose frames the method was measured."""
     folders = {(cell.method, cell.corpus): cell.folder.with_name(MEASURED) for cell in cells if cell.applicable}
     measured = [(method, corpus, *read_measured(folder)) for (method, corpus), folder in folders.items()]
-    rows = [CostRow(method, corpus, cost, timing) for method, corpus, cost, timing in measured if cost and timing]
+    rows = [CostRow(method, corpus, cost, timing) for method, corpus, cost, timing in measured if timing]
     # Results of version 1 have no such folder, but each its own measurement.
     own = {(cell.method, cell.corpus, cell.lr): cell for cell in cells if cell.timing and cell.timing.frames is None}
     rows += [CostRow(cell.method, cell.corpus, cell.cost, cell.timing) for cell in own.values() if cell.cost and cell.timing]
-    return sorted(rows, key=lambda row: (methods.index(row.method), row.cost.lr))
+    return sorted(rows, key=lambda row: (methods.index(row.method), row.timing.lr))
 
 
 RATES = (60, 30, 24)
@@ -100,13 +101,15 @@ RATES = (60, 30, 24)
 
 def real_time(rows: Sequence[CostRow]) -> list[str]:
     """Which methods run in real time: a sentence for each machine and LR frame size. A method holds a frame rate if 99 of 100
-    frames are restored before the next one arrives, in the slowest measurement if there are several."""
+    frames are restored before the next one arrives, in the slowest measurement if there are several. Where too few calls were timed
+    for that percentile, the slowest one counts."""
     measured: dict[tuple[str, tuple[int, int]], dict[str, float]] = {}
     for row in rows:
-        if row.timing.seconds_p99 is None:
+        seconds = row.timing.seconds_p99 or row.timing.seconds_max
+        if seconds is None:
             continue
-        slowest = measured.setdefault((row.timing.place, row.cost.lr), {})
-        slowest[row.method] = max(row.timing.seconds_p99, slowest.get(row.method, 0))
+        slowest = measured.setdefault((row.timing.place, row.timing.lr), {})
+        slowest[row.method] = max(seconds, slowest.get(row.method, 0))
     said = []
     for (place, (height, width)), slowest in measured.items():
         parts = []

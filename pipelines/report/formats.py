@@ -12,9 +12,8 @@ from rich.table import Table as RichTable
 from rich.text import Text
 
 from pipelines.params import Params
-from pipelines.report import answer, footage
-from pipelines.report.statistics import replicates
-from pipelines.report.tables import Entry, Place, Row, Table, named, suite, tested_pairs
+from pipelines.report import answer, footage, verdicts
+from pipelines.report.tables import Entry, Place, Row, Table, named, suite
 from pipelines.results import Cell
 
 
@@ -165,13 +164,28 @@ def show_tables(params: Params, cells: Sequence[Cell], console: Console) -> None
             console.print()
 
 
+def show_verdicts(params: Params, cells: Sequence[Cell], console: Console) -> None:
+    """Print how many published figures are reproduced, and the verdict on each; nothing if there is none."""
+    if found := verdicts.of_results(params, cells):
+        drawn = RichTable(box=None, padding=(0, 2, 0, 0), pad_edge=False, show_header=False)
+        for _ in range(4):
+            drawn.add_column(no_wrap=len(drawn.columns) < 3)
+        for one in found:
+            method, pair, metric, measured, published, verdict, _ = one.cells()
+            drawn.add_row(*map(Text, (method, pair, f"{metric} {measured}, published {published}", verdict)))
+        console.print(Text(verdicts.count(found), style="bold"), drawn, "")
+
+
 def show_answers(params: Params, cells: Sequence[Cell], console: Console) -> None:
     """Print the best methods, for your own footage too, fitted to the width of the console."""
-    for one in footage.answers(params, cells):
+    own, groups = footage.answers(params, cells), answer.by_metric(params, cells)
+    if line := answer.caveat([*(one.found for one in own), *(one for found in groups for one in found)]):
+        console.print(Text(line, style="bold"))
+    for one in own:
         console.print(footage.terminal(one, console.width))
         console.print()
-    found = answer.answers(tested_pairs(params), list(params.tested), cells, replicates=replicates(params))
-    console.print(answer.terminal(found, console.width))
-    console.print()
+    for found in groups or [[]]:
+        console.print(answer.terminal(found, console.width))
+        console.print()
     if line := answer.missing(params, cells):
         console.print(line, markup=False, highlight=False)

@@ -12,16 +12,24 @@ def markdown(content: Mapping[str, Any]) -> str:
     """The report in Markdown, from what the page shows by name."""
     text, grid = formats.escape, formats.grid
     parts = ["# Video super-resolution report\n", content["about"] + "\n"]
-    parts += [text(line) + "\n" for line in (content["sentence"], content["unrun"]) if line]
+    lead = (content["caveat"], content["sentence"], content["verdicts"] and content["verdict_count"], content["unrun"])
+    parts += [text(line) + "\n" for line in lead if line]
     parts += [_footage(one) for one in content["footage"]]
     for found in content["suites"]:
+        if not found.shown:
+            parts += [f"## {text(found.title)}\n", f"No method of this table was run: {text(found.absent)}.\n"]
+            continue
         parts += [
             f"## {text(found.title)}\n",
             formats.markdown(found),
             "Means over the clips. The best value is **bold**, the second-best <ins>underlined</ins>."
             + (" The published figure is below a value: = in the same setting, ≠ in another.\n" if found.published else "\n"),
         ]
-    parts += ["## Cost\n", _costs(content["costs"]), *(text(said) + "\n" for said in content["real_time"])]
+    if content["verdicts"]:
+        judged = [list(map(text, one.cells())) for one in content["verdicts"]]
+        parts += ["## Published figures\n", content["tolerance"] + "\n", grid(content["verdict_columns"], judged)]
+    if content["costs"]:
+        parts += ["## Cost\n", _costs(content["costs"]), *(text(said) + "\n" for said in content["real_time"])]
     if content["priors"]:
         parts.append("## Priors\n")
         for prior in content["priors"]:
@@ -35,10 +43,9 @@ def markdown(content: Mapping[str, Any]) -> str:
             used = f"; used by {', '.join(map(text, start.experiments))}" if start.experiments else ""
             parts.append(f"- {text(start.name)} ({text(start.network)}): {text(start.origin)}{used}")
         parts[-1] += "\n"
-    parts += [
-        "## What was run\n",
-        grid(["degradation", "steps"], [[text(name), text(steps)] for name, steps in content["recipes"].items()]),
-    ]
+    parts.append("## What was run\n")
+    if content["recipes"]:
+        parts.append(grid(["degradation", "steps"], [[text(name), text(steps)] for name, steps in content["recipes"].items()]))
     if content["trained"]:
         rows = [
             [text(one.name), text(one.method), text(one.pair), text(one.start), text(one.recipe)] for one in content["trained"]
@@ -64,10 +71,10 @@ def _costs(found: Sequence[facts.CostRow]) -> str:
     rows = [
         [
             text(row.method),
-            f"{row.cost.lr[1]} × {row.cost.lr[0]}",
-            f"{row.cost.parameters:,}",
-            facts.human(row.cost.gmacs),
-            facts.human(row.cost.gmacs_without_deform),
+            f"{row.timing.lr[1]} × {row.timing.lr[0]}",
+            f"{row.cost.parameters:,}" if row.cost else "–",
+            facts.human(row.cost.gmacs if row.cost else None),
+            facts.human(row.cost.gmacs_without_deform if row.cost else None),
             facts.duration(row.timing.seconds_per_frame),
             facts.human(row.timing.throughput),
             facts.duration(row.timing.delay),

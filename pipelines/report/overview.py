@@ -13,6 +13,7 @@ from pipelines.report import tables
 from pipelines.report.statistics import Difference, Spread, over_seeds, paired
 from pipelines.report.tables import Group, Heading, Pair, Place, Row
 from pipelines.results import Cell, Scores
+from pipelines.spreadsheets import as_text
 
 
 @dataclass(frozen=True)
@@ -92,7 +93,7 @@ COLUMNS = [
     "value",
     "missing",
 ]
-COLUMNS += ["reference", "difference", "low", "high", "published", "comparable", "notes"]
+COLUMNS += ["reference", "difference", "low", "high", "published", "comparable", "notes", "verdict"]
 
 
 def long(params: Params, pairs: Iterable[Pair], methods: Sequence[str], cells: Sequence[Cell]) -> pd.DataFrame:
@@ -100,7 +101,7 @@ def long(params: Params, pairs: Iterable[Pair], methods: Sequence[str], cells: S
 
     `missing` says why there is no value. A method that does not apply to a pair has one row. Rows of means also have the
     `difference` from the method `reference` with the ends of its interval, and the `published` figure with whether it is
-    comparable. Costs are listed as metrics without a protocol.
+    comparable and its `verdict`. Costs are listed as metrics without a protocol.
     """
     rows = [row for pair in pairs for row in _rows(params, pair, methods, cells)]
     numbers = ["value", "difference", "low", "high", "published"]
@@ -110,8 +111,10 @@ def long(params: Params, pairs: Iterable[Pair], methods: Sequence[str], cells: S
 
 
 def csv(params: Params, pairs: Iterable[Pair], methods: Sequence[str], cells: Sequence[Cell]) -> str:
-    """`long` as CSV with full precision."""
-    return long(params, pairs, methods, cells).to_csv(index=False, lineterminator="\n")
+    """`long` as CSV with full precision. No name in it is a formula."""
+    table = long(params, pairs, methods, cells)
+    texts = {column: table[column].map(as_text) for column in ("clip", "missing", "notes")}
+    return table.assign(**texts).to_csv(index=False, lineterminator="\n")
 
 
 def _rows(params: Params, pair: Pair, methods: Sequence[str], cells: Sequence[Cell]) -> Iterator[dict[str, Any]]:
@@ -138,6 +141,7 @@ def _rows(params: Params, pair: Pair, methods: Sequence[str], cells: Sequence[Ce
                     mean |= {"low": entry.difference.low, "high": entry.difference.high}
                 if beside := tables.beside(params, cell, table.pair.protocol, entry, []):
                     mean |= {"published": beside.value, "comparable": "yes" if beside.comparable else "no"}
+                    mean["verdict"] = beside.verdict
                 yield mean
                 for clip, one in sorted(scores.clips.items()):
                     if entry.metric.name in one.metrics:

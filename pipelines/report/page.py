@@ -27,7 +27,9 @@ from pipelines.report import (
     pictures,
     statistics,
     tables,
+    verdicts,
 )
+from pipelines.report.latex import latex
 from pipelines.report.markdown import markdown
 from pipelines.report.versions import versions
 from pipelines.results import Cell, load
@@ -80,7 +82,7 @@ class Shown:
 
 
 def write(params: Params, results: Iterable[Cell], out: Path, versions: dict[str, str]) -> None:
-    """Write index.html, report.md, results.csv and the files for DVC into `out`, from the results that params.yaml names.
+    """Write index.html, report.md, results.csv, `latex/<suite>.tex` and the files for DVC into `out`, from the results that params.yaml names.
 
     Missing results and results that do not apply are shown as such. Results that params.yaml no longer names are ignored.
     The same inputs give the same bytes.
@@ -112,6 +114,9 @@ def write(params: Params, results: Iterable[Cell], out: Path, versions: dict[str
     _write(out / "index.html", page)
     _write(out / "report.md", markdown(content))
     _write(out / "results.csv", overview.csv(params, tables.tested_pairs(params), methods, cells))
+    for table in filter(lambda table: table.shown, content["suites"]):
+        (out / "latex").mkdir(exist_ok=True)
+        _write(out / "latex" / f"{table.key}.tex", latex(table))
     dvc_metrics.write(cells, params, out / "dvc")
 
 
@@ -122,7 +127,7 @@ def _content(params: Params, methods: Sequence[str], cells: Sequence[Cell], vers
         (pair, [cell for cell in cells if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation) and cell.applicable])
         for pair in pairs
     ]
-    found = answer.answers(pairs, methods, cells, replicates=statistics.replicates(params))
+    found, judged = next(iter(answer.by_metric(params, cells)), []), verdicts.of_results(params, cells)
     costly, costs = _costly(tested, styles), facts.costs(methods, cells)
     return {
         "about": answer.QUESTION,
@@ -131,6 +136,11 @@ def _content(params: Params, methods: Sequence[str], cells: Sequence[Cell], vers
         "distance": footage.DISTANCE,
         "answers": found,
         "sentence": answer.sentence(found) if found else "",
+        "caveat": answer.caveat(found),
+        "verdicts": judged,
+        "verdict_count": verdicts.count(judged),
+        "verdict_columns": verdicts.COLUMNS,
+        "tolerance": verdicts.TOLERANCE,
         "briefly": answer.briefly,
         "gained": answer.gained,
         "highlight": _highlight(found, cells),

@@ -47,7 +47,7 @@ class Pick:
             answer.sentence(self.found),
             f"To be sure, run: {self.command}",
         ]
-        return "\n".join(lines)
+        return "\n".join(filter(None, [answer.caveat(self.found), *lines]))
 
     def as_json(self) -> dict[str, Any]:
         one = self.found[0]
@@ -64,6 +64,7 @@ class Pick:
             "not_told_apart": list(one.level),
             "seconds_per_frame": timing.seconds_per_frame if timing else None,
             "sure": self.command,
+            "small_networks": bool(answer.caveat(self.found)),
         }
 
 
@@ -97,9 +98,11 @@ def pick(one: Diagnosis, params: Params, cells: Sequence[Cell], metric: str, cli
             options.append((here.distance(there), pair.degradation, there, tuple(found)))
     if not options:
         raise VSRError(
-            f"no tested degradation of scale {scale} has results of two methods by {metric}: run `make demo`, or `vsr repro`."
+            f"no tested degradation of scale {scale} has results of two methods by {metric}: run `make benchmark` or `vsr repro`."
         )
-    distance, degradation, there, best = min(options, key=lambda option: option[:2])
+    # A degradation on which only small networks were compared counts only if there is no other.
+    real = [option for option in options if any(one.cell.weights for one in option[3][0].ranked)]
+    distance, degradation, there, best = min(real or options, key=lambda option: option[:2])
     name = next(name for number in itertools.count() if (name := f"mine{number or ''}") not in params.recipes)
     command = f"vsr diagnose {shlex.quote(clip)} --recipe {name} --scale {scale} && vsr repro --suite {name}"
     return Pick(one.name, here, degradation, there, distance, best, command)

@@ -147,7 +147,8 @@ def few(names: Sequence[str], count: int = CLIPS) -> list[str]:
 def _viewer(pair: Pair, clip: str, samples: Mapping[Path, Cell], room: int, filmed: bool) -> tuple[Viewer, int]:
     """The viewer of a clip, with videos if `filmed`, and the bytes of `room` that are left for further videos."""
     folders, cells = list(samples), list(samples.values())
-    truth = read(folders[0] / "truth.png")
+    known = (folders[0] / "truth.png").exists() or any(name in cells[0].lead.metrics for name in ("psnr", "ssim"))
+    truth = read(folders[0] / ("truth.png" if known else "bicubic.png"))  # footage without ground truth has none
     frames: list[tuple[str, Picture, float | None]] = []
     for folder, cell in samples.items():
         scores = cell.protocols.get(pair.protocol)
@@ -160,7 +161,7 @@ def _viewer(pair: Pair, clip: str, samples: Mapping[Path, Cell], room: int, film
     top, left = busiest_window([truth, *(picture for _, picture, _ in frames)], side)
     rows, columns = around(top, side, height, REGION[0]), around(left, side, width, REGION[1])
     lr = enlarge(read(folders[0] / "lr.png"), height, width)
-    frames = [("LR", lr, None), *frames, ("truth", truth, None)]
+    frames = [("LR", lr, None), *frames, *[("truth", truth, None)] * known]
     videos, without = [], []
     for folder, cell in samples.items():
         if filmed and (folder / "clip.mp4").is_file():

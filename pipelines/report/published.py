@@ -1,7 +1,7 @@
 """Published figures, each with its paper, setting and doubts.
 
 `published.csv` has every figure from the tables of seven papers as printed, one per line, including known misprints, which are
-marked. The report shows figures beside measured values; `comparable` says whether the two have the same setting.
+marked, and the figures of bicubic interpolation that they lack. The report shows figures beside measured values; `comparable` says whether the two have the same setting.
 """
 
 from __future__ import annotations

@@ -84,6 +84,12 @@ SOURCES: Mapping[str, Source] = {
             "Among generative methods it has the best PSNR or SSIM in 2 of 18 cells.",
         ),
     ),
+    "qbasicvsr": Source(
+        "Zhang et al., QBasicVSR",
+        "Zhenwei Zhang, Fanhua Shang, Hongying Liu, Liang Wan, Wei Feng and Yanming Hui. QBasicVSR: Temporal Awareness Adaptation "
+        "Quantization for Video Super-Resolution.",
+        ("Only the figures of bicubic interpolation that the other papers lack are kept here.",),
+    ),
 }
 
 

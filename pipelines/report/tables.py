@@ -8,8 +8,9 @@ from typing import Literal
 
 from pipelines import metrics as registry
 from pipelines.params import Params
-from pipelines.report import published
-from pipelines.report.comparable import comparable, other_prior, other_profile
+from pipelines.report import verdicts
+from pipelines.report.comparable import other_prior, other_profile
+from pipelines.report.figures import UNITS as UNITS
 from pipelines.report.statistics import Difference
 from pipelines.results import Cell, ClipScores, Scores
 
@@ -72,6 +73,7 @@ class Beside:
     difference: float | None
     comparable: bool
     notes: tuple[int, ...] = ()
+    verdict: verdicts.Kind = "not comparable"
 
     @property
     def sign(self) -> str:
@@ -106,13 +108,15 @@ class Place:
 
 @dataclass(frozen=True)
 class Row:
-    """A method or clip with its values. `notes` are footnotes on the whole row, and `tag` is a warning shown beside the name."""
+    """A method or clip with its values. `notes` are footnotes on the whole row, and `tag` is a warning shown beside the name.
+    A `partial` row was scored on a part of the frames."""
 
     name: str
     detail: str
     places: tuple[Place, ...]
     notes: tuple[int, ...] = ()
     tag: str = ""
+    partial: bool = False
 
 
 @dataclass(frozen=True)
@@ -269,7 +273,9 @@ def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
             entries = explained(ranked[place][index], scores, notes)
             entries = tuple(replace(entry, published=beside(params, cell, pair.protocol, entry, notes)) for entry in entries)
             places.append(Place(entries, None, footnotes(own, notes)))
-        rows.append(Row(method, _trained_on(found), tuple(places), common, deviations(params, found)))
+        partial = any(cell.partial for cell in found if cell)
+        tag = "scored on a part of the frames" if partial else deviations(params, found)
+        rows.append(Row(method, _trained_on(found), tuple(places), common, tag, partial))
     return Table(key, chosen.title, metrics, pairs, tuple(rows), tuple(notes))
 
 
@@ -328,29 +334,17 @@ def _why_skipped(metric: Heading, scores: Scores) -> str:
     return f"{metric.label} was skipped: {reason}" if reason else f"{metric.label} was not computed"
 
 
-UNITS = {"1e-3": "10⁻³"}  # as published, and as the registry has it
-
-
 def beside(params: Params, cell: Cell, protocol: str, entry: Entry, notes: list[str]) -> Beside | None:
     """The first published figure for a value. A footnote names its source and any other figures."""
-    if entry.value is None:
+    verdict = None if entry.value is None else verdicts.judge(params, cell, protocol, entry.metric.name)
+    if verdict is None:
         return None
-    figures = published.beside(cell.network, cell.corpus, cell.degradation, protocol, entry.metric.name)
-    figures = [figure for figure in figures if UNITS.get(figure.unit, figure.unit) == entry.metric.unit]
-    if not figures:
-        return None
-    like, why = comparable(cell, params.methods, protocol)
-    first, *others = figures
-    said = [f"published in {first.where} ({first.setting})", first.note, first.doubt]
-    said += [f"also {other.text} in {other.where}" for other in others]
-    said.append(f"{'comparable' if like else 'not comparable'}: {why}")
-    return Beside(
-        first.text,
-        first.value,
-        None if first.misprint else entry.value - first.value,
-        like and not first.misprint,
-        footnotes(["; ".join(filter(None, said))], notes),
-    )
+    figure, like = verdict.figure, verdict.kind != "not comparable"
+    said = [f"published in {figure.where} ({figure.setting})", *figure.remarks]
+    said += [f"also {other.text} in {other.where}" for other in verdict.others]
+    said.append(f"comparable: {verdict.why}" if like else str(verdict))
+    difference = None if figure.misprint else verdict.difference
+    return Beside(figure.text, figure.value, difference, like, footnotes(["; ".join(filter(None, said))], notes), verdict.kind)
 
 
 def _lossless(score: Scores) -> list[str]:

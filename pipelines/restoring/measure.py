@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import gc
+import math
 import platform
 import re
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -20,12 +22,13 @@ from torch import Tensor
 from models import Network
 from models.parts.resize import imresize_to
 from pipelines import networks
+from pipelines.clips import fit
 from pipelines.clips.levels import to_frame, to_tensor
-from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
+from pipelines.clips.store import Clip, ClipAttributes, ClipWriter, Store, assemble
 from pipelines.params import Adaptation, Passes
 from pipelines.priors import kinds
 from pipelines.restoring.adapting import adaptation_range, adapted
-from pipelines.restoring.restore import Runner, can_mirror, neighbours, restore
+from pipelines.restoring.restore import OnlineRunner, Runner, can_mirror, neighbours, restore, runner, uses_other_frames
 from pipelines.restoring.speed import PLAIN, accelerate, load_native
 from pipelines.results import Timing
 
@@ -36,7 +39,10 @@ FRAMES = {"cpu": 30, "cuda": 100}
 """Minimum number of timed frames."""
 
 PASSES, SECONDS = 3, 20.0
-"""Networks that restore a whole pass at once are timed for `PASSES` passes; none begins after `SECONDS`."""
+"""The clip is restored `PASSES` times, and more often for the samples of a percentile; no round begins after `SECONDS`."""
+
+SAMPLES = {95: 20, 99: 100}
+"""The timed calls that a percentile needs. The frames of a pass share one call."""
 
 TRIAL = 64
 """Side in pixels of the frames that show how much memory a network needs."""
@@ -69,6 +75,15 @@ def footage(hr: Sequence[np.ndarray], scale: float, fps: float, count: int) -> F
     return Footage(frames, fps, (round(scale * height), round(scale * width)))
 
 
+def of_corpus(store: Store, clip: Clip, scale: float, fps: float, count: int) -> Footage:
+    """`footage` of a clip of a corpus. One without ground truth already is the LR clip."""
+    frames = list(islice(store.frames(clip.name), count))
+    if fit.has_truth(clip):
+        return footage(frames, scale, fps, count)
+    height, width = fit.size(clip)
+    return replace(footage(frames, 1, fps, count), size=(round(scale * height), round(scale * width)))
+
+
 def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adaptation: Adaptation | None = None) -> Timing:
     """Measure a network. The process must not have restored anything before, or the peak memory is too low.
 
@@ -88,20 +103,25 @@ def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adapta
     window = _window(network, clip, passes)
     calls = prepare(network, clip, passes, device)
     memory.reset()
-    frame_times(calls, device, 1)
+    first = call_times(calls, device, 1)
     peak = memory.peak()  # the first pass only: later ones reuse memory that the allocator has kept
     frame_times(calls, device, WARM_UP[device] - 1)
     from_disk = throughput(network, clip, passes, device, adaptation)
-    times = frame_times(calls, device, PASSES if network.window is None else 1, SECONDS)
+    slow = device == "cpu" and sum(seconds for _, seconds in first) > SECONDS  # beside so much, warming up does not count
+    rounds = PASSES if len(first) == 1 else math.ceil(max(SAMPLES.values()) / len(first))
+    timed = first if slow else call_times(calls, device, rounds, SECONDS)
     learning = _adaptation_time(network, clip, window, adaptation, device) if adaptation else 0.0
-    times = [seconds + learning for seconds in times]
-    per_frame = float(np.median(times))
+    times = [seconds / frames + learning for frames, seconds in timed]
+    # The network's time is a part of that from disk to disk, so calls that took longer were disturbed.
+    per_frame = min(float(np.median(times)), 1 / from_disk)
+    p95, p99 = (float(np.percentile(times, rank)) if len(times) >= least else None for rank, least in SAMPLES.items())
     waited = delay_frames(network, window)
     return Timing(
         seconds_per_frame=per_frame,
-        seconds_p95=float(np.percentile(times, 95)),
-        seconds_p99=float(np.percentile(times, 99)),
-        frames=len(times),
+        seconds_p95=p95,
+        seconds_p99=p99,
+        seconds_max=max(times),
+        frames=sum(frames for frames, _ in timed),
         throughput=from_disk,
         delay=waited / clip.fps + per_frame * (network.output_frames(window) if network.lookahead is None else 1),
         delay_frames=waited,
@@ -201,18 +221,22 @@ def hardware(device: str) -> str:
 def prepare(network: Network, clip: Footage, passes: Passes, device: str) -> Calls:
     """Move a network and the clip to the device, and return the calls that restore the clip from memory.
 
-    Of a network without a window, only the first pass is restored.
+    They are the calls of `restore`. Of a network that restores whole passes, only the first is restored.
     """
     mirrored = passes.mirrored and can_mirror(network)
-    runner = Runner(accelerate(network.eval().to(device), PLAIN), torch.device(device), PLAIN, mirrored)
+    kind = Runner if mirrored else runner(network)
+    run = kind(accelerate(network.eval().to(device), PLAIN), torch.device(device), PLAIN, mirrored)
     size = clip.size if network.any_scale else None
     lr = to_tensor(clip.frames)[None].to(device)
     priors = {name: torch.from_numpy(np.stack(list(_planes(name, clip))))[None].to(device) for name in network.priors}
 
     def restored(frames: slice | list[int]) -> Tensor:
-        return runner.forward(lr[:, frames], {name: prior[:, frames] for name, prior in priors.items()}, size)
+        return run.forward(lr[:, frames], {name: prior[:, frames] for name, prior in priors.items()}, size)
 
     def calls() -> Iterator[tuple[int, Callable[[], Tensor]]]:
+        if kind is OnlineRunner or not (uses_other_frames(network) or network.window):
+            yield from ((1, partial(restored, slice(t, t + 1))) for t in range(len(clip.frames)))
+            return
         if network.window is None:
             window = _window(network, clip, passes)
             yield network.output_frames(window), partial(restored, slice(window))
@@ -239,7 +263,14 @@ def frame_times(
         limit: seconds after which no further round begins.
         clock: `time.process_time` on a shared processor.
     """
-    times: list[float] = []
+    return [seconds / frames for frames, seconds in call_times(calls, device, rounds, limit, clock) for _ in range(frames)]
+
+
+def call_times(
+    calls: Calls, device: str, rounds: int, limit: float = float("inf"), clock: Callable[[], float] = time.perf_counter
+) -> list[tuple[int, float]]:
+    """The number of frames and the seconds of each call; arguments as `frame_times`."""
+    times: list[tuple[int, float]] = []
     start = time.perf_counter()
     for done in range(rounds):
         if done and time.perf_counter() - start > limit:
@@ -249,7 +280,7 @@ def frame_times(
             began = clock()
             call()
             _synchronise(device)
-            times += [(clock() - began) / frames] * frames
+            times.append((frames, clock() - began))
     return times
 
 

@@ -5,8 +5,9 @@
 
 from __future__ import annotations
 
+import json
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from pipelines import params, weights
 from pipelines.errors import VSRError
@@ -16,6 +17,9 @@ from pipelines.runtime.plan import keys, kind
 
 KINDS = ("masks", "flows", "start", "adopt", "train", "score")
 """The kinds of stages that have something to check."""
+
+MISSING = "--missing"
+"""As the first argument: print the result of `missing` as JSON."""
 
 
 def all_stages(loaded: Params) -> list[str]:
@@ -31,14 +35,36 @@ def check(loaded: Params, stages: Iterable[str]) -> None:
     Raises:
         VSRError: some cannot; has a sentence for each cause.
     """
-    faults = []
-    for group, name in dict.fromkeys(_entry(loaded, stage) for stage in stages if kind(stage) in KINDS):
+    _raise(_faults(loaded, stages))
+
+
+def missing(loaded: Params, stages: Iterable[str]) -> dict[str, str]:
+    """`check`, but return the stages whose published weights cannot be had, each with the reason, instead of raising for them."""
+    stages = [stage for stage in stages if kind(stage) in KINDS]
+    faults = _faults(loaded, stages)
+    lacking = {entry: error for entry, error in faults.items() if isinstance(error, weights.Missing)}
+    _raise({entry: error for entry, error in faults.items() if entry not in lacking})
+    return {stage: f"{entry[1]} {lacking[entry].brief}" for stage in stages if (entry := _entry(loaded, stage)) in lacking}
+
+
+def _faults(loaded: Params, stages: Iterable[str]) -> dict[tuple[str, str], VSRError]:
+    """The errors by map and name of params.yaml."""
+    faults = {}
+    for entry in dict.fromkeys(_entry(loaded, stage) for stage in stages if kind(stage) in KINDS):
         try:
-            _check_entry(loaded, group, name)
+            _check_entry(loaded, *entry)
         except VSRError as error:
-            faults.append(str(error) if group == "experiments" else f"params.yaml: {group}.{name}: {error}")
-    if faults:
-        raise VSRError("\nerror: ".join(faults))
+            faults[entry] = error
+    return faults
+
+
+def _raise(faults: Mapping[tuple[str, str], VSRError]) -> None:
+    said = [
+        str(error) if group == "experiments" else f"params.yaml: {group}.{name}: {error}"
+        for (group, name), error in faults.items()
+    ]
+    if said:
+        raise VSRError("\nerror: ".join(said))
 
 
 def _entry(loaded: Params, stage: str) -> tuple[str, str]:
@@ -75,4 +101,7 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
 
 if __name__ == "__main__":
     with translate_errors():
-        check(params.load(), sys.argv[1:])
+        if sys.argv[1:2] == [MISSING]:
+            print(json.dumps(missing(params.load(), sys.argv[2:])))
+        else:
+            check(params.load(), sys.argv[1:])

@@ -6,6 +6,7 @@ is the one that `dvc repro` writes.
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import subprocess
@@ -20,8 +21,10 @@ from itertools import product
 from pathlib import Path
 from typing import NamedTuple
 
-from pipelines import checkout
-from pipelines.errors import unknown
+from pipelines import checkout, params
+from pipelines.datasets import finding
+from pipelines.errors import VSRError, unknown
+from pipelines.external import inputs
 from pipelines.params import Suite
 from pipelines.runtime import fingerprints, readiness, shortcuts, workspace_lock
 from pipelines.runtime.display import LineDisplay, display
@@ -64,18 +67,27 @@ _interrupted = threading.Event()
 
 
 def repro(
-    root: Path, jobs: int, targets: Iterable[str] = (), suites: Sequence[Suite] = (), *, dry: bool = False, pull: bool = False
+    root: Path,
+    jobs: int,
+    targets: Iterable[str] = (),
+    suites: Sequence[Suite] = (),
+    *,
+    dry: bool = False,
+    pull: bool = False,
+    skip_missing: bool = False,
 ) -> bool:
     """Reproduce outdated stages while holding the lock of the workspace, which `dry` does not need; see `_repro`."""
     if dry:
-        return _repro(root, jobs, targets, suites, dry, pull, -1)
+        return _repro(root, jobs, targets, suites, dry, pull, skip_missing, -1)
     server = nullcontext() if os.environ.get("RAY_ADDRESS") else forked_workers()  # it gets ready while DVC reads the stages
     with workspace_lock.hold(root, " ".join(["vsr repro", *targets])) as lock, server:
         preload(STAGE_MODULES)
-        return _repro(root, jobs, targets, suites, dry, pull, lock)
+        return _repro(root, jobs, targets, suites, dry, pull, skip_missing, lock)
 
 
-def _repro(root: Path, jobs: int, targets: Iterable[str], suites: Sequence[Suite], dry: bool, pull: bool, lock: int) -> bool:
+def _repro(
+    root: Path, jobs: int, targets: Iterable[str], suites: Sequence[Suite], dry: bool, pull: bool, skip_missing: bool, lock: int
+) -> bool:
     """Print what is outdated and how long it will take, then reproduce it.
 
     Args:
@@ -86,6 +98,7 @@ def _repro(root: Path, jobs: int, targets: Iterable[str], suites: Sequence[Suite
         suites: tables of the report. A method that is in none of them is tested on every pair.
         dry: only print.
         pull: download results that the DVC remote already has.
+        skip_missing: leave out the stages whose footage or weights cannot be had, and all that depend on them.
         lock: file descriptor of the workspace's lock.
 
     Returns:
@@ -95,7 +108,14 @@ def _repro(root: Path, jobs: int, targets: Iterable[str], suites: Sequence[Suite
         VSRError: the pipeline cannot be read or has no such target, or a source file is not valid Python.
     """
     fingerprints.write(root)
-    graph, todo, reported, has_remote = _selected(root, targets, suites, pull)
+    _refresh_inputs(root)
+    graph, todo, reported, has_remote, missing = _selected(root, targets, suites, pull, skip_missing)
+    if skip_missing and not pull:
+        missing |= {} if dry else _missing_weights(root, jobs, todo - _outdated(graph, set(missing)))
+        for reason in dict.fromkeys(missing.values()):
+            print(f"missing: {reason}.")
+        reported |= bool(missing) and REPORT in todo
+        todo -= _outdated(graph, set(missing)) | ({CHECK} if missing else set())
     if not todo and not reported:
         print("Everything is up to date.")
         return True
@@ -106,7 +126,7 @@ def _repro(root: Path, jobs: int, targets: Iterable[str], suites: Sequence[Suite
     from pipelines.runtime.cluster import preflight
 
     preflight()
-    if not pull and not _are_ready(root, jobs, todo):  # results from the remote need no weights
+    if not pull and not skip_missing and not _are_ready(root, jobs, todo):  # results from the remote need no weights
         return False
     if not pull and has_remote:
         print("A DVC remote is configured: `vsr repro --pull` downloads the results that it already has.")
@@ -120,6 +140,31 @@ def _repro(root: Path, jobs: int, targets: Iterable[str], suites: Sequence[Suite
     for stage in sorted(skipped):
         print(f"skipped, as it depends on a failed stage: {stage}")
     return not failed
+
+
+def _refresh_inputs(root: Path) -> None:
+    """Link the data sets of this machine, and record what external methods depend on, so that DVC sees both."""
+    if (root / params.FILES["methods"]).is_file():  # not in a pipeline of other stages
+        loaded = params.load(root / "params.yaml")
+        finding.link_all(root, loaded)
+        for name in loaded.externals:
+            inputs.record(loaded, name, root)
+
+
+def _missing_weights(root: Path, jobs: int, stages: Iterable[str]) -> dict[str, str]:
+    """Check as `_are_ready`; returns the stages whose weights cannot be had, each with the reason.
+
+    Raises:
+        VSRError: something else is wrong.
+    """
+    checked = sorted(stage for stage in stages if kind(stage) in readiness.KINDS)
+    if not checked:
+        return {}
+    command = [*checkout.python(root).split(), readiness.__name__, readiness.MISSING, *checked]
+    done = subprocess.run(command, cwd=root, env=_environment(jobs), stdout=subprocess.PIPE, text=True)
+    if done.returncode:
+        raise VSRError("nothing was run: correct the errors above.")
+    return dict(json.loads(done.stdout.splitlines()[-1]))
 
 
 def _are_ready(root: Path, jobs: int, stages: Iterable[str]) -> bool:
@@ -141,15 +186,17 @@ def _cluster(stages: Iterable[str]) -> Iterator[None]:
 
 
 class _Selection(NamedTuple):
-    """The graph, the stages to run, whether the report follows them, and whether there is a DVC remote."""
+    """The graph, the stages to run, whether the report follows them, whether there is a DVC remote, and the stages whose
+    footage is missing, with the reason."""
 
     graph: Graph
     todo: set[str]
     reported: bool
     has_remote: bool
+    missing: dict[str, str]
 
 
-def _selected(root: Path, targets: Iterable[str], suites: Sequence[Suite], pull: bool) -> _Selection:
+def _selected(root: Path, targets: Iterable[str], suites: Sequence[Suite], pull: bool, skip_missing: bool = False) -> _Selection:
     """Find the stages to run for the targets. DVC's objects, which take much memory, are released afterwards."""
     with closing(StageGraph(root)) as stages:
         graph = stages.needs
@@ -160,11 +207,11 @@ def _selected(root: Path, targets: Iterable[str], suites: Sequence[Suite], pull:
         todo = wanted & (changed | _outdated(graph, changed - {fingerprints.STAGE}))
         if pull:
             todo.discard(CHECK)
-        if not pull:  # results from the remote do not need the footage that they were made of
+        if not pull and not skip_missing:  # results from the remote do not need the footage that they were made of
             stages.check_inputs(todo)
         # The report depends on all results, so no method depends on it.
         reported = bool(todo or REPORT in changed) and REPORT not in todo and any(target in methods for target in targets)
-        return _Selection(graph, todo, reported, stages.has_remote)
+        return _Selection(graph, todo, reported, stages.has_remote, stages.missing_inputs(todo) if skip_missing else {})
 
 
 def _outdated(graph: Graph, changed: set[str]) -> set[str]:

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from pipelines.datasets.finding import how_to_get
 from pipelines.errors import VSRError
 from pipelines.runtime import fingerprints
 from pipelines.runtime.shortcuts.dvc_reading import read_at_once
@@ -42,8 +43,14 @@ class StageGraph:
             _remove_damaged_locks(self._repo)
             with read_at_once(self._repo, stages.values()):
                 reasons = {name: stage.status().get(stage.addressing, []) for name, stage in stages.items()}
-        # `code` always counts as changed where the code is installed, but `vsr repro` has refreshed its outputs, which would show.
-        return {name for name, found in reasons.items() if found and (name, found) != (fingerprints.STAGE, ["always changed"])}
+        # `code`, where the code is installed, and the guides of external methods always count as changed. But `vsr repro` has refreshed
+        # their outputs, which would show.
+        refreshed = (fingerprints.STAGE, "guide_external")
+        return {
+            name
+            for name, found in reasons.items()
+            if found and not (found == ["always changed"] and name.partition("@")[0] in refreshed)
+        }
 
     def check_inputs(self, names: Collection[str]) -> None:
         """Check that files which no stage makes exist, such as the footage of a corpus.
@@ -51,16 +58,22 @@ class StageGraph:
         Raises:
             VSRError: one is missing.
         """
+        for name, path in self._missing(names):
+            raise VSRError(f"{name} needs {path}, which does not exist: {how_to_get(path)}.")
+
+    def missing_inputs(self, names: Collection[str]) -> dict[str, str]:
+        """The stages that `check_inputs` would refuse, each with what it lacks and what to do."""
+        return {name: f"{path} does not exist: {how_to_get(path)}" for name, path in self._missing(names)}
+
+    def _missing(self, names: Collection[str]) -> Iterator[tuple[str, str]]:
         made = {Path(out.fs_path) for stage in self._stages.values() for out in stage.outs}
         around = {folder for path in made for folder in path.parents}
-        for name in sorted(names):
+        for name in sorted(names, key=lambda name: (not name.startswith("ingest@"), name)):
             for needed in self._stages[name].deps:
                 path = Path(needed.fs_path)
                 local = needed.protocol == "local"
                 if local and path not in around and made.isdisjoint((path, *path.parents)) and not path.exists():
-                    raise VSRError(
-                        f"{name} needs {needed.def_path}, which does not exist: create it, or correct its path in params.yaml."
-                    )
+                    yield name, str(needed.def_path)
 
     def close(self) -> None:
         """Release the files that DVC holds open."""

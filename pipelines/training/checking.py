@@ -7,7 +7,7 @@ import torch
 from models import Network
 from pipelines import networks
 from pipelines.errors import VSRError
-from pipelines.params import Params, Training
+from pipelines.params import Params, Training, splits
 from pipelines.params.references import NO_PRIOR
 from pipelines.training import objective
 
@@ -25,6 +25,7 @@ def check(loaded: Params, name: str) -> None:
         with torch.device("meta"):  # without memory for parameters
             network = networks.restorer(networks.create(experiment.method, **profile.options))
         if training is not None:
+            _check_splits(loaded, experiment.corpus)
             check_discriminator(network, training)
             objective.backbones(training.losses)
         if network.priors and experiment.prior == NO_PRIOR:
@@ -32,6 +33,14 @@ def check(loaded: Params, name: str) -> None:
             raise VSRError(f"{experiment.method} takes {needed}: set `prior` to a model that computes it.")
     except VSRError as error:
         raise VSRError(f"params.yaml: experiments.{name}: {error}") from error
+
+
+def _check_splits(loaded: Params, corpus: str) -> None:
+    there = splits(loaded.corpora[corpus])
+    if "train" not in there:
+        raise VSRError(f"the corpus {corpus} has no clips to train on: set its `split` to train, or choose another corpus.")
+    if there == {"train"}:
+        raise VSRError(f"the corpus {corpus} has no clip to validate on: hold one out, as in `splits: {{NAME: validation}}`.")
 
 
 def check_discriminator(network: Network, training: Training) -> None:

@@ -12,10 +12,10 @@ _EXTRAS = {"sdatc": "diffusion", "star": "diffusion", "autoencoder": "diffusion"
 def stages(loaded: Params) -> int:
     """The number of stages of dvc.yaml."""
     once = len(("code", "check", "scratch", "report"))
-    of_corpora = len(loaded.corpora) * (2 + len(loaded.degradations))  # ingest, in_step, degrade
+    of_corpora = len(loaded.corpora) * (3 + len(loaded.degradations))  # ingest, given, in_step, degrade
     of_entries = len(loaded.masks) + len(loaded.flows) + len(loaded.starts) + len(loaded.joins)
     of_tests = len(loaded.tests.corpora) * (1 + 2 * len(loaded.tests.degradations))  # measure, restore, score
-    return once + of_corpora + of_entries + len(loaded.tested) * (2 + of_tests)  # guide, and train or adopt
+    return once + of_corpora + of_entries + len(loaded.tested) * (2 + of_tests) - len(loaded.externals)  # guide; train or adopt
 
 
 def trainings(loaded: Params) -> list[params.Schedule]:

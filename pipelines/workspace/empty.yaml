@@ -22,6 +22,8 @@ experiments: {}                   # methods of recipes/methods.yaml, trained on 
 
 baselines: {}                     # methods that are not trained here
 
+externals: {}                     # other tools: their results, or a command
+
 tests:                            # all experiments and baselines are tested on all of these pairs that they can restore
   corpora: {}
   degradations: []

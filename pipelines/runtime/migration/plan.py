@@ -51,7 +51,7 @@ def make(root: Path) -> Plan | None:
     first, second = lock1.entries_of(entries), lockfile.of_version(entries, 2)
     if "version" in tree and not first and not second:
         params.load(root / PARAMS)
-        return None
+        return _additions(root)
     shipped = templates.files(root)
     changes, old_tree = [], tree
     if params1.is_version_1(tree):
@@ -88,6 +88,16 @@ def make(root: Path) -> Plan | None:
         changes.append(f"dvc.lock: {len(first) - len(kept)} stages of version 1 are left out and will run again")
     edited = [name for name in map(lock1.renamed, first) if name.startswith(lockfile.TRAININGS) and name not in kept]
     return Plan(files, moves, kept, edited, changes)
+
+
+def _additions(root: Path) -> Plan | None:
+    """The plan for a workspace of today's format, which may lack newer stages and recipes."""
+    shipped = templates.files(root)
+    texts = {file: documents.with_shipped(_text(root / file), shipped[file]) for file in params.FILES.values()}
+    if yaml.load(shipped[_GRAPH], yaml.CSafeLoader)["stages"].keys() - _read(root / _GRAPH)[1].get("stages", {}).keys():
+        texts |= _other_files(root, shipped)
+    files = {str(file): new for file, new in texts.items() if not (root / file).is_file() or _text(root / file) != new}
+    return Plan(files, {}, [], [], [f"{file}: gets what is new" for file in files]) if files else None
 
 
 def _other_files(root: Path, shipped: dict[Path, str]) -> dict[Path, str]:

@@ -1,0 +1,44 @@
+"""A network of a fixed scale followed by a resize: the baseline for networks that restore at any scale."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from models.parts.registry import Network, create, register
+from models.parts.resize import imresize_to
+
+
+@register("resized")
+class Resized(Network):
+    """Restores with another network, then resizes bicubically with antialiasing.
+
+    Args:
+        network: the network that restores the frames; it must restore all frames of a clip and need no priors.
+        options: options of that network; None for its defaults.
+
+    Raises:
+        ValueError: an option has an invalid value.
+    """
+
+    any_scale = True
+
+    def __init__(self, network: str = "bicubic", options: dict[str, Any] | None = None) -> None:
+        super().__init__()
+        self.restorer = create(network, **(options or {}))
+        if self.restorer.priors or self.restorer.window or self.restorer.time_scale > 1 or not self.restorer.restores:
+            raise ValueError(
+                f"option 'network' of resized is {network!r}: give one that restores every frame of a clip without priors."
+            )
+        self.scale, self.min_frames = self.restorer.scale, self.restorer.min_frames
+        # The state of an online network would be lost between passes of one frame.
+        self.lookahead = None if hasattr(self.restorer, "unroll") else self.restorer.lookahead
+
+    def forward(self, clip: Tensor, size: tuple[int, int] | None = None) -> Tensor:
+        """Restore a clip: (N, T, 3, h, w) RGB in [0, 1] to (N, T, 3, *size), by default at the other network's scale; not clamped."""
+        restored: Tensor = self.restorer(clip)
+        if size is None or tuple(size) == restored.shape[-2:]:
+            return restored
+        return torch.stack([imresize_to(frames.clamp(0, 1), size) for frames in restored.unbind(1)], dim=1)

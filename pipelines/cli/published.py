@@ -1,0 +1,115 @@
+"""Commands for what others have published: fetch, weights."""
+
+from __future__ import annotations
+
+import json
+import textwrap
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from pipelines.errors import VSRError
+
+
+def fetch(
+    names: Annotated[
+        list[str] | None, typer.Argument(metavar="[NAME]...", help="Data sets, e.g. vid4. Without one, all are listed.")
+    ] = None,
+    to: Annotated[Path | None, typer.Option(metavar="DIR", help="Download to this folder, not to ~/.cache/vsr/datasets.")] = None,
+) -> None:
+    """Download, unpack and check published data sets, unless VSR_DATA has them, and link them into the workspace."""
+    from pipelines import checkout, params
+    from pipelines.datasets import fetching, finding
+    from pipelines.datasets.registry import DATASETS
+    from pipelines.workspace import editing
+
+    chosen = {name.lower(): params.entry("data set", DATASETS, name.lower()) for name in names or DATASETS}
+    root = checkout.workspace_here()
+    for name, dataset in chosen.items():
+        home = to.expanduser().absolute() if to else finding.cache()
+        places = [
+            home / dataset.folder if to else None,
+            root / dataset.source if root and not to else None,
+            finding.find(dataset),
+        ]
+        found = next((place for place in places if place and place.is_dir()), None)
+        print(f"{name}: {dataset.size}; licence: {dataset.licence}; {dataset.page}", flush=True)
+        if not names:
+            print(f"  {f'in {found}' if found else 'not on this machine'}")
+            continue
+        if found:
+            fetching.check(dataset, found)
+        folder = (found or fetching.fetch(dataset, home)).resolve()
+        print(f"{dataset.folder} is in {folder}, with all {dataset.clips:,} clips.")
+        if root:
+            finding.link(root, dataset, folder)
+        entry = {"kind": None, "source": dataset.source if root else str(folder), **dataset.entry}
+        print(f"As a corpus of params.yaml:  {name}: {editing.flow(entry)}", flush=True)
+
+
+def weights(
+    names: Annotated[list[str] | None, typer.Argument(metavar="[NAME]...", help="Only these; all by default.")] = None,
+    download: Annotated[bool, typer.Option("--download", help="Download the named ones if they are missing.")] = False,
+    as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+) -> None:
+    """List the pretrained weights: licence, size, published figures, and whether they are on this machine."""
+    from pipelines import weights as registered
+    from pipelines.weights.registry import network_weights
+
+    if download and not names:
+        raise VSRError("--download needs the names of weights: run `vsr weights` to see them.")
+    for name in names or ():
+        (registered.resolve if download else registered.find)(name)
+    rows = {name: _facts(name) for name in names or (*network_weights(), *registered.REGISTRY)}
+    if as_json:
+        return print(json.dumps(rows, ensure_ascii=False))
+    for name, facts in rows.items():
+        print(name, *_lines(facts), sep="\n")
+    print(f"\n{sum(facts['path'] is not None for facts in rows.values())} of {len(rows)} are on this machine.")
+
+
+def _facts(name: str) -> dict[str, Any]:
+    import torch
+
+    from pipelines import networks
+    from pipelines import weights as registered
+    from pipelines.digests import files_below
+    from pipelines.report.figures import of_weights
+
+    known, parameters = registered.find(name), None
+    try:
+        path, fault = registered.local(name), None
+    except VSRError as error:
+        path, fault = None, str(error)
+    if known.network:
+        with torch.device("meta"):
+            parameters = sum(each.numel() for each in networks.create(known.network, **known.options).parameters())
+    return {
+        "network": known.network,
+        "licence": known.licence,
+        "url": known.address(next(iter(known.files))),
+        "parameters": parameters,
+        "bytes": path and sum(file.stat().st_size for file in (files_below(path) if path.is_dir() else [path])),
+        "trained_on": known.trained_on,
+        "published": of_weights(name),
+        "path": path and str(path),
+        "fault": fault,
+    }
+
+
+def _lines(facts: dict[str, Any]) -> list[str]:
+    from pipelines.downloading import format_size
+
+    count, stored = facts["parameters"], facts["bytes"]
+    size = format_size(stored) if stored else count and f"about {format_size(4 * count)}"
+    about = [
+        facts["licence"],
+        size,
+        count and f"{count:,} parameters",
+        facts["trained_on"] and f"trained on {facts['trained_on']}",
+    ]
+    figures = [f"{pair} {' / '.join(values.values())}".replace(" ", "\xa0") for pair, values in facts["published"].items()]
+    lines = [", ".join(filter(None, about)), *(textwrap.wrap(f"published: {', '.join(figures)}", 98) if figures else [])]
+    lines.append(facts["fault"] or (f"in {facts['path']}" if facts["path"] else "not on this machine"))
+    return ["  " + line.replace("\xa0", " ") for line in lines]

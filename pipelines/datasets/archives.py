@@ -1,0 +1,92 @@
+"""Unpacks ZIP and TAR files: only files and folders, only into their folder, and only as much as there is room for."""
+
+from __future__ import annotations
+
+import gzip
+import lzma
+import os
+import shutil
+import stat
+import tarfile
+import zipfile
+import zlib
+from collections.abc import Callable
+from pathlib import Path, PurePosixPath, PureWindowsPath
+from typing import IO
+
+from pipelines.downloading import check_room, format_size
+from pipelines.errors import VSRError
+
+LIMIT, MAX_GB = "VSR_MAX_UNPACKED_GB", 200
+"""The variable that limits the unpacked size of an archive, and its default. Vimeo-90K, the largest data set, has 82 GB."""
+
+
+class Damaged(VSRError):
+    """A file is not a whole archive."""
+
+
+def unpack(archive: Path, folder: Path, unpacked: Callable[[], None] = lambda: None) -> None:
+    """Unpack an archive into a folder, and call `unpacked` after every file. After an error, the folder has some of the files.
+
+    Raises:
+        Damaged: the file is of another kind, cut off or altered.
+        VSRError: a member is a link or a device or would lie outside the folder, or they are too large.
+    """
+    try:
+        (_unzip if zipfile.is_zipfile(archive) else _untar)(archive, folder, unpacked)
+    except (zipfile.BadZipFile, tarfile.TarError, gzip.BadGzipFile, lzma.LZMAError, zlib.error, EOFError) as error:
+        raise Damaged(f"{archive} is not a whole ZIP or TAR file ({str(error).splitlines()[0].rstrip(':')})") from error
+
+
+def _unzip(archive: Path, folder: Path, unpacked: Callable[[], None]) -> None:
+    with zipfile.ZipFile(archive) as opened:
+        members = [member for member in opened.infolist() if not member.is_dir()]
+        targets = [_target(archive, folder, one.filename, not stat.S_ISLNK(one.external_attr >> 16)) for one in members]
+        total = sum(member.file_size for member in members)
+        _check_size(archive, total)
+        check_room(folder, total, f"unpacking {archive.name}")
+        for member, target in zip(members, targets, strict=True):
+            _write(opened.open(member), target)
+            unpacked()
+
+
+def _untar(archive: Path, folder: Path, unpacked: Callable[[], None]) -> None:
+    total = 0
+    with tarfile.open(archive) as opened:
+        for member in opened:  # a TAR file has no index, so each member is checked when it is reached
+            if member.isdir():
+                continue
+            target = _target(archive, folder, member.name, member.isfile())
+            _check_size(archive, total := total + member.size)
+            content = opened.extractfile(member)
+            assert content is not None
+            _write(content, target)
+            unpacked()
+        while opened.fileobj.read(2**20):  # gzip compares its checksum at the end
+            pass
+
+
+def _target(archive: Path, folder: Path, name: str, regular: bool) -> Path:
+    path = PurePosixPath(name.replace("\\", "/"))
+    if path.is_absolute() or PureWindowsPath(name).drive or ".." in path.parts or not path.parts or not regular:
+        fault = "would lie outside its folder" if regular else "is a link or a device"
+        raise VSRError(f"{archive} was not unpacked, since its member {name!r} {fault}: get the archive from its publisher.")
+    return folder / path
+
+
+def _check_size(archive: Path, total: int) -> None:
+    setting = os.environ.get(LIMIT) or str(MAX_GB)
+    try:
+        most = float(setting)
+    except ValueError:
+        raise VSRError(f"{LIMIT} is {setting!r}: set it to a number of gigabytes.") from None
+    if total > most * 1e9:
+        raise VSRError(
+            f"{archive} would unpack to at least {format_size(total)}, more than the limit of {most:g} GB: if that is right, raise {LIMIT}."
+        )
+
+
+def _write(content: IO[bytes], target: Path) -> None:
+    target.parent.mkdir(parents=True, exist_ok=True)
+    with content, target.open("wb") as file:
+        shutil.copyfileobj(content, file)

@@ -1,0 +1,128 @@
+"""Downloads, unpacks and checks a data set. Its folder appears only when it is as published."""
+
+from __future__ import annotations
+
+import fcntl
+import shutil
+import sys
+from pathlib import Path
+
+from rich.console import Console
+
+from pipelines import digests, downloading
+from pipelines.atomic import temporary_path
+from pipelines.clips import readers
+from pipelines.datasets import archives, finding
+from pipelines.datasets.registry import Archive, Dataset
+from pipelines.errors import VSRError
+
+
+def check(dataset: Dataset, folder: Path) -> None:
+    """Check the number of clips in a folder and, as far as they are published, their names, lengths and sizes.
+
+    Raises:
+        VSRError: it is not the data set.
+    """
+    count = len(readers.list_clips(dataset.corpus(str(folder)), folder))
+    if count != dataset.clips:
+        raise VSRError(f"{folder} has {count:,} clips instead of {dataset.clips:,}: get all of it from {dataset.page}.")
+
+
+def fetch(dataset: Dataset, home: Path) -> Path:
+    """Make the folder of a data set in `home`, and return it.
+
+    Archives that lie in `home` or in `VSR_DATA` are used and stay. Downloaded ones stay until the data set is complete.
+
+    Raises:
+        VSRError: an archive cannot be downloaded or is not the published one, or see `archives.unpack`.
+    """
+    target = home / dataset.folder
+    work = temporary_path(target, ".fetching")
+    work.mkdir(parents=True, exist_ok=True)
+    unpacked = work / "unpacked"
+    with (work / "lock").open("w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise VSRError(f"another command is fetching {target}: wait until it has finished.") from None
+        try:
+            files = [_archive(dataset, archive, home, work) for archive in dataset.archives]
+            shutil.rmtree(unpacked, ignore_errors=True)  # of a command that was killed
+            unpacked.mkdir()
+            for file in files:
+                _unpack(file, unpacked, downloaded=file.parent == work)
+            _top(dataset, unpacked, files[0]).rename(target)
+        finally:
+            shutil.rmtree(unpacked, ignore_errors=True)
+            if target.exists() or not any(file.stat().st_size for file in work.iterdir()):
+                shutil.rmtree(work)
+    return target
+
+
+def _archive(dataset: Dataset, archive: Archive, home: Path, work: Path) -> Path:
+    """The file of an archive, after its checksum was compared."""
+    file = next((path for folder in (*finding.folders(), home, work) if (path := folder / archive.file).is_file()), None)
+    if file is None:
+        file, partial = work / archive.file, work / f"{archive.file}.partial"
+        try:
+            downloading.fetch(archive.url, partial)
+        except downloading.Unreachable as error:
+            raise VSRError(
+                f"{archive.url} cannot be downloaded ({error}): run the command again to resume, or get {dataset.folder} from "
+                f"{dataset.page} and put the archive at {home / archive.file}, or the unpacked folder at $VSR_DATA/{dataset.folder}."
+            ) from error
+        partial.rename(file)
+    if archive.sha256:
+        print(f"comparing the checksum of {archive.file}", file=sys.stderr, flush=True)
+        if (actual := digests.sha256(file)) != archive.sha256:
+            fault = f"{file} is not the published archive (its sha256 starts with {actual[:12]}, not {archive.sha256[:12]})"
+            raise _refused(file, fault, downloaded=file.parent == work)
+    return file
+
+
+def _unpack(file: Path, folder: Path, downloaded: bool) -> None:
+    print(f"unpacking {file.name}", file=sys.stderr, flush=True)
+    count = 0
+    with Console(file=sys.stderr, quiet=not sys.stderr.isatty()).status("") as status:
+
+        def counted() -> None:
+            nonlocal count
+            count += 1
+            status.update(f"{count:,} files")
+
+        try:
+            archives.unpack(file, folder, counted)
+        except archives.Damaged as error:
+            raise _refused(file, str(error), downloaded) from error
+
+
+def _refused(file: Path, fault: str, downloaded: bool) -> VSRError:
+    """The error for a wrong archive, which is deleted unless it is the user's."""
+    if not downloaded:
+        return VSRError(f"{fault}: replace it, or move it away to have it downloaded.")
+    file.unlink()
+    return VSRError(f"{fault}, so it was deleted: run the command again to download it anew.")
+
+
+def _top(dataset: Dataset, unpacked: Path, archive: Path) -> Path:
+    """The folder of the data set among those that archives wrap it in."""
+    nested = [unpacked]
+    while len(inside := [path for path in nested[-1].iterdir() if path.name[0] != "." and path.name != "__MACOSX"]) == 1:
+        if not inside[0].is_dir():
+            break
+        nested.append(inside[0])
+    if dataset.part and (nested[-1] / dataset.part).is_dir():
+        nested.append(nested[-1] / dataset.part)
+    faults = {}
+    for folder in reversed(nested):
+        try:
+            check(dataset, folder)
+        except VSRError as error:
+            faults[folder] = str(error).partition(": ")[0].replace(str(unpacked), archive.name)
+        else:
+            return folder
+    fault = faults[next((folder for folder in nested if folder.name.casefold() == dataset.folder.casefold()), nested[-1])]
+    raise VSRError(
+        f"{archive} does not hold {dataset.folder} as published ({fault}): get it from {dataset.page}, and unpack it as "
+        f"$VSR_DATA/{dataset.folder}."
+    )

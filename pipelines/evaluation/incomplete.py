@@ -1,0 +1,72 @@
+"""Scores clips whose ground truth is missing, or is covered only in part by what another tool made."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from pipelines.clips import fit
+from pipelines.clips.images import encode_png
+from pipelines.clips.store import Store
+from pipelines.evaluation import protocols as registry
+from pipelines.evaluation.clips import ClipResult
+from pipelines.evaluation.pictures import ClipPictures
+from pipelines.evaluation.score import Scorer, metrics_by_protocol
+
+
+def is_incomplete(restored: Store, hr: Store) -> bool:
+    """Whether the restored clips of a pair need `ScoreIncomplete`."""
+    return any(
+        clip.attributes.parameters.get(fit.PART) or not fit.has_truth(hr.clip(name)) for name, clip in restored.clips.items()
+    )
+
+
+class ScoreIncomplete:
+    """A worker like `clips.Score`, with the same arguments. Without ground truth, all metrics must be those that need none; on a part,
+    none may degrade the frames again. There are no pictures of a part, since they could not be laid over those of other methods."""
+
+    def __init__(
+        self,
+        restored: Path,
+        hr: Path,
+        lr: Path,
+        protocols: Sequence[str],
+        metrics: Sequence[str],
+        device: str,
+        pictured: Collection[str],
+    ) -> None:
+        self._restored, self._hr, self._lr = Store(restored), Store(hr), Store(lr)
+        self._protocols = [registry.get(name) for name in protocols]
+        self._metrics, self._device, self._pictured = metrics, device, pictured
+
+    def __call__(self, name: str) -> Iterator[ClipResult]:
+        """Score the clip of that name; yields one result."""
+        clip, hr, lr = (store.clip(name) for store in (self._restored, self._hr, self._lr))
+        part = clip.attributes.parameters.get(fit.PART) or {"first": 0, "top": 0, "left": 0}
+        (height, width), time_scale = fit.size(clip), fit.time_factor(lr)
+        # A part may begin with an interpolated frame, so these are not scored separately.
+        metrics = metrics_by_protocol(self._protocols, self._metrics)
+        scorers = [
+            Scorer(name, clip.frames, protocol, metrics[protocol.name], self._device, time_scale)
+            for protocol in self._protocols
+            if protocol.applies_to(hr.attributes.parameters)
+        ]
+        shown = name in self._pictured and not fit.has_truth(hr) and not clip.attributes.parameters.get(fit.PART)
+        files = {}
+        for index, restored in enumerate(self._restored.frames(name)):
+            truth = restored  # metrics without reference ignore it
+            if fit.has_truth(hr):
+                truth = self._hr.frame(name, fit.spanned(lr)[part["first"] + index])[part["top"] :, part["left"] :][
+                    :height, :width
+                ]
+            for scorer in scorers:
+                scorer.add(restored, truth)
+            if shown and index == clip.frames // 2:
+                pictures = ClipPictures(1, 0)
+                pictures.add(0, self._lr.frame(name, index), restored, restored)
+                files = {f"{key}.png": encode_png(pictures.pictures()[key]) for key in ("lr", "bicubic", "restored")}
+        scores = [scorer.finish() for scorer in scorers]
+        yield ClipResult(
+            name, scores if fit.has_truth(hr) else [replace(score, lossless=0) for score in scores], clip.frames, files
+        )

@@ -1,0 +1,124 @@
+"""Runs the command of an external method on one clip."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import signal
+import subprocess
+import time
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+import numpy as np
+
+from pipelines.clips import footage, video
+from pipelines.clips.fit import Size
+from pipelines.clips.footage import Footage
+from pipelines.clips.images import PICTURES, write_png
+from pipelines.digests import files_below
+from pipelines.errors import VSRError
+from pipelines.external.fitting import READING
+from pipelines.params import External
+
+TIMEOUT = 3600.0
+"""Seconds that a clip may take by default."""
+
+
+@dataclass(frozen=True)
+class Tool:
+    """The command of the external method `name`, with the folder and the environment that it runs in."""
+
+    name: str
+    external: External
+    folder: Path
+    environment: Mapping[str, str]
+
+    def restore(self, frames: Iterable[np.ndarray], fps: float, size: Size, scratch: Path, log: Path) -> tuple[Footage, float]:
+        """Give the tool an LR clip.
+
+        Args:
+            frames: (h, w, 3) uint8 RGB.
+            fps: their rate.
+            size: (height, width) that it is asked for.
+            scratch: a folder for its input and output, which is emptied first.
+            log: receives all that it prints.
+
+        Returns:
+            What it made, in `scratch`, and the seconds that it ran.
+
+        Raises:
+            VSRError: it does not start, fails, takes too long, or leaves no clip or several.
+        """
+        shutil.rmtree(scratch, ignore_errors=True)
+        inputs, output = scratch / "input", scratch / "output"
+        for folder in (inputs, output, log.parent):
+            folder.mkdir(parents=True, exist_ok=True)
+        given, lr = self._write(list(frames), fps, inputs)
+        values = {"input": given, "input_folder": inputs, "output": output, "height": size[0], "width": size[1]}
+        values |= {"scale": f"{size[0] / lr[0]:g}", "fps": f"{fps:g}"}
+        pattern = re.compile(rf"\{{({'|'.join(values)})\}}")
+        seconds = self._run([pattern.sub(lambda found: str(values[found[1]]), word) for word in self.external.words], log)
+        return self._made(output, log), seconds
+
+    def _write(self, frames: list[np.ndarray], fps: float, folder: Path) -> tuple[Path, Size]:
+        """Write the LR clip; returns its path and size."""
+        if self.external.input == "video":
+            path = folder / "clip.mkv"
+            video.encode(frames, path, fps, video.coding(path, codec="ffv1"))
+        else:
+            path = folder / "clip"
+            path.mkdir()
+            for index, frame in enumerate(frames):
+                write_png(path / f"{index:08d}.png", frame)
+        return path, (frames[0].shape[0], frames[0].shape[1])
+
+    def _run(self, words: list[str], log: Path) -> float:
+        limit, began = self.external.timeout or TIMEOUT, time.perf_counter()
+        with log.open("wb") as file:
+            try:
+                process = subprocess.Popen(
+                    [os.path.expanduser(words[0]), *words[1:]],
+                    cwd=self.folder,
+                    env=dict(self.environment),
+                    stdin=subprocess.DEVNULL,
+                    stdout=file,
+                    stderr=subprocess.STDOUT,
+                    start_new_session=True,  # so that its children end with it
+                )
+            except OSError as error:
+                raise VSRError(
+                    f"{words[0]} does not start in {self.folder} ({error.strerror}): correct `command` or `folder` of externals."
+                    f"{self.name} in params.yaml."
+                ) from error
+            try:
+                status = process.wait(limit)
+            except subprocess.TimeoutExpired:
+                raise VSRError(
+                    f"{words[0]} was stopped after {limit:g} s: see {log}, or raise `timeout` of externals.{self.name} in params.yaml."
+                ) from None
+            finally:
+                with suppress(ProcessLookupError, PermissionError):
+                    os.killpg(process.pid, signal.SIGKILL)
+                process.wait()
+        if status:
+            last = "".join(log.read_text(errors="replace").strip().splitlines()[-1:])[-200:]
+            raise VSRError(f"{words[0]} ended with status {status}{f' ({last})' if last else ''}: see {log}.")
+        return time.perf_counter() - began
+
+    def _made(self, output: Path, log: Path) -> Footage:
+        """The only clip in the output folder: a video, or the frames of one folder, at any depth."""
+        files = list(files_below(output))
+        clips = {file for file in files if file.suffix.lower() in video.READABLE}
+        clips |= {file.parent for file in files if file.suffix.lower() in PICTURES}
+        if len(clips) != 1:
+            found = ", ".join(sorted(str(clip.relative_to(output.parent)) for clip in clips))
+            raise VSRError(
+                f"{self.external.words[0]} left {f'several clips ({found})' if clips else 'no video and no frames'} in {{output}}: "
+                f"see {log}, and have it write exactly one."
+            )
+        (clip,) = footage.open_source(clips.pop(), reading=READING).values()
+        return clip

@@ -1,0 +1,20 @@
+"""The splits that a corpus has, as far as params.yaml tells."""
+
+from __future__ import annotations
+
+from pipelines.params.base import Split
+from pipelines.params.corpora import Corpus, Footage, Pairs, Parallax, Reds, Vimeo90k
+
+
+def splits(corpus: Corpus) -> set[Split]:
+    """The splits that can have clips."""
+    match corpus:
+        case Parallax():
+            return set(corpus.clips)
+        case Footage() | Pairs():
+            return {corpus.split or "test", *corpus.splits.values()}
+        case Reds() if corpus.partition == "official":
+            return {"train", "validation"}
+        case Reds() | Vimeo90k():
+            return {"train", "test"}
+    return {"test"}

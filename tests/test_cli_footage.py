@@ -186,7 +186,7 @@ def test_nothing_is_overwritten(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.Mo
     (Path("busy") / "film.mp4/mine").write_text("mine")
     before = {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()}
     for target, told in (
-        ("there", "there already exists: remove it or choose another name"),
+        ("there", "there already exists: choose another name"),
         ("there.mp4", "there.mp4 already exists"),
         ("frames", "frames already exists"),
         ("out.png", "names one image"),
@@ -265,7 +265,7 @@ def test_a_folder_keeps_finished_clips_and_their_comparison(vsr: Vsr, tmp_path: 
 
     before = {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()}
     for words in ((*command, 3), ("restore", tmp_path / "other", out, "--method", "bicubic", "--scale", 2)):
-        assert "already exists: remove it or choose another name" in error(vsr(*words))
+        assert "already exists: choose another name" in error(vsr(*words))
     nonsense(tmp_path / "mine.json")
     assert "mine.json already exists" in error(vsr(*command, 2, "--report", tmp_path / "mine.json"))
     (tmp_path / "mine.json").unlink()

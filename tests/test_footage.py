@@ -100,7 +100,7 @@ def test_nothing_is_overwritten(many: Path, tmp_path: Path) -> None:
     for target in ("out/film.mkv", "other/photos/x.png"):
         (tmp_path / target).parent.mkdir(parents=True)
         (tmp_path / target).write_text("mine")
-        with pytest.raises(VSRError, match="already exists: remove it"):
+        with pytest.raises(VSRError, match="already exists: choose another name"):
             check_destination((tmp_path / target.split("/")[0]), clips)
     with pytest.raises(VSRError, match="already exists"):
         write_like(many, clips["film"], [])
@@ -170,7 +170,8 @@ def test_bad_sources(many: Path, tmp_path: Path) -> None:
     fault(tmp_path / "empty", "empty has neither")
     (many / "notes.txt").write_text("x")
     fault(many / "notes.txt", "does not have the suffix of a video")
-    write_png(many / "stray1.png", drift()[0])
+    for name in ("stray1.png", "stray2.png"):
+        write_png(many / name, drift()[0])
     fault(many, "stray1.png, beside videos or folders")
     (many / "stray1.png").unlink()
     data = (many / "film.mkv").read_bytes()
@@ -218,7 +219,7 @@ def test_folders_of_frames_are_read_as_a_person_would(tmp_path: Path, caplog: py
     ]
     assert len(names_of(made("times", [f"{t}.png" for t in (0, 33, 67, 100, 133)]))) == 5
     assert names_of(made("stray", ["0001.png", "0002.png", "cover.png", "preview.jpg"])) == ["0001.png", "0002.png"]
-    assert "pictures without a number are left out: cover.png, preview.jpg" in caplog.text
+    assert "other images are left out: cover.png, preview.jpg" in caplog.text
     with pytest.raises(VSRError, match="lacks frame 3, after 0002.png"):
         open_source(made("gap", ["0001.png", "0002.png", "0004.png", "cover.png"]))
     (clip,) = open_source(made("natural", [f"frame_{i}.png" for i in (10, 9, 8, 11)])).values()

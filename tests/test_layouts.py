@@ -212,7 +212,11 @@ def test_reds_in_other_layouts(whole_reds: Path, tmp_path: Path) -> None:
     (tmp_path / "flat/val_sharp").rmdir()
     assert {clip.name: clip.split for clip in of_reds("reds4", tmp_path / "flat")} == expected
     shutil.copytree(whole_reds / "val/val_sharp/003", tmp_path / "flat/val_sharp/003", copy_function=os.link)
-    with pytest.raises(VSRError, match="clip 243 in train_sharp and again in val_sharp: remove one"):
+    copied = of_reds("reds4", tmp_path / "flat")  # BasicSR's regrouping copies
+    assert {clip.name: clip.split for clip in copied} == expected and copied[243].source == "train_sharp/243"
+    (tmp_path / "flat/val_sharp/003/00000000.png").unlink()
+    (tmp_path / "flat/val_sharp/003/00000000.png").write_bytes(header(720, 1280) + b"other")
+    with pytest.raises(VSRError, match="different clips as train_sharp/243 and val_sharp/003"):
         of_reds("reds4", tmp_path / "flat")
 
 
@@ -315,6 +319,51 @@ def test_errors_name_what_vimeo_lacks(vimeo: Path, change: Callable[[Path], obje
     change(vimeo)
     with pytest.raises(VSRError, match=message):
         of_vimeo(vimeo)
+
+
+def test_vimeo_as_mmagic_and_basicsr_arrange_it(vimeo: Path) -> None:
+    expected = [(clip.name, clip.split, clip.parameters) for clip in of_vimeo(vimeo)]
+    (vimeo / "sequences").rename(vimeo / "GT")
+    names = {"sep_trainlist": "train", "sep_testlist": "test", "fast_testset": "test_fast", "medium_testset": "test_medium"}
+    for old, new in {**names, "sep_slow_testset": "test_slow"}.items():
+        (vimeo / f"{old}.txt").rename(vimeo / f"meta_info_Vimeo90K_{new}_GT.txt")
+    assert [(clip.name, clip.split, clip.parameters) for clip in of_vimeo(vimeo)] == expected
+    assert of_vimeo(vimeo)[0].source == "GT/00001/0001"
+
+
+LISTS: dict[str, Callable[[list[str]], bytes]] = {
+    "notepad": lambda keys: "\r\n".join(keys).encode("utf-8-sig"),
+    "powershell": lambda keys: "".join(f"{key}\r\n" for key in keys).replace("/", "\\").encode("utf-16"),
+    "big_endian_without_mark": lambda keys: "\n".join(keys).encode("utf-16-be"),
+    "utf_32": lambda keys: "\n".join(keys).encode("utf-32"),
+    "old_mac": lambda keys: "\r".join(keys).encode(),
+    "dos": lambda keys: "\r\n".join([*keys, "\x1a"]).encode(),
+    "joined": lambda keys: b"".join(f"{key}\n".encode("utf-8-sig") for key in keys),
+    "find": lambda keys: "".join(f"./{key}/\n" for key in keys).encode(),
+    "typed": lambda keys: (
+        "\n\n".join(["# für 2 Läufe", *(f" \t{key}\xa0 # ok" for key in keys)]).encode("cp1252").replace(b"\xa0", b" ")
+    ),
+    "spreadsheet": lambda keys: "\r\n".join(["clip;frames", *(f'"{key}\xa0";7' for key in keys), ";"]).encode(),
+}
+
+
+@pytest.mark.parametrize("form", LISTS)
+def test_lists_as_editors_save_them(vimeo: Path, form: str) -> None:
+    expected = of_vimeo(vimeo)
+    keys = (vimeo / "sep_testlist.txt").read_text().split()
+    (vimeo / "sep_testlist.txt").unlink()
+    (vimeo / "Sep_TestList.TXT").write_bytes(LISTS[form](keys))
+    assert of_vimeo(vimeo) == expected
+
+
+def test_a_training_septuplet_can_be_excluded(vimeo: Path) -> None:
+    def without(name: str) -> list[SourceClip]:
+        return vimeo90k.clips(params.Vimeo90k(kind="vimeo90k", source=str(vimeo), exclude=[name]), Folder(vimeo), SMALL)
+
+    (vimeo / "sequences/00001/0005/im3.png").unlink()
+    assert len(without("00001_0005")) == len(without("00001/0005")) == 10
+    with pytest.raises(VSRError, match="only training septuplets can be left out"):
+        without("00002_0003")
 
 
 def test_vimeo_lists_of_other_lengths_are_refused(vimeo: Path) -> None:

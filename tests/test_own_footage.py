@@ -358,7 +358,7 @@ def test_a_folder_of_mixed_files(recording: Path, tmp_path: Path, caplog: pytest
     (folder / "cover.jpg").write_text("x")
     (folder / "beach.mp4.json").write_text("{}")  # as `vsr degrade` writes
     assert sorted(open_source(folder)) == ["VTS_01_1", "beach"]
-    assert "files without the suffix of a video are left out: cover.jpg, notes.txt" in caplog.text
+    assert "not taken for clips or frames: cover.jpg, notes.txt" in caplog.text
 
 
 def test_folders_that_cannot_be_replaced_are_filled(tmp_path: Path) -> None:

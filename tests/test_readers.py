@@ -168,8 +168,6 @@ def test_faults_are_found_before_the_work(tmp_path: Path) -> None:
     frames_in(tmp_path / "a/one", ["1.png", "2.png"])
     fault("frames", "a", "unknown clip .*'onne': did you mean 'one'", splits={"onne": "train"})
     fault("frames", "a", "unknown clip", splits={"../a": "train"})
-    (tmp_path / "a/two").mkdir()
-    fault("frames", "a", "two has no frames, PNG or other")
     frames_in(tmp_path / "b/gap", [f"im{i}.png" for i in (1, 2, 3, 6, 7)])
     fault("frames", "b", r"gap lacks frame 4, after im3\.png")
     frames_in(tmp_path / "c/twice", ["1.png", "01.png"])
@@ -206,19 +204,15 @@ def test_every_second_frame_is_not_a_gap(tmp_path: Path) -> None:
     assert len(frame_files(frames_in(tmp_path, ["0.png", "2.png", "4.png"]))) == 3
 
 
-def test_links_must_not_lead_out(tmp_path: Path) -> None:
-    frames_in(tmp_path / "secret", ["1.png"])
+def test_links_are_followed(tmp_path: Path) -> None:
+    frames_in(tmp_path / "elsewhere", ["1.png", "2.png"])
     frames_in(tmp_path / "in/clip", ["1.png"])
-    (tmp_path / "in/out").symlink_to(tmp_path / "secret")
-    with pytest.raises(VSRError, match="out is a link that leads out"):
-        list_clips(footage("frames", "in"), tmp_path)
-    (tmp_path / "in/out").unlink()
-    (tmp_path / "in/clip/2.png").symlink_to(tmp_path / "secret/1.png")
-    with pytest.raises(VSRError, match="2.png is a link that leads out"):
-        list_clips(footage("frames", "in"), tmp_path)
-    (tmp_path / "in/clip/2.png").unlink()
-    (tmp_path / "linked").symlink_to(tmp_path / "in")  # the corpus itself may be one
-    assert len(list_clips(footage("frames", "linked"), tmp_path)) == 1
+    (tmp_path / "in/out").symlink_to(tmp_path / "elsewhere")
+    (tmp_path / "in/clip/2.png").symlink_to(tmp_path / "elsewhere/2.png")
+    (tmp_path / "linked").symlink_to(tmp_path / "in")
+    clips = list_clips(footage("frames", "linked"), tmp_path)
+    assert [clip.name for clip in clips] == ["clip", "out"]
+    assert all(np.array_equal([frame["rgb"] for frame in read(clip)], [noise(0), noise(1)]) for clip in clips)
 
 
 # ---------------------------------------------------------------- ingest

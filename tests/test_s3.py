@@ -208,7 +208,7 @@ def test_a_damaged_video_is_named_by_its_object(s3: Any) -> None:
 @pytest.mark.parametrize("key", ["clips/../../etc/x.png", "clips//etc/x.png", "clips/a/./x.png", "clips/.."])
 def test_keys_that_lead_out_are_refused(s3: Any, key: str) -> None:
     s3.put_object(Bucket="footage", Key=key, Body=b"x")
-    with pytest.raises(VSRError, match="s3://footage/clips has the key .* which is not a valid path: rename or remove"):
+    with pytest.raises(VSRError, match="s3://footage/clips has the key .* which is not a valid path: rename that"):
         list_clips(footage("frames", "s3://footage/clips"), Path("/"))
 
 

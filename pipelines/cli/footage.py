@@ -6,15 +6,29 @@ import contextlib
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from pipelines.computing import prepare_process
 from pipelines.errors import VSRError
 
-Source = Annotated[Path, typer.Argument(metavar="SRC", help="A video, a folder of frames, or a folder of either.")]
+if TYPE_CHECKING:
+    from pipelines.clips.finding import Side
+    from pipelines.clips.footage import Reading
+
+Source = Annotated[Path, typer.Argument(metavar="SRC", help="A video, an image, a folder of frames, or a folder of clips.")]
 Destination = Annotated[Path, typer.Argument(metavar="DST", help="Where to write; must not exist yet.")]
+Exclude = Annotated[
+    list[str] | None,
+    typer.Option(metavar="NAME", help="Leave out this clip, or this path in a folder; * is a wildcard. May be repeated."),
+]
+Raw = Annotated[
+    str | None,
+    typer.Option(
+        metavar="WxH:FORMAT@FPS", help="Size, format and rate of frames without a header (.yuv), e.g. 320x180:yuv420p@24."
+    ),
+]
 
 
 def degrade(
@@ -24,6 +38,8 @@ def degrade(
     preview: Annotated[
         bool, typer.Option("--preview", help="Only write a picture of a frame after each step, to DST, which ends in .png.")
     ] = False,
+    exclude: Exclude = None,
+    raw: Raw = None,
 ) -> None:
     """Degrade footage to LR: to PNG frames, or to a video if DST is named like one (.mkv is lossless, .mp4 is not)."""
     prepare_process()
@@ -34,8 +50,9 @@ def degrade(
 
     steps = params.entry("recipe", params.load().recipes, recipe)
     recipes.check(steps)
+    ground_truth = reading("hr", exclude, raw)
     if preview:
-        return _preview(source, destination, recipe, steps)
+        return _preview(source, destination, recipe, steps, ground_truth)
 
     lossless = footage.Writing(lossless=True, codec="ffv1" if destination.suffix.lower() == ".mkv" else None)
 
@@ -47,11 +64,11 @@ def degrade(
         _record_of(target).write_text(json.dumps({"degradation": recipe, **drawn}) + "\n")
 
     check_name(destination)
-    clips = footage.open_source(source)
+    clips = footage.open_source(source, reading=ground_truth)
     check_apart(source, destination)
     for target in footage.check_destination(destination, clips, lossless).values():
         if _record_of(target.path).exists():
-            raise VSRError(f"{_record_of(target.path)} already exists: remove it or choose another name.")
+            raise VSRError(f"{_record_of(target.path)} already exists: choose another name.")
     each_clip(clips, destination, work)
 
 
@@ -75,6 +92,13 @@ def export(
             progress.clip()
 
         write(opened, names, destination, video, counted)
+
+
+def reading(side: Side | None, exclude: list[str] | None, raw: str | None, **more: Any) -> Reading:
+    """What to read of a source, by the options --exclude and --raw and further fields of `Reading`."""
+    from pipelines.clips import footage, video
+
+    return footage.Reading(side=side, exclude=tuple(exclude or ()), raw=video.raw_format_of(raw) if raw else None, **more)
 
 
 def check_apart(source: Path, destination: Path) -> None:
@@ -105,6 +129,9 @@ def each_clip(clips: Mapping[str, Any], destination: Path, work: Callable[[Any, 
                     work(clip, progress)
                     progress.clip()
                 except VSRError as error:
+                    for folder in Path(name).parents[:-1]:  # of a nested clip, unless they hold others
+                        with contextlib.suppress(OSError):
+                            (destination / folder).rmdir()
                     if len(clips) == 1:
                         raise
                     failures[name] = str(error)
@@ -127,7 +154,7 @@ PREVIEWED = 9
 """Number of frames that a preview degrades. The effects of compression and of changing parameters need several frames."""
 
 
-def _preview(source: Path, destination: Path, name: str, recipe: Any) -> None:
+def _preview(source: Path, destination: Path, name: str, recipe: Any, ground_truth: Reading) -> None:
     """Write a picture of a frame of the first clip of SRC after each step of a recipe."""
     import itertools
 
@@ -140,8 +167,8 @@ def _preview(source: Path, destination: Path, name: str, recipe: Any) -> None:
     if destination.suffix.lower() != ".png":
         raise VSRError(f"--preview writes one picture, and DST is {str(destination)!r}: give a name that ends in .png.")
     if destination.exists():
-        raise VSRError(f"{destination} already exists: remove it or choose another name.")
-    clip = next(iter(footage.open_source(source).values()))
+        raise VSRError(f"{destination} already exists: choose another name.")
+    clip = next(iter(footage.open_source(source, reading=ground_truth).values()))
     frames = list(itertools.islice(clip.frames(), PREVIEWED))
     drawn = draw(recipe, rng(name, clip.name), len(frames), clip.size, float(clip.rate))
     shown = len(frames) // 2

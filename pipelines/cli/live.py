@@ -30,9 +30,8 @@ def is_stream(source: Path, destination: Path, raw: str | None, matrix: str | No
         raise VSRError(
             "streams are read from standard input and written to standard output: use - for both SRC and DST, or for neither."
         )
-    for option, value in (("--raw", raw), ("--matrix", matrix)):
-        if value is not None and source != STREAM:
-            raise VSRError(f"{option} applies only to streams, but SRC is {source}: omit it, or use - for SRC and DST.")
+    if matrix is not None and source != STREAM:
+        raise VSRError(f"--matrix applies only to streams, but SRC is {source}: omit it, or use - for SRC and DST.")
     return source == STREAM
 
 

@@ -15,11 +15,11 @@ import typer
 
 from pipelines.atomic import write
 from pipelines.cli import live, networks
-from pipelines.cli.footage import check_apart, check_name, each_clip
+from pipelines.cli.footage import Exclude, Raw, check_apart, check_name, each_clip, reading
 from pipelines.computing import free_memory, importing_torch, limit_memory, prepare_process
 from pipelines.errors import VSRError, unknown
 
-UNCHANGED_FRAMES = {"source", "destination", "codec", "crf", "fps", "no_sound", "report", "fast"}
+UNCHANGED_FRAMES = {"source", "destination", "codec", "crf", "fps", "no_sound", "report", "fast", "exclude"}
 """The parameters of `restore` that no restored frame depends on. `fast` only chooses the precision."""
 
 OF_STREAMS = {"source", "destination", "raw", "matrix", "method", "weights", "scale", "size"}
@@ -33,7 +33,8 @@ TILES = (1024, 512, 256, 128)
 def restore(
     context: typer.Context,
     source: Annotated[
-        Path, typer.Argument(metavar="SRC", help="A video, a folder of frames, or a folder of either; - for standard input.")
+        Path,
+        typer.Argument(metavar="SRC", help="A video, an image, a folder of frames, or a folder of clips; - for standard input."),
     ],
     destination: Annotated[
         Path, typer.Argument(metavar="DST", help="Where to write; must not exist yet; - for standard output.")
@@ -99,12 +100,7 @@ def restore(
     fast: Annotated[
         bool, typer.Option("--fast", help="Use bfloat16 where the GPU or processor has fast instructions for it.")
     ] = False,
-    raw: Annotated[
-        str | None,
-        typer.Option(
-            metavar="WxH:FORMAT@FPS", help="Size, format and rate of a stream without a header, e.g. 320x180:yuv420p@24."
-        ),
-    ] = None,
+    raw: Raw = None,
     matrix: Annotated[str | None, typer.Option(help="Colour matrix of a stream, bt601 (default) or bt709.")] = None,
     codec: Annotated[
         str | None,
@@ -131,6 +127,7 @@ def restore(
         Path | None,
         typer.Option(metavar="FILE.json", help="Write how the new videos compare with their sources."),
     ] = None,
+    exclude: Exclude = None,
 ) -> None:
     """Super-resolve footage. A video stays a video in which only the frames change; frames become PNG frames. Space-time networks
     double the frame rate: T frames become 2T - 1, and sound stays in sync.
@@ -162,7 +159,7 @@ def restore(
         raise unknown("--cuts", cuts, ("auto", "off"))
     if live.is_stream(source, destination, raw, matrix):
         others = [option for option in context.command.params if option.name not in OF_STREAMS]
-        if given := [option.opts[0] for option in others if context.params[option.name] != option.default]:
+        if given := [option.opts[0] for option in others if context.params[option.name] not in (option.default, ())]:
             raise VSRError(f"{' and '.join(given)} cannot be applied to a stream: leave them out, or restore a file.")
         return live.restore(network, sized, raw, matrix or "bt601", window, overlap, device, speed)
     restorer = _Restorer(
@@ -184,15 +181,17 @@ def restore(
     writing = footage.Writing(codec=codec, crf=crf, fps=_rate(fps), silent=no_sound)
     before = _begun(destination)
     if report is not None and report.exists() and str(report.resolve()) != before["report"]:
-        raise VSRError(f"{report} already exists: remove it or choose another name.")
+        raise VSRError(f"{report} already exists: choose another name.")
     identity = {name: value for name, value in sorted(context.params.items()) if name not in UNCHANGED_FRAMES}
     for name in ("masks", "channels_last"):  # what a release without them began is resumed
         if not identity[name]:
             del identity[name]
     identity |= {"weights": checkpoint and _file_stamp(checkpoint), "device": device, "precision": speed.precision}
     check_name(destination)
-    reading = footage.Reading(deep=not network.priors, alpha="refuse" if alpha is None else "keep" if alpha else "drop")
-    clips = footage.open_source(source, reading=reading)
+    transparency = "refuse" if alpha is None else "keep" if alpha else "drop"
+    clips = footage.open_source(source, reading=reading("lr", exclude, raw, deep=not network.priors, alpha=transparency))
+    if raw and not any(clip.info and clip.info.raw for clip in clips.values()):
+        raise VSRError(f"--raw applies only to streams and .yuv files, but SRC is {source}: omit it.")
     check_apart(source, destination)
     made_from = {name: _made_from(clip, [identity, repr(writing)]) for name, clip in clips.items() if not clip.alone}
     same = frozenset(name for name, digest in made_from.items() if digest == before["made_from"].get(name))
@@ -390,7 +389,7 @@ def _file_stamp(file: Path) -> list[Any]:
 
 def _made_from(clip: Any, options: list[Any]) -> str:
     """A digest of a clip's files and of the options that it is restored with."""
-    files = [_file_stamp(file) for file in clip.files or (clip.path,)]
+    files = [_file_stamp(file) for file in clip.stored]
     return hashlib.sha256(json.dumps([options, files]).encode()).hexdigest()
 
 

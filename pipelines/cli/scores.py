@@ -43,7 +43,7 @@ def score(
     if restored is None or truth is None:
         raise typer.BadParameter("give restored footage SR and ground truth GT.")
     from pipelines.clips import fit, footage
-    from pipelines.diagnosis.look import eight
+    from pipelines.clips.images import to_uint8 as eight
     from pipelines.evaluation.score import available, score_clip, summarise
     from pipelines.runtime.progress import Progress
 
@@ -52,7 +52,8 @@ def score(
         [name.strip() for name in metrics.split(",")], "needs the LR clips of a tested pair and the recipe that made them"
     )
     failures: dict[str, str] = {}
-    ours, theirs = (footage.open_source(path, failures, footage.Reading(deep=True)) for path in (restored, truth))
+    ours = footage.open_source(restored, failures, footage.Reading(deep=True))
+    theirs = footage.open_source(truth, failures, footage.Reading(deep=True, side="hr"))
     pairs = _pairs(ours, theirs, failures) if ours.keys() & theirs.keys() or not failures else {}
     scores = []
     with Progress("score", len(pairs), sum(one.count for one, _ in pairs.values())) as progress:

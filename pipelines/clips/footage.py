@@ -1,11 +1,11 @@
-"""The SRC and DST of the command line: a video, a folder of frames, or a folder of either."""
+"""The SRC and DST of the command line: a video, an image, a folder of frames, or a folder with such clips at any depth."""
 
 from __future__ import annotations
 
 import itertools
 import json
 import logging
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from pathlib import Path
@@ -14,11 +14,12 @@ from typing import Any, Literal
 import numpy as np
 
 from pipelines.atomic import atomic_folder
-from pipelines.clips import video
-from pipelines.clips.images import PICTURES, read_picture, write_png
-from pipelines.clips.layouts.clips import listed
+from pipelines.clips import database, finding, video
+from pipelines.clips.images import PICTURES, check_writable, decode_picture, write_image, write_png
+from pipelines.clips.layouts import own
+from pipelines.clips.layouts.clips import FRAMES_FPS, Frames
+from pipelines.clips.places import Folder, Place
 from pipelines.clips.read_ahead import read_ahead
-from pipelines.clips.readers import FRAMES_FPS, clip_folders, frame_files, probe_video, video_files
 from pipelines.clips.transparency import Alpha, grey_alpha
 from pipelines.errors import VSRError
 
@@ -27,10 +28,21 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class Reading:
-    """What to read besides 8-bit RGB: more than 8 bits per colour if `deep`, and transparency."""
+    """What to read of a source.
+
+    Attributes:
+        deep, alpha: what to read besides 8-bit RGB: more than 8 bits per colour, and transparency.
+        side, exclude: which clips of a folder, see `finding.find`.
+        raw: the format of raw videos, instead of the one in their names.
+        gaps: accept gaps in the numbers of frames.
+    """
 
     deep: bool = False
     alpha: Alpha = "refuse"
+    side: finding.Side | None = None
+    exclude: tuple[str, ...] = ()
+    raw: video.Raw | None = None
+    gaps: bool = False
 
 
 @dataclass(frozen=True)
@@ -39,7 +51,7 @@ class Footage:
 
     Attributes:
         name, path: of the clip.
-        kind: whether it is a video or a folder of frames.
+        kind: whether it is a video, or a folder of frames or a single image.
         size: (height, width).
         count: the number of frames.
         fps: the frame rate of a video; None for frames, which have none.
@@ -48,6 +60,7 @@ class Footage:
         alpha: how to read transparency; "keep" only if the clip has some.
         info: the result of `video.probe`; None for frames.
         files: the picture files; none for a video.
+        place: what holds them, if not the file system.
     """
 
     name: str
@@ -61,6 +74,17 @@ class Footage:
     alpha: Alpha = "refuse"
     info: video.VideoInfo | None = None
     files: tuple[Path, ...] = ()
+    place: Place | None = None
+
+    @property
+    def is_image(self) -> bool:
+        """Whether SRC is a single image."""
+        return self.files == (self.path,)
+
+    @property
+    def stored(self) -> tuple[Path, ...]:
+        """The files on disk that the clip is read from."""
+        return (self.place.root / database.DATA,) if isinstance(self.place, database.Database) else self.files or (self.path,)
 
     @property
     def rate(self) -> Fraction:
@@ -94,8 +118,12 @@ class Footage:
 
     def _read(self, alpha: Alpha) -> Iterator[np.ndarray]:
         if self.kind == "frames":
-            return read_ahead(read_picture(file, deep=self.deep, alpha=alpha) for file in self.files)
+            return read_ahead(self._images(alpha))
         return read_ahead(video.decode(self.path, self.info, deep=self.deep, alpha=alpha))
+
+    def _images(self, alpha: Alpha) -> Generator[np.ndarray, None, None]:
+        for file in self.files:
+            yield decode_picture((self.place or Folder(file.parent)).read(file.name), str(file), deep=self.deep, alpha=alpha)
 
 
 @dataclass(frozen=True)
@@ -117,10 +145,10 @@ class Writing:
 
 
 def open_source(path: Path, failures: dict[str, str] | None = None, reading: Reading = Reading()) -> dict[str, Footage]:  # noqa: B008
-    """The clips of SRC by name, in natural order. A warning names the other files of a folder.
+    """The clips of SRC by name, in natural order. A warning names what a folder holds besides; see `finding`.
 
     Args:
-        path: a video, a folder of frames, or a folder of either.
+        path: a video, an image, a folder of frames, or a folder with such clips at any depth.
         failures: receives the reason for every clip of a folder that cannot be opened, by name; without it, the first is raised.
         reading: what to read of the clips.
 
@@ -128,51 +156,31 @@ def open_source(path: Path, failures: dict[str, str] | None = None, reading: Rea
         VSRError: the path is missing, empty, or something else; a clip is damaged, or its frames have a gap or different sizes.
     """
     if path.is_file():
-        if path.suffix.lower() not in video.READABLE:
-            raise VSRError(
-                f"{path} does not have the suffix of a video: give a video, a folder of frames, or a folder of either."
-            )
+        if path.suffix.lower() in PICTURES:
+            return {path.stem: _open_frames(path.stem, path, Frames(Folder(path.parent), (path.name,)), True, reading)}
+        if not finding.is_video(path.name):
+            raise VSRError(f"{path} does not have the suffix of a video or an image: give one of them, or a folder of clips.")
         return {path.stem: _open_video(path.stem, path, True, reading)}
     if not path.exists():
         raise VSRError(f"{path} does not exist: give a video, a folder of frames, or a folder of either.")
     if not path.is_dir():
         raise VSRError(f"{path} is neither a file nor a folder: restore a pipe as a stream, with `vsr restore - -`.")
-    entries = [entry for entry in path.iterdir() if not entry.name.startswith(".")]
-    images = sorted(entry.name for entry in entries if entry.suffix.lower() in PICTURES and entry.is_file())
-    videos = any(entry.suffix.lower() in video.READABLE and entry.is_file() for entry in entries)
-    folders = any(entry.is_dir() for entry in entries)
-    if not (images or videos or folders):
+    found = finding.find(Folder(path), side=reading.side, exclude=reading.exclude)
+    if not found:
         raise VSRError(
             f"{path} has neither frames ({', '.join(sorted(PICTURES))}) nor videos nor folders of frames: give another path."
         )
-    numbered = [name for name in images if name.rpartition(".")[0][-1:].isdigit()]
-    if numbered and (videos or folders):
-        raise VSRError(
-            f"{path} has frames, such as {numbered[0]}, beside videos or folders: give a folder that holds one or the other."
-        )
-    if images and not (videos or folders):
-        name = path.resolve().name
-        return {name: _open_frames(name, path, True, reading)}
-    names = {entry.name for entry in entries}
-    others = sorted(
-        entry.name
-        for entry in entries
-        if entry.is_file()
-        and entry.suffix.lower() not in video.READABLE
-        and not (entry.suffix == ".json" and entry.stem in names)  # what `vsr degrade` has drawn for a clip
-    )
-    if others:
-        log.warning("%s: files without the suffix of a video are left out: %s.", path, listed(others))
-    files = video_files(path) if videos else {}
-    below = clip_folders(path) if folders else {}
-    for name in sorted(files.keys() & below.keys()):
-        raise VSRError(f"{below[name]} and {files[name].name} would both be the clip {name!r}: rename one.")
     clips = {}
-    for name, place in {**files, **below}.items():
+    for clip in found.values():
+        name, alone = clip.name or path.resolve().name, not clip.name
         try:
-            clips[name] = (_open_video if name in files else _open_frames)(name, place, False, reading)
+            if clip.files is None:
+                clips[name] = _open_video(name, path / clip.path, alone, reading)
+            else:
+                frames = own.frames(clip.place, list(clip.files), reading.gaps)
+                clips[name] = _open_frames(name, path / clip.path, frames, alone, reading)
         except VSRError as error:
-            if failures is None:
+            if failures is None or alone:
                 raise
             failures.setdefault(name, str(error))
     return clips
@@ -181,7 +189,7 @@ def open_source(path: Path, failures: dict[str, str] | None = None, reading: Rea
 @dataclass(frozen=True)
 class Target:
     """Where a clip is written: as a remade video (`plan`), a video made from frames (`coding`), or a folder of frames
-    (neither)."""
+    or an image (neither)."""
 
     path: Path
     plan: video.Plan | None = None
@@ -216,9 +224,9 @@ def check_destination(
     for name, clip in source.items():
         target = _target(dst, clip, writing, sizes(clip) if sizes else None)
         if target.exists and name not in finished:
-            raise VSRError(f"{target.path} already exists: remove it or choose another name.")
+            raise VSRError(f"{target.path} already exists: choose another name.")
         if target.path.is_symlink() and not target.path.exists():
-            raise VSRError(f"{target.path} is a broken link: remove it or choose another name.")
+            raise VSRError(f"{target.path} is a broken link: choose another name.")
         targets[name] = target
     return targets
 
@@ -237,7 +245,7 @@ def write_like(
     """Write new frames of a clip in the form of their source. The result appears only when it is complete.
 
     A video becomes a video in which only the frames differ; frames become PNG frames with the same names. If DST has the suffix
-    of a video, it becomes that video. Clips of a folder, and a video whose DST is a folder, keep their names and go into DST.
+    of a video or an image, it becomes that. Clips of a folder, and a video whose DST is a folder, keep their names and go into DST.
 
     Args:
         dst: DST as the user gave it.
@@ -276,8 +284,10 @@ def write_like(
             report = video.remake(target.plan, target.path, made, identity, notify)
         elif target.coding:
             video.encode(made(0), target.path, (writing.fps or footage.rate) * time_scale / kept.step, target.coding)
+        elif _names_image(dst):
+            write_image(target.path, _only(footage, made(0)))
         else:
-            files = [[file.name, file.stat().st_size, file.stat().st_mtime_ns] for file in footage.files]
+            files = [[file.name, file.stat().st_size, file.stat().st_mtime_ns] for file in footage.stored]
             made_from = json.dumps([identity, files], default=str) if callable(frames) else None
             _write_frames(target.path, footage, made, kept, time_scale, made_from, notify)
     except OSError as error:
@@ -309,16 +319,33 @@ def _interpolated(footage: Footage, time_scale: int) -> Footage:
     return replace(footage, info=more)
 
 
+def _names_image(dst: Path) -> bool:
+    return dst.suffix.lower() in PICTURES and not dst.is_dir()
+
+
+def _only(footage: Footage, frames: Iterable[np.ndarray]) -> np.ndarray:
+    """The frame of a clip that has one."""
+    made = list(frames)
+    if len(made) != 1:
+        raise _wrong_count(footage, len(made), 1)
+    return made[0]
+
+
 def _is_video(dst: Path, footage: Footage, writing: Writing) -> bool:
     """Whether the clip is written as a video."""
+    if _names_image(dst):
+        return False
     return (dst.suffix.lower() in video.READABLE and not dst.is_dir()) or (footage.kind == "video" and not writing.lossless)
 
 
 def _target_path(dst: Path, footage: Footage, writing: Writing) -> Target:
     """Where the clip is written, without how."""
     suffix = dst.suffix.lower()
-    if suffix in PICTURES and not dst.is_dir():
-        raise VSRError(f"{dst} names one image: give a folder for the frames, or the name of a video.")
+    if _names_image(dst):
+        if footage.count > 1 or not footage.alone:
+            raise VSRError(f"{dst} names one image: give a folder for the frames, or the name of a video.")
+        check_writable(dst, alpha=footage.transparent)
+        return Target(dst)
     if suffix in video.READABLE and not dst.is_dir():
         if not footage.alone:
             raise VSRError(f"{dst} names one video but the source is a folder of clips: give a folder.")
@@ -335,7 +362,7 @@ def _target(dst: Path, footage: Footage, writing: Writing, size: tuple[int, int]
     if not _is_video(dst, footage, writing):
         return Target(target)
     how = video.coding(target, footage.info, writing.codec, writing.crf, deep=footage.deep, alpha=footage.transparent)
-    if footage.info and size:
+    if footage.info and size and not footage.info.raw:  # which has nothing but frames to keep
         return Target(target, video.plan(footage.path, footage.info, target, how, size, writing.silent))
     if size:
         how.check_size(size, f"{target.name} ({how.codec})")
@@ -375,23 +402,21 @@ def _wrong_count(footage: Footage, count: int, expected: int) -> VSRError:
 
 
 def _open_video(name: str, path: Path, alone: bool, reading: Reading) -> Footage:
-    info = probe_video(path)
+    info = video.probe(path, raw=reading.raw)
+    for note in video.notes_of(info):
+        log.warning("%s: %s.", path, note)
     video.check_pixels(path, info, deep=reading.deep, alpha=reading.alpha)
     alpha: Alpha = "drop" if reading.alpha == "keep" and not info.alpha else reading.alpha
     size = (info.height, info.width)
     return Footage(name, path, "video", size, info.frames, info.fps, alone, info.depth > 8, alpha, info)
 
 
-def _open_frames(name: str, path: Path, alone: bool, reading: Reading) -> Footage:
-    headers = frame_files(path, deep=reading.deep)
-    files, size = tuple(headers), next(iter(headers.values())).size
-    deep = reading.deep and any(header.deep for header in headers.values())
-    alpha = reading.alpha
-    if alpha == "keep" and not any(_is_transparent(file, deep) for file in files):
-        alpha = "drop"
-    return Footage(name, path, "frames", size, len(files), None, alone, deep, alpha, None, files)
-
-
-def _is_transparent(file: Path, deep: bool) -> bool:
-    alpha = read_picture(file, deep=deep, alpha="keep")[..., 3]
-    return int(alpha.min()) < np.iinfo(alpha.dtype).max
+def _open_frames(name: str, path: Path, frames: Frames, alone: bool, reading: Reading) -> Footage:
+    headers = frames.headers(deep=reading.deep)
+    files = tuple(Path(str(frames.place)) / file for file in frames.names)
+    deep = reading.deep and any(header.deep for header in headers)
+    place = frames.place if isinstance(frames.place, database.Database) else None
+    clip = Footage(name, path, "frames", headers[0].size, len(files), None, alone, deep, reading.alpha, None, files, place)
+    if clip.transparent and all(alpha.min() == np.iinfo(alpha.dtype).max for alpha in clip.alphas()):
+        return replace(clip, alpha="drop")
+    return clip

@@ -23,7 +23,7 @@ import cv2
 import numpy as np
 from PIL import Image, ImageOps, UnidentifiedImageError
 
-from pipelines.clips import exr
+from pipelines.clips import exr, limits
 from pipelines.clips.transparency import Alpha
 from pipelines.errors import VSRError
 
@@ -41,6 +41,8 @@ _EXACT = {"1", "L", "P", "RGB"}  # Pillow's modes that convert to 8-bit RGB with
 _ALPHA = {"RGBA", "LA", "PA", "RGBa", "La"}
 _ORIENTATION, _SIDEWAYS = 0x0112, {5, 6, 7, 8}
 _BITS_PER_SAMPLE = 258  # TIFF 6.0
+
+Image.MAX_IMAGE_PIXELS = None  # `limits.PIXELS` takes its place, which users can raise
 
 
 @dataclass(frozen=True)
@@ -71,11 +73,13 @@ def read_header(data: bytes, name: str, *, deep: bool = False) -> Header:
         deep: accept more than 8 bits per channel.
 
     Raises:
-        VSRError: it is not a picture, is truncated, or has more than 8 bits.
+        VSRError: it is not a picture, is truncated, or has more than 8 bits or too many pixels.
     """
     plain = PurePosixPath(name)
     if data.startswith(_EXR_SIGNATURE):
-        return Header(exr.read_header(data, name).size, deep=True)
+        size = exr.read_header(data, name).size
+        limits.check_frame(size, name)
+        return Header(size, deep=True)
     if data.startswith(PNG_SIGNATURE[: len(data)]):  # an empty file counts as truncated
         if len(data) < _PNG_HEADER:
             raise _damaged(name)
@@ -90,6 +94,7 @@ def read_header(data: bytes, name: str, *, deep: bool = False) -> Header:
         with _pillow(data, name) as picture:
             (width, height), orientation = picture.size, picture.getexif().get(_ORIENTATION, 1)
             bits = max(getattr(picture, "tag_v2", {}).get(_BITS_PER_SAMPLE, (8,)))
+    limits.check_frame((height, width), name)
     if bits > 8 and (not deep or bits > 16 or orientation != 1):
         raise VSRError(f"{name} has {bits} bits per channel, frames have 8: convert it, e.g. with ffmpeg's `-pix_fmt rgb24`.")
     return Header((width, height) if orientation in _SIDEWAYS else (height, width), bits > 8)
@@ -153,11 +158,50 @@ def write_png(path: Path, frame: np.ndarray) -> None:
     Raises:
         OSError: the disk is full, or the folder is not writable.
     """
+    _write(path, encode_png(frame))
+
+
+def check_writable(path: Path, *, alpha: bool) -> None:
+    """Check that an image can be written in the format that its suffix names.
+
+    Raises:
+        VSRError: the format is not written, or has no transparency.
+    """
+    suffix = path.suffix.lower()
+    if suffix == EXR or (alpha and suffix in (".jpg", ".jpeg", ".bmp")):
+        raise VSRError(f"{path} cannot be written{' with transparency' if alpha else ''}: choose a name that ends in .png.")
+
+
+def write_image(path: Path, frame: np.ndarray) -> None:
+    """Like `write_png`, in the format that the suffix names. JPEG has quality 95, WebP is lossless, and only PNG and TIFF keep 16 bits.
+
+    Raises:
+        VSRError: the image is too large for the format.
+    """
+    suffix = path.suffix.lower()
+    frame = frame if suffix in (".png", ".tif", ".tiff") else to_uint8(frame)
+    bgr = cv2.cvtColor(np.ascontiguousarray(frame), cv2.COLOR_RGB2BGR if frame.shape[2] == 3 else cv2.COLOR_RGBA2BGRA)
+    try:
+        encoded, data = cv2.imencode(suffix, bgr)
+    except cv2.error:
+        encoded = False
+    if not encoded:
+        raise VSRError(f"{path} cannot hold {frame.shape[1]}x{frame.shape[0]} pixels: choose a name that ends in .png.")
+    path.parent.mkdir(parents=True, exist_ok=True)
+    _write(path, data.tobytes())
+
+
+def to_uint8(frame: np.ndarray) -> np.ndarray:
+    """A frame as uint8, from uint8 or full-scale uint16."""
+    return ((frame.astype(np.uint32) * 255 + 32767) // 65535).astype(np.uint8) if frame.dtype == np.uint16 else frame
+
+
+def _write(path: Path, data: bytes) -> None:
     partial = path.with_name(
         f".{zlib.crc32(path.name.encode()):08x}.{os.getpid()}.partial"
     )  # `path.name` may have maximum length
     try:
-        partial.write_bytes(encode_png(frame))
+        partial.write_bytes(data)
         os.replace(partial, path)
     finally:
         partial.unlink(missing_ok=True)
@@ -215,7 +259,10 @@ def _png_orientation(data: bytes) -> int:
 
 def _opencv(data: bytes, name: str, size: tuple[int, int], flags: int) -> np.ndarray:
     """The picture as OpenCV decodes it."""
-    pixels = cv2.imdecode(np.frombuffer(data, np.uint8), flags)
+    try:
+        pixels = cv2.imdecode(np.frombuffer(data, np.uint8), flags)
+    except cv2.error as error:
+        raise VSRError(f"{name} is {size[1]}x{size[0]}, too large for OpenCV or for the memory: cut it into parts.") from error
     if pixels is None or pixels.shape[:2] != size:
         raise _damaged(name)
     return pixels

@@ -31,15 +31,46 @@ _ATTEMPTS = 3
 
 @dataclass(frozen=True)
 class Entries:
-    """The names directly in a place, in natural order, without hidden entries."""
+    """The names directly in a place, in natural order, without litter. `broken` are links that lead nowhere."""
 
     folders: list[str]
     files: list[str]
+    broken: tuple[str, ...] = ()
+
+
+_LITTER = re.compile(
+    r"\..*|__macosx|__pycache__|(eh)?thumbs\.db|desktop\.ini|icon\r|@eadir|#recycle|\$recycle\.bin|system volume information"
+    r"|lost\+found|paxheaders?(\.\w+)?|pax_global_header|.*zone\.identifier",
+    re.IGNORECASE | re.DOTALL,
+)
+
+
+def is_litter(name: str) -> bool:
+    """Whether a file or folder is hidden, or one that archivers, operating systems and file servers put beside the data."""
+    return _LITTER.fullmatch(name) is not None
+
+
+def index(paths: Iterable[str]) -> dict[str, Entries]:
+    """The entries of all folders by their path, the top one being "", from the paths of files. Paths of folders end in a slash."""
+    found: dict[str, tuple[set[str], set[str]]] = {"": (set(), set())}
+    for path in paths:
+        *folders, file = path.split("/")
+        above = ""
+        for folder in folders:
+            if is_litter(folder):
+                break
+            found[above][0].add(folder)
+            above = f"{above}/{folder}" if above else folder
+            found.setdefault(above, (set(), set()))
+        else:
+            if file and not is_litter(file):
+                found[above][1].add(file)
+    return {path: Entries(sorted(folders, key=natural), sorted(files, key=natural)) for path, (folders, files) in found.items()}
 
 
 @dataclass(frozen=True)
 class Folder:
-    """A folder on disk. Links in it must not lead out of it."""
+    """A folder on disk. Links in it are followed."""
 
     path: Path
 
@@ -56,19 +87,17 @@ class Folder:
         """List the folder.
 
         Raises:
-            VSRError: the folder is missing or cannot be read, or a link leads out of it.
+            VSRError: the folder is missing or cannot be read.
         """
-        folders, files = [], []
+        folders, files, broken = [], [], []
         try:
             with os.scandir(self.path) as found:
                 for entry in found:
-                    if entry.name.startswith("."):
+                    if is_litter(entry.name):
                         continue
-                    if entry.is_symlink() and not Path(entry.path).resolve().is_relative_to(self.path.resolve()):
-                        raise VSRError(
-                            f"{entry.path} is a link that leads out of its folder: copy its target here, or link the whole folder."
-                        )
-                    if entry.is_dir():
+                    if entry.is_symlink() and not os.path.exists(entry.path):
+                        broken.append(entry.name)
+                    elif entry.is_dir():
                         folders.append(entry.name)
                     elif entry.is_file():
                         files.append(entry.name)
@@ -77,7 +106,7 @@ class Folder:
             raise VSRError(f"{self.path} {reason}: give a folder of clips.") from None
         except OSError as error:
             raise VSRError(f"{self.path} cannot be read ({error.strerror}): check its permissions.") from error
-        return Entries(sorted(folders, key=natural), sorted(files, key=natural))
+        return Entries(sorted(folders, key=natural), sorted(files, key=natural), tuple(sorted(broken, key=natural)))
 
     def tree(self) -> dict[str, list[str]]:
         """The files of every subfolder, both in natural order.
@@ -144,7 +173,7 @@ class Bucket:
         names = list(self._keys(Delimiter="/"))
         if not names:
             raise self._empty()
-        shown = [name for name in names if not name.startswith(".")]
+        shown = [name for name in names if not is_litter(name.rstrip("/"))]
         folders = {name.rstrip("/") for name in shown if name.endswith("/")}
         files = {name for name in shown if not name.endswith("/")}
         return Entries(sorted(folders, key=natural), sorted(files, key=natural))
@@ -155,18 +184,19 @@ class Bucket:
         Raises:
             VSRError: see `entries`.
         """
-        found: dict[str, list[str]] = {}
-        empty = True
-        for name in self._keys():
-            empty = False
-            folder, slash, file = name.partition("/")
-            if slash and not folder.startswith("."):
-                files = found.setdefault(folder, [])
-                if file and "/" not in file and not file.startswith("."):
-                    files.append(file)
-        if empty:
+        found = self.index()
+        return {folder: found[folder].files for folder in found[""].folders}
+
+    def index(self) -> dict[str, Entries]:
+        """The entries of all folders below the prefix, see `index`.
+
+        Raises:
+            VSRError: see `entries`.
+        """
+        names = list(self._keys())
+        if not names:
             raise self._empty()
-        return {folder: sorted(found[folder], key=natural) for folder in sorted(found, key=natural)}
+        return index(names)
 
     def read(self, name: str) -> bytes:
         """An object's bytes.
@@ -194,7 +224,7 @@ class Bucket:
             VSRError: see `read`; or the disk is full.
         """
         with tempfile.TemporaryDirectory(prefix="vsr-s3-") as folder:
-            path = Path(folder) / f"object{PurePosixPath(name).suffix}"
+            path = Path(folder) / _temporary_name(name)
             with _faults(self, name):
                 try:
                     _client().download_file(self.name, self._key(name), str(path))
@@ -222,7 +252,7 @@ class Bucket:
                     if not name:  # an object that represents the folder itself
                         continue
                     if not {"", ".", ".."}.isdisjoint(name.removesuffix("/").split("/")):
-                        raise VSRError(f"{self} has the key {key!r}, which is not a valid path: rename or remove that object.")
+                        raise VSRError(f"{self} has the key {key!r}, which is not a valid path: rename that object.")
                     yield name
 
     def _get(self, name: str, **options: Any) -> bytes:
@@ -277,6 +307,12 @@ def map_concurrently(function: Callable[[T], U], items: Iterable[T]) -> list[U]:
     """Map a function over items in several threads, for functions that mostly wait for a server. The order is kept."""
     with ThreadPoolExecutor(_CONNECTIONS) as pool:
         return list(pool.map(function, items))
+
+
+def _temporary_name(name: str) -> str:
+    """The name of the copy of an object. Raw video keeps its own, which states its format."""
+    path = PurePosixPath(name)
+    return path.name if path.suffix.lower() == ".yuv" else f"object{path.suffix}"
 
 
 def _client() -> Any:

@@ -148,7 +148,7 @@ class ClipWriter:
             VSRError: the clip has no frames.
         """
         if self._writer is None:
-            raise VSRError(f"clip {self.name!r} has no frames: remove it from its source.")
+            raise VSRError(f"clip {self.name!r} has no frames: leave it out with `exclude` in its corpus.")
         self._writer.close()
         self._writer = None
         clip = Clip(self.name, self.frames, attributes, self._hash.hexdigest())

@@ -10,11 +10,12 @@ from typing import Any
 import numpy as np
 
 from pipelines.clips.footage import Footage
+from pipelines.clips.images import to_uint8
 from pipelines.clips.video import quantisers
 from pipelines.diagnosis import coding, estimator, frames, noise
 from pipelines.diagnosis.estimate import Estimate, Unknown, plain
 from pipelines.diagnosis.halos import halos
-from pipelines.diagnosis.look import Look, eight, look
+from pipelines.diagnosis.look import Look, look
 from pipelines.diagnosis.severity import Severity
 from pipelines.diagnosis.spectra import luma, spectra
 
@@ -84,7 +85,7 @@ def diagnose(clip: Footage, counted: Counted = iter) -> Diagnosis:
         VSRError: the clip cannot be read, has a single frame, or is black.
     """
     stream = quantisers.stream(clip.path, clip.rate) if clip.kind == "video" else None
-    seen = look(map(eight, counted(clip.frames())), clip.count, str(clip.path))
+    seen = look(map(to_uint8, counted(clip.frames())), clip.count, str(clip.path))
     measured = spectra(luma(frame) for frame in seen.kept)
     factor = coding.crf(stream)
     found: dict[str, Any] = {

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
+from pipelines.clips.images import to_uint8
 from pipelines.diagnosis.spectra import luma
 from pipelines.errors import VSRError
 from pipelines.restoring.scenes import signature
@@ -43,9 +44,8 @@ class Look:
     columns: np.ndarray
 
 
-def eight(frame: np.ndarray) -> np.ndarray:
-    """A frame as uint8, from uint8 or full-scale uint16."""
-    return ((frame.astype(np.uint32) * 255 + 32767) // 65535).astype(np.uint8) if frame.dtype == np.uint16 else frame
+eight = to_uint8
+"""The name of `to_uint8` in the second release."""
 
 
 def look(frames: Iterable[np.ndarray], count: int, name: str) -> Look:

@@ -43,7 +43,7 @@ class Footage(Strict):
 
     `splits` maps names of clips to splits; all others are in `split`. `fps` is the frame rate of PNG frames, 25 by default; videos have their
     own. `normals` is the coordinate system of the normals in G-buffers: `world`, the default, as Blender writes them, or `camera` (x right,
-    y down, z forward). Only normals in camera coordinates can follow a flipped crop.
+    y down, z forward). Only normals in camera coordinates can follow a flipped crop. `exclude` names clips to leave out.
     """
 
     kind: Literal["videos", "frames", "gbuffers"]
@@ -52,6 +52,7 @@ class Footage(Strict):
     splits: dict[str, Split] = {}
     fps: PositiveFloat | None = None
     normals: Literal["world", "camera"] | None = None
+    exclude: list[str] = []
 
 
 class Pairs(Strict):
@@ -89,10 +90,11 @@ class Reds(Strict):
 
 
 class Vimeo90k(Strict):
-    """The septuplets of Vimeo-90K, with the publisher's splits."""
+    """The septuplets of Vimeo-90K, with the publisher's splits. `exclude` names training septuplets to leave out."""
 
     kind: Literal["vimeo90k"]
     source: str
+    exclude: list[str] = []
 
 
 class TestSet(Strict):

@@ -5,18 +5,19 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from pathlib import PurePosixPath
 from typing import Any
 
 from pipelines import params
 from pipelines.clips import gbuffers
-from pipelines.clips.images import EXR, HEADER_BYTES, PICTURES, PNG_SIGNATURE, decode_picture, read_header
+from pipelines.clips.images import EXR, HEADER_BYTES, PICTURES, PNG_SIGNATURE, Header, decode_picture, read_header
 from pipelines.clips.places import Place, map_concurrently
 from pipelines.clips.store import Frame
 from pipelines.errors import VSRError
 
 FRAMES_FPS = 25.0
 """Frame rate of frame folders without a given rate, as ffmpeg assumes for images."""
+
+_NUMBER = re.compile(r"\d+")
 
 _MAX_HEADERS = 1000
 """Number of clips whose first frame is checked before any work."""
@@ -50,9 +51,22 @@ class Frames:
         Raises:
             VSRError: it is not a readable picture.
         """
-        name = self.names[0]
+        return self._header(self.names[0], deep=False).size
+
+    def headers(self, *, deep: bool = False) -> list[Header]:
+        """The headers of all frames; `deep` accepts more than 8 bits per channel.
+
+        Raises:
+            VSRError: a frame is not a readable picture, or has the wrong size.
+        """
+        headers = [self._header(name, deep) for name in self.names]
+        for name, header in zip(self.names, headers, strict=True):
+            self._check_size(header.size, name, self.size or headers[0].size)
+        return headers
+
+    def _header(self, name: str, deep: bool) -> Header:
         head = self.place.head(name, HEADER_BYTES)
-        return read_header(head if head.startswith(PNG_SIGNATURE) else self.place.read(name), str(self.place / name)).size
+        return read_header(head if head.startswith(PNG_SIGNATURE) else self.place.read(name), str(self.place / name), deep=deep)
 
     def read(self) -> Iterator[Frame]:
         """Yield the frames: `rgb` (H, W, 3) uint8, and the columns of `gbuffers.read`.
@@ -139,21 +153,62 @@ def png_names(files: Sequence[str]) -> tuple[str, ...]:
 def frame_names(files: Sequence[str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Split the pictures among `files` into the frames of a clip and others, both in the given order.
 
-    If several pictures are numbered with one prefix, those without a number, such as a cover, are no frames. EXR files are frames
-    only if there are no other pictures; otherwise they are G-buffers.
+    Frames are a series: names that differ only in their numbers. Beside one, a cover, a thumbnail or a few copies are no frames. EXR
+    files are frames only if there are no other pictures; otherwise they are G-buffers.
     """
-    pictures = [name for name in files if PurePosixPath(name).suffix.lower() in PICTURES - {EXR}]
-    pictures = pictures or [name for name in files if PurePosixPath(name).suffix.lower() == EXR]
-    numbered = [name for name in pictures if _prefix_and_number(name)]
-    prefixes = {found[0] for name in numbered if (found := _prefix_and_number(name))}
-    frames = numbered if len(numbered) > 1 and len(prefixes) == 1 else pictures
-    return tuple(frames), tuple(name for name in pictures if name not in set(frames))
+    pictures = [name for name in files if _suffix(name) in PICTURES and _suffix(name) != EXR]
+    pictures = pictures or [name for name in files if _suffix(name) == EXR]
+    main, *others = _series(pictures) or [[]]
+    rest = [name for series in others for name in series]
+    if len(main) < 2 or not rest:
+        return tuple(pictures), ()
+    only_numbered = _ends_in_number(main[0]) and not any(map(_ends_in_number, rest))
+    continued = any(len(series) > 1 and not _shared_numbers(main, series) for series in others)
+    if only_numbered or (len(main) >= 2 * len(rest) and not continued):
+        return tuple(main), tuple(name for name in pictures if name in rest)
+    return tuple(pictures), ()
 
 
-def _prefix_and_number(name: str) -> tuple[str, int] | None:
-    """A file name split into its prefix and its final number; None if it does not end in a number."""
-    found = re.fullmatch(r"(.*?)(\d+)", name.rpartition(".")[0])
-    return (found[1], int(found[2])) if found else None
+def is_sequence(names: Sequence[str]) -> bool:
+    """Whether several of these file names differ only in their numbers."""
+    return any(len(series) > 1 for series in _series(names))
+
+
+def frame_numbers(names: Sequence[str]) -> list[int] | None:
+    """The number of every frame: the one that changes from name to name, wherever it stands; the last one of a single name.
+
+    None if the names differ in more than one number.
+    """
+    if len(_series(names)) != 1:
+        return None
+    columns = list(zip(*(map(int, _NUMBER.findall(_stem(name))) for name in names), strict=True))
+    changing = [column for column in columns if len(set(column)) > 1] or columns[-1:]
+    return list(changing[0]) if len(changing) == 1 else None
+
+
+def _series(names: Sequence[str]) -> list[list[str]]:
+    """The names in groups that differ only in their numbers and suffixes, the largest first."""
+    groups: dict[object, list[str]] = {}
+    for name in names:
+        words = tuple(_NUMBER.split(_stem(name)))
+        groups.setdefault(words if len(words) > 1 else name, []).append(name)
+    return sorted(groups.values(), key=lambda series: (len(series), _ends_in_number(series[0])), reverse=True)
+
+
+def _shared_numbers(one: Sequence[str], other: Sequence[str]) -> set[int]:
+    return set(frame_numbers(one) or ()) & set(frame_numbers(other) or ())
+
+
+def _stem(name: str) -> str:
+    return name.rpartition(".")[0]
+
+
+def _suffix(name: str) -> str:
+    return name[len(_stem(name)) :].lower()
+
+
+def _ends_in_number(name: str) -> bool:
+    return _stem(name)[-1:].isdecimal()
 
 
 def listed(names: Sequence[str], most: int = 8) -> str:
@@ -165,18 +220,22 @@ def listed(names: Sequence[str], most: int = 8) -> str:
 def numbering_fault(names: Sequence[str]) -> str | None:
     """What is wrong with the frames of a clip, judged by their file names in natural order; None if nothing is.
 
-    If all names are one prefix and a number, the numbers must increase in equal steps. Time stamps are accepted too: their steps
-    differ by one unit of rounding.
+    The numbers of a series must increase in equal steps. Time stamps are accepted too: their steps differ by one unit of rounding.
     """
     if not names:
         return "has no frames, PNG or other pictures"
-    numbered = [found for name in names if (found := _prefix_and_number(name))]
-    if len(numbered) < len(names) or len({prefix for prefix, _ in numbered}) > 1 or len(names) < 2:
+    main, *others = _series(names)
+    for series in others:
+        if len(_shared_numbers(main, series)) > 1:
+            return f"has two series of frames with the same numbers, such as {main[0]} and {series[0]}"
+    numbers = frame_numbers(names)
+    if numbers is None or len(names) < 2:
         return None
-    numbers = [number for _, number in numbered]
     steps = [after - before for before, after in zip(numbers, numbers[1:], strict=False)]
     step = min(steps)
     if 0 not in steps and max(steps) - step == 1 and step > 1:  # time stamps, rounded to a unit
+        return None
+    if step > 1 and not _ends_in_number(names[0]):  # time stamps with a unit, such as `33ms`
         return None
     for index, distance in enumerate(steps):
         if distance == 0:

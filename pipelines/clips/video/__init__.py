@@ -22,6 +22,8 @@ from pipelines.clips.video.frames import PixelFormat, check_size, rational
 from pipelines.clips.video.planning import Plan, notes_of, plan
 from pipelines.clips.video.probing import VideoInfo, probe
 from pipelines.clips.video.process import Encoder, check_encoder, check_vmaf
+from pipelines.clips.video.raw import Raw, is_raw
+from pipelines.clips.video.raw import described as raw_format_of
 from pipelines.clips.video.recompression import recompressed
 from pipelines.clips.video.remaking import remake
 from pipelines.clips.video.stream import Matrix, Stream, raw_header
@@ -38,6 +40,7 @@ __all__ = [
     "Matrix",
     "PixelFormat",
     "Plan",
+    "Raw",
     "Stream",
     "VideoInfo",
     "Vmaf",
@@ -48,10 +51,12 @@ __all__ = [
     "coding",
     "decode",
     "encode",
+    "is_raw",
     "notes_of",
     "plan",
     "probe",
     "rational",
+    "raw_format_of",
     "raw_header",
     "recompressed",
     "remake",

@@ -24,7 +24,7 @@ _CENTRED = frozenset({"flv", "h261", "h263", "mjpeg", "mpeg1video", "theora", "v
 READABLE = frozenset(
     {".3g2", ".3gp", ".asf", ".avi", ".divx", ".dv", ".f4v", ".flv", ".gif", ".m2t", ".m2ts", ".m2v", ".m4v",
      ".mjpeg", ".mjpg", ".mkv", ".mov", ".mp4", ".mpe", ".mpeg", ".mpg", ".mts", ".mxf", ".nut", ".ogm", ".ogv",
-     ".rm", ".rmvb", ".ts", ".vob", ".webm", ".wmv", ".y4m"}
+     ".rm", ".rmvb", ".ts", ".vob", ".webm", ".wmv", ".y4m", ".yuv"}
 )  # fmt: skip
 """Suffixes of the files that count as videos."""
 
@@ -48,7 +48,7 @@ def decode(
     """
     info = info or probe(path)
     check_pixels(path, info, deep=deep, alpha=alpha)
-    with VideoReader(path) as file:
+    with VideoReader(path, info.raw) as file:
         siting = "center" if info.codec in _CENTRED else "left"
         to_rgb = _RgbConverter(matrix_of(info), siting, raw_format(info.depth > 8, alpha == "keep"))
         count = 0

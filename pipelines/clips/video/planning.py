@@ -130,7 +130,7 @@ def plan(source: Path, info: VideoInfo, target: Path, how: Coding, size: tuple[i
 
 def notes_of(info: VideoInfo) -> list[str]:
     """What a user should know about a source before the work."""
-    found = []
+    found = [f"it is raw video, read as {info.raw}"] if info.raw else []
     start, end = info.lost
     if start:
         found.append(f"frames left out at its start, as the recording begins within a group of pictures: {start}")

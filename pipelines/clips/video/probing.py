@@ -20,6 +20,7 @@ from av.sidedata.sidedata import Type as SideData
 
 from pipelines.clips.video.frames import rational
 from pipelines.clips.video.process import damaged
+from pipelines.clips.video.raw import Raw
 from pipelines.clips.video.reader import Extras, Sound, VideoReader, packet_times, side_data
 from pipelines.errors import VSRError
 
@@ -83,6 +84,7 @@ class VideoInfo:
         lost: the number of frames at the (start, end) that cannot be decoded.
         origin: the start of the file on its own clock, in seconds.
         hdr, extras: see their classes.
+        raw: the format of a file without a header; None for others.
     """
 
     width: int
@@ -111,6 +113,7 @@ class VideoInfo:
     origin: Fraction = Fraction(0)
     hdr: HdrMetadata = HdrMetadata()
     extras: Extras = Extras()
+    raw: Raw | None = None
 
     @property
     def audio(self) -> tuple[str, ...]:
@@ -137,18 +140,19 @@ class VideoInfo:
         return [self.start + int(tick) * self.base for tick in self.ticks]
 
 
-def probe(path: Path, *, by_packets: bool = False) -> VideoInfo:
+def probe(path: Path, *, by_packets: bool = False, raw: Raw | None = None) -> VideoInfo:
     """Decode a video file once and return what it holds.
 
     Args:
         path: the file.
         by_packets: decode only the first frame, and take every packet for a frame like it. That holds for videos that `encoding`
             has written. Damage and transparency in later frames go unnoticed.
+        raw: the format of a raw file, instead of the one in its name.
 
     Raises:
         VSRError: the file is missing, has no video, is truncated or damaged, or its frames change size.
     """
-    with VideoReader(path) as file:
+    with VideoReader(path, raw) as file:
         sizes: set[tuple[int, int]] = set()
         stamps: list[int | None] = []
         durations: list[int] = []
@@ -213,6 +217,7 @@ def probe(path: Path, *, by_packets: bool = False) -> VideoInfo:
             origin=origin,
             hdr=first.hdr,
             extras=extras if _counts(extras.timecode, fps, variable) else extras.without_timecode(),
+            raw=file.raw,
         )
 
 

@@ -15,7 +15,6 @@ from typing import Any
 import av
 from av.sidedata.sidedata import Type as SideData
 
-from pipelines.clips.video.process import url
 from pipelines.clips.video.reader import VideoReader
 
 
@@ -76,8 +75,8 @@ def stream(path: Path, fps: Fraction) -> Stream:
             if frame.key_frame:
                 keys.append(index)
         name = file.container.format.name
-    with av.open(url(path)) as container:
-        size = sum(packet.size for packet in container.demux(container.streams.video[0]))
+    with VideoReader(path) as file:
+        size = sum(packet.size for packet in file.container.demux(file.stream))
     rate = round(size * 8 * fps / max(len(kinds), 1))
     return Stream(name, rate, settings, tuple(kinds), tuple(quantisers), initial, tuple(keys))
 

@@ -17,7 +17,9 @@ import numpy as np
 from av.sidedata.sidedata import Type as SideData
 from av.stream import Discard
 
+from pipelines.clips import limits
 from pipelines.clips.video.process import damaged, url, without_tags
+from pipelines.clips.video.raw import Raw, is_raw, named
 from pipelines.errors import VSRError
 
 _BROADCAST = {"mpegts", "mpeg"}
@@ -57,12 +59,13 @@ class Extras:
 
 
 class VideoReader:
-    """An open video file and its single-threaded decoder; a context manager."""
+    """An open video file and its single-threaded decoder; a context manager. `raw` replaces the format in the name of a raw file."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, raw: Raw | None = None) -> None:
         if not path.is_file():
             raise VSRError(f"{path} {'is not a file' if path.exists() else 'does not exist'}: give the path of a video file.")
-        if not _has_complete_boxes(path):
+        self.raw = (raw or named(path)) if is_raw(path) else None
+        if not self.raw and not _has_complete_boxes(path):
             raise damaged(path, "it ends before its header says")
         self.path = path
         self.rotation: tuple[bool, bool, bool] | None = None
@@ -72,13 +75,17 @@ class VideoReader:
         self._stack = contextlib.ExitStack()
 
     def __enter__(self) -> VideoReader:
+        kind, options = ("rawvideo", self.raw.options(self.path)) if self.raw else (_forced_format(self.path), {})
+        # libav decodes a frame to learn about a file, which it must not do with one that is too large.
+        options["max_pixels"] = str(min(2 * limits.PIXELS.most + 2**16, 2**31 - 1))
         self._log = self._stack.enter_context(_capture_log())
         try:
             self.container = self._stack.enter_context(
-                av.open(url(self.path), format=_forced_format(self.path), metadata_errors="replace")
+                av.open(url(self.path), format=kind, options=options, metadata_errors="replace")
             )
         except (av.FFmpegError, OSError, ValueError) as error:
             self._stack.close()
+            limits.check_frame(_refused_size(self._log) or (0, 0), self.path)
             raise damaged(self.path, _reason(error, self._log)) from error
         videos = [stream for stream in self.container.streams.video if not _is_cover(stream)]
         if not videos:
@@ -86,6 +93,11 @@ class VideoReader:
             raise VSRError(f"{self.path} has no video stream: give a video file.")
         self.stream = videos[0]
         self.decoder = self.stream.codec_context
+        try:
+            limits.check_frame(_refused_size(self._log) or (self.stream.height, self.stream.width), self.path)
+        except VSRError:
+            self._stack.close()
+            raise
         if self.stream.metadata.get("alpha_mode") == "1":
             # VP8 and VP9 store alpha as a second picture, which only libvpx decodes.
             self.decoder = cast(Any, av.CodecContext.create("libvpx" if self.decoder.name == "vp8" else "libvpx-vp9", "r"))
@@ -286,6 +298,12 @@ def _reason(error: BaseException, log: list[tuple[int, str, str]]) -> str:
     last = re.search(r"last error log: (.*)", str(error))
     line = next((line for _, _, line in log if _DAMAGE.search(line)), None) or (last[1] if last else None)
     return without_tags(line or getattr(error, "strerror", None) or str(error))
+
+
+def _refused_size(log: list[tuple[int, str, str]]) -> tuple[int, int] | None:
+    """The (height, width) of frames that libav found too large, by its log; None if it has none."""
+    found = next((found for _, _, line in log if (found := re.search(r"Picture size (\d+)x(\d+)", line))), None)
+    return (int(found[2]), int(found[1])) if found else None
 
 
 def _forced_format(path: Path) -> str | None:

@@ -17,6 +17,7 @@ from typing import IO, Any, Literal
 import ffmpeg
 import numpy as np
 
+from pipelines.clips import limits
 from pipelines.clips.video.frames import SWSCALE, raw_input
 from pipelines.clips.video.process import SINGLE_THREAD, Converter, arguments_of
 from pipelines.errors import VSRError
@@ -133,6 +134,7 @@ class Stream:
     def __init__(self, source: IO[bytes], name: str, headerless: Header | None = None, matrix: Matrix = "bt601") -> None:
         self._source, self._name, self._has_header, self._matrix = source, name, headerless is None, matrix
         self.header = headerless or self._read_header()
+        limits.check_frame((self.header.height, self.header.width), name)
         self.fault: VSRError | None = None
         """Why the stream ended early; None if it did not."""
 

@@ -133,14 +133,16 @@ def test_meaningless_scores_are_errors(vsr: Vsr, tmp_path: Path) -> None:
         ((truth, truth, "--metrics", "ms_ssim"), "too small for protocol 'score' with ms_ssim: use frames of at least 176x176"),
         ((truth, truth, "--metrics", ""), "unknown metric ''"),
         ((truth, truth, "--skip", 2), "nothing is left to score"),
-        ((truth, truth, "--crop", 20), "too small"),
-        ((tiny, tiny), "too small"),
+        ((truth, truth, "--crop", 24), "too small"),
+        ((tiny, tiny, "--metrics", "ssim"), "too small"),
+        ((truth, "--metrics", "psnr"), "psnr cannot be computed without ground truth"),
+        ((tiny, truth, "--common"), "both must have the same size."),
         ((short, truth), "the restored clip ends after 3 frames, but the true one has more"),
         ((truth, short), "the true clip ends after 3 frames, but the restored one has more"),
         ((other, truth), "the restored frame is 60x48, but the true one is 64x48"),
         ((tmp_path / "fewer", tmp_path / "many"), "the restored footage lacks the clip 'b'"),
         ((tmp_path / "many/a", tmp_path / "many"), "the restored footage lacks the clip 'b'"),
-        ((tmp_path / "many", tmp_path / "many/a"), "its truth lacks the clip 'b'"),
+        ((tmp_path / "many", tmp_path / "many/a"), "the ground truth lacks the clip 'b'"),
     ):
         assert told in error(vsr("score", *words, "--json"))
 
@@ -172,7 +174,7 @@ def test_a_clip_that_cannot_be_scored_does_not_affect_others(vsr: Vsr, tmp_path:
         ("counts", "'counts': the restored clip ends after 2 frames, but the true one has more"),
         ("glass", r"sr/glass/001\.png has transparency"),
         ("sizes", r"gt/sizes/002\.png is 40x40 but 000\.png is 64x48"),
-        ("wide", "'wide' frame 0: the restored frame is 66x48, but the true one is 64x48"),
+        ("wide", "'wide': the restored frame is 66x48, but the true one is 64x48"),
     ):
         assert re.search(told, found["failed"][clip])
         assert re.search(rf"\n  {clip}: .*{told}", done.err)
@@ -206,7 +208,7 @@ def test_metrics_of_every_kind(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.Mon
     put(tmp_path / "sr/b", truth)
     words = "score", tmp_path / "sr", tmp_path / "gt", "--protocol", "rgb", "--metrics", "psnr,consistency,tof_farneback,psnr"
     found = json.loads(vsr(*words, "--json").out)
-    assert set(found) == {"psnr", "tof_farneback", "frames", "lossless", "skipped", "clips"}
+    assert set(found) == {"psnr", "tof_farneback", "frames", "lossless", "skipped", "clips", "notes"}
     assert found["clips"]["b"] == {"psnr": 100, "tof_farneback": 0, "frames": 3, "lossless": 3} and found["lossless"] == 4
     assert found["clips"]["a"]["tof_farneback"] > 0
     assert found["tof_farneback"] == found["clips"]["a"]["tof_farneback"] / 2
@@ -239,7 +241,7 @@ def test_truth_beyond_the_last_lr_pixel_is_ignored(vsr: Vsr, tmp_path: Path) -> 
     assert vsr("degrade", tmp_path / "gt", tmp_path / "lr", "--recipe", "crf25_x4").code == 0
     assert vsr("restore", tmp_path / "lr", tmp_path / "sr", "--method", "bicubic", "--window", 4).code == 0
     found = vsr("score", tmp_path / "sr", tmp_path / "gt")
-    assert "only 100x68 pixels of the truth are scored" in found.err
+    assert "only 100x68 pixels of the ground truth are scored" in found.err
     assert found.out.split(": ")[1:] == vsr("score", tmp_path / "sr", tmp_path / "part").out.split(": ")[1:]
     put(tmp_path / "less", [frame[:66, :98] for frame in frames])
     assert "both must have the same size" in error(vsr("score", tmp_path / "less", tmp_path / "gt"))

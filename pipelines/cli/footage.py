@@ -23,6 +23,7 @@ Exclude = Annotated[
     list[str] | None,
     typer.Option(metavar="NAME", help="Leave out this clip, or this path in a folder; * is a wildcard. May be repeated."),
 ]
+Range = Annotated[str | None, typer.Option("--range", help="Range of videos without such a tag: limited (default) or full.")]
 Raw = Annotated[
     str | None,
     typer.Option(

@@ -5,83 +5,157 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, cast, get_args
 
 import typer
 
+from pipelines.cli.footage import Exclude, Range, Raw, reading
 from pipelines.cli.metrics import print_metrics
-from pipelines.errors import VSRError
+from pipelines.errors import VSRError, unknown
 
 if TYPE_CHECKING:
+    from pipelines.evaluation.score import ClipScore
     from pipelines.results import ClipScores, Scores
-
-
-SCALE = 4
-"""Maximum scale of the degradation. The truth may be larger than the restored frames by fewer rows and columns than this, at the bottom and
-right, because they did not fill an LR pixel."""
 
 
 def score(
     restored: Annotated[Path | None, typer.Argument(metavar="SR", help="Restored footage.")] = None,
-    truth: Annotated[Path | None, typer.Argument(metavar="GT", help="Ground truth.")] = None,
+    truth: Annotated[Path | None, typer.Argument(metavar="GT", help="Ground truth; metrics such as niqe do not need it.")] = None,
     protocol: Annotated[str | None, typer.Option(help="Protocol of a paper, e.g. vid4; sets channel, border and frames.")] = None,
     channel: Annotated[str | None, typer.Option(help="y or rgb; y by default.")] = None,
     crop: Annotated[int | None, typer.Option(min=0, help="Pixels to ignore at each border.")] = None,
     skip: Annotated[int | None, typer.Option(min=0, help="Frames to ignore at each end of a clip.")] = None,
-    metrics: Annotated[str, typer.Option(help="Comma-separated metrics.")] = "psnr,ssim",
+    metrics: Annotated[
+        str | None, typer.Option(help="Comma-separated metrics; by default psnr,ssim, or niqe without GT.")
+    ] = None,
     list_metrics: Annotated[
         bool, typer.Option("--list-metrics", help="List all metrics and which of them can be computed on this machine.")
     ] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+    common: Annotated[
+        bool, typer.Option("--common", help="Score the clips, the frames and the central pixels that both SR and GT have.")
+    ] = False,
+    align: Annotated[
+        bool, typer.Option("--align", help="Find a shift of up to 4 pixels and 2 frames in each clip, and score without it.")
+    ] = False,
+    pair: Annotated[
+        str | None, typer.Option(help="Pair frames by number or by position; by default by number, unless they were renumbered.")
+    ] = None,
+    matrix: Annotated[
+        str | None, typer.Option(help="Colour matrix of videos without such a tag: bt601, bt709 or bt2020.")
+    ] = None,
+    levels: Range = None,
+    exclude: Exclude = None,
+    raw: Raw = None,
 ) -> None:
     """Compute PSNR, SSIM and other metrics of restored footage, averaged over frames, then over clips.
 
-    Grey frames are treated as RGB, and more than 8 bits are rounded to 8; frames with transparency are an error. If a clip cannot be scored, the others still are.
+    Grey frames are treated as RGB, and more than 8 bits are rounded to 8; frames with transparency are an error. Every guess is reported. If a
+    clip or a frame cannot be scored, the others still are.
     """
     if list_metrics:
         return print_metrics(as_json)
-    if restored is None or truth is None:
-        raise typer.BadParameter("give restored footage SR and ground truth GT.")
-    from pipelines.clips import fit, footage
-    from pipelines.clips.images import to_uint8 as eight
-    from pipelines.evaluation.score import available, score_clip, summarise
+    if restored is None:
+        raise typer.BadParameter("give restored footage SR, and its ground truth GT if there is one.")
+    from pipelines.clips import footage, video
+    from pipelines.evaluation import pairing
+    from pipelines.evaluation.footage import score_alone, score_pair
     from pipelines.runtime.progress import Progress
 
+    if pair not in (None, *get_args(pairing.By)):
+        raise unknown("--pair", str(pair), get_args(pairing.By))
+    if truth is None and (common or align or pair):
+        raise VSRError("--common, --align and --pair compare with ground truth: give GT, or leave them out.")
     chosen = _protocol(protocol, channel, crop, skip)
-    measured, skipped = available(
-        [name.strip() for name in metrics.split(",")], "needs the LR clips of a tested pair and the recipe that made them"
-    )
+    measured, skipped = _metrics(metrics, truth is not None)
     failures: dict[str, str] = {}
-    ours = footage.open_source(restored, failures, footage.Reading(deep=True))
-    theirs = footage.open_source(truth, failures, footage.Reading(deep=True, side="hr"))
-    pairs = _pairs(ours, theirs, failures) if ours.keys() & theirs.keys() or not failures else {}
+    how = reading(None, exclude, raw, deep=True, matrix=matrix, range=levels, partial=common or chosen.frames == "centre")
+    ours = footage.open_source(restored, failures, how)
+    theirs = footage.open_source(truth, failures, replace(how, side="hr")) if truth else {}
+    pairs: dict[str, tuple[footage.Footage, footage.Footage | None]] = {name: (clip, None) for name, clip in ours.items()}
+    notes: dict[str, list[str]] = {}
+    if truth is not None:
+        paired, said = pairing.clips(ours, theirs, failures, common) if ours and theirs else ({}, [])
+        pairs, notes = dict(paired), {note: [] for note in said}
     scores = []
     with Progress("score", len(pairs), sum(one.count for one, _ in pairs.values())) as progress:
-        for clip, (one, other) in pairs.items():
+        for name, (one, other) in pairs.items():
+            for clip in (one, other):
+                for note in video.colour_notes(clip.info, matrix, levels) if clip and clip.info else ():
+                    notes.setdefault(note, []).append(str(clip and clip.path))
             try:
-                frames, wanted = progress.counted(map(eight, one.frames())), (eight(frame) for frame in other.frames())
-                if one.size != other.size and fit.covers(other.size, one.size, SCALE):
-                    height, width = one.size
-                    progress.note(
-                        f"{clip}: only {width}x{height} pixels of the truth are scored, as the rest did not fill an LR pixel."
-                    )
-                    wanted = (frame[:height, :width] for frame in wanted)
-                scores.append(score_clip(frames, wanted, chosen, measured, clip=clip, frames=other.count))
+                if other is None:
+                    scores.append(score_alone(name, one, chosen, measured, progress.frames))
+                else:
+                    by = cast("pairing.By | None", pair)
+                    frames = pairing.frames(name, one, other, common=common, by=by, centre=chosen.frames == "centre")
+                    scored, said = score_pair(name, frames, chosen, measured, progress.frames, align)
+                    scores.append(scored)
+                    for note in said:
+                        notes.setdefault(note, []).append(name)
                 progress.clip()
             except VSRError as error:
-                failures[clip] = str(error)
+                failures[name] = str(error)
+    _report(scores, skipped, notes, failures, as_json)
+
+
+def _metrics(names: str | None, has_truth: bool) -> tuple[list[str], dict[str, str]]:
+    """The metrics to compute by --metrics, and the reason for every one that is skipped.
+
+    Raises:
+        VSRError: a metric is unknown or not available on this machine, or none applies.
+    """
+    from pipelines import metrics
+    from pipelines.evaluation.score import available
+
+    wanted = [name.strip() for name in (("psnr,ssim" if has_truth else "niqe") if names is None else names).split(",")]
+    lacking = {name: "needs ground truth" for name in wanted if not has_truth and metrics.get(name).reference}
+    if lacking.keys() == set(wanted):
+        raise VSRError(f"{' and '.join(lacking)} cannot be computed without ground truth: give GT, or choose --metrics niqe.")
+    measured, skipped = available(
+        [name for name in wanted if name not in lacking], "needs the LR clips of a tested pair and the recipe that made them"
+    )
+    return measured, skipped | lacking
+
+
+def _report(
+    scores: list[ClipScore], skipped: dict[str, str], notes: dict[str, list[str]], failures: dict[str, str], as_json: bool
+) -> None:
+    """Print the scores, and on standard error the notes, each once with the clips that it is about.
+
+    Raises:
+        VSRError: there are failures.
+    """
+    from pipelines.clips.layouts.clips import listed
+    from pipelines.evaluation.score import summarise
+
+    said = [f"{listed(clips, 3)}: {note}." if clips else f"{note}." for note, clips in notes.items()]
+    for line in said:
+        typer.echo(line, err=True)
     total = len(scores) + len(failures)
     if failures:  # a metric of the whole set, such as FID, means nothing without a part of it
         scores = [replace(score, set_parts={}) for score in scores]
     if scores:
-        found = summarise(scores, skipped)
-        print(json.dumps(_flat(found, failures)) if as_json else "\n".join(_score_lines(found, total)))
+        found, left_out = summarise(scores, skipped, lenient=True), _left_out(scores)
+        more = {key: value for key, value in {"failed": failures, "left_out": left_out, "notes": said}.items() if value}
+        print(json.dumps(_flat(found) | more) if as_json else "\n".join(_score_lines(found, total, left_out)))
     if failures:
         if total == 1:
             raise VSRError(*failures.values())
         reasons = "".join(f"\n  {clip}: {reason}" for clip, reason in failures.items())
         others = ", the others were scored" if scores else ""
         raise VSRError(f"{len(failures)} of {total} clips failed{others}:{reasons}")
+
+
+def _left_out(scores: list[ClipScore]) -> dict[str, dict[str, Any]]:
+    """By metric, the number of `frames` that it could not score, their number in each of the `clips`, and the first `reason`."""
+    found: dict[str, dict[str, Any]] = {}
+    for score in scores:
+        for metric, left_out in score.left_out.items():
+            entry = found.setdefault(metric, {"frames": 0, "clips": {}, "reason": left_out.reason})
+            entry["frames"] += left_out.frames
+            entry["clips"][score.clip] = left_out.frames
+    return found
 
 
 def compare(
@@ -152,47 +226,31 @@ def _protocol(name: str | None, channel: str | None, crop: int | None, skip: int
     return found
 
 
-def _pairs(ours: dict[str, Any], theirs: dict[str, Any], failures: dict[str, str]) -> dict[str, tuple[Any, Any]]:
-    """Pairs of a restored clip and its truth, by name. If there is only one clip on each side, their names may differ.
-
-    Clips in `failures` could not be opened and are left out.
-
-    Raises:
-        VSRError: a clip exists on one side only.
-    """
-    if len(ours) == len(theirs) == 1 and not failures:
-        (one,), ((name, other),) = ours.values(), theirs.items()
-        return {name: (one, other)}
-    for missing, where in ((set(theirs) - set(ours), "the restored footage"), (set(ours) - set(theirs), "its truth")):
-        if missing - set(failures):
-            raise VSRError(f"{where} lacks the clip {sorted(missing - set(failures))[0]!r}: give folders with the same clips.")
-    return {name: (ours[name], theirs[name]) for name in theirs if name in ours}
-
-
-def _flat(found: Scores, failures: dict[str, str]) -> dict[str, Any]:
+def _flat(found: Scores) -> dict[str, Any]:
     """Scores in the format of `vsr score --json`."""
 
     def of(scores: ClipScores) -> dict[str, Any]:
         return {**scores.metrics, "frames": scores.frames, "lossless": scores.lossless}
 
-    shown = {**of(found), "skipped": found.skipped, "clips": {clip: of(scores) for clip, scores in found.clips.items()}}
-    return {**shown, "failed": failures} if failures else shown
+    return {**of(found), "skipped": found.skipped, "clips": {clip: of(scores) for clip, scores in found.clips.items()}}
 
 
-def _score_lines(found: Scores, total: int) -> list[str]:
+def _score_lines(found: Scores, total: int, left_out: dict[str, dict[str, Any]]) -> list[str]:
     """The lines that `vsr score` prints; `total` is the number of clips including failed ones."""
     clips = found.clips
 
     def line(label: str, scores: ClipScores, names: list[str]) -> str:
         lossless = f", {scores.lossless} lossless" if scores.lossless else ""
-        shown = ", ".join(f"{name} {scores.metrics[name]:.4f}" for name in names)
+        shown = ", ".join(f"{name} {scores.metrics[name]:.4f}" for name in names if name in scores.metrics)
         return f"{label}: {shown} ({scores.frames} frames{lossless})"
 
-    framewise = list(next(iter(clips.values())).metrics)
+    framewise = list(dict.fromkeys(name for scores in clips.values() for name in scores.metrics))
     lines = [line(clip, values, framewise) for clip, values in clips.items() if framewise]
     if total > 1 and framewise:
         lines.append(line("mean" if len(clips) == total else f"mean of {len(clips)} of {total} clips", found, framewise))
     of_set = [name for name in found.metrics if name not in framewise]
     if of_set:
         lines.append(line("all clips together", found, of_set))
+    for name, entry in left_out.items():
+        lines.append(f"{name} leaves out {entry['frames']} of {found.frames} frames, first {entry['reason']}")
     return [*lines, *(f"skipped {name}: {reason}" for name, reason in found.skipped.items())]

@@ -62,13 +62,13 @@ def find(
 
     Args:
         place: the folder to search.
-        kind: what counts as a clip; None for both.
+        kind: that of a corpus; None for the source of a command, which may hold both.
         side: what to take of a dataset that has ground truth and LR frames; None for all.
         exclude: names of clips, or paths below `place`, to leave out; `*` and `?` are wildcards.
         separator: joins the folders in a name.
 
     Raises:
-        VSRError: the place is missing or too deep, it is not clear what the clips are, or an entry of `exclude` matches nothing.
+        VSRError: the place is missing or too deep, it is not clear what the clips are, or an entry of a corpus's `exclude` matches nothing.
     """
     search = _Search(place, kind, side, exclude)
     named = [replace(clip, name=clip.name.replace("/", separator)) for clip in search.clips(place, "")]
@@ -82,8 +82,12 @@ def find(
             )
         clips[clip.name] = clip
     for pattern in exclude:
-        if pattern not in search.matched:
-            raise unknown(f"clip to exclude from {place}", pattern, [clip.name for clip in named])
+        if pattern in search.matched:
+            continue
+        error = unknown(f"clip to exclude from {place}", pattern, [clip.name for clip in named])
+        if kind is not None:  # a test clip that stays in a corpus by a typing error would go unnoticed
+            raise error
+        log.warning("%s", error)  # of the two folders that are scored, one may lack it
     for reason, paths in search.left_out.items():
         if clips:
             log.warning("%s: %s: %s.", place, reason, listed(paths))

@@ -34,7 +34,8 @@ class Reading:
         deep, alpha: what to read besides 8-bit RGB: more than 8 bits per colour, and transparency.
         side, exclude: which clips of a folder, see `finding.find`.
         raw: the format of raw videos, instead of the one in their names.
-        gaps: accept gaps in the numbers of frames.
+        matrix, range: of videos without such tags, see `video.with_colours`.
+        partial: accept gaps in the numbers of frames.
     """
 
     deep: bool = False
@@ -42,7 +43,9 @@ class Reading:
     side: finding.Side | None = None
     exclude: tuple[str, ...] = ()
     raw: video.Raw | None = None
-    gaps: bool = False
+    matrix: str | None = None
+    range: str | None = None
+    partial: bool = False
 
 
 @dataclass(frozen=True)
@@ -177,7 +180,7 @@ def open_source(path: Path, failures: dict[str, str] | None = None, reading: Rea
             if clip.files is None:
                 clips[name] = _open_video(name, path / clip.path, alone, reading)
             else:
-                frames = own.frames(clip.place, list(clip.files), reading.gaps)
+                frames = own.frames(clip.place, list(clip.files), reading.partial)
                 clips[name] = _open_frames(name, path / clip.path, frames, alone, reading)
         except VSRError as error:
             if failures is None or alone:
@@ -402,7 +405,7 @@ def _wrong_count(footage: Footage, count: int, expected: int) -> VSRError:
 
 
 def _open_video(name: str, path: Path, alone: bool, reading: Reading) -> Footage:
-    info = video.probe(path, raw=reading.raw)
+    info = video.with_colours(video.probe(path, raw=reading.raw), reading.matrix, reading.range)
     for note in video.notes_of(info):
         log.warning("%s: %s.", path, note)
     video.check_pixels(path, info, deep=reading.deep, alpha=reading.alpha)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import zip_longest
 from typing import Any, runtime_checkable
 from typing import Protocol as TypingProtocol
@@ -19,6 +19,7 @@ from pipelines import metrics as registry
 from pipelines.errors import VSRError
 from pipelines.evaluation.protocols import Protocol
 from pipelines.metrics import Metric
+from pipelines.metrics.framewise import Framewise
 from pipelines.results import WHOLE_CLIP, ClipScores, FrameValue, Scores
 
 
@@ -29,6 +30,14 @@ class Detailed(TypingProtocol):
     def details(self) -> dict[str, str]:
         """The versions and settings; call it after `finish`."""
         ...
+
+
+@dataclass(frozen=True)
+class LeftOut:
+    """The number of frames that a metric could not score, and the error at the first."""
+
+    frames: int
+    reason: str
 
 
 @dataclass(frozen=True)
@@ -49,6 +58,8 @@ class ClipScore:
     """Number of scored frames that equal the truth, so that their PSNR is capped."""
     details: dict[str, dict[str, str]]
     """Versions and settings of the tools used, by metric."""
+    left_out: dict[str, LeftOut] = field(default_factory=dict)
+    """What a lenient `Scorer` left out, by metric. A metric that scored no frame has no value."""
 
 
 class Scorer:
@@ -61,13 +72,21 @@ class Scorer:
         metrics: names of metrics that are available on this machine.
         device: where neural networks of metrics run, `cpu` or `cuda`.
         time_scale: every `time_scale`-th frame was given as an LR frame, the others were interpolated.
+        lenient: leave out and count what a metric cannot score. It remains an error if no metric can score anything.
 
     Raises:
         VSRError: a metric is unknown, or the protocol scores none of the frames.
     """
 
     def __init__(
-        self, clip: str, frames: int, protocol: Protocol, metrics: Sequence[str], device: str = "cpu", time_scale: int = 2
+        self,
+        clip: str,
+        frames: int,
+        protocol: Protocol,
+        metrics: Sequence[str],
+        device: str = "cpu",
+        time_scale: int = 2,
+        lenient: bool = False,
     ) -> None:
         self.clip = clip
         self.protocol = protocol
@@ -78,7 +97,10 @@ class Scorer:
             skipped = f", of which protocol {protocol.name!r} skips {2 * protocol.skip}" if protocol.skip else ""
             raise VSRError(f"clip {clip!r} has {frames} frames{skipped}: nothing is left to score, use a longer clip.")
         self._measures = {metric.name: metric.build(device) for metric in self._metrics}
-        self._smallest = 2 * protocol.border + max((metric.smallest for metric in self._metrics), default=1)
+        sides = [metric.smallest for metric in self._metrics] or [1]
+        self._smallest = 2 * protocol.border + (min(sides) if lenient else max(sides))
+        self._lenient = lenient
+        self._left_out: dict[str, LeftOut] = {}
         self._frames = 0
         self._lossless = 0
         self._measured: list[FrameValue] = []
@@ -112,18 +134,22 @@ class Scorer:
         pair = self.protocol.select(restored), self.protocol.select(truth)
         pairs = {"protocol": pair}
         psnr = None
-        for metric in self._metrics:
+        for metric in self._going_on():
             if metric.channel not in pairs:
                 pairs[metric.channel] = (
                     self.protocol.select(restored, metric.channel),
                     self.protocol.select(truth, metric.channel),
                 )
-            with _prefixed(where, metric):
-                value = self._measures[metric.name].add(*pairs[metric.channel])
-            if value is not None:
-                self._record(frame, metric, value, where)
-            if metric.name == "psnr":
-                psnr = value
+            # A measure with a state cannot go on after an error.
+            with self._leaving_out(metric, 1 if isinstance(self._measures[metric.name], Framewise) else len(self._scored)):
+                with _prefixed(where, metric):
+                    if min(pair[0].shape[:2]) < metric.smallest:
+                        raise VSRError(f"it needs frames of at least {metric.smallest}x{metric.smallest} inside the border.")
+                    value = self._measures[metric.name].add(*pairs[metric.channel])
+                if value is not None:
+                    self._record(frame, metric, value, where)
+                if metric.name == "psnr":
+                    psnr = value
         if psnr is None:  # not among the metrics, but needed to count lossless frames
             psnr = registry.psnr(*pair)
         self._lossless += psnr >= registry.PSNR_CAP
@@ -141,15 +167,19 @@ class Scorer:
         where = f"clip {self.clip!r}"
         values: dict[str, float] = {}
         set_parts: dict[str, Any] = {}
-        for metric in self._metrics:
-            with _prefixed(where, metric):
-                found = self._measures[metric.name].finish()
-            if metric.combine is not None:
-                set_parts[metric.name] = found
-            elif found is not None:
-                values[metric.name] = self._record(WHOLE_CLIP, metric, found, where)
-            else:
-                values[metric.name] = _mean([one["value"] for one in self._measured if one["metric"] == metric.name])
+        for metric in self._going_on():
+            with self._leaving_out(metric, len(self._scored)):
+                with _prefixed(where, metric):
+                    found = self._measures[metric.name].finish()
+                if metric.combine is not None:
+                    set_parts[metric.name] = found
+                elif found is not None:
+                    values[metric.name] = self._record(WHOLE_CLIP, metric, found, where)
+                else:
+                    values[metric.name] = _mean([one["value"] for one in self._measured if one["metric"] == metric.name])
+        finished = values.keys() | set_parts.keys()
+        if self._left_out and not finished:
+            raise VSRError(next(iter(self._left_out.values())).reason)
         return ClipScore(
             self.clip,
             self.protocol.name,
@@ -158,8 +188,29 @@ class Scorer:
             set_parts,
             len(self._scored),
             self._lossless,
-            details={name: measure.details() for name, measure in self._measures.items() if isinstance(measure, Detailed)},
+            details={
+                name: measure.details()
+                for name, measure in self._measures.items()
+                if name in finished and isinstance(measure, Detailed)
+            },
+            left_out=self._left_out,
         )
+
+    def _going_on(self) -> list[Metric]:
+        """The metrics that have not left out the whole clip."""
+        given_up = {name for name, left_out in self._left_out.items() if left_out.frames == len(self._scored)}
+        return [metric for metric in self._metrics if metric.name not in given_up]
+
+    @contextmanager
+    def _leaving_out(self, metric: Metric, frames: int) -> Iterator[None]:
+        """If the scorer is lenient, count an error of the block as so many frames that the metric leaves out."""
+        try:
+            yield
+        except VSRError as error:
+            if not self._lenient:
+                raise
+            before = self._left_out.get(metric.name, LeftOut(0, str(error)))
+            self._left_out[metric.name] = LeftOut(min(before.frames + frames, len(self._scored)), before.reason)
 
     def _record(self, frame: int, metric: Metric, value: float, where: str) -> float:
         value = float(value)
@@ -256,12 +307,13 @@ def frame_pairs(
         yield one, other
 
 
-def summarise(scores: Sequence[ClipScore], skipped: Mapping[str, str]) -> Scores:
+def summarise(scores: Sequence[ClipScore], skipped: Mapping[str, str], lenient: bool = False) -> Scores:
     """The scores of a test set by one protocol: the mean of its clips, or the value of a metric of whole sets.
 
     Args:
-        scores: one per clip, all with the same metrics.
+        scores: one per clip. The mean of a metric is over the clips that have it.
         skipped: metrics that could not be computed, with the reason.
+        lenient: skip a metric of whole sets that has no value, if others have one.
 
     Raises:
         VSRError: there are no scores, they have different protocols, or a metric of whole sets has no finite value.
@@ -270,9 +322,18 @@ def summarise(scores: Sequence[ClipScore], skipped: Mapping[str, str]) -> Scores
     if len(protocols) != 1:
         raise VSRError(f"cannot average scores of {len(protocols)} protocols: use the scores of one.")
     scores = sorted(scores, key=lambda score: score.clip)
-    means = {name: _mean([score.values[name] for score in scores]) for name in scores[0].values}
+    names = dict.fromkeys(name for score in scores for name in score.values)
+    means = {name: _mean([score.values[name] for score in scores if name in score.values]) for name in names}
+    skipped = dict(skipped)
+    for name in dict.fromkeys(name for score in scores for name in score.set_parts):
+        try:
+            means[name] = _set_value(name, [score for score in scores if name in score.set_parts])
+        except VSRError as error:
+            if not (lenient and means):
+                raise
+            skipped[name] = str(error)
     return Scores(
-        metrics={**means, **{name: _set_value(name, scores) for name in scores[0].set_parts}},
+        metrics=means,
         frames=sum(score.frames for score in scores),
         lossless=sum(score.lossless for score in scores),
         skipped=dict(skipped),

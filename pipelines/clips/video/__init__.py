@@ -16,7 +16,7 @@ silently.
 
 from __future__ import annotations
 
-from pipelines.clips.video.decoding import READABLE, check_pixels, decode
+from pipelines.clips.video.decoding import READABLE, check_pixels, colour_notes, decode, with_colours
 from pipelines.clips.video.encoding import CODECS, WRITABLE, Coding, coding, encode
 from pipelines.clips.video.frames import PixelFormat, check_size, rational
 from pipelines.clips.video.planning import Plan, notes_of, plan
@@ -49,6 +49,7 @@ __all__ = [
     "check_size",
     "check_vmaf",
     "coding",
+    "colour_notes",
     "decode",
     "encode",
     "is_raw",
@@ -60,6 +61,7 @@ __all__ = [
     "raw_header",
     "recompressed",
     "remake",
+    "with_colours",
     "write_stream",
 ]
 """What the rest of the project uses."""

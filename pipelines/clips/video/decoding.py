@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Generator
+from dataclasses import replace
 from fractions import Fraction
 from pathlib import Path
 
@@ -16,10 +17,14 @@ from pipelines.clips.video.frames import SCALE_MATRICES, SWSCALE, raw_format
 from pipelines.clips.video.probing import HD, VideoInfo, probe
 from pipelines.clips.video.process import damaged
 from pipelines.clips.video.reader import VideoReader, rotated
-from pipelines.errors import VSRError
+from pipelines.errors import VSRError, unknown
 
 _CENTRED = frozenset({"flv", "h261", "h263", "mjpeg", "mpeg1video", "theora", "vp3"})
 """Codecs whose chroma samples lie in the middle of the pixels that share them; those of all others lie above the left ones."""
+
+GIVEN_MATRICES = {"bt601": "smpte170m", "bt709": "bt709", "bt2020": "bt2020nc"}
+GIVEN_RANGES = {"limited": "tv", "full": "pc"}
+"""ffmpeg's names of the colour matrices and ranges that users can give."""
 
 READABLE = frozenset(
     {".3g2", ".3gp", ".asf", ".avi", ".divx", ".dv", ".f4v", ".flv", ".gif", ".m2t", ".m2ts", ".m2v", ".m4v",
@@ -50,7 +55,7 @@ def decode(
     check_pixels(path, info, deep=deep, alpha=alpha)
     with VideoReader(path, info.raw) as file:
         siting = "center" if info.codec in _CENTRED else "left"
-        to_rgb = _RgbConverter(matrix_of(info), siting, raw_format(info.depth > 8, alpha == "keep"))
+        to_rgb = _RgbConverter(matrix_of(info), siting, raw_format(info.depth > 8, alpha == "keep"), info.range)
         count = 0
         for count, frame in enumerate(file.frames(), start=1):
             picture = rotated(to_rgb(frame), file.rotation)
@@ -67,6 +72,39 @@ def matrix_of(info: VideoInfo) -> str:
         return "bt709"
     height, width = info.coded
     return info.matrix or ("bt709" if height >= HD or width >= 1280 else "smpte170m")
+
+
+def with_colours(info: VideoInfo, matrix: str | None, levels: str | None) -> VideoInfo:
+    """A video with the matrix and the range that the user gives, names of `GIVEN_MATRICES` and `GIVEN_RANGES`, where it has no tags.
+
+    Raises:
+        VSRError: a name is unknown.
+    """
+    for option, name, known in (("--matrix", matrix, GIVEN_MATRICES), ("--range", levels, GIVEN_RANGES)):
+        if name is not None and name not in known:
+            raise unknown(option, name, known)
+    if info.rgb:
+        return info
+    return replace(
+        info, matrix=info.matrix or GIVEN_MATRICES.get(matrix or ""), range=info.range or GIVEN_RANGES.get(levels or "")
+    )
+
+
+def colour_notes(info: VideoInfo, matrix: str | None, levels: str | None) -> list[str]:
+    """What was guessed of a video's colours, and where its tags contradict the user; see `with_colours`."""
+    if info.rgb or info.grey:
+        return []
+    notes = []
+    used = SCALE_MATRICES.get(matrix_of(info), matrix_of(info))
+    if info.matrix is None:
+        notes.append(f"it has no tag of its colour matrix, and is read as {used}, by its size (set it with --matrix)")
+    elif matrix and matrix != used:
+        notes.append(f"it is tagged as {used}, which --matrix does not change")
+    if info.range is None:
+        notes.append("it has no tag of its range, and is read as limited (set it with --range)")
+    elif levels and GIVEN_RANGES[levels] != info.range:
+        notes.append("it is tagged with the other range, which --range does not change")
+    return notes
 
 
 def check_pixels(path: Path, info: VideoInfo, *, deep: bool, alpha: Alpha) -> None:
@@ -99,8 +137,8 @@ def _conversion(path: Path, filters: str, suffix: str) -> str:
 class _RgbConverter:
     """Converts decoded frames to full-range RGB with an ffmpeg filter graph, which is rebuilt if the kind of frames changes."""
 
-    def __init__(self, matrix: str, siting: str, pixels: str) -> None:
-        self._matrix, self._siting, self._pixels = matrix, siting, pixels
+    def __init__(self, matrix: str, siting: str, pixels: str, levels: str | None) -> None:
+        self._matrix, self._siting, self._pixels, self._levels = matrix, siting, pixels, levels
         self._kind: tuple[object, ...] = ()
 
     def __call__(self, frame: av.VideoFrame) -> np.ndarray:
@@ -118,6 +156,8 @@ class _RgbConverter:
         )
         matrix = SCALE_MATRICES.get(self._matrix, self._matrix)
         coded = {} if frame.format.is_rgb else {"in_color_matrix": matrix}
+        if coded and self._levels and not frame.color_range:  # the file has no tag, and the user has given one
+            coded["in_range"] = self._levels
         options = {**coded, "in_chroma_loc": self._siting, "out_range": "pc", "flags": SWSCALE}
         last = source
         for name, given in (("scale", options), ("format", {"pix_fmts": self._pixels}), ("buffersink", {})):

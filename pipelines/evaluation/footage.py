@@ -1,0 +1,63 @@
+"""Scores footage of any origin, as `vsr score` does: what can be scored is, and the rest is counted."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+
+import numpy as np
+
+from pipelines.clips.footage import Footage
+from pipelines.clips.images import to_uint8
+from pipelines.evaluation import shifts
+from pipelines.evaluation.pairing import Pair
+from pipelines.evaluation.protocols import Protocol
+from pipelines.evaluation.score import ClipScore, Scorer
+
+Done = Callable[[int], None]
+"""Receives a number of frames when they are scored."""
+
+
+def score_pair(
+    name: str, pair: Pair, protocol: Protocol, metrics: Sequence[str], done: Done, align: bool = False
+) -> tuple[ClipScore, list[str]]:
+    """The scores of a clip, and notes on how it was paired. With `align`, a shift against the ground truth is undone first.
+
+    Raises:
+        VSRError: a file is damaged, or no metric can score the clip.
+    """
+    notes = list(pair.notes)
+    search = shifts.Search(len(pair), pair.size)
+
+    def watched(pair: Pair) -> Iterator[tuple[np.ndarray, np.ndarray]]:
+        for frames in pair.frames():
+            search.add(*frames)
+            yield frames
+
+    if align:
+        for _ in watched(pair):
+            pass
+        if shift := search.best():
+            pair = pair.shifted(shift.frames, shift.down, shift.right)
+            notes.append(f"the restored frames are {shift}, and are scored without that shift")
+    scorer = Scorer(name, len(pair), protocol, metrics, lenient=True)
+    for frames in pair.frames() if align else watched(pair):
+        scorer.add(*frames)
+        done(1)
+    score = scorer.finish()
+    if not align and (shift := search.best()):
+        notes.append(f"the restored frames seem to be {shift}: --align would gain about {shift.gain:.1f} dB")
+    return score, notes
+
+
+def score_alone(name: str, clip: Footage, protocol: Protocol, metrics: Sequence[str], done: Done) -> ClipScore:
+    """The scores of a clip by metrics that need no ground truth.
+
+    Raises:
+        VSRError: see `score_pair`.
+    """
+    scorer = Scorer(name, clip.count, protocol, metrics, lenient=True)
+    for frame in map(to_uint8, clip.frames()):
+        scorer.add(frame, frame)
+        done(1)
+    return replace(scorer.finish(), lossless=0)

@@ -12,6 +12,7 @@ from typing import Any
 from torch import Tensor
 
 from models.parts.basicvsr import BasicVSRFeatures, feature_options
+from models.parts.blocks import upsampler_options
 from models.parts.recurrent import RecurrentNetwork
 from models.parts.registry import register
 from models.parts.weights import basicsr, measured, openmmlab
@@ -63,7 +64,7 @@ WEIGHTS = {
 
 @register("basicvsr")
 class BasicVSR(BasicVSRFeatures, RecurrentNetwork):
-    """×4 super-resolution of whole clips, of any length and frame size.
+    """Super-resolution of whole clips, of any length and frame size.
 
     Args:
         channels: width of the propagated features.
@@ -71,16 +72,23 @@ class BasicVSR(BasicVSRFeatures, RecurrentNetwork):
         upsample_channels: width of the layers at the output resolution.
         base: how the LR frames are upsampled before the residual is added: "bilinear" as published, or "bicubic".
         flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or "given" to take it as a prior.
+        scale: 4 as published, 2, or 1 to restore without upscaling.
 
     Raises:
         ValueError: an option has an invalid value.
     """
 
     def __init__(
-        self, channels: int = 64, blocks: int = 30, upsample_channels: int = 64, base: str = "bilinear", flow: str = "own"
+        self,
+        channels: int = 64,
+        blocks: int = 30,
+        upsample_channels: int = 64,
+        base: str = "bilinear",
+        flow: str = "own",
+        scale: int = 4,
     ) -> None:
         super().__init__(channels, blocks, flow)
-        self.add_upsampler(channels, upsample_channels, base)
+        self.add_upsampler(channels, upsample_channels, base, scale)
 
     @staticmethod
     def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
@@ -91,6 +99,6 @@ class BasicVSR(BasicVSRFeatures, RecurrentNetwork):
     def features_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
         """The options that match a checkpoint of BasicVSR or of a network that extends it; None for any other checkpoint."""
         try:
-            return {**feature_options(state), "upsample_channels": state["conv_hr.weight"].shape[0]}
+            return {**feature_options(state), **upsampler_options(state)}
         except KeyError:
             return None

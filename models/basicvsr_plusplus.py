@@ -9,15 +9,20 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from torch import Tensor
+from torch import Tensor, nn
+from torch.nn import functional as F
 
 from models.parts.basicvsr_plusplus import BasicVSRPlusPlusFeatures, feature_options
-from models.parts.blocks import count_blocks
+from models.parts.blocks import LEAK, ConvResidualBlocks, check_scale, count_blocks, upsampler_options
+from models.parts.priors import FLOW_CHANNELS, check_prior
 from models.parts.recurrent import RecurrentNetwork
 from models.parts.registry import register
 from models.parts.weights import measured, openmmlab
 
 SOURCE = "mmagic, configs/basicvsr_pp/README.md"
+
+REDUCTION = 4
+"""At scale 1, features are so many times smaller than the frames."""
 
 WEIGHTS = {
     "basicvsr_plusplus_reds4": openmmlab(
@@ -46,7 +51,7 @@ WEIGHTS = {
 
 @register("basicvsr_plusplus")
 class BasicVSRPlusPlus(BasicVSRPlusPlusFeatures, RecurrentNetwork):
-    """×4 super-resolution of whole clips, of any length and frame size.
+    """Super-resolution of whole clips, of any length and frame size.
 
     Args:
         channels: width of the propagated features.
@@ -57,6 +62,9 @@ class BasicVSRPlusPlus(BasicVSRPlusPlusFeatures, RecurrentNetwork):
         base: how the LR frames are upsampled before the residual is added: "bilinear" as published, or "bicubic".
         flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or "given" to take it as a prior.
         extraction_blocks: residual blocks of the feature extraction, if different from `outer_blocks`.
+        scale: 4 as published, 2, or 1 to restore without upscaling. At 1, two strided convolutions reduce the frames four times, and flow
+            and propagation work at that size, as in the authors' networks for compressed video, deblurring and denoising (Chan et al., "On
+            the Generalization of BasicVSR++ to Video Deblurring and Denoising", arXiv:2204.05308).
 
     Raises:
         ValueError: an option has an invalid value.
@@ -72,15 +80,47 @@ class BasicVSRPlusPlus(BasicVSRPlusPlusFeatures, RecurrentNetwork):
         base: str = "bilinear",
         flow: str = "own",
         extraction_blocks: int | None = None,
+        scale: int = 4,
     ) -> None:
         super().__init__(channels, blocks, outer_blocks, groups, flow, extraction_blocks)
-        self.add_upsampler(channels, upsample_channels, base)
+        check_scale(self.name, scale)
+        self.add_upsampler(channels, upsample_channels, base, REDUCTION if scale == 1 else scale)
+        self.scale = scale
+        if scale == 1:
+            count = outer_blocks if extraction_blocks is None else extraction_blocks
+            self.feat_extract = nn.Sequential(
+                nn.Conv2d(3, channels, 3, stride=2, padding=1),
+                nn.LeakyReLU(LEAK, inplace=True),
+                nn.Conv2d(channels, channels, 3, stride=2, padding=1),
+                nn.LeakyReLU(LEAK, inplace=True),
+                ConvResidualBlocks(channels, channels, count),
+            )
+
+    def forward(self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None) -> Tensor:
+        if self.scale != 1:
+            return super().forward(clip, flow=flow, kept=kept)
+        kept = kept or range(clip.shape[1])
+        padded = _padded(clip)
+        small = F.interpolate(padded.flatten(0, 1), scale_factor=1 / REDUCTION, mode="bicubic").unflatten(0, clip.shape[:2])
+        if "flow" in self.priors:
+            given = _padded(check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS))
+            flow = F.avg_pool2d(given.flatten(0, 1), REDUCTION).unflatten(0, clip.shape[:2]) / REDUCTION
+        restored = self.restore(self.features(padded, *self.flows(small, flow), kept), padded, kept)
+        return restored[..., : clip.shape[-2], : clip.shape[-1]]
 
     @staticmethod
     def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+        strided = "feat_extract.4.main.0.weight" in state
+        plain = {key.replace("feat_extract.4.", "feat_extract."): value for key, value in state.items()}
         try:
-            options = {**feature_options(state), "upsample_channels": state["conv_hr.weight"].shape[0]}
+            options = {**feature_options(plain), **upsampler_options(state), **({"scale": 1} if strided else {})}
         except KeyError:
             return None
-        extraction = count_blocks(state, "feat_extract.main.2.")
+        extraction = count_blocks(plain, "feat_extract.main.2.")
         return options if extraction == options["outer_blocks"] else {**options, "extraction_blocks": extraction}
+
+
+def _padded(clip: Tensor) -> Tensor:
+    """(N, T, C, H, W) with its last row and column repeated, up to multiples of `REDUCTION`."""
+    below, right = (-side % REDUCTION for side in clip.shape[-2:])
+    return F.pad(clip.flatten(0, 1), (0, right, 0, below), mode="replicate").unflatten(0, clip.shape[:2])

@@ -11,7 +11,6 @@ import hashlib
 import importlib.util
 import json
 import os
-import pickle
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
@@ -21,6 +20,7 @@ import safetensors.torch
 import torch
 from torch import Tensor
 
+from models.parts import formats, inert
 from models.parts.registry import Network, create, names, network_class, unknown_name, weights
 
 METADATA = "vsr"
@@ -36,6 +36,13 @@ WRAPPERS = (
 """Keys under which checkpoints nest the parameters, or prefixes of the parameter names. Averaged parameters (EMA), with which
 papers report results, come first. Everything else, such as a discriminator, is ignored."""
 
+OTHER_PARTS = re.compile(
+    r"(?i).*(optim|sched|scaler|discr|critic|loss|percep|lpips|vgg|metric|psnr|ssim|preprocessor).*|(net_?|model_?)?d(_.*)?"
+)
+"""Keys and prefixes of what a training saves besides its network."""
+
+MAX_NESTING = 8
+
 REALBASICVSR_PREFIX = re.compile(r"^basicvsr\.")
 
 MMAGIC = (
@@ -50,7 +57,9 @@ MMAGIC_FLOW = re.compile(r"(basic_module\.\d\.basic_module)\.(\d)\.conv\.")
 
 SIGNATURES = {
     "iconvsr": ("edvr.conv_first.weight", "forward_fusion.weight"),
-    "basicvsr_plusplus": ("backbone.backward_1.main.0.weight", "spynet.mean"),
+    "basicvsr_plusplus": ("backbone.backward_1.main.0.weight", "backbone.forward_1.main.0.weight"),
+    "realbasicvsr": ("image_cleaning.0.main.0.weight", "backward_trunk.main.0.weight"),
+    "basicvsr": ("backward_trunk.main.0.weight", "forward_trunk.main.0.weight"),
     "edvr": ("pcd_align.offset_conv1.l3.weight", "conv_l2_1.weight"),
     "rdg": ("encoders.0.0.dfm.proj_in.0.weight", "first_conv.weight"),
     "raft": ("feature_encoder.convnormrelu.0.weight", "context_encoder.convnormrelu.0.weight"),
@@ -58,6 +67,9 @@ SIGNATURES = {
 """Parameter names that identify a network, for error messages about checkpoints that cannot be loaded: of networks that are not
 registered, and of variants and parts of registered ones."""
 
+
+VARIANT = "for a variant with other layers, add its network to the folder networks/"
+"""What to do with parameters that only resemble those of a known network."""
 
 FALLBACK = "image"
 """The network that loads whatever spandrel recognises. It is tried after all others."""
@@ -82,8 +94,8 @@ def load(path: Path | str, expect: str | None = None) -> Network:
     """Load a checkpoint and create its network, on the CPU and in evaluation mode.
 
     Args:
-        path: safetensors of this project; a checkpoint of BasicSR or mmagic, or one with the same parameter names, nested in
-            any of `WRAPPERS`; or a single-image network that spandrel supports.
+        path: safetensors of this project; a checkpoint of BasicSR or mmagic, or one with the same parameter names, anywhere in
+            a training state or as a pickled module; or a single-image network that spandrel supports.
         expect: the required network, or None for any.
 
     Raises:
@@ -92,19 +104,12 @@ def load(path: Path | str, expect: str | None = None) -> Network:
     path = Path(path)
     if expect is not None and expect not in names():
         raise ValueError(unknown_name("network", expect, names()))
-    content, identity = _read(path)
-    state = _tensors(content)
-    if identity is None:
-        for state in _unwrap(content):
-            identity = (_recognise(state, [expect]) if expect else None) or _recognise(state, _candidates())
-            if identity is not None:
-                name, options = identity
-                identity = name, {**options, **_published_options(path, name)}
-                break
-    if identity is None and not state:
-        raise ValueError(
-            f"{path} contains no parameters but {_describe(content)}: give a checkpoint, a mapping of names to tensors."
-        )
+    content, metadata = formats.read(path)
+    identity: Identity | None
+    if METADATA in metadata:
+        state, identity = _tensors(content), _identity(json.loads(metadata[METADATA]), path)
+    else:
+        state, identity = _search(path, content, expect)
     if identity is None or (expect is not None and identity[0] != expect):
         raise ValueError(_mismatch(path, state, identity and identity[0], expect))
     name, options = identity
@@ -118,44 +123,45 @@ def load(path: Path | str, expect: str | None = None) -> Network:
         raise ValueError(f"{path}: {error}") from error
     difference = _difference(network.state_dict(), state)
     if difference:
-        raise ValueError(f"{path} looks like a checkpoint of {name}, but it {difference}: use an undamaged file.")
+        raise ValueError(f"{path} looks like a checkpoint of {name}, but it {difference}: {VARIANT}.")
     network.load_state_dict(state)
     return network.eval()
 
 
-def _read(path: Path) -> tuple[Any, tuple[str, dict[str, Any]] | None]:
-    """Read a file. Returns its content and, for files of this project, the name and options of the network."""
-    if not path.is_file():
-        raise ValueError(f"{path} does not exist: give the path of a checkpoint.")
-    with path.open("rb") as file:
-        head = file.read(512)
-    text = head.lstrip().lower()
-    if not head:
-        raise ValueError(f"{path} is empty: download it again.")
-    if text.startswith(b"version https://git-lfs"):
-        raise ValueError(f"{path} is a Git LFS pointer, not the file itself: fetch the file, e.g. with `git lfs pull`.")
-    if text.startswith((b"<!doctype html", b"<html")):
-        raise ValueError(f"{path} is a web page, not a checkpoint: download the file that the page links to.")
-    zipped = head.startswith(b"PK")
-    if not zipped and (path.suffix.lower() == ".safetensors" or head[7:9] == b"\0{"):  # the header follows its 8-byte length
-        try:
-            with safetensors.safe_open(path, framework="pt") as file:
-                state = {key: file.get_tensor(key) for key in file.keys()}  # noqa: SIM118 - not a mapping
-                metadata = file.metadata() or {}
-        except (safetensors.SafetensorError, OSError) as error:
-            raise ValueError(f"{path} cannot be read as safetensors ({error}): download it again.") from error
-        if METADATA not in metadata:
-            return state, None
-        return state, _identity(json.loads(metadata[METADATA]), path)
-    try:
-        return torch.load(path, map_location="cpu", weights_only=True), None
-    except pickle.UnpicklingError as error:
-        pickled = re.search(r"GLOBAL ([\w.]+)", str(error))
-        detail = f" (it contains a pickled {pickled[1]})" if pickled else ""
-        raise ValueError(f"{path} is not a PyTorch checkpoint of tensors only{detail}: give one that is.") from error
-    except Exception as error:  # torch raises many different errors for files that are no checkpoints
-        reason = str(error).strip().split("\n")[0].split(". ")[0] or type(error).__name__
-        raise ValueError(f"{path} cannot be read as a PyTorch checkpoint ({reason}): download it again.") from error
+Identity = tuple[str, dict[str, Any]]
+"""The name and the options of a network."""
+
+
+def _search(path: Path, content: Any, expect: str | None) -> tuple[dict[str, Tensor], Identity | None]:
+    """The parameters in a file of others and their network; if none is recognised, the likeliest parameters and None.
+
+    Raises:
+        ValueError: the file has no parameters, or those of several networks with no hint which is meant.
+    """
+    candidates = list(_unwrap(content, (), set()))
+    if not candidates:
+        state_only = isinstance(content, Mapping) and any("optimizer" in str(key) for key in content)
+        advice = "give the network that was saved with this training state, such as BasicSR's net_g_5000.pth"
+        raise ValueError(
+            f"{path} contains no parameters but {_describe(content)}: "
+            f"{advice if state_only else 'give a checkpoint, a mapping of names to tensors'}."
+        )
+    guesses: dict[str, tuple[dict[str, Tensor], Identity]] = {}
+    for keys, state in candidates:
+        found = (_recognise(state, [expect]) if expect else None) or _recognise(state, _candidates(state))
+        if found is None:
+            continue
+        identity = found[0], {**found[1], **_published_options(path, found[0])}
+        if set(keys) <= set(WRAPPERS) and not guesses:
+            return state, identity
+        if network_class(found[0]).restores or found[0] == expect:
+            guesses[".".join(keys)] = state, identity
+    averaged = [key for key in guesses if re.search(r"(?<![a-z])ema(?![a-z])", key.lower())]
+    if len(meant := averaged or list(guesses)) > 1:
+        raise ValueError(f"{path} holds several networks, under {' and '.join(meant)}: save the one to use in a file of its own.")
+    if meant:
+        return guesses[meant[0]]
+    return max((state for _, state in reversed(candidates)), key=lambda state: (bool(_family(state)), len(state))), None
 
 
 def _identity(stored: Mapping[str, Any], path: Path) -> tuple[str, dict[str, Any]]:
@@ -174,32 +180,37 @@ def _identity(stored: Mapping[str, Any], path: Path) -> tuple[str, dict[str, Any
 
 def _tensors(content: Any) -> dict[str, Tensor]:
     """The tensors of a mapping, by name."""
-    return {key: value for key, value in content.items() if isinstance(value, Tensor)} if isinstance(content, Mapping) else {}
+    items = content.items() if isinstance(content, Mapping) else ()
+    return {key: value for key, value in items if isinstance(key, str) and isinstance(value, Tensor)}
 
 
-def _unwrap(content: Any) -> Iterator[dict[str, Tensor]]:
-    """Yield the candidates for the parameters, renamed to the names of this project: the content itself, then the content of
-    each nested wrapper."""
-    while True:
-        state = _tensors(content)
-        if state:
-            yield _rename(state)
-        if not isinstance(content, Mapping):
-            return
-        for wrapper in WRAPPERS:
-            if isinstance(content.get(wrapper), Mapping):
-                content = content[wrapper]
-                break
-            nested = {key.removeprefix(f"{wrapper}."): value for key, value in state.items() if key.startswith(f"{wrapper}.")}
-            if nested:
-                content = nested
-                break
-        else:
-            return
+def _unwrap(content: Any, keys: tuple[str, ...], seen: set[int]) -> Iterator[tuple[tuple[str, ...], dict[str, Tensor]]]:
+    """Yield the candidates for the parameters with the keys that lead to them, renamed to the names of this project: the content
+    itself, what it holds under `WRAPPERS`, and then under other keys. `seen` are the containers that were searched."""
+    if not isinstance(content, Mapping | list | tuple) or len(keys) > MAX_NESTING or id(content) in seen:
+        return
+    seen.add(id(content))
+    content = inert.state_of(content) or content if isinstance(content, Mapping) else dict(enumerate(content))
+    state = _tensors(content)
+    if state:
+        yield keys, _rename(state)
+    prefixed: dict[str, dict[str, Tensor]] = {}
+    for key, value in state.items():
+        prefix, dot, rest = key.partition(".")
+        if dot and not OTHER_PARTS.fullmatch(prefix):
+            prefixed.setdefault(prefix, {})[rest] = value
+    if len({re.sub(r"_?ema_?", "", prefix) for prefix in prefixed}) > 1:  # the layers of a network, of which none is the whole
+        prefixed = {prefix: part for prefix, part in prefixed.items() if prefix in WRAPPERS}
+    nested = {str(key): value for key, value in content.items() if not OTHER_PARTS.fullmatch(str(key))} | prefixed
+    for key in sorted(nested, key=lambda key: WRAPPERS.index(key) if key in WRAPPERS else len(WRAPPERS)):
+        # The parts by prefix are new objects, whose identities may be used again.
+        yield from _unwrap(nested[key], (*keys, key), set() if key in prefixed else seen)
 
 
 def _describe(content: Any) -> str:
     """Describe the content of a file without parameters."""
+    if isinstance(content, inert.Inert):
+        return f"a pickled {content.origin}"
     if isinstance(content, Mapping):
         return f"a mapping of {_summarise(map(str, content))}"
     return f"a {type(content).__name__}"
@@ -219,9 +230,14 @@ def _rename(state: Mapping[str, Tensor]) -> dict[str, Tensor]:
     return renamed
 
 
-def _candidates() -> list[str]:
-    """All networks, in the order in which a checkpoint is compared with them."""
-    return sorted(names(), key=lambda name: (name == FALLBACK, name))
+def _candidates(state: Mapping[str, Tensor]) -> list[str]:
+    """The networks that parameters are compared with, in order. `FALLBACK` takes seconds to import, and knows none of `SIGNATURES`."""
+    return [name for name in names() if name != FALLBACK] + [FALLBACK] * (_family(state) is None)
+
+
+def _family(state: Mapping[str, Tensor]) -> str | None:
+    """The entry of `SIGNATURES` that parameters match."""
+    return next((name for name, keys in SIGNATURES.items() if all(key in state for key in keys)), None)
 
 
 def _recognise(state: Mapping[str, Tensor], candidates: Iterable[str]) -> tuple[str, dict[str, Any]] | None:
@@ -242,21 +258,19 @@ def _published_options(path: Path, name: str) -> Mapping[str, Any]:
 
 def _mismatch(path: Path, state: Mapping[str, Tensor], found: str | None, expect: str | None) -> str:
     """The error message for a checkpoint of another network than the expected one, or of an unknown network."""
-    like = found or next((name for name, keys in SIGNATURES.items() if all(key in state for key in keys)), None)
-    reference = expect or _closest(state)
+    like = found or _family(state)
+    nearest = _nearest(state, like)
+    reference = expect or next(iter(nearest), None)
     difference = _difference(_shapes(reference), state) if reference else f"holds {len(state)} tensors, {_first_tensors(state)}"
     likeness = f"looks like a checkpoint of {like}" if like else "looks like a checkpoint of no known network"
     wanted = f", not of {expect}" if expect else ""
     compared = "" if expect or not reference else f"; compared with {reference},"
-    mend = f"give a checkpoint of {expect or ' or '.join(_loadable())}."
+    mend = f"give a checkpoint of {expect or ' or '.join(nearest) or 'a network of docs/methods.md'}."
+    if not expect:
+        mend = f"{mend[:-1]}, or add its network to the folder networks/."
     if expect in (None, FALLBACK) and importlib.util.find_spec("spandrel") is None:
         mend = f"{mend[:-1]}, or `pip install 'vsr[image]'` to have networks of single images recognised."
     return f"{path} {likeness}{wanted}{compared or ':'} it {difference}; {mend}"
-
-
-def _loadable() -> list[str]:
-    """The networks that have parameters."""
-    return [name for name in names() if _shapes(name)]
 
 
 @functools.cache
@@ -269,11 +283,10 @@ def _shapes(name: str) -> dict[str, Tensor]:
         return {}
 
 
-def _closest(state: Mapping[str, Tensor]) -> str | None:
-    """The network that shares the most parameter names with a checkpoint, if any."""
-    shared = {name: len(_shapes(name).keys() & state.keys()) for name in names()}
-    best = max(shared, key=lambda name: shared[name])
-    return best if shared[best] else None
+def _nearest(state: Mapping[str, Tensor], family: str | None) -> list[str]:
+    """The networks of a family, those first that differ from a checkpoint in the fewest parameter names."""
+    members = [family] if family in names() else [name for name in names() if family and name.startswith(f"{family}_")]
+    return sorted(map(str, members), key=lambda name: len(_shapes(name).keys() ^ state.keys()))
 
 
 def _difference(wanted: Mapping[str, Tensor], found: Mapping[str, Tensor]) -> str:

@@ -53,7 +53,7 @@ class Image(FramewiseNetwork):
         except Exception as error:  # each architecture fails in its own way on parameters that only resemble its own
             reason = str(error).strip().split("\n")[-1].strip() or type(error).__name__
             raise ValueError(
-                f"spandrel cannot build a network from these parameters ({reason}): use an undamaged file."
+                f"spandrel cannot build a network from these parameters ({reason}): they may be of a variant that it does not know."
             ) from error
         if model.purpose not in PURPOSES or (model.input_channels, model.output_channels) != (3, 3):
             raise ValueError(

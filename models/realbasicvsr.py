@@ -42,7 +42,7 @@ WEIGHTS = {
 
 @register("realbasicvsr")
 class RealBasicVSR(BasicVSR):
-    """×4 super-resolution of whole clips, of any length and frame size, with unknown degradation.
+    """Super-resolution of whole clips, of any length and frame size, with unknown degradation.
 
     In training, frames are cleaned once. In inference, cleaning repeats until a pass changes the frames by less than
     `threshold` on average, at most three times (Sec. 4.2, dynamic refinement). The average is over the frames that are restored
@@ -57,6 +57,7 @@ class RealBasicVSR(BasicVSR):
         base: how the LR frames are upsampled before the residual is added: "bilinear" as published, or "bicubic".
         flow: "own" to estimate flow on the cleaned frames with an internal SPyNet, "dis" with dense inverse search, or "given" to
             take it as a prior.
+        scale: 4 as published, 2, or 1 to restore without upscaling.
 
     Raises:
         ValueError: an option has an invalid value.
@@ -74,8 +75,9 @@ class RealBasicVSR(BasicVSR):
         threshold: float = 5.0,
         base: str = "bilinear",
         flow: str = "own",
+        scale: int = 4,
     ) -> None:
-        super().__init__(channels, blocks, upsample_channels, base, flow)
+        super().__init__(channels, blocks, upsample_channels, base, flow, scale)
         check_positive("realbasicvsr", cleaning_blocks=cleaning_blocks)
         if not isinstance(threshold, int | float) or isinstance(threshold, bool) or threshold <= 0:
             raise ValueError(f"option 'threshold' of realbasicvsr is {threshold!r}: give a number of levels above 0.")

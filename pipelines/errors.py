@@ -14,8 +14,8 @@ class VSRError(Exception):
     """
 
 
-MAX_LISTED = 60
-"""Number of valid names that a message lists in full; of more, it lists only the closest."""
+MAX_LISTED, MAX_BESIDE_NEAR = 60, 12
+"""Number of valid names that a message lists in full, if none is similar and if one is; of more, it lists only the closest."""
 
 
 def unknown(kind: str, name: str, known: Iterable[str]) -> VSRError:
@@ -24,7 +24,11 @@ def unknown(kind: str, name: str, known: Iterable[str]) -> VSRError:
     near = difflib.get_close_matches(name, names, n=5, cutoff=0.5)
     near.sort(key=lambda other: sorted(other) != sorted(name))  # first those with the same letters in another order
     hint = f"did you mean {near[0]!r}?" if near else "no known name is similar."
-    listed = names if len(names) <= MAX_LISTED else [*(near or names[:5]), f"and {len(names) - len(near or names[:5])} others"]
+    listed = (
+        names
+        if len(names) <= (MAX_BESIDE_NEAR if near else MAX_LISTED)
+        else [*(near or names[:5]), f"and {len(names) - len(near or names[:5])} others"]
+    )
     return VSRError(f"unknown {kind} {name!r}: {hint} Known: {', '.join(listed) or 'none'}.")
 
 

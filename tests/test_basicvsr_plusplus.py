@@ -316,11 +316,6 @@ def test_checkpoints_that_do_not_fit(tmp_path: Path) -> None:
         ValueError, match="looks like a checkpoint of basicvsr_plusplus; compared with basicvsr_plusplus, it lacks"
     ):
         models.load(tmp_path / "unaligned.pth")
-    # Restoration without enlargement begins with other layers.
-    same_size = {key.replace("feat_extract.", "feat_extract.4."): value for key, value in state.items()}
-    torch.save({"params": same_size}, tmp_path / "same_size.pth")
-    with pytest.raises(ValueError, match="checkpoint of basicvsr_plusplus; .* it lacks .* and has unexpected 'feat_extract.4"):
-        models.load(tmp_path / "same_size.pth")
 
 
 @pytest.mark.gpu

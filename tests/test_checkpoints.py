@@ -2,9 +2,18 @@
 
 from __future__ import annotations
 
+import enum
+import gzip
+import os
+import pickle
+import zipfile
+from argparse import Namespace
+from collections import defaultdict
 from collections.abc import Callable, Mapping
 from pathlib import Path
+from typing import Any
 
+import numpy as np
 import pytest
 import safetensors.torch
 import torch
@@ -43,11 +52,19 @@ def test_checkpoints_of_basicsr(wrapper: str | None, tmp_path: Path) -> None:
     torch.save(content, tmp_path / "net.pth")
     loaded = models.load(tmp_path / "net.pth", expect="basicvsr")
     assert same(network, loaded)
-    assert loaded.options == {"channels": 4, "blocks": 2, "upsample_channels": 3, "base": "bilinear", "flow": "own"}
+    assert loaded.options == {"channels": 4, "blocks": 2, "upsample_channels": 3, "base": "bilinear", "flow": "own", "scale": 4}
 
 
 def before(prefix: str, state: Mapping[str, Tensor]) -> dict[str, Tensor]:
     return {prefix + key: value for key, value in state.items()}
+
+
+class Mode(enum.Enum):
+    TRAIN = 1
+
+
+class History(list[int]):
+    pass
 
 
 WRAPPED: dict[str, Callable[[dict[str, Tensor], dict[str, Tensor]], object]] = {
@@ -66,6 +83,21 @@ WRAPPED: dict[str, Callable[[dict[str, Tensor], dict[str, Tensor]], object]] = {
     "distributed": lambda state, other: {"params": before("module._orig_mod.", state)},
     "lightning": lambda state, other: {"state_dict": before("model.", state), "hyper_parameters": {"rate": 1e-4}},
     "net_g": lambda state, other: {"state_dict": before("net_g.", state)},
+    "own_key": lambda state, other: {
+        "checkpoint": {"vsr_net": state},
+        "D": {"conv.weight": torch.zeros(2)},
+        "model": {"depth": 2},
+    },
+    "own_prefix": lambda state, other: {"state_dict": {**before("vsr.", state), "lpips.net.weight": torch.zeros(2)}},
+    "own_averaged": lambda state, other: {"G": other, "G_ema": state},
+    "list": lambda state, other: [state, 7],
+    "numbers": lambda state, other: {"model": state, "best": np.float64(31.2), "history": np.arange(3), "folder": Path("runs")},
+    "objects": lambda state, other: {
+        "state_dict": state,
+        "args": Namespace(mode=Mode.TRAIN),
+        Mode.TRAIN: defaultdict(list, a=[1]),
+    },
+    "attribute": lambda state, other: Namespace(model=state, history=History([1, 2])),
     "netG": lambda state, other: {"netG": state, "netD": {"conv.weight": torch.zeros(2)}},
 }
 """Parameters as nested in published files; `other` must be ignored."""
@@ -126,7 +158,8 @@ def test_checkpoint_of_another_network(tmp_path: Path) -> None:
         models.load(tmp_path / "icon.pth")
     torch.save({"params": {"strange": torch.zeros(1)}}, tmp_path / "strange.pth")
     with pytest.raises(
-        ValueError, match=r"no known network: it holds 1 tensors, 'strange' \(1,\); give a checkpoint of .* or basicvsr or .*"
+        ValueError,
+        match=r"no known network: it holds 1 tensors, 'strange' \(1,\); give a checkpoint of a network of docs/methods.md, or",
     ):
         models.load(tmp_path / "strange.pth")
 
@@ -157,7 +190,8 @@ def test_damaged_checkpoints(tmp_path: Path) -> None:
     for content, told in (
         ({"epoch": 3, "optimizers": []}, "contains no parameters but a mapping of 'epoch' and 1 more"),
         ([1, 2], "contains no parameters but a list"),
-        (network, "tensors only .it contains a pickled models.basicvsr.BasicVSR"),
+        (Namespace(rate=1), "contains no parameters but a pickled argparse.Namespace"),
+        ({"iter": 9, "optimizers": [{"state": {0: {"exp_avg": torch.zeros(3)}}}]}, "saved with this training state"),
     ):
         torch.save(content, tmp_path / "other.pth")
         with pytest.raises(ValueError, match=told):
@@ -181,11 +215,47 @@ def test_damaged_checkpoints(tmp_path: Path) -> None:
         models.load(tmp_path / "shape.pth")
 
 
-def test_checkpoints_that_would_run_code_are_refused(tmp_path: Path) -> None:
-    class Harmful:
+@pytest.mark.parametrize("how", [{}, {"pickle_protocol": 4}, {"_use_new_zipfile_serialization": False}])
+def test_no_object_of_a_checkpoint_is_run(tmp_path: Path, how: dict[str, Any]) -> None:
+    class MakesFolder:
         def __reduce__(self) -> tuple[object, tuple[str]]:
-            return print, ("run",)
+            return os.mkdir, (str(tmp_path / "ran"),)
 
-    torch.save({"params": Harmful()}, tmp_path / "net.pth")
-    with pytest.raises(ValueError, match="tensors only"):
-        models.load(tmp_path / "net.pth")
+    network = small()
+    for content in ({"params": network.state_dict(), "hook": MakesFolder()}, {"model": network, "hook": MakesFolder()}, network):
+        torch.save(content, tmp_path / "net.pth", **how)
+        assert same(network, models.load(tmp_path / "net.pth"))
+    assert [path.name for path in tmp_path.iterdir()] == ["net.pth"]
+
+
+def test_neither_a_part_nor_one_of_two_networks_is_taken_for_the_whole(tmp_path: Path) -> None:
+    state = small().state_dict()
+    torch.save({"student": state, "teacher": small(seed=1).state_dict()}, tmp_path / "two.pth")
+    with pytest.raises(ValueError, match="holds several networks, under student and teacher"):
+        models.load(tmp_path / "two.pth")
+    torch.save({**before("backbone.", state), "refine.weight": torch.zeros(1)}, tmp_path / "larger.pth")
+    with pytest.raises(ValueError, match="no known network"):
+        models.load(tmp_path / "larger.pth")
+
+
+@pytest.mark.filterwarnings("ignore")
+def test_sound_files_of_other_kinds_are_named(tmp_path: Path) -> None:
+    layer = torch.nn.Conv2d(3, 3, 1)
+    torch.jit.script(layer).save(tmp_path / "script.pth")
+    torch.onnx.export(layer, (torch.rand(1, 3, 2, 2),), tmp_path / "graph.pth", dynamo=False)
+    np.savez(tmp_path / "arrays.npz", weight=np.zeros(1))
+    (tmp_path / "plain.pth").write_bytes(pickle.dumps({"weight": [1]}))
+    (tmp_path / "packed.pth").write_bytes(gzip.compress(b"x"))
+    (tmp_path / "model.param").write_text("7767517\n2 2\n")
+    with zipfile.ZipFile(tmp_path / "models.zip", "w") as archive:
+        archive.write(tmp_path / "script.pth", "models/net.pth")
+    kinds = {"script.pth": "a TorchScript program", "graph.pth": "an ONNX model", "arrays.npz": "a set of NumPy arrays",
+             "plain.pth": "a pickle that", "packed.pth": "an archive", "model.param": "an ncnn model", "models.zip": "a ZIP archive"}  # fmt: skip
+    for name, kind in kinds.items():
+        with pytest.raises(ValueError, match=f"{name} is {kind}"):
+            models.load(tmp_path / name)
+
+
+def test_a_misspelt_network_gets_the_nearest_names() -> None:
+    with pytest.raises(ValueError, match=r"did you mean 'basicvsr'\? Known: (\w+, ){3}and \d\d others\.$"):
+        models.create("basicvrs")

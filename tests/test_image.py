@@ -144,7 +144,7 @@ def test_what_is_no_network_of_rgb_images_is_refused(tmp_path: Path) -> None:
     }
     save_file({key: value.contiguous() for key, value in state.items()}, tmp_path / "cut.safetensors")
     with pytest.raises(
-        VSRError, match=r"cut.safetensors: spandrel cannot build a network from these parameters \(.*\): use an undamaged"
+        VSRError, match=r"cut.safetensors: spandrel cannot build a network from these parameters \(.*\): they may be of a variant"
     ):
         networks.load(tmp_path / "cut.safetensors")
     save_file({"strange": torch.zeros(1)}, tmp_path / "strange.safetensors")

@@ -322,7 +322,14 @@ def test_create_fills_in_the_published_options() -> None:
     with torch.device("meta"):
         network = models.create("basicvsr", blocks=1)
     assert network.name == "basicvsr" and (network.scale, network.min_frames) == (4, 1)
-    assert network.options == {"channels": 64, "blocks": 1, "upsample_channels": 64, "base": "bilinear", "flow": "own"}
+    assert network.options == {
+        "channels": 64,
+        "blocks": 1,
+        "upsample_channels": 64,
+        "base": "bilinear",
+        "flow": "own",
+        "scale": 4,
+    }
     assert {"basicvsr", "bicubic", "spynet"} <= set(models.names())
 
 

@@ -49,7 +49,7 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
         check_positive("basicvsr_plusplus", extraction_blocks=extraction)
         self.channels = channels
         self.add_flow(flow)
-        self.feat_extract = ConvResidualBlocks(3, channels, extraction)
+        self.feat_extract: nn.Module = ConvResidualBlocks(3, channels, extraction)
         self.deform_align = nn.ModuleDict({branch: SecondOrderDeformAlignment(channels, groups) for branch in BRANCHES})
         self.backbone = nn.ModuleDict(
             {branch: ConvResidualBlocks((2 + earlier) * channels, channels, blocks) for earlier, branch in enumerate(BRANCHES)}

@@ -84,35 +84,42 @@ class LeakyConv2d(nn.Conv2d):
 
 class SubPixelNetwork(Network):
     """A network that upsamples features ×4 by two pixel-shuffle layers and adds the result to the upsampled frame (EDVR, CVPRW
-    2019, Fig. 2; BasicVSR, CVPR 2021).
+    2019, Fig. 2; BasicVSR, CVPR 2021). With one such layer it upsamples ×2, and with none it keeps the size.
 
     A subclass ends its `__init__` with `add_upsampler`, or with `add_sub_pixel_layers` if it sets `upsample_base` itself.
     """
 
-    scale = 4
+    scale: float = 4
     upsample_base: Upsampler | None
 
-    def add_upsampler(self, channels: int, upsample_channels: int, base: str) -> None:
+    def add_upsampler(self, channels: int, upsample_channels: int, base: str, scale: int = 4) -> None:
         """Create the layers of `upsample` and set the base.
 
         Args:
             channels: width of the features.
             upsample_channels: width of the layers at the output resolution.
             base: how the LR frames are upsampled before the residual is added: "bilinear" as published, or "bicubic".
+            scale: 4, 2 or 1.
 
         Raises:
-            ValueError: there is no such base.
+            ValueError: there is no such base or scale.
         """
-        self.add_sub_pixel_layers(channels, upsample_channels)
+        self.add_sub_pixel_layers(channels, upsample_channels, scale)
         self.upsample_base = base_upsampler(self.name, base)
 
-    def add_sub_pixel_layers(self, channels: int, upsample_channels: int) -> None:
+    def add_sub_pixel_layers(self, channels: int, upsample_channels: int, scale: int = 4) -> None:
         """Create the layers of `residual`. See `add_upsampler` for the arguments."""
         check_positive(self.name, channels=channels, upsample_channels=upsample_channels)
-        self.upconv1 = LeakyConv2d(channels, channels, shuffle=True)
-        self.upconv2 = LeakyConv2d(channels, upsample_channels, shuffle=True)
-        self.conv_hr = LeakyConv2d(upsample_channels, upsample_channels)
+        check_scale(self.name, scale)
+        self.scale = scale
+        self.upconv1 = LeakyConv2d(channels, channels if scale == 4 else upsample_channels, True) if scale > 1 else nn.Identity()
+        self.upconv2 = LeakyConv2d(channels, upsample_channels, shuffle=True) if scale == 4 else nn.Identity()
+        self.conv_hr = LeakyConv2d(upsample_channels if scale > 1 else channels, upsample_channels)
         self.conv_last = nn.Conv2d(upsample_channels, 3, 3, padding=1)
+
+    def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
+        """See `Network`. Others' networks for ×2 keep either of the two layers."""
+        return {key.replace("upconv2.", "upconv1."): value for key, value in state.items()} if self.scale == 2 else state
 
     @property
     def last(self) -> nn.Module:
@@ -127,14 +134,34 @@ class SubPixelNetwork(Network):
             frame: the LR frames, (N, 3, H, W).
 
         Returns:
-            (N, 3, 4H, 4W), not clamped.
+            (N, 3, sH, sW), not clamped.
         """
         return add_base(self.residual(features), frame, self.upsample_base)
 
     def residual(self, features: Tensor) -> Tensor:
-        """The residual (N, 3, 4H, 4W) for features (N, channels, H, W)."""
+        """The residual (N, 3, sH, sW) for features (N, channels, H, W)."""
         residual: Tensor = self.conv_last(self.conv_hr(self.upconv2(self.upconv1(features))))
         return residual
+
+
+def check_scale(network: str, scale: int) -> None:
+    """Check the option `scale` of a `SubPixelNetwork`.
+
+    Raises:
+        ValueError: it is not 4, 2 or 1.
+    """
+    if type(scale) is not int or scale not in (4, 2, 1):
+        raise ValueError(f"option 'scale' of {network} is {scale!r}: give 4, 2 or 1.")
+
+
+def upsampler_options(state: Mapping[str, Tensor]) -> dict[str, int]:
+    """The options `upsample_channels` and `scale` of a `SubPixelNetwork`, from its parameters.
+
+    Raises:
+        KeyError: they belong to another network.
+    """
+    layers = sum(f"upconv{number}.weight" in state for number in (1, 2))
+    return {"upsample_channels": state["conv_hr.weight"].shape[0], "scale": 2**layers}
 
 
 def residual_blocks(channels: int, blocks: int) -> nn.Sequential:

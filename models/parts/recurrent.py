@@ -91,7 +91,7 @@ class RecurrentFeatures(nn.Module):
 
 
 class RecurrentNetwork(RecurrentFeatures, SubPixelNetwork):
-    """Recurrent features, upsampled ×4 by pixel shuffle."""
+    """Recurrent features, upsampled by pixel shuffle."""
 
     skips = True
 
@@ -104,7 +104,7 @@ class RecurrentNetwork(RecurrentFeatures, SubPixelNetwork):
             kept: indices of the frames to restore; None for all.
 
         Returns:
-            (N, T, 3, 4H, 4W), or the frames `kept` of it, not clamped.
+            (N, T, 3, sH, sW), or the frames `kept` of it, not clamped.
 
         Raises:
             ValueError: see `flows`.

@@ -219,8 +219,10 @@ def check_booleans(network: str, **options: Any) -> None:
 
 
 def unknown_name(kind: str, name: str, valid: Iterable[str]) -> str:
-    """The error message for an unknown name: suggests the closest match and lists all valid names."""
+    """The error message for an unknown name: suggests the closest match, and lists the valid names, or the nearest of many."""
     choices = sorted(valid)
-    closest = difflib.get_close_matches(name, choices, n=1, cutoff=0.5)
+    closest = difflib.get_close_matches(name, choices, n=3, cutoff=0.5)
     hint = f"did you mean {closest[0]!r}? " if closest else ""
+    if closest and len(choices) > 12:
+        choices = [*closest, f"and {len(choices) - len(closest)} others"]
     return f"unknown {kind} {name!r}: {hint}Known: {', '.join(choices) or 'none'}."

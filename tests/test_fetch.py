@@ -79,7 +79,9 @@ class Publisher(http.server.BaseHTTPRequestHandler):
         server.starts.append(start)
         self.send_response(416 if start >= len(content) else 206 if asked else 200)
         if asked:
-            self.send_header("Content-Range", f"bytes {'*' if start >= len(content) else f'{start}-{len(content) - 1}'}/{len(content)}")
+            self.send_header(
+                "Content-Range", f"bytes {'*' if start >= len(content) else f'{start}-{len(content) - 1}'}/{len(content)}"
+            )
         self.send_header("Content-Type", kind)
         self.send_header("Content-Length", str(max(0, len(content) - start)))
         self.end_headers()
@@ -151,7 +153,10 @@ def test_two_archives_make_one_folder(vsr, server):
     parts = (("train", 240), ("val", 30))
     server.publish(
         "reds",
-        *(zipped(frames(f"{part}/{part}_sharp/{{:03d}}/{{:08d}}.png", dict.fromkeys(range(n), (100, 720, 1280)))) for part, n in parts),
+        *(
+            zipped(frames(f"{part}/{part}_sharp/{{:03d}}/{{:08d}}.png", dict.fromkeys(range(n), (100, 720, 1280))))
+            for part, n in parts
+        ),
     )
     assert "with all 270 clips" in vsr("fetch", "reds").out
 
@@ -198,7 +203,12 @@ def test_a_confirmation_is_not_sent_to_another_server(vsr, server):
 
 @pytest.mark.parametrize(
     ("pack", "name", "content"),
-    [(tarred, "../../escaped", b"x"), (zipped, "../../escaped", b"x"), (zipped, "..\\..\\escaped", b"x"), (tarred, "Vid4/up", "../..")],
+    [
+        (tarred, "../../escaped", b"x"),
+        (zipped, "../../escaped", b"x"),
+        (zipped, "..\\..\\escaped", b"x"),
+        (tarred, "Vid4/up", "../.."),
+    ],
 )
 def test_a_member_does_not_leave_its_folder(vsr, server, tmp_path, pack, name, content):
     server.publish("vid4", pack({"Vid4/first": b"x", name: content}))
@@ -245,7 +255,9 @@ def test_vsr_data_comes_first_and_is_linked(vsr, server, tmp_path, monkeypatch):
 
 def test_weights_behind_a_confirmation_and_under_another_name(vsr, server, tmp_path, monkeypatch):
     server.files["toy.pth"] = WHOLE
-    monkeypatch.setitem(weights.REGISTRY, "toy", weights.Weights(f"{server.url}/drive/", {"toy.pth": hashlib.sha256(WHOLE).hexdigest()}, "MIT"))
+    monkeypatch.setitem(
+        weights.REGISTRY, "toy", weights.Weights(f"{server.url}/drive/", {"toy.pth": hashlib.sha256(WHOLE).hexdigest()}, "MIT")
+    )
     monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path / "zoo"))
     (tmp_path / "zoo" / "deep").mkdir(parents=True)
     assert "not on this machine" in vsr("weights", "toy").out
@@ -259,5 +271,10 @@ def test_weights_behind_a_confirmation_and_under_another_name(vsr, server, tmp_p
 def test_the_list_of_weights(vsr, server, monkeypatch):
     monkeypatch.delenv("VSR_WEIGHTS", raising=False)
     shown = vsr("weights", "basicvsr_vimeo90k_bi_basicsr", "basicvsr_reds4").out
-    for part in ("Apache-2.0, about 25 MB, 6,291,311 parameters", "vid4/bi_x4 27.24 / 0.8251", "reds4/bi_x4 31.417 / 0.8909", "0 of 2"):
+    for part in (
+        "Apache-2.0, about 25 MB, 6,291,311 parameters",
+        "vid4/bi_x4 27.24 / 0.8251",
+        "reds4/bi_x4 31.417 / 0.8909",
+        "0 of 2",
+    ):
         assert part in shown

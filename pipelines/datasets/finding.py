@@ -67,6 +67,8 @@ def link_all(root: Path, params: Params) -> None:
 def how_to_get(source: str) -> str:
     """What to do about a `source` that does not exist, as the end of a sentence."""
     name = named_by(source)
+    if source.startswith(("~", "$")):
+        return f"DVC does not expand {source[0]}, so write the full path, {os.path.expandvars(os.path.expanduser(source))}"
     if name is None:
         return "create it, or correct its path in params.yaml"
     return f"run `vsr fetch {name}`, or set {VARIABLE} to the folder that holds {DATASETS[name].folder}"

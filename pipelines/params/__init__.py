@@ -10,12 +10,11 @@ from collections.abc import Container
 from pathlib import Path
 from typing import Any, TypeVar
 
-import yaml
 from pydantic import ValidationError
 
 from pipelines import checkout
 from pipelines.errors import VSRError, unknown
-from pipelines.params import faults, references
+from pipelines.params import faults, reading, references
 from pipelines.params.base import Name, Names, Split, Strict
 from pipelines.params.corpora import (
     GIVEN,
@@ -158,21 +157,21 @@ def load(path: Path | None = None) -> Params:
     """Read and check params.yaml and the files next to it (`FILES`).
 
     Raises:
-        VSRError: a file is missing or not YAML, a key or value is invalid, or a name is not defined. The message names the key, and
-            for a misspelt one the closest valid one.
+        VSRError: a file is missing or not YAML, a key or value is invalid, or a name is not defined. The message has a line for each
+            entry with a fault. It names the key, and for a misspelt one the closest valid one.
     """
     path = path or find()
-    tree = _read(path)
+    tree = reading.read(path)
     _check_version(tree, path)
     _check_no_externals(tree)
     for name, file in FILES.items():
         if name in tree:
             raise VSRError(f"{path.name}: {name!r} belongs in another file: move it to {file}.")
-        tree[name] = _read(path.parent / file)
+        tree[name] = reading.read(path.parent / file)
     try:
         params = Params.model_validate(tree)
     except ValidationError as error:
-        raise VSRError(_fault(error, path.name)) from error
+        raise VSRError(_faults(error, path)) from error
     references.check(params)
     return params
 
@@ -200,46 +199,18 @@ def _check_no_externals(tree: dict[str, Any]) -> None:
                 raise VSRError(f"params.yaml: {place}.{name} is an external method: move its line under the key `externals`.")
 
 
-class _Loader(yaml.CSafeLoader):
-    """A YAML loader that rejects duplicate keys, of which PyYAML silently takes the last.
-
-    It parses by libyaml, ten times as fast as PyYAML's default.
-    """
-
-    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
-        keys = [key.value for key, _ in node.value if isinstance(key, yaml.ScalarNode)]
-        for index, (key, _) in enumerate(node.value):
-            if isinstance(key, yaml.ScalarNode) and key.value in keys[:index]:
-                raise yaml.constructor.ConstructorError(None, None, f"the key {key.value!r} appears twice", key.start_mark)
-        return super().construct_mapping(node, deep)
-
-
-def _read(path: Path) -> dict[str, Any]:
-    try:
-        tree = yaml.load(path.read_text(encoding="utf-8"), _Loader)
-    except FileNotFoundError as error:
-        raise VSRError(f"{path} does not exist: restore it, e.g. from a new workspace that `vsr init DIR` makes.") from error
-    except UnicodeDecodeError as error:
-        line = error.object[: error.start].count(b"\n") + 1
-        raise VSRError(f"{path} is not UTF-8 at line {line}: save it as UTF-8, e.g. with `iconv -f latin1 -t utf-8`.") from error
-    except yaml.YAMLError as error:
-        mark = getattr(error, "problem_mark", None)
-        where = f" at line {mark.line + 1}, column {mark.column + 1}" if mark else ""
-        raise VSRError(
-            f"{path} is not valid YAML{where} ({getattr(error, 'problem', None) or error}): correct that line."
-        ) from error
-    if not isinstance(tree, dict):
-        raise VSRError(f"{path} is not a mapping: it needs the same top-level keys as the one that `vsr init` writes.")
-    return tree
-
-
-def _fault(error: ValidationError, name: str) -> str:
-    """The message of the most important fault, with the name of its file."""
-    schema = Params.model_json_schema()
-    fault = faults.most_important(error)
-    place = str(fault["loc"][0]) if fault["loc"] else ""
-    sentence = faults.sentence(fault, schema)
-    return f"{FILES[place]}: {sentence.replace(f'{place}.', '', 1)}" if place in FILES else f"{name}: {sentence}"
+def _faults(error: ValidationError, path: Path) -> str:
+    """One message for every entry that has a fault, each with the name of its file."""
+    schema, said = Params.model_json_schema(), []
+    for fault in faults.of_entries(error):
+        place = str(fault["loc"][0]) if fault["loc"] else ""
+        name, location = (FILES[place], fault["loc"][1:]) if place in FILES else (Path(path.name), fault["loc"])
+        typed = reading.typed(path.parent / name, location) if fault["type"] == "string_type" else None
+        sentence = faults.sentence(fault, schema)
+        if typed:
+            sentence = f"{typed[0]} in line {typed[1]} is not read as text: put it in quotes, '{typed[0]}'."
+        said.append(f"{name}: {sentence.replace(f'{place}.', '', 1) if place in FILES else sentence}")
+    return "\nerror: ".join(dict.fromkeys(said))
 
 
 def entry(kind: str, entries: dict[str, T], name: str) -> T:

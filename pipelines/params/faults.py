@@ -12,6 +12,8 @@ from pipelines.errors import unknown
 
 Schema = dict[str, Any]
 
+MAX_SHOWN = 20
+
 
 def most_important(error: ValidationError) -> ErrorDetails:
     """The fault to report first.
@@ -19,8 +21,27 @@ def most_important(error: ValidationError) -> ErrorDetails:
     An unknown key comes first, since a misspelt key is also reported as a missing one. A violated rule comes next, before
     the other types that a union would have accepted.
     """
+    return min(error.errors(), key=_rank)
+
+
+def of_entries(error: ValidationError) -> list[ErrorDetails]:
+    """The most important fault of each of the first `MAX_SHOWN` entries. A value that aliases repeat counts once."""
+    found: dict[object, ErrorDetails] = {}
+    faults, seen = sorted(error.errors(), key=_rank), set()
+    misspelt = {fault["loc"][:-1] for fault in faults if fault["type"] == "extra_forbidden"}
+    for fault in faults:
+        place, same = fault["loc"], (fault["type"], fault["loc"][0], fault["loc"][-1], id(fault["input"]))
+        entry = place[:3] if place[:2] == ("tests", "corpora") else place[:2]
+        aliased = place[0] in ("methods", "recipes") and same in seen
+        seen.add(same)
+        if not (fault["type"] == "missing" and place[:-1] in misspelt):
+            found.setdefault(entry, next(iter(found.values())) if aliased else fault)
+    return list({id(fault): fault for fault in found.values()}.values())[:MAX_SHOWN]
+
+
+def _rank(fault: ErrorDetails) -> int:
     order = ("extra_forbidden", "value_error")
-    return min(error.errors(), key=lambda fault: order.index(fault["type"]) if fault["type"] in order else len(order))
+    return order.index(fault["type"]) if fault["type"] in order else len(order)
 
 
 def sentence(fault: ErrorDetails, schema: Schema) -> str:

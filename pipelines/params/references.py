@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from pipelines.errors import VSRError, unknown
@@ -27,8 +28,38 @@ def check(params: Params) -> None:
     """Check all names.
 
     Raises:
-        VSRError: a name is not defined, belongs to two networks, or does not fit where it is used.
+        VSRError: a name is not defined, belongs to two networks, or does not fit where it is used; has a line for each entry.
     """
+    found: list[str] = []
+    for part in (
+        _check_recipes,
+        _check_priors,
+        _check_networks,
+        _check_methods,
+        _check_experiments,
+        _check_starts,
+        _check_tests,
+        _check_externals,
+    ):
+        with _collected(found):
+            part(params, found)
+    if found:
+        raise VSRError("\nerror: ".join(dict.fromkeys(found)))
+
+
+@contextmanager
+def _collected(found: list[str]) -> Iterator[None]:
+    """Add the error of a block to `found`, and go on after it."""
+    try:
+        yield
+    except VSRError as error:
+        found.append(str(error))
+    except KeyError:
+        if not found:  # else it follows from an unknown name that is already there
+            raise
+
+
+def _check_recipes(params: Params, found: list[str]) -> None:
     for name in sorted(params.recipes.keys() & {RENDERED, GIVEN}):
         raise VSRError(
             f"params.yaml: recipes.{name}: {name!r} is reserved for LR clips that come with a corpus: rename the recipe."
@@ -36,19 +67,13 @@ def check(params: Params) -> None:
     for name in sorted({*params.degradations} & {RENDERED, GIVEN}):
         raise VSRError(f"params.yaml: degradations: no recipe makes {name!r}: list it only under tests.degradations.")
     for degradation in params.degradations:
-        _known("recipe", degradation, params.recipes, "degradations")
+        with _collected(found):
+            _known("recipe", degradation, params.recipes, "degradations")
     for name, recipe in params.recipes.items():
         if any(isinstance(step, Bicubic) and isinstance(step.scale, Range) for step in recipe):
             raise VSRError(
                 f"params.yaml: recipes.{name}: only the `degradation` of a training can have a range of scales: give the bicubic step one."
             )
-    _check_priors(params)
-    _check_networks(params)
-    _check_methods(params)
-    _check_experiments(params)
-    _check_starts(params)
-    _check_tests(params)
-    _check_externals(params)
 
 
 def _known(kind: str, name: str, names: Iterable[str], user: str) -> None:
@@ -80,7 +105,7 @@ def _network_maps(params: Params) -> dict[str, Mapping[str, object]]:
     }
 
 
-def _check_priors(params: Params) -> None:
+def _check_priors(params: Params, found: list[str]) -> None:
     """Check that priors have valid names and frames, and that none is computed twice."""
     for reserved, use in ((NO_PRIOR, "methods without a prior"), (RENDERED, "the prior of rendered corpora")):
         if reserved in params.priors:
@@ -93,17 +118,18 @@ def _check_priors(params: Params) -> None:
     for kind, (entries, models) in kinds.items():
         fitting = [name for name, model in params.priors.items() if isinstance(model, models)]
         for key, entry in entries.items():
-            user = f"{kind}.{key}"
-            _known(f"prior that computes {kind}", entry.prior, fitting, user)
-            _known("corpus", entry.corpus, params.corpora, user)
-            if entry.degradation is not None:
-                _known_degradation(params, entry.corpus, entry.degradation, user)
-            if (entry.prior, entry.frames) in places:
-                raise VSRError(f"params.yaml: {user} and {places[entry.prior, entry.frames]} are the same: remove one.")
-            places[entry.prior, entry.frames] = user
+            with _collected(found):
+                user = f"{kind}.{key}"
+                _known(f"prior that computes {kind}", entry.prior, fitting, user)
+                _known("corpus", entry.corpus, params.corpora, user)
+                if entry.degradation is not None:
+                    _known_degradation(params, entry.corpus, entry.degradation, user)
+                if (entry.prior, entry.frames) in places:
+                    raise VSRError(f"params.yaml: {user} and {places[entry.prior, entry.frames]} are the same: remove one.")
+                places[entry.prior, entry.frames] = user
 
 
-def _check_networks(params: Params) -> None:
+def _check_networks(params: Params, found: list[str]) -> None:
     """Check that no two networks have the same name: all are saved in one folder."""
     places: dict[str, str] = {}
     for place, names in {**_network_maps(params), "externals": params.externals}.items():
@@ -117,56 +143,62 @@ def _check_networks(params: Params) -> None:
             places[name] = place
 
 
-def _check_methods(params: Params) -> None:
+def _check_methods(params: Params, found: list[str]) -> None:
     users = {f"{place}.{key}": value for place in ("experiments", "baselines") for key, value in getattr(params, place).items()}
     for user, chosen in users.items():
-        _known("method", chosen.method, params.methods, user)
-        _known(f"profile of {chosen.method}", chosen.profile, params.methods[chosen.method], user)
-        _known("prior", chosen.prior, {NO_PRIOR, RENDERED, *params.priors}, user)
+        with _collected(found):
+            _known("method", chosen.method, params.methods, user)
+            _known(f"profile of {chosen.method}", chosen.profile, params.methods[chosen.method], user)
+            _known("prior", chosen.prior, {NO_PRIOR, RENDERED, *params.priors}, user)
     for key, start in params.starts.items():
         _known("corpus", start.corpus, params.corpora, f"starts.{key}")
 
 
-def _check_experiments(params: Params) -> None:
+def _check_experiments(params: Params, found: list[str]) -> None:
     """Check that all data exists that experiments are trained on, and that it fits their recipe."""
     computed = {(entry.prior, entry.frames) for entry in (*params.masks.values(), *params.flows.values())}
     computed |= {(RENDERED, f"lr/{corpus}/{RENDERED}") for corpus in params.corpora}
-    for key, experiment in params.experiments.items():
-        user = f"experiments.{key}"
-        _known("corpus", experiment.corpus, params.corpora, user)
-        if isinstance(params.corpora[experiment.corpus], Unpaired):
-            raise VSRError(f"params.yaml: {user}: the corpus {experiment.corpus} has no ground truth: train on another one.")
-        if experiment.degradation != IN_STEP:
-            _known_degradation(params, experiment.corpus, experiment.degradation, user)
-        recipe = f"methods.{experiment.method}.{experiment.profile}.training"
-        profile = params.methods[experiment.method][experiment.profile]
-        training = profile.training
-        if training is None and experiment.start == SCRATCH:
-            raise VSRError(
-                f"params.yaml: {user}: methods.{experiment.method}.{experiment.profile} has no `training`: add it, or set `start` to a "
-                "trained network to use as it is."
-            )
-        if profile.adaptation is not None and experiment.degradation != IN_STEP:
-            raise VSRError(
-                f"params.yaml: {user}: its profile adapts the network to every clip, which needs the code of degradations: set its "
-                f"degradation to {IN_STEP}."
-            )
-        in_step = experiment.degradation == IN_STEP
-        if training is not None and (training.degradation is not None) != in_step:
-            raise VSRError(
-                f"params.yaml: {user}: {recipe} has no `degradation`: add one, e.g. [{{op: bicubic, scale: {{low: 1, high: 4}}}}]."
-                if in_step
-                else f"params.yaml: {user}: {recipe} has a `degradation`: set the one of {key} to {IN_STEP}."
-            )
-        frames = f"lr/{experiment.corpus}/{experiment.degradation}"
-        if experiment.prior != NO_PRIOR and (experiment.prior, frames) not in computed:
-            raise VSRError(
-                f"params.yaml: {user} needs the prior {experiment.prior} of {frames}, which nothing computes: "
-                f"add `{{prior: {experiment.prior}, frames: {frames}}}` to masks or flows."
-            )
+    for key in params.experiments:
+        with _collected(found):
+            _check_experiment(params, key, computed)
 
 
-def _check_starts(params: Params) -> None:
+def _check_experiment(params: Params, key: str, computed: Container[tuple[str, str]]) -> None:
+    user, experiment = f"experiments.{key}", params.experiments[key]
+    _known("corpus", experiment.corpus, params.corpora, user)
+    if isinstance(params.corpora[experiment.corpus], Unpaired):
+        raise VSRError(f"params.yaml: {user}: the corpus {experiment.corpus} has no ground truth: train on another one.")
+    if experiment.degradation != IN_STEP:
+        _known_degradation(params, experiment.corpus, experiment.degradation, user)
+    recipe = f"methods.{experiment.method}.{experiment.profile}.training"
+    profile = params.methods[experiment.method][experiment.profile]
+    training = profile.training
+    if training is None and experiment.start == SCRATCH:
+        raise VSRError(
+            f"params.yaml: {user}: methods.{experiment.method}.{experiment.profile} has no `training`: add it, or set `start` to a "
+            "trained network to use as it is."
+        )
+    if profile.adaptation is not None and experiment.degradation != IN_STEP:
+        raise VSRError(
+            f"params.yaml: {user}: its profile adapts the network to every clip, which needs the code of degradations: set its "
+            f"degradation to {IN_STEP}."
+        )
+    in_step = experiment.degradation == IN_STEP
+    if training is not None and (training.degradation is not None) != in_step:
+        raise VSRError(
+            f"params.yaml: {user}: {recipe} has no `degradation`: add one, e.g. [{{op: bicubic, scale: {{low: 1, high: 4}}}}]."
+            if in_step
+            else f"params.yaml: {user}: {recipe} has a `degradation`: set the one of {key} to {IN_STEP}."
+        )
+    frames = f"lr/{experiment.corpus}/{experiment.degradation}"
+    if experiment.prior != NO_PRIOR and (experiment.prior, frames) not in computed:
+        raise VSRError(
+            f"params.yaml: {user} needs the prior {experiment.prior} of {frames}, which nothing computes: "
+            f"add `{{prior: {experiment.prior}, frames: {frames}}}` to masks or flows."
+        )
+
+
+def _check_starts(params: Params, found: list[str]) -> None:
     """Check that every start is a network, and that starts form no cycle."""
     networks = {name for names in _network_maps(params).values() for name in names}
     needs: dict[str, tuple[str, ...]] = {}
@@ -193,29 +225,31 @@ def _check_starts(params: Params) -> None:
         follow(name, ())
 
 
-def _check_tests(params: Params) -> None:
+def _check_tests(params: Params, found: list[str]) -> None:
     for corpus in params.tests.corpora:
         _known("corpus", corpus, params.corpora, "tests.corpora")
     for degradation in params.tests.degradations:
         if degradation not in (RENDERED, GIVEN):
             _known("degradation", degradation, params.degradations, "tests.degradations")
     for key, suite in params.suites.items():
-        for method in suite.methods:
-            _known("experiment or baseline", method, params.tested, f"suites.{key}")
-        for corpus in suite.corpora:
-            _known("tested corpus", corpus, params.tests.corpora, f"suites.{key}")
-        for degradation in suite.degradations:
-            _known("tested degradation", degradation, params.tests.degradations, f"suites.{key}")
+        with _collected(found):
+            for method in suite.methods:
+                _known("experiment or baseline", method, params.tested, f"suites.{key}")
+            for corpus in suite.corpora:
+                _known("tested corpus", corpus, params.tests.corpora, f"suites.{key}")
+            for degradation in suite.degradations:
+                _known("tested degradation", degradation, params.tests.degradations, f"suites.{key}")
 
 
-def _check_externals(params: Params) -> None:
+def _check_externals(params: Params, found: list[str]) -> None:
     """Check that it is clear which pair the results of another tool belong to."""
     for key, external in params.externals.items():
-        for word, tested in (("corpus", params.tests.corpora), ("degradation", params.tests.degradations)):
-            if chosen := getattr(external, word):
-                _known(f"tested {word}", chosen, tested, f"externals.{key}")
-            elif external.results and f"{{{word}}}" not in external.results and len(tested) > 1:
-                raise VSRError(
-                    f"params.yaml: externals.{key} does not say which {word} its results belong to: add `{word}` with one of "
-                    f"{', '.join(tested)}, or write {{{word}}} in its path."
-                )
+        with _collected(found):
+            for word, tested in (("corpus", params.tests.corpora), ("degradation", params.tests.degradations)):
+                if chosen := getattr(external, word):
+                    _known(f"tested {word}", chosen, tested, f"externals.{key}")
+                elif external.results and f"{{{word}}}" not in external.results and len(tested) > 1:
+                    raise VSRError(
+                        f"params.yaml: externals.{key} does not say which {word} its results belong to: add `{word}` with one of "
+                        f"{', '.join(tested)}, or write {{{word}}} in its path."
+                    )

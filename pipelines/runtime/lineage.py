@@ -151,6 +151,13 @@ def start_work(begun: Stage) -> None:
     This process locks the folder until it ends. A stage whose command was killed may still clean up there, so wait for it.
     """
     path = begun.work / _STAGE_FILE
+    if begun.name.startswith(("train@", "start@")) and not path.exists():
+        with suppress(OSError):  # parallel stages remove their folders
+            if any(stage_of(other) == begun.name for other in begun.work.parent.iterdir()):
+                print(
+                    f"{begun.name}: its inputs changed since it was interrupted, so it starts at step 0; undo the edit to resume",
+                    flush=True,
+                )
     while True:
         begun.work.mkdir(parents=True, exist_ok=True)
         with suppress(FileNotFoundError):  # the other process removed the folder

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from graphlib import TopologicalSorter
 from pathlib import Path
+from types import MappingProxyType
 
 from pipelines.atomic import write
 
@@ -31,32 +32,45 @@ def keys(stage: str) -> list[str]:
 class Times:
     """How many seconds each stage took when it last ran, stored in the file `path`.
 
-    They are used only for estimates, so a missing or unreadable file counts as empty.
+    They are used only for estimates, so a missing or unreadable file counts as empty. `work` has the amount of work that some stages
+    have now, in any unit; their times are scaled by it.
     """
 
-    def __init__(self, path: Path) -> None:
-        self._path = path
-        try:
-            found = json.loads(path.read_text())
-            self._seconds = {str(stage): float(seconds) for stage, seconds in found.items()}
-        except (OSError, ValueError, TypeError, AttributeError):
-            self._seconds = {}
+    def __init__(self, path: Path, work: Mapping[str, float] = MappingProxyType({})) -> None:
+        self._path, self._work = path, work
+        self._seconds, self._done = _numbers(path), _numbers(path.with_suffix(".work.json"))
 
     def record(self, stage: str, seconds: float) -> None:
         """Store how long a stage took."""
         self._seconds[stage] = round(seconds, 1)
         self._path.parent.mkdir(exist_ok=True)
         write(self._path, f"{json.dumps(self._seconds, indent=0, sort_keys=True)}\n".encode())
+        if stage in self._work:
+            self._done[stage] = self._work[stage]
+            write(self._path.with_suffix(".work.json"), json.dumps(self._done).encode())
 
     def expected(self, stages: Iterable[str]) -> dict[str, float]:
         """The estimated seconds of each stage: its last time, else the median of its kind. Stages of a kind that has never run are left
         out."""
-        kinds: dict[str, list[float]] = {}
-        for stage, seconds in self._seconds.items():
-            kinds.setdefault(kind(stage), []).append(seconds)
-        medians = {name: statistics.median(found) for name, found in kinds.items()}
-        estimates = {stage: self._seconds.get(stage, medians.get(kind(stage))) for stage in stages}
-        return {stage: seconds for stage, seconds in estimates.items() if seconds is not None}
+        kinds: dict[str, list[str]] = {}
+        for stage in self._seconds:
+            kinds.setdefault(kind(stage), []).append(stage)
+        like = {stage: [stage] if stage in self._seconds else kinds.get(kind(stage)) for stage in stages}
+        return {
+            stage: statistics.median(self._scaled(other, stage) for other in others) for stage, others in like.items() if others
+        }
+
+    def _scaled(self, earlier: str, stage: str) -> float:
+        """The seconds of an earlier stage, for the work of another."""
+        known = stage in self._work and self._done.get(earlier)
+        return self._seconds[earlier] * (self._work[stage] / self._done[earlier] if known else 1)
+
+
+def _numbers(path: Path) -> dict[str, float]:
+    try:
+        return {str(stage): float(value) for stage, value in json.loads(path.read_text()).items()}
+    except (OSError, ValueError, TypeError, AttributeError):
+        return {}
 
 
 def duration(graph: Graph, seconds: Mapping[str, float], jobs: int) -> float:

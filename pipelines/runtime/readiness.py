@@ -88,6 +88,9 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
     elif group == "experiments":
         checking.check(loaded, name)
     elif group == "tests.corpora":
+        split, there = loaded.tests.corpora[name].split, params.splits(loaded.corpora[name])
+        if split not in there:
+            raise VSRError(f"the corpus has no clips in the split {split!r}: set `split` to {' or '.join(sorted(there))}.")
         score.available(loaded.tests.corpora[name].metrics, None)
     else:
         given = loaded.starts[name] if group == "starts" else loaded.baselines[name]

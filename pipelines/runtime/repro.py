@@ -31,6 +31,7 @@ from pipelines.runtime.display import LineDisplay, display
 from pipelines.runtime.plan import MEASURE, Graph, Times, keys, kind, summary
 from pipelines.runtime.shortcuts.fork_server import STAGE_MODULES, TRAINING_MODULES, forked_python, forked_workers, preload
 from pipelines.runtime.stage_graph import StageGraph
+from pipelines.workspace import costs
 
 DVC = "pipelines.runtime.shortcuts.dvc_command"
 """The module that runs as the command `dvc` where shortcuts are on."""
@@ -108,7 +109,9 @@ def _repro(
         VSRError: the pipeline cannot be read or has no such target, or a source file is not valid Python.
     """
     fingerprints.write(root)
-    _refresh_inputs(root)
+    loaded = params.load(root / "params.yaml") if (root / params.FILES["methods"]).is_file() else None  # other pipelines run, too
+    if loaded:
+        _refresh_inputs(root, loaded)
     graph, todo, reported, has_remote, missing = _selected(root, targets, suites, pull, skip_missing)
     if skip_missing and not pull:
         missing |= {} if dry else _missing_weights(root, jobs, todo - _outdated(graph, set(missing)))
@@ -119,8 +122,12 @@ def _repro(
     if not todo and not reported:
         print("Everything is up to date.")
         return True
-    everything, times = todo | ({REPORT} if reported else set()), Times(root / TIMES)
+    everything, times = todo | ({REPORT} if reported else set()), Times(root / TIMES, costs.pixels(loaded) if loaded else {})
     print(*summary(graph, everything, times, jobs), sep="\n", flush=True)
+    if again := sorted(
+        keys(stage)[0] for stage in todo if stage.startswith(TRAIN) and (root / "data/trained" / keys(stage)[0]).is_dir()
+    ):
+        print(f"Trained anew from the first step, if what they depend on has changed: {', '.join(again)}.", flush=True)
     if dry:
         return True
     from pipelines.runtime.cluster import preflight
@@ -142,13 +149,11 @@ def _repro(
     return not failed
 
 
-def _refresh_inputs(root: Path) -> None:
+def _refresh_inputs(root: Path, loaded: params.Params) -> None:
     """Link the data sets of this machine, and record what external methods depend on, so that DVC sees both."""
-    if (root / params.FILES["methods"]).is_file():  # not in a pipeline of other stages
-        loaded = params.load(root / "params.yaml")
-        finding.link_all(root, loaded)
-        for name in loaded.externals:
-            inputs.record(loaded, name, root)
+    finding.link_all(root, loaded)
+    for name in loaded.externals:
+        inputs.record(loaded, name, root)
 
 
 def _missing_weights(root: Path, jobs: int, stages: Iterable[str]) -> dict[str, str]:

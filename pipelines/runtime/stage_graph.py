@@ -56,10 +56,13 @@ class StageGraph:
         """Check that files which no stage makes exist, such as the footage of a corpus.
 
         Raises:
-            VSRError: one is missing.
+            VSRError: some are missing; has a line for each.
         """
+        said: dict[str, str] = {}
         for name, path in self._missing(names):
-            raise VSRError(f"{name} needs {path}, which does not exist: {how_to_get(path)}.")
+            said.setdefault(path, f"{name} needs {path}, which does not exist: {how_to_get(path)}.")
+        if said:
+            raise VSRError("\nerror: ".join(said.values()))
 
     def missing_inputs(self, names: Collection[str]) -> dict[str, str]:
         """The stages that `check_inputs` would refuse, each with what it lacks and what to do."""

@@ -25,6 +25,15 @@ def trainings(loaded: Params) -> list[params.Schedule]:
     return [schedule for schedule in schedules if schedule]
 
 
+def pixels(loaded: Params) -> dict[str, float]:
+    """The pixels that each stage that trains sees in all, as a measure of its work."""
+    schedules: dict[str, params.Schedule | None] = {f"start@{name}": start.training for name, start in loaded.starts.items()}
+    schedules |= {
+        f"train@{name}": loaded.methods[each.method][each.profile].training for name, each in loaded.experiments.items()
+    }
+    return {stage: one.iterations * one.batch * one.clip_length * one.crop**2 for stage, one in schedules.items() if one}
+
+
 def footage(loaded: Params) -> list[str]:
     """The corpora that the user has to bring, with their places."""
     return [f"{name} in {corpus.source}" for name, corpus in loaded.corpora.items() if not isinstance(corpus, params.Parallax)]

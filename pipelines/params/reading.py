@@ -1,0 +1,110 @@
+"""Reads params.yaml and the files of recipes as YAML."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from pipelines.errors import VSRError
+
+LIMIT, MAX_VALUES = "VSR_MAX_YAML_VALUES", 1_000_000
+"""The variable that limits the values of a file with its aliases written out, and its default. The shipped recipes have a thirtieth."""
+
+_BYTES_PER_VALUE = 4
+"""A file may have so many bytes for every value that it may have."""
+
+
+class _Loader(yaml.CSafeLoader):
+    """A YAML loader that rejects duplicate keys, of which PyYAML silently takes the last, and reads 023 as 23, as DVC does.
+
+    It parses by libyaml, ten times as fast as PyYAML's default.
+    """
+
+    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
+        seen = set()
+        for key in (key for key, _ in node.value if isinstance(key, yaml.ScalarNode)):
+            if key.value in seen:
+                raise yaml.constructor.ConstructorError(None, None, f"the key {key.value!r} appears twice", key.start_mark)
+            seen.add(key.value)
+        return super().construct_mapping(node, deep)
+
+    def construct_integer(self, node: yaml.ScalarNode) -> int:
+        return int(node.value) if re.fullmatch(r"[-+]?\d+", node.value) else self.construct_yaml_int(node)
+
+
+_Loader.add_constructor("tag:yaml.org,2002:int", _Loader.construct_integer)
+
+
+def read(path: Path) -> dict[str, Any]:
+    """The mapping in a file.
+
+    Raises:
+        VSRError: it is missing, too large, not UTF-8, not YAML or no mapping.
+    """
+    most = _most()
+    try:
+        if path.stat().st_size > _BYTES_PER_VALUE * most:
+            raise VSRError(f"{path} has more than {_BYTES_PER_VALUE * most:,} bytes: if that is intended, raise {LIMIT}.")
+        loader = _Loader(path.read_text(encoding="utf-8"))
+        node = loader.get_single_node()
+        if node is not None and _values(node, {}, most) > most:
+            raise VSRError(
+                f"{path} has more than {most:,} values with its aliases written out: if that is intended, raise {LIMIT}."
+            )
+        tree = None if node is None else loader.construct_document(node)
+    except FileNotFoundError as error:
+        raise VSRError(f"{path} does not exist: restore it, e.g. from a new workspace that `vsr init DIR` makes.") from error
+    except UnicodeDecodeError as error:
+        line = error.object[: error.start].count(b"\n") + 1
+        encoding = "utf-16" if error.object.startswith((b"\xff\xfe", b"\xfe\xff")) else "latin1"
+        raise VSRError(
+            f"{path} is not UTF-8 at line {line}: save it as UTF-8, e.g. with `iconv -f {encoding} -t utf-8`."
+        ) from error
+    except RecursionError as error:
+        raise VSRError(f"{path} is nested too deeply, or an alias contains itself: write it out.") from error
+    except yaml.YAMLError as error:
+        mark = getattr(error, "problem_mark", None)
+        where = f" at line {mark.line + 1}, column {mark.column + 1}" if mark else ""
+        raise VSRError(
+            f"{path} is not valid YAML{where} ({getattr(error, 'problem', None) or error}): correct that line."
+        ) from error
+    if not isinstance(tree, dict):
+        raise VSRError(f"{path} is not a mapping: it needs the same top-level keys as the one that `vsr init` writes.")
+    return tree
+
+
+def typed(path: Path, location: Sequence[int | str]) -> tuple[str, int] | None:
+    """The text and the line of the scalar at a location of pydantic, as the user typed it; None if it is not found there."""
+    loader = _Loader(path.read_text(encoding="utf-8"))
+    key, node = None, loader.get_single_node()
+    for part in location:
+        if part == "[key]":
+            node = key
+        elif isinstance(node, yaml.SequenceNode) and isinstance(part, int):
+            node = node.value[part]
+        elif isinstance(node, yaml.MappingNode):  # other parts name the member of a union
+            pairs = (pair for pair in node.value if pair[0].value != "<<" and loader.construct_object(pair[0]) == part)
+            key, node = next(pairs, (key, node))
+    return (node.value, node.start_mark.line + 1) if isinstance(node, yaml.ScalarNode) and node.value else None
+
+
+def _most() -> int:
+    setting = os.environ.get(LIMIT) or str(MAX_VALUES)
+    if not setting.isdecimal():
+        raise VSRError(f"{LIMIT} is {setting!r}: set it to a number of values, such as {2 * MAX_VALUES}.")
+    return int(setting)
+
+
+def _values(node: yaml.Node, counted: dict[int, int], most: int) -> int:
+    """The scalars in a node, with aliases written out; any number above `most` if there are more."""
+    if isinstance(node, yaml.ScalarNode):
+        return 1
+    if id(node) not in counted:
+        children = [child for pair in node.value for child in pair] if isinstance(node, yaml.MappingNode) else node.value
+        counted[id(node)] = min(most + 1, 1 + sum(_values(child, counted, most) for child in children))
+    return counted[id(node)]

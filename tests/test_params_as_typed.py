@@ -95,3 +95,15 @@ def test_the_estimate_follows_the_length_of_a_training(tmp_path):
     Times(tmp_path / "times.json", {"train@a": 4}).record("train@a", 8)
     later = Times(tmp_path / "times.json", {"train@a": 400, "train@b": 40})
     assert later.expected(["train@a", "train@b", "ingest@c"]) == {"train@a": 800, "train@b": 80}
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "said"),
+    [
+        ("\n    title", "\n\ttitle", "with spaces, not tabs"),
+        ("version: 3", "version:\xa03", "replace the no-break space in line 3"),
+        ("# All", "```yaml\n# All", "remove the Markdown fence in line 1"),
+    ],
+)
+def test_what_is_hard_to_see_is_named(load, old, new, said):
+    assert said in faults(load, STARTER.replace(old, new, 1))[0]

@@ -183,6 +183,7 @@ def _check_version(tree: dict[str, Any], path: Path) -> None:
         VSRError: this release cannot read that version as it is.
     """
     version = tree.pop("version", 1 if FILES.keys() <= tree.keys() else 2)
+    version = int(version) if isinstance(version, str) and version.isdecimal() else version
     if version == 1:
         raise VSRError(f"{path} has the format of an earlier release: run `vsr migrate` there, which keeps all that was trained.")
     if not isinstance(version, int) or version < 1:

@@ -70,9 +70,8 @@ def read(path: Path) -> dict[str, Any]:
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         where = f" at line {mark.line + 1}, column {mark.column + 1}" if mark else ""
-        raise VSRError(
-            f"{path} is not valid YAML{where} ({getattr(error, 'problem', None) or error}): correct that line."
-        ) from error
+        problem = getattr(error, "problem", None) or error
+        raise VSRError(f"{path} is not valid YAML{where} ({problem}): {_remedy(path) or 'correct that line'}.") from error
     if not isinstance(tree, dict):
         raise VSRError(f"{path} is not a mapping: it needs the same top-level keys as the one that `vsr init` writes.")
     return tree
@@ -91,6 +90,20 @@ def typed(path: Path, location: Sequence[int | str]) -> tuple[str, int] | None:
             pairs = (pair for pair in node.value if pair[0].value != "<<" and loader.construct_object(pair[0]) == part)
             key, node = next(pairs, (key, node))
     return (node.value, node.start_mark.line + 1) if isinstance(node, yaml.ScalarNode) and node.value else None
+
+
+def _remedy(path: Path) -> str | None:
+    """What to do about the first thing in a file that editors and web pages bring in, and that is hard to see."""
+    causes = {
+        r"^ *\t": "indent line {} with spaces, not tabs",
+        "^ *\xa0|:\xa0": "replace the no-break space in line {} by a space",
+    }
+    causes["^```"] = "remove the Markdown fence in line {}"
+    for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1):
+        for pattern, remedy in causes.items():
+            if re.search(pattern, line):
+                return remedy.format(number)
+    return None
 
 
 def _most() -> int:

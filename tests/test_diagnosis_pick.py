@@ -111,7 +111,7 @@ def test_the_report_answers_for_the_footage_first(tmp_path: Path) -> None:
     console = Console(file=io.StringIO(), width=80)
     formats.show_answers(known, cells, console)
     said = console.file.getvalue()  # type: ignore[attr-defined]
-    assert said.startswith("For your footage: mine") and max(map(len, said.splitlines())) <= 80
+    assert said.splitlines()[1] == "For your footage: mine" and max(map(len, said.splitlines())) <= 80
     for shown in (page, text, said):
         assert all(f"{each.value:.2f}" in shown for each in one.found.ranked) and "200 × 144" in shown
 
@@ -121,7 +121,7 @@ def test_without_results_it_says_what_to_run(vsr: Vsr, tmp_path: Path, monkeypat
     (tmp_path / "dvc.yaml").touch()
     monkeypatch.chdir(tmp_path)
     put(tmp_path / "clip", window(1.0, 2))
-    assert "make demo" in error(vsr("pick", tmp_path / "clip"))
+    assert "--recipe mine` and `vsr repro --suite mine`" in error(vsr("pick", tmp_path / "clip"))
 
 
 def test_the_clip_restored_by_the_first_methods(

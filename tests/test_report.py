@@ -317,7 +317,7 @@ def test_published_figures_stand_beside_and_say_whether_they_compare(tmp_path: P
     assert said in table.notes[psnr.published.notes[0] - 1]
     assert table.rows[1].tag == "profile small" and table.rows[0].tag == ""
     path = root / "basicvsr_bi" / "vid4" / "bi_x4" / "metrics.json"
-    same = {**json.loads(path.read_text()), "profile": "published", "weights": "basicvsr_vimeo90k_bi", "trained_on": None}
+    same = {**json.loads(path.read_text()), "profile": "published", "weights": "basicvsr_vimeo90k_bi_basicsr", "trained_on": None}
     path.write_text(json.dumps(same))
     again = tables.suite(chosen, "vid4", reading.load(root)).rows[1]
     beside = again.places[0].entries[0].published

@@ -155,7 +155,7 @@ def caveat(found: Iterable[Answer]) -> str:
     """The first line of answers whose best method or runner-up is one of the small networks; empty for others."""
     if not any((one.cell.profile or "").startswith("small") for each in found for one in (each.best, each.second)):
         return ""
-    return "This answer rests on small networks that were trained for minutes; `make benchmark` compares pretrained ones."
+    return "This answer rests on small networks; `make benchmark` ranks pretrained ones."
 
 
 def sentence(found: Sequence[Answer]) -> str:

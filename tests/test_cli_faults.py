@@ -77,7 +77,7 @@ def _mixed(tmp: Path) -> Path:
 
 
 def _transparent(tmp: Path) -> Path:
-    folder = put(tmp / "frames", moving(2))
+    folder = put(tmp / "frames", moving(3))
     Image.fromarray(np.dstack([moving(1)[0], np.full((48, 64), 9, np.uint8)])).save(folder / "001.png")
     return folder
 

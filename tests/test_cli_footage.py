@@ -73,7 +73,7 @@ def test_degraded_videos_become_frames_or_a_named_video(vsr: Vsr, tmp_path: Path
 def test_odd_sizes(vsr: Vsr, tmp_path: Path) -> None:
     put(tmp_path / "odd", moving(2, 13, 11))
     before = tree(tmp_path)
-    told = error(vsr("restore", tmp_path / "odd", tmp_path / "out.mp4", "--method", "bicubic", "--scale", 3))
+    told = error(vsr("restore", tmp_path / "odd", tmp_path / "out.mp4", "--method", "bicubic", "--size", "39x33"))
     assert (
         "33x39, both sides must be even: write a .mkv with --codec ffv1 (`vsr restore`) or, from frames, a folder of PNG frames"
         in told

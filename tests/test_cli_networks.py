@@ -59,7 +59,6 @@ def test_a_network_with_its_weights(vsr: Vsr, tmp_path: Path, tiny: Path) -> Non
         assert np.abs(ours.astype(int) - theirs).max() <= 1
     passes = ("--window", 3, "--overlap", 1)
     assert vsr("restore", source, tmp_path / "passes", "--method", "basicvsr", "--weights", tiny, *passes).code == 0
-    assert "give --weights FILE" in error(vsr("restore", source, tmp_path / "none"))
     assert "did you mean 'basicvsr_reds4'?" in error(vsr("restore", source, tmp_path / "none", "--weights", "basicvsr_reds"))
     assert [frame.shape for frame in pngs(tmp_path / "passes")] == [(64, 80, 3)] * 4
 
@@ -267,14 +266,6 @@ def test_another_prior_than_in_training_is_an_error(vsr: Vsr, tmp_path: Path) ->
         (lambda tmp, tiny: ["bicubi"], "unknown network 'bicubi': did you mean 'bicubic'?"),
         (lambda tmp, tiny: ["spynet"], "spynet is a part of other networks"),
         (lambda tmp, tiny: ["basicvsr"], "basicvsr needs trained parameters: give them with --weights FILE"),
-        (
-            lambda tmp, tiny: ["basicvsr", "--weights", tiny, "--scale", 2],
-            "basicvsr only supports a scale of 4: omit --scale",
-        ),
-        (
-            lambda tmp, tiny: ["basicvsr", "--weights", tiny, "--size", "9x9"],
-            "basicvsr only supports a scale of 4: omit --size",
-        ),
         (lambda tmp, tiny: ["bicubic", "--scale", 2, "--size", "90x90"], "--scale and --size exclude each other"),
         (lambda tmp, tiny: ["bicubic", "--scale", "inf"], "--scale is inf: choose a finite number"),
         (lambda tmp, tiny: ["bicubic", "--size", "90"], "--size is '90': give height x width"),

@@ -195,6 +195,7 @@ def test_raw_video_by_an_option(vsr: Vsr, tmp_path: Path) -> None:
     words = "restore", tmp_path / "a.yuv", tmp_path / "out.mp4", "--method", "bicubic"
     assert "its name does not state its size" in error(vsr(*words))
     assert "does not hold whole frames of 50x32:yuv420p@25" in error(vsr(*words, "--raw", "50x32"))
+    assert "--raw applies only to streams and .yuv" in error(vsr("restore", tmp_path / "coded.mp4", *words[2:], "--raw", "48x32"))
     assert vsr(*words, "--raw", "48x32:yuv420p@30").code == 0
     info = video.probe(tmp_path / "out.mp4")
     assert (info.width, info.frames, info.fps) == (192, 3, 30)

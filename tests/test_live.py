@@ -329,7 +329,6 @@ def test_complete_frames_of_a_damaged_stream_are_restored(
         (stream(1), "- - --cuts off --no-sound", "--no-sound and --cuts cannot be applied to a stream"),
         (stream(1), "- out.mp4", "use - for both SRC and DST"),
         (stream(1), "in.mp4 -", "use - for both SRC and DST"),
-        (stream(1), "frames out --raw 16x12:gray@1", "--raw applies only to streams and .yuv files, but SRC is frames"),
     ],
 )
 def test_streams_that_cannot_be_restored(piped: Piped, tmp_path: Path, data: bytes, words: str, told: str) -> None:

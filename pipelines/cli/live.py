@@ -7,37 +7,37 @@ import os
 import select
 import sys
 import time
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any, get_args
+from typing import TYPE_CHECKING, Any, get_args
 
 import typer
 
 from pipelines.errors import VSRError, unknown
+
+if TYPE_CHECKING:
+    from pipelines.restoring.sizes import Wanted
 
 STREAM = Path("-")
 BROKEN_PIPE = 141
 """Exit status if the reader of standard output has ended: 128 plus the number of SIGPIPE, as for other tools."""
 
 
-def is_stream(source: Path, destination: Path, raw: str | None, matrix: str | None) -> bool:
+def is_stream(source: Path, destination: Path) -> bool:
     """Whether SRC and DST name standard input and output.
 
     Raises:
-        VSRError: only one of them does, or neither does but an option for streams is given.
+        VSRError: only one of them does.
     """
     if (source == STREAM) != (destination == STREAM):
         raise VSRError(
             "streams are read from standard input and written to standard output: use - for both SRC and DST, or for neither."
         )
-    if matrix is not None and source != STREAM:
-        raise VSRError(f"--matrix applies only to streams, but SRC is {source}: omit it, or use - for SRC and DST.")
     return source == STREAM
 
 
 def restore(
     network: Any,
-    sized: Callable[[tuple[int, int]], tuple[int, int] | None],
+    wanted: Wanted,
     raw: str | None,
     matrix: str,
     window: int,
@@ -67,7 +67,10 @@ def restore(
     header = source.header
     rate = f" at {float(header.fps):g} frames per second" if header.fps else ""
     typer.echo(f"{network.name}: {header.width}x{header.height}{rate}, {_delay(passes, header.fps)}", err=True)
-    frames = live(network, source.frames(), passes, device=device, size=sized((header.height, header.width)), speed=speed)
+    sizes = wanted.of(network, (header.height, header.width))
+    for note in sizes.notes:
+        typer.echo(f"{note}.", err=True)
+    frames = sizes.resized(live(network, source.frames(), passes, device=device, size=sizes.asked, speed=speed))
     began = time.monotonic()
     try:
         like = header.faster(network.time_scale)

@@ -9,22 +9,28 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from pipelines.atomic import write
 from pipelines.cli import live, networks
-from pipelines.cli.footage import Exclude, Raw, check_apart, check_name, each_clip, reading
+from pipelines.cli.footage import Exclude, Range, Raw, check_apart, check_name, each_clip, reading
 from pipelines.computing import free_memory, importing_torch, limit_memory, prepare_process
 from pipelines.errors import VSRError, unknown
+
+if TYPE_CHECKING:
+    from pipelines.restoring.sizes import Sizes
 
 UNCHANGED_FRAMES = {"source", "destination", "codec", "crf", "fps", "no_sound", "report", "fast", "exclude"}
 """The parameters of `restore` that no restored frame depends on. `fast` only chooses the precision."""
 
-OF_STREAMS = {"source", "destination", "raw", "matrix", "method", "weights", "scale", "size"}
+OF_STREAMS = {"source", "destination", "raw", "matrix", "method", "weights", "scale", "size", "height", "width"}
 OF_STREAMS |= {"window", "overlap", "device", "compile_network", "precision", "fast", "channels_last"}
 """The parameters of `restore` that apply to streams."""
+
+ADDED = ("masks", "channels_last", "height", "width", "start", "end", "deinterlace", "fields", "levels")
+"""Parameters that a release lacked. Unless they are given, what it began is resumed."""
 
 TILES = (1024, 512, 256, 128)
 """Sides of the tiles to try where whole frames do not fit into memory."""
@@ -46,11 +52,16 @@ def restore(
         str | None,
         typer.Option(
             metavar="FILE|NAME",
-            help="Its parameters: a file of this project, BasicSR, mmagic or spandrel, or the name of published ones.",
+            help="Its parameters: a file of this project, BasicSR, mmagic or spandrel, or the name of published ones. Without it and --method, the best at hand.",
         ),
     ] = None,
-    scale: networks.Scale = None,
-    size: Annotated[str | None, typer.Option(metavar="HxW", help="Size of the restored frames, instead of --scale.")] = None,
+    scale: Annotated[
+        float | None,
+        typer.Option(help="Any scale factor; by default the network's own, from which others are reached by resizing."),
+    ] = None,
+    size: Annotated[
+        str | None, typer.Option(metavar="HxW", help="Size of the restored frames, height first, instead of --scale.")
+    ] = None,
     prior: Annotated[
         str | None,
         typer.Option(help="Masks or flows of params.yaml, for guided networks; by default those that it was trained with."),
@@ -101,7 +112,9 @@ def restore(
         bool, typer.Option("--fast", help="Use bfloat16 where the GPU or processor has fast instructions for it.")
     ] = False,
     raw: Raw = None,
-    matrix: Annotated[str | None, typer.Option(help="Colour matrix of a stream, bt601 (default) or bt709.")] = None,
+    matrix: Annotated[
+        str | None, typer.Option(help="Colour matrix of a stream, bt601 (default) or bt709, or of videos without such a tag.")
+    ] = None,
     codec: Annotated[
         str | None,
         typer.Option(help="Codec of a video: h264, hevc, av1, ffv1 or prores; by default h264, or hevc for more than 8 bits."),
@@ -128,6 +141,24 @@ def restore(
         typer.Option(metavar="FILE.json", help="Write how the new videos compare with their sources."),
     ] = None,
     exclude: Exclude = None,
+    height: Annotated[
+        int | None, typer.Option(min=1, max=10**9, help="Height of the restored frames, e.g. 1080; the width follows.")
+    ] = None,
+    width: Annotated[int | None, typer.Option(min=1, max=10**9, help="Width of the restored frames; the height follows.")] = None,
+    start: Annotated[
+        str | None,
+        typer.Option(
+            "--from", metavar="TIME", help="Begin here: 90 or 1:30 in a video, 120f for a frame, or its number in a folder."
+        ),
+    ] = None,
+    end: Annotated[str | None, typer.Option("--to", metavar="TIME", help="End at this time, or with this frame.")] = None,
+    deinterlace: Annotated[
+        bool, typer.Option("--deinterlace", help="First make progressive frames of interlaced or telecined footage.")
+    ] = False,
+    fields: Annotated[
+        str | None, typer.Option(help="Deinterlace as tff (top field first), bff or telecine, whatever the frames show.")
+    ] = None,
+    levels: Range = None,
 ) -> None:
     """Super-resolve footage. A video stays a video in which only the frames change; frames become PNG frames. Space-time networks
     double the frame rate: T frames become 2T - 1, and sound stays in sync.
@@ -140,9 +171,10 @@ def restore(
     """
     prepare_process()
     with importing_torch():
-        from pipelines.clips import footage
+        from pipelines.clips import editing, footage
         from pipelines.evaluation import protocols
         from pipelines.restoring.restore import uses_other_frames
+        from pipelines.restoring.sizes import Wanted
 
     device = _device(device)
     speed = replace(_speed(compile_network, precision, fast, device), channels_last=channels_last)
@@ -152,19 +184,24 @@ def restore(
         raise VSRError("--protocol restores whole clips and frames: leave --window, --overlap and --tile out.")
     window = window or 30
     overlap = min(5, (window - 1) // 2) if overlap is None else overlap
+    wanted, span = Wanted(scale, size, height, width), (editing.position("--from", start), editing.position("--to", end))
+    if weights is None and method is None:
+        if not live.is_stream(source, destination) and not source.exists():
+            footage.open_source(source)  # which says so, before anything is downloaded
+        weights = _default_weights()
     checkpoint = None if weights is None else networks.weights_file(weights)
     network = networks.chosen(method, checkpoint)
-    sized = networks.sized(network, scale, size)
     if cuts not in ("auto", "off"):
         raise unknown("--cuts", cuts, ("auto", "off"))
-    if live.is_stream(source, destination, raw, matrix):
+    if live.is_stream(source, destination):
         others = [option for option in context.command.params if option.name not in OF_STREAMS]
         if given := [option.opts[0] for option in others if context.params[option.name] not in (option.default, ())]:
             raise VSRError(f"{' and '.join(given)} cannot be applied to a stream: leave them out, or restore a file.")
-        return live.restore(network, sized, raw, matrix or "bt601", window, overlap, device, speed)
+        return live.restore(network, wanted, raw, matrix or "bt601", window, overlap, device, speed)
+    writing = footage.Writing(codec=codec, crf=crf, fps=_rate(fps), silent=no_sound)
     restorer = _Restorer(
         network,
-        sized,
+        lambda clip: wanted.of(network, clip.size, footage.side_multiples(destination, clip, writing)),
         networks.guiding(network, checkpoint, prior, device, masks),
         networks.adapting(network, checkpoint, adapt, device),
         window=window if protocol is None else None,
@@ -178,21 +215,23 @@ def restore(
             "speed": speed,
         },
     )
-    writing = footage.Writing(codec=codec, crf=crf, fps=_rate(fps), silent=no_sound)
     before = _begun(destination)
     if report is not None and report.exists() and str(report.resolve()) != before["report"]:
         raise VSRError(f"{report} already exists: choose another name.")
     identity = {name: value for name, value in sorted(context.params.items()) if name not in UNCHANGED_FRAMES}
-    for name in ("masks", "channels_last"):  # what a release without them began is resumed
+    for name in ADDED:
         if not identity[name]:
             del identity[name]
     identity |= {"weights": checkpoint and _file_stamp(checkpoint), "device": device, "precision": speed.precision}
     check_name(destination)
     transparency = "refuse" if alpha is None else "keep" if alpha else "drop"
-    clips = footage.open_source(source, reading=reading("lr", exclude, raw, deep=not network.priors, alpha=transparency))
-    if raw and not any(clip.info and clip.info.raw for clip in clips.values()):
-        raise VSRError(f"--raw applies only to streams and .yuv files, but SRC is {source}: omit it.")
+    how = reading("lr", exclude, raw, deep=not network.priors, alpha=transparency, matrix=matrix, range=levels)
+    clips = footage.open_source(source, reading=how)
+    _check_read(source, clips, raw, matrix, levels)
     check_apart(source, destination)
+    for note in dict.fromkeys(note for clip in clips.values() for note in restorer.sizes(clip).notes):
+        typer.echo(f"{note}.", err=True)
+    clips = {name: _edited(clip, span, fields or ("auto" if deinterlace else None), writing.fps) for name, clip in clips.items()}
     made_from = {name: _made_from(clip, [identity, repr(writing)]) for name, clip in clips.items() if not clip.alone}
     same = frozenset(name for name, digest in made_from.items() if digest == before["made_from"].get(name))
     targets = footage.check_destination(destination, clips, writing, restorer.size, same)
@@ -229,7 +268,8 @@ class _Restorer:
 
     Attributes:
         network: see `networks.chosen`.
-        sized, guided, adapted: functions of the size of LR frames, of a clip, and of a clip and the frames per pass, see `networks`.
+        sizes: a function of a clip.
+        guided, adapted: functions of a clip, and of a clip and the frames per pass, see `networks`.
         window: frames per pass; None for whole clips.
         by_scene: whether to restore each scene separately.
         how: further arguments of `pipelines.restoring.restore.restore`.
@@ -237,7 +277,7 @@ class _Restorer:
     """
 
     network: Any
-    sized: Callable[[tuple[int, int]], tuple[int, int] | None]
+    sizes: Callable[[Any], Sizes]
     guided: Callable[[Any], tuple[Any, Any]]
     adapted: Callable[[Any, int], Any]
     window: int | None
@@ -247,8 +287,7 @@ class _Restorer:
 
     def size(self, clip: Any) -> tuple[int, int]:
         """(height, width) of the restored frames of a clip."""
-        height, width = clip.size
-        return self.sized(clip.size) or (round(self.network.scale * height), round(self.network.scale * width))
+        return self.sizes(clip).written
 
     def write(self, clip: Any, destination: Path, writing: Any, identity: Mapping[str, Any], progress: Any) -> dict[str, Any]:
         """Restore a clip to its place in DST; returns how the new clip compares with its source."""
@@ -311,7 +350,7 @@ class _Restorer:
             return None
         device = self.how["device"]
         free = free_memory() if device == "cpu" else torch.cuda.mem_get_info()[0]
-        scale = self.size(clip)[0] / height
+        scale = self.sizes(clip).made[0] / height
         pixels = 1.5 * free / max(1, memory_per_pixel(network, min(window, clip.count), scale, device))
         if height * width <= pixels:
             return None
@@ -322,7 +361,7 @@ class _Restorer:
         from pipelines.clips import transparency
         from pipelines.restoring import scenes
 
-        how = {**self.how, "tile": self.tiles[clip.size], "window": window, "size": self.sized(clip.size), "begin": first}
+        how = {**self.how, "tile": self.tiles[clip.size], "window": window, "size": self.sizes(clip).asked, "begin": first}
 
         def restored(inputs: Iterable[Any], priors: Mapping[str, Iterable[Any]]) -> Iterator[Any]:
             return scenes.restore_scenes(network, inputs, cuts, priors=priors, **how)
@@ -330,7 +369,43 @@ class _Restorer:
         made = restored(*self.guided(clip))
         if clip.transparent:
             made = transparency.join_alpha(made, restored(clip.alphas(), self.guided(clip)[1]))
-        return made
+        return self.sizes(clip).resized(made)
+
+
+def _default_weights() -> str:
+    """The name of the weights to take if the user names no network. Says which and why."""
+    from pipelines.weights import default
+
+    name, sentence = default.choose()
+    typer.echo(sentence, err=True)
+    return name
+
+
+def _check_read(source: Path, clips: Mapping[str, Any], raw: str | None, matrix: str | None, levels: str | None) -> None:
+    """Check that the options for reading videos apply to one of the clips, and say where tags overrule them."""
+    from pipelines.clips import video
+
+    videos = [clip for clip in clips.values() if clip.info]
+    if raw and not any(clip.info.raw for clip in videos):
+        raise VSRError(f"--raw applies only to streams and .yuv files, but SRC is {source}: omit it.")
+    if (matrix or levels) and not videos:
+        raise VSRError(f"{'--matrix' if matrix else '--range'} applies only to streams and videos, but SRC is {source}: omit it.")
+    for clip in videos:
+        for note in video.colour_notes(clip.info, matrix, levels) if matrix or levels or clip.info.raw else ():
+            typer.echo(f"{clip.path.name}: {note}.", err=True)
+
+
+def _edited(clip: Any, span: tuple[Any, Any], fields: str | None, fps: Fraction | None) -> Any:
+    """A clip after --from, --to and --deinterlace. Says what they did."""
+    from pipelines.clips import editing
+
+    if any(span):
+        clip, said = editing.part(clip, *span, fps)
+        typer.echo(f"{clip.path.name}: {said}.", err=True)
+    if fields:
+        clip, said = editing.progressive(clip, fields)
+        typer.echo(f"{clip.path.name}: {said}.", err=True)
+    return clip
 
 
 def _device(name: str | None) -> str:

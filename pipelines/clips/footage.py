@@ -21,6 +21,8 @@ from pipelines.clips.layouts.clips import FRAMES_FPS, Frames
 from pipelines.clips.places import Folder, Place
 from pipelines.clips.read_ahead import read_ahead
 from pipelines.clips.transparency import Alpha, grey_alpha
+from pipelines.clips.video.fields import Fields
+from pipelines.clips.video.frames import subsampling
 from pipelines.errors import VSRError
 
 log = logging.getLogger(__name__)
@@ -64,6 +66,8 @@ class Footage:
         info: the result of `video.probe`; None for frames.
         files: the picture files; none for a video.
         place: what holds them, if not the file system.
+        whole, kept, fields: of a clip that `editing` has made, the `info` of its file, the frames of it that are read (None for all),
+            and how they are made progressive.
     """
 
     name: str
@@ -78,6 +82,9 @@ class Footage:
     info: video.VideoInfo | None = None
     files: tuple[Path, ...] = ()
     place: Place | None = None
+    whole: video.VideoInfo | None = None
+    kept: range | None = None
+    fields: Fields | None = None
 
     @property
     def is_image(self) -> bool:
@@ -122,11 +129,16 @@ class Footage:
     def _read(self, alpha: Alpha) -> Iterator[np.ndarray]:
         if self.kind == "frames":
             return read_ahead(self._images(alpha))
-        return read_ahead(video.decode(self.path, self.info, deep=self.deep, alpha=alpha))
+        info = self.whole or self.info
+        return read_ahead(video.decode(self.path, info, deep=self.deep, alpha=alpha, kept=self.kept, fields=self.fields))
 
     def _images(self, alpha: Alpha) -> Generator[np.ndarray, None, None]:
-        for file in self.files:
-            yield decode_picture((self.place or Folder(file.parent)).read(file.name), str(file), deep=self.deep, alpha=alpha)
+        images = (
+            decode_picture((self.place or Folder(file.parent)).read(file.name), str(file), deep=self.deep, alpha=alpha)
+            for file in self.files
+        )
+        # An alpha channel keeps its fields.
+        yield from self.fields.undone_rgb(images) if self.fields and alpha != "keep" else images
 
 
 @dataclass(frozen=True)
@@ -232,6 +244,12 @@ def check_destination(
             raise VSRError(f"{target.path} is a broken link: choose another name.")
         targets[name] = target
     return targets
+
+
+def side_multiples(dst: Path, footage: Footage, writing: Writing) -> tuple[int, int]:
+    """The numbers that the height and the width of a clip's new frames must be multiples of."""
+    codec = video.CODECS.get(writing.codec or "h264")
+    return subsampling(codec.pixels[0]) if codec and _is_video(dst, footage, writing) else (1, 1)
 
 
 def write_like(
@@ -406,7 +424,8 @@ def _wrong_count(footage: Footage, count: int, expected: int) -> VSRError:
 
 def _open_video(name: str, path: Path, alone: bool, reading: Reading) -> Footage:
     info = video.with_colours(video.probe(path, raw=reading.raw), reading.matrix, reading.range)
-    for note in video.notes_of(info):
+    fields = ["it is interlaced, and both fields are read as one image, except by `vsr restore --deinterlace`"] * info.interlaced
+    for note in (*video.notes_of(replace(info, interlaced=False)), *fields):
         log.warning("%s: %s.", path, note)
     video.check_pixels(path, info, deep=reading.deep, alpha=reading.alpha)
     alpha: Alpha = "drop" if reading.alpha == "keep" and not info.alpha else reading.alpha

@@ -35,9 +35,7 @@ def rows(one: Diagnosis) -> list[tuple[str, str]]:
     told.append(("JPEG", _text(found["jpeg"], "quality ")))
     told.append(("enlarged", _enlarged(found["upscaled"])))
     fields = found["interlaced"]
-    told.append(
-        ("fields", _text(fields) if isinstance(fields, Unknown) else f"{fields['kind']} ({fields['share']:.0%} of frames combed)")
-    )
+    told.append(("fields", _fields(fields)))
     told.append(("doubled", _list(found["doubled"])))
     told.append(("cuts", _list(found["cuts"])))
     borders = {side: lines for side, lines in found["letterbox"].items() if lines}
@@ -58,6 +56,13 @@ def _list(value: list[int] | Unknown) -> str:
         return "none"
     shown = ", ".join(map(str, value[:12]))
     return f"{len(value)}: frames {shown}{', …' if len(value) > 12 else ''}"
+
+
+def _fields(fields: Any) -> str:
+    if isinstance(fields, Unknown):
+        return _text(fields)
+    advice = "" if fields["kind"] == "progressive" else ": restore it with --deinterlace"
+    return f"{fields['kind']} ({fields['share']:.0%} of frames combed){advice}"
 
 
 def _blur(blur: Any, one: Diagnosis) -> str:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import itertools
 import shlex
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 from dataclasses import replace
 from fractions import Fraction
 from pathlib import Path
@@ -13,6 +14,7 @@ import numpy as np
 from av.filter import Graph
 
 from pipelines.clips.transparency import Alpha
+from pipelines.clips.video.fields import Fields
 from pipelines.clips.video.frames import SCALE_MATRICES, SWSCALE, raw_format
 from pipelines.clips.video.probing import HD, VideoInfo, probe
 from pipelines.clips.video.process import damaged
@@ -35,7 +37,13 @@ READABLE = frozenset(
 
 
 def decode(
-    path: Path, info: VideoInfo | None = None, *, deep: bool = False, alpha: Alpha = "refuse"
+    path: Path,
+    info: VideoInfo | None = None,
+    *,
+    deep: bool = False,
+    alpha: Alpha = "refuse",
+    kept: range | None = None,
+    fields: Fields | None = None,
 ) -> Generator[np.ndarray, None, None]:
     """Yield all frames of a video: (H, W, 3) RGB, or (H, W, 4) RGBA to "keep" alpha.
 
@@ -47,6 +55,8 @@ def decode(
         info: the result of `probe`, if known.
         deep: accept more than 8 bits per channel.
         alpha: how to read transparency.
+        kept: the consecutive frames to yield; None for all.
+        fields: how to make progressive frames of these.
 
     Raises:
         VSRError: see `probe` and `check_pixels`. Damage is reported when decoding reaches it.
@@ -56,14 +66,30 @@ def decode(
     with VideoReader(path, info.raw) as file:
         siting = "center" if info.codec in _CENTRED else "left"
         to_rgb = _RgbConverter(matrix_of(info), siting, raw_format(info.depth > 8, alpha == "keep"), info.range)
+        frames = _displayed(file, info, kept)
+        for frame in fields.undone(frames) if fields else frames:
+            yield rotated(to_rgb(frame), file.rotation)
+
+
+def lumas(path: Path, info: VideoInfo, kept: range | None = None) -> Iterator[np.ndarray]:
+    """Yield the luma of the frames as they are stored, without rotation: (H, W) uint8. See `decode` for the arguments."""
+    with VideoReader(path, info.raw) as file:
+        for frame in _displayed(file, info, kept):
+            yield frame.to_ndarray(format="gray")
+
+
+def _displayed(file: VideoReader, info: VideoInfo, kept: range | None) -> Iterator[av.VideoFrame]:
+    """The frames `kept` of those that are displayed."""
+
+    def repeated() -> Iterator[av.VideoFrame]:
         count = 0
         for count, frame in enumerate(file.frames(), start=1):
-            picture = rotated(to_rgb(frame), file.rotation)
-            for _ in range(1 if info.repeats is None else int(info.repeats[count - 1])):
-                yield picture
+            yield from [frame] * (1 if info.repeats is None else int(info.repeats[count - 1]))
         expected = info.frames if info.repeats is None else len(info.repeats)
         if count != expected:
-            raise damaged(path, f"it has {expected} frames, of which {count} can be decoded")
+            raise damaged(file.path, f"it has {expected} frames, of which {count} can be decoded")
+
+    return repeated() if kept is None else itertools.islice(repeated(), kept.start, kept.stop)
 
 
 def matrix_of(info: VideoInfo) -> str:

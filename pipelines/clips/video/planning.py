@@ -97,6 +97,9 @@ def plan(source: Path, info: VideoInfo, target: Path, how: Coding, size: tuple[i
         Track(track.codec, None) if silent else _sound(source, index, track, suffix) for index, track in enumerate(info.sound)
     )
     subtitles = tuple(_subtitles(source, index, codec, suffix) for index, codec in enumerate(info.extras.subtitles))
+    if info.span:
+        sound = tuple(_cut(source, index, track, suffix) for index, track in enumerate(sound))
+        subtitles = tuple(Track(track.codec, None, "a part of a video has none") for track in subtitles)
     notes = ["its transparency is left out"] if info.alpha and not how.alpha else []
     if how.matrix != info.matrix and not (info.rgb or info.grey) and how.matrix != "gbr":
         notes.append(
@@ -119,7 +122,8 @@ def plan(source: Path, info: VideoInfo, target: Path, how: Coding, size: tuple[i
             if track.becomes is None:
                 notes.append(f"{kind} {number} ({track.codec}) is left out" + (f": {track.why}" if track.why else ""))
             elif track.becomes != "copy":
-                notes.append(f"{kind} {number} ({track.codec}) becomes {track.becomes}: it cannot be copied into {suffix}")
+                why = track.why or f"it cannot be copied into {suffix}"
+                notes.append(f"{kind} {number} ({track.codec}) becomes {track.becomes}: {why}")
     if info.extras.attachments and suffix != ".mkv":
         notes.append(f"{info.extras.attachments} attachments are left out: {suffix} does not hold them, .mkv does")
     if info.extras.covers and suffix not in MP4:
@@ -161,6 +165,16 @@ def _sound(source: Path, index: int, track: Sound, suffix: str) -> Track:
     if _can_hold(source, stream, "aac", suffix, encoder="aac"):
         return Track(track.codec, "aac")
     return Track(track.codec, None, f"{suffix} does not hold it, and ffmpeg cannot convert it to AAC")
+
+
+def _cut(source: Path, index: int, track: Track, suffix: str) -> Track:
+    """What happens to a sound track of a part of a video. It is encoded again, as packets cannot be cut."""
+    encoder = "flac" if suffix == ".mkv" else "aac"
+    if track.becomes is None:
+        return track
+    if _can_hold(source, f"a:{index}", encoder, suffix, encoder=encoder):
+        return Track(track.codec, encoder, "it is cut to the part")
+    return Track(track.codec, None, "ffmpeg cannot convert it, which cutting needs")
 
 
 def _subtitles(source: Path, index: int, codec: str, suffix: str) -> Track:

@@ -85,6 +85,7 @@ class VideoInfo:
         origin: the start of the file on its own clock, in seconds.
         hdr, extras: see their classes.
         raw: the format of a file without a header; None for others.
+        span: for a part of the file, its start and end in seconds on the file's own clock. All else then describes the part.
     """
 
     width: int
@@ -114,6 +115,7 @@ class VideoInfo:
     hdr: HdrMetadata = HdrMetadata()
     extras: Extras = Extras()
     raw: Raw | None = None
+    span: tuple[Fraction, Fraction] | None = None
 
     @property
     def audio(self) -> tuple[str, ...]:

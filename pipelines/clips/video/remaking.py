@@ -248,7 +248,7 @@ def _add_tracks(stream: Path, target: Path, planned: Plan) -> None:
     start = {"itsoffset": f"{float(info.start):.6f}"} if late else {}
     inputs = [ffmpeg.input(url(stream), **start)["v:0"]]
     source = ffmpeg.input(url(planned.source), protocol_whitelist="file,pipe")
-    options: dict[str, Any] = {"f": MUXERS[suffix], "c": "copy", "map_metadata": 1, "map_chapters": 1}
+    options: dict[str, Any] = {"f": MUXERS[suffix], "c": "copy", "map_metadata": 1, "map_chapters": -1 if info.span else 1}
     options |= {"fflags": "+bitexact", "flags:a": "+bitexact"}
     options["disposition:v:0"] = "default"  # else ffmpeg marks a track of every kind as default
     how = planned.coding
@@ -265,6 +265,9 @@ def _add_tracks(stream: Path, target: Path, planned: Plan) -> None:
         options[f"c:{new}"] = track.becomes
         if track.becomes == "aac":
             options[f"b:{new}"] = "256k"
+    if info.span and planned.sound_codecs:
+        begins, ends = (f"{float(time):.6f}" for time in info.span)
+        options |= {"copyts": None, "filter:a": f"atrim=start={begins}:end={ends},asetpts=PTS-({begins})/TB"}
     if info.extras.attachments and suffix == ".mkv":
         inputs.append(source["t?"])
     if suffix in MP4:

@@ -1,0 +1,129 @@
+"""Frames that consist of two fields of different times: finding out how they were made, and making whole frames of them.
+
+Interlaced frames go through ffmpeg's filter `bwdif`, which keeps the first field and interpolates the other. Telecine (3:2 pulldown) spreads
+four frames of film over five; `fieldmatch` and `decimate` put them together again.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from fractions import Fraction
+from typing import Literal
+
+import av
+import numpy as np
+from av.filter import Graph
+
+Order = Literal["tff", "bff", "auto"]
+
+CYCLE = 5
+"""Frames in which telecine repeats one top and one bottom field."""
+
+_MOVING = 0.5
+"""Mean difference of two fields in 8-bit levels from which they show motion."""
+
+_ENOUGH = 20
+"""Cycles with motion after which the rest of a clip is not looked at."""
+
+
+@dataclass(frozen=True)
+class Fields:
+    """Which field is the earlier one, top or bottom, or "auto" for what the file says; and whether the clip is telecined film."""
+
+    order: Order
+    telecine: bool = False
+
+    def __str__(self) -> str:
+        order = {"tff": ", top field first", "bff": ", bottom field first", "auto": ""}[self.order]
+        return ("telecined" if self.telecine else "interlaced") + order
+
+    def undone(self, frames: Iterable[av.VideoFrame]) -> Iterator[av.VideoFrame]:
+        """Progressive frames: as many, or four for every five of telecine."""
+        graph = None
+        for index, frame in enumerate(frames):
+            graph = graph or self._graph(frame)
+            frame.pts, frame.time_base = index, Fraction(1, 30)  # the filters need steady times, whichever they are
+            graph.push(frame)
+            yield from _ready(graph)
+        if graph:
+            graph.push(None)
+            yield from _ready(graph)
+
+    def _graph(self, frame: av.VideoFrame) -> Graph:
+        graph = Graph()
+        graph.threads = 1
+        source = {"video_size": f"{frame.width}x{frame.height}", "pix_fmt": frame.format.name, "time_base": "1/30"}
+        source |= {"frame_rate": "30", "colorspace": str(int(frame.colorspace)), "range": str(int(frame.color_range))}
+        # Of telecine, only frames are interpolated whose fields have no match, as at a cut.
+        steps = [("bwdif", {"mode": "send_frame", "parity": self.order, "deint": "interlaced" if self.telecine else "all"})]
+        if self.telecine:
+            steps = [("fieldmatch", {"order": self.order, "combmatch": "full"}), *steps, ("decimate", {"cycle": str(CYCLE)})]
+        nodes = [graph.add(name, **options) for name, options in [("buffer", source), *steps, ("buffersink", {})]]
+        graph.link_nodes(*nodes).configure()
+        return graph
+
+    def undone_rgb(self, frames: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
+        """Like `undone`, for (H, W, 3) RGB, uint8 or uint16. The channels pass as the planes of YUV, green as luma, and are not converted."""
+
+        def planar(frame: np.ndarray) -> av.VideoFrame:
+            made = av.VideoFrame(frame.shape[1], frame.shape[0], "yuv444p" if frame.dtype == np.uint8 else "yuv444p16le")
+            for plane, channel in zip(_planes(made), (1, 0, 2), strict=True):
+                plane[:] = frame[..., channel]
+            return made
+
+        for made in self.undone(map(planar, frames)):
+            green, red, blue = _planes(made)
+            yield np.dstack([red, green, blue])
+
+
+def _planes(frame: av.VideoFrame) -> list[np.ndarray]:
+    kind = np.uint8 if frame.format.components[0].bits == 8 else np.uint16
+    return [np.frombuffer(memoryview(plane), kind).reshape(frame.height, -1)[:, : frame.width] for plane in frame.planes]
+
+
+def _ready(graph: Graph) -> Iterator[av.VideoFrame]:
+    while True:
+        try:
+            yield graph.vpull()
+        except (av.BlockingIOError, av.EOFError):
+            return
+
+
+def detect(lumas: Iterable[np.ndarray], tagged: bool = False) -> Fields | None:
+    """The fields of a clip; None if it is progressive.
+
+    The later field of a frame is one step from the earlier field of the next frame, and the other two are three steps apart. So one way of
+    weaving neighbouring frames shows less comb than the other, and about as much as the frames themselves. Progressive frames show less
+    than either.
+
+    Args:
+        lumas: its frames, (H, W) in 8-bit levels.
+        tagged: whether its file says that it is interlaced, which decides if the frames do not.
+    """
+    combs = np.zeros(3)
+    cycles: list[bool] = []
+    steps: list[list[float]] = []
+    for before, frame in itertools.pairwise(luma[: len(luma) // 2 * 2, ::2].astype(np.float32) for luma in lumas):
+        if len(frame) < 4 or len(cycles) == _ENOUGH:
+            break
+        steps.append([float(np.abs(frame[side::2] - before[side::2]).mean()) for side in (0, 1)])
+        if max(steps[-1]) > _MOVING:
+            combs += _comb(frame, frame), _comb(frame, before), _comb(before, frame)
+        if len(steps) == CYCLE:
+            usual = np.median(steps, axis=0)
+            cycles += [bool((np.min(steps, axis=0) < 0.35 * usual).all())] if usual.min() > _MOVING else []
+            steps = []
+    own, top_first, bottom_first = combs
+    near, far = sorted((top_first, bottom_first))
+    if own < 0.8 * near:
+        return None
+    if far <= 1.15 * near:
+        return Fields("auto") if tagged else None
+    return Fields("tff" if top_first < bottom_first else "bff", bool(cycles) and float(np.mean(cycles)) > 0.7)
+
+
+def _comb(top: np.ndarray, bottom: np.ndarray) -> float:
+    """How far the odd lines of one frame are from the even lines of another above and below them."""
+    return float(np.abs(top[:-2:2] + top[2::2] - 2 * bottom[1:-1:2]).mean())

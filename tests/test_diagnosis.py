@@ -228,7 +228,7 @@ def test_quantisers_of_interlaced_coding(clip: list[np.ndarray], tmp_path: Path)
 def test_the_rate_factor_of_x265_is_not_one_of_x264(clip: list[np.ndarray], tmp_path: Path) -> None:
     video.encode(clip[:4], tmp_path / "clip.mp4", RATE, video.coding(tmp_path / "clip.mp4", None, "hevc", 28))
     stream = quantisers.stream(tmp_path / "clip.mp4", RATE)
-    assert stream.setting("crf") == "28.0" and isinstance(coding.crf(stream), Unknown)
+    assert stream.setting("crf") == "28.0" and coding.crf(stream) != Estimate.exact(28)
 
 
 @pytest.fixture(scope="module")

@@ -10,6 +10,7 @@ from scipy.fft import dctn
 
 from pipelines.clips.video.quantisers import Stream
 from pipelines.degradations.jpeg import quantisation
+from pipelines.diagnosis import compression, traces
 from pipelines.diagnosis.estimate import Estimate, Unknown
 from pipelines.diagnosis.spectra import luma
 
@@ -24,6 +25,7 @@ INTRA = 1.0
 def quantiser(stream: Stream | None) -> Estimate | Unknown:
     """The mean quantiser over all blocks, with the interval that covers nine of ten frames."""
     told = [level for level in stream.quantisers if level is not None] if stream else []
+    told = told or [level for _, level in (stream.coded if stream else ())]
     if not told:
         return Unknown(
             "a folder of frames has no stream" if stream is None else "the decoder exports no quantisers of this codec"
@@ -33,14 +35,15 @@ def quantiser(stream: Stream | None) -> Estimate | Unknown:
 
 
 def crf(stream: Stream | None) -> Estimate | Unknown:
-    """x264's constant rate factor: from the encoder's message in the stream, or else estimated from quantisers."""
+    """x264's constant rate factor: from the encoder's message in the stream, or else estimated from quantisers. For other codecs it is
+    the factor at which x264 loses as much, see `compression`."""
     if stream is None:
         return Unknown("a folder of frames has no stream")
     told = stream.setting("crf")
     if told is not None and str(stream.settings).startswith("x264"):  # the scale of x265 is another one
         return Estimate.exact(float(told))
     if stream.initial is None:
-        return Unknown("the stream is not H.264")
+        return compression.of_stream(stream) or Unknown(f"the quantisers of {stream.codec or 'this codec'} cannot be read")
     keys = [level for index in stream.keys if (level := stream.quantisers[index]) is not None]
     if not keys:
         return Unknown("the decoder exports no quantisers of key frames")
@@ -49,6 +52,28 @@ def crf(stream: Stream | None) -> Estimate | Unknown:
         # x264 writes the integer part of its rate factor as the initial quantiser.
         return Estimate(float(stream.initial), stream.initial - 0.5, stream.initial + 0.5)
     return Estimate(intra, intra - 4, intra + 4)
+
+
+NEARLY_LOSSLESS = {"rawvideo", "ffv1", "huffyuv", "ffvhuff", "utvideo", "magicyuv", "lagarith", "png", "qtrle", "v210", "prores", "dnxhd",
+                   "cfhd"}  # fmt: skip
+"""Codecs that add no visible loss, so that only their frames can tell of compression."""
+
+
+def in_frames(frames: Sequence[np.ndarray], stream: Stream | None, noisy: bool) -> Estimate | Unknown | None:
+    """The rate factor that frames show, for a clip whose stream does not tell it; None if nothing suggests compression.
+
+    Args:
+        frames: (H, W, 3) uint8 RGB.
+        stream: the clip's, if it has one.
+        noisy: whether they have so much noise that it would pass for detail which colour lacks.
+    """
+    if traces.has_grid(frames):
+        return compression.WITH_GRID
+    if stream is not None and stream.codec not in NEARLY_LOSSLESS:
+        return Unknown(f"{stream.codec} is lossy, but neither its quantisers nor the frames tell how much")
+    if not noisy and traces.has_halved_colour(frames):
+        return Unknown("colour has half the resolution, as in a compressed video, but the frames do not tell how much was lost")
+    return None
 
 
 # ---------------------------------------------------------------- JPEG

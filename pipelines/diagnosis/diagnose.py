@@ -12,7 +12,7 @@ import numpy as np
 from pipelines.clips.footage import Footage
 from pipelines.clips.images import to_uint8
 from pipelines.clips.video import quantisers
-from pipelines.diagnosis import coding, estimator, frames, noise
+from pipelines.diagnosis import coding, compression, estimator, frames, noise
 from pipelines.diagnosis.estimate import Estimate, Unknown, plain
 from pipelines.diagnosis.halos import halos
 from pipelines.diagnosis.look import Look, look
@@ -20,6 +20,9 @@ from pipelines.diagnosis.severity import Severity
 from pipelines.diagnosis.spectra import luma, spectra
 
 Counted = Callable[[Iterator[np.ndarray]], Iterator[np.ndarray]]
+
+NOISY = 1.5
+"""Noise in 8-bit levels from which the colour of frames says nothing about compression."""
 
 FEW = "too few patches have detail: the clip is too small, flat, black or white"
 
@@ -35,6 +38,7 @@ class Diagnosis:
         seen: statistics of the frames.
         measured: spectra of the frames; None if too few patches have detail.
         stream: the coded stream; None for folders of frames.
+        compressed: whether the clip was compressed although `found` has no rate factor.
     """
 
     name: str
@@ -43,6 +47,7 @@ class Diagnosis:
     seen: Look = field(repr=False)
     measured: Any = field(repr=False)
     stream: quantisers.Stream | None = field(repr=False)
+    compressed: bool = False
 
     def estimate(self, *path: str) -> Estimate | None:
         """An estimate by its path, e.g. `blur`, `sigma_x`; None if unknown."""
@@ -57,9 +62,15 @@ class Diagnosis:
         across, along, sigma = self.estimate("blur", "sigma_x"), self.estimate("blur", "sigma_y"), self.estimate("noise", "sigma")
         if across is None or along is None or sigma is None:
             return None
-        factor = self.estimate("crf")
+        factor, quality = self.estimate("crf"), self.estimate("jpeg")
+        factors = [estimate.value for estimate in (factor, quality and compression.of_jpeg(quality.value)) if estimate]
         in_luma = sigma.value * (1.0 if self.found["noise"]["grey"] else estimator.COLOUR)
-        return Severity(math.sqrt(across.value * along.value), in_luma, factor.value if factor else None)
+        return Severity(
+            math.sqrt(across.value * along.value),
+            in_luma,
+            round(compression.together(factors), 1) if factors else None,
+            self.compressed,
+        )
 
     @property
     def unknown(self) -> dict[str, str]:
@@ -100,7 +111,12 @@ def diagnose(clip: Footage, counted: Counted = iter) -> Diagnosis:
         "letterbox": frames.letterbox(seen),
         "levels": frames.levels(seen),
     }
-    return Diagnosis(clip.name, _facts(clip, stream), found, seen, measured, stream)
+    shown = None
+    if isinstance(factor, Unknown) and isinstance(found["jpeg"], Unknown):
+        noisy = isinstance(found["noise"], dict) and found["noise"]["sigma"].value > NOISY
+        shown = coding.in_frames(seen.kept, stream, noisy)
+        found["crf"] = shown or Unknown("the frames show no trace of compression")
+    return Diagnosis(clip.name, _facts(clip, stream), found, seen, measured, stream, isinstance(shown, Unknown))
 
 
 def _facts(clip: Footage, stream: quantisers.Stream | None) -> dict[str, Any]:

@@ -9,10 +9,11 @@ from dataclasses import dataclass
 import numpy as np
 
 from pipelines.diagnosis import estimator
+from pipelines.diagnosis.compression import UNCODED
 from pipelines.diagnosis.spectra import luma, spectra
 
-UNCODED = 10
-"""The rate factor of x264 that stands for no coding: it leaves no visible loss."""
+USUAL = 23
+"""The rate factor that stands for compression of unknown strength: x264's default."""
 
 HALF_RATE = 6
 """The increase of the rate factor that halves the bit rate."""
@@ -25,24 +26,40 @@ class Severity:
     Attributes:
         blur: geometric mean of the kernel's two deviations, in pixels of the clip.
         noise: deviation of the noise in luma, in 8-bit levels.
-        crf: x264's constant rate factor; None where the clip is not coded, or not at a known one.
+        crf: x264's constant rate factor; or what amounts to it, see `compression`; None without compression or if it is `unknown`.
+        unknown: whether the clip was compressed, but nothing tells how much.
     """
 
     blur: float
     noise: float
     crf: float | None
+    unknown: bool = False
 
     def distance(self, other: Severity) -> float:
-        """The distance to another: 1 for twice the blur, twice the noise (plus one level), or half the bit rate."""
+        """The distance to another: 1 for twice the blur, twice the noise (plus one level), or half the bit rate.
+
+        Unknown compression counts as the usual one and adds 1, so that it is near nothing.
+        """
         parts = (
             math.log2(self.blur / other.blur),
             math.log2((self.noise + 1) / (other.noise + 1)),
-            ((self.crf or UNCODED) - (other.crf or UNCODED)) / HALF_RATE,
+            (self._rate_factor - other._rate_factor) / HALF_RATE,
+            float(self.unknown or other.unknown),
         )
         return math.hypot(*parts)
 
+    @property
+    def _rate_factor(self) -> float:
+        return USUAL if self.unknown else max(self.crf or UNCODED, UNCODED)
+
     def __str__(self) -> str:
-        coded = f"CRF {self.crf:g}" if self.crf is not None else "no CRF"
+        coded = (
+            f"CRF {self.crf:g}"
+            if self.crf is not None
+            else "compressed by an unknown amount"
+            if self.unknown
+            else "no compression"
+        )
         return f"blur σ {self.blur:.2f} pixels, noise σ {self.noise:.1f} levels, {coded}"
 
 

@@ -10,9 +10,9 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from pipelines.diagnosis import severity
+from pipelines.diagnosis import compression, severity
 from pipelines.diagnosis.severity import Severity
-from pipelines.params import X264, Choice, Diagnosed, Params, Step
+from pipelines.params import Diagnosed, Params, Step
 from pipelines.report import answer, facts, pictures, tables
 from pipelines.report.statistics import replicates
 from pipelines.results import Cell, Timing
@@ -150,19 +150,13 @@ def reproduced(cells: Iterable[Cell], recipe: Sequence[Step]) -> Severity | None
         recipe: of the degradation, which says how it was coded.
     """
     folders = next((found for cell in cells if (found := cell.samples())), {})
-    return severity.of_frames((pictures.read(folder / "lr.png") for folder in folders.values()), rate_factor(recipe))
+    frames = [pictures.read(folder / "lr.png") for folder in folders.values()]
+    return severity.of_frames(frames, rate_factor(recipe, frames[0].shape[:2] if frames else None))
 
 
-def rate_factor(steps: Sequence[Step]) -> float | None:
-    """x264's rate factor that a recipe ends with, the mean over the options of a choice; None where there is none."""
-    match steps[-1] if steps else None:
-        case X264() as last:
-            return last.crf
-        case Choice() as last:
-            factors = [(option.share, rate_factor(option.steps)) for option in last.of]
-            known = [share * factor for share, factor in factors if factor is not None]
-            return sum(known) if len(known) == len(factors) else None
-    return None
+def rate_factor(steps: Sequence[Step], size: tuple[int, int] | None = None) -> float | None:
+    """x264's rate factor that all steps of a recipe amount to, see `compression.of_recipe`; None where none compresses."""
+    return compression.of_recipe(steps, size)
 
 
 def _timing(cell: Cell, cells: Iterable[Cell], size: tuple[int, int]) -> Timing | None:

@@ -1,7 +1,8 @@
 """How a video file was encoded: the encoder's settings, the quantisers and types of its frames, and its key frames.
 
 x264 and x265 write their settings into the stream as user data (ITU-T H.264 and H.265, annex D, unregistered SEI message).
-libavcodec exports the quantiser of every block (`export_side_data=venc_params`) for H.264, MPEG-1, 2 and 4 and VP9.
+libavcodec exports the quantiser of every block (`export_side_data=venc_params`) for H.264, MPEG-1, 2 and 4 and VP9. For HEVC and AV1,
+ffmpeg's filter `trace_headers` prints the quantiser in the header of every slice or frame.
 """
 
 from __future__ import annotations
@@ -15,7 +16,11 @@ from typing import Any
 import av
 from av.sidedata.sidedata import Type as SideData
 
-from pipelines.clips.video.reader import VideoReader
+from pipelines.clips.video.process import capture, find_binary, url
+from pipelines.clips.video.reader import VideoReader, codec_name
+
+TRACED = 600
+"""Number of frames whose headers are read."""
 
 
 @dataclass(frozen=True)
@@ -30,6 +35,8 @@ class Stream:
         quantisers: the mean quantiser of every displayed frame; None if the decoder exports none.
         initial: the initial quantiser in H.264's picture parameters.
         keys: the indices of the key frames.
+        codec: ffmpeg's name.
+        coded: for the frames that have a known quantiser, whether each is a key frame, and that quantiser on the codec's own scale.
     """
 
     container: str
@@ -39,6 +46,8 @@ class Stream:
     quantisers: tuple[float | None, ...]
     initial: int | None
     keys: tuple[int, ...]
+    codec: str = ""
+    coded: tuple[tuple[bool, float], ...] = ()
 
     def setting(self, name: str) -> str | None:
         """A setting in the encoder's message, e.g. `crf`."""
@@ -68,21 +77,43 @@ def stream(path: Path, fps: Fraction) -> Stream:
                 text = bytes(message)[16:].split(b"\0")[0].decode("ascii", errors="replace")
                 settings = text if "options:" in text else None
             encoding = side_data.get(SideData.VIDEO_ENC_PARAMS)
-            quantisers.append(_mean_quantiser(encoding) if encoding is not None and encoding.nb_blocks else None)
+            quantisers.append(_mean_quantiser(encoding) if encoding is not None else None)
             if encoding is not None and initial is None and decoder.name == "h264":
                 initial = int(encoding.qp)
             kinds.append(av.video.frame.PictureType(frame.pict_type).name)
             if frame.key_frame:
                 keys.append(index)
-        name = file.container.format.name
+        name, codec = file.container.format.name, codec_name(file.stream)
     with VideoReader(path) as file:
         size = sum(packet.size for packet in file.container.demux(file.stream))
     rate = round(size * 8 * fps / max(len(kinds), 1))
-    return Stream(name, rate, settings, tuple(kinds), tuple(quantisers), initial, tuple(keys))
+    coded = [(kind == "I", level) for kind, level in zip(kinds, quantisers, strict=True) if level is not None]
+    coded = _from_headers(path) if codec in ("hevc", "av1") else coded
+    return Stream(name, rate, settings, tuple(kinds), tuple(quantisers), initial, tuple(keys), codec, tuple(coded))
+
+
+def _from_headers(path: Path) -> list[tuple[bool, float]]:
+    """The quantisers of the first `TRACED` frames of HEVC (ITU-T H.265, 7.4.7.1) or AV1 (its specification, 5.9.12), see `Stream.coded`."""
+    trace = ["-map", "0:V:0", "-c", "copy", "-bsf:v", "trace_headers", "-frames:v", str(TRACED), "-f", "null", "-"]
+    log = capture([find_binary(), "-hide_banner", "-nostats", "-protocol_whitelist", "file", "-i", url(path), *trace]).stderr
+    found, initial, key = [], 26, False
+    for name, text in re.findall(rb"\d +(init_qp_minus26|slice_type|slice_qp_delta|frame_type|base_q_idx) +[01]+ = (-?\d+)", log):
+        match name, int(text):
+            case b"init_qp_minus26", value:
+                initial = 26 + value
+            case b"slice_type", value:
+                key = value == 2
+            case b"frame_type", value:
+                key = value == 0
+            case _, value:
+                found.append((key, float(value if name == b"base_q_idx" else initial + value)))
+    return found
 
 
 def _mean_quantiser(encoding: Any) -> float:
     """The mean over the blocks of a frame."""
+    if not encoding.nb_blocks:
+        return float(encoding.qp)
     try:
         return float(encoding.qp_map().mean())
     except RuntimeError:  # interlaced coding can have more rows of blocks than the frame

@@ -1,0 +1,140 @@
+"""The strength of any compression on one scale: the CRF at which x264 loses as much luma PSNR.
+
+The scales are straight lines, fitted on real clips by `benchmarks/compression.py` (docs/compression.md).
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+import numpy as np
+
+from pipelines import params
+from pipelines.clips.video.quantisers import Stream
+from pipelines.diagnosis.estimate import Estimate
+
+UNCODED = 10
+"""The rate factor of x264 that stands for no compression: it leaves no visible loss."""
+
+DOUBLE_ERROR = 6
+"""The increase of the rate factor that is taken to double the squared error, to add up the losses of several steps."""
+
+
+class Scale(NamedTuple):
+    """CRF = `slope` × level + `offset`, within `error` for nine of ten clips."""
+
+    slope: float
+    offset: float
+    error: float
+
+    def __call__(self, level: float) -> Estimate:
+        value = self.slope * level + self.offset
+        return Estimate(*(round(min(max(crf, 0.0), 51.0), 1) for crf in (value, value - self.error, value + self.error)))
+
+
+SCALES = {
+    "hevc": Scale(0.915, -3.4, 2.9),
+    "vp9": Scale(0.128, 10.2, 1.6),
+    "av1": Scale(0.128, 9.8, 1.7),
+    "mpeg2video": Scale(6.159, 2.6, 3.8),
+    "mpeg4": Scale(6.395, 2.3, 3.0),
+    "jpeg": Scale(4.4, -0.3, 4.0),
+    "h264 by bits": Scale(-5.98, 11.2, 6.1),
+    "mpeg4 by bits": Scale(-4.683, 20.1, 5.2),
+}
+"""By codec, of `level`; for JPEG of `jpeg_level`; and of the binary logarithm of the bits per pixel."""
+
+WITH_GRID = Estimate(34, 20, 50)
+"""The CRF of frames that show a grid of blocks."""
+
+_SAME_QUANTISERS = {"mpeg1video": "mpeg2video", "h263": "mpeg4", "flv1": "mpeg4", "msmpeg4v2": "mpeg4", "msmpeg4v3": "mpeg4"}
+
+
+def level(stream: Stream) -> float:
+    """The quantiser of a stream: halfway between that of key frames, which the others are predicted from, and that of all frames. For
+    MPEG-2 and 4, whose quantisers are steps, it is the binary logarithm."""
+    every = [quantiser for _, quantiser in stream.coded]
+    middle = float(np.mean([quantiser for key, quantiser in stream.coded if key] or every) + np.mean(every)) / 2
+    return middle if stream.codec in ("hevc", "vp9", "av1") else math.log2(max(middle, 1))
+
+
+def jpeg_level(quality: float) -> float:
+    """The binary logarithm of the percentage by which libjpeg scales its tables."""
+    return math.log2(max(5000 / quality if quality < 50 else 200 - 2 * quality, 1))
+
+
+def of_stream(stream: Stream) -> Estimate | None:
+    """The CRF of a stream of another codec than H.264; None if its quantisers are unknown."""
+    scale = SCALES.get(_SAME_QUANTISERS.get(stream.codec, stream.codec))
+    return scale(level(stream)) if scale and stream.coded else None
+
+
+def of_jpeg(quality: float) -> Estimate:
+    """The CRF of JPEG at a quality of libjpeg."""
+    return SCALES["jpeg"](jpeg_level(quality))
+
+
+def together(factors: Iterable[float]) -> float:
+    """The CRF of several compressions in a row, whose squared errors add up."""
+    return DOUBLE_ERROR * math.log2(sum(2 ** (factor / DOUBLE_ERROR) for factor in factors))
+
+
+def of_recipe(steps: Sequence[params.Step], size: tuple[int, int] | None = None) -> float | None:
+    """The CRF of all steps of a recipe together; None if none compresses.
+
+    Ranges count by their middle and choices by their mean. Downscaling averages the errors of earlier steps, and so reduces them by the
+    ratio of the areas.
+
+    Args:
+        steps: the recipe.
+        size: (height, width) of its LR frames, which tells what a bit rate means; 180x320 by default.
+    """
+    height, width = size or (180, 320)
+    side, _ = _follow(steps, 1.0, None, 1.0)
+    _, factor = _follow(steps, 1.0, None, height * width / side**2)
+    return None if factor is None else round(factor, 1)
+
+
+def _follow(steps: Sequence[params.Step], side: float, factor: float | None, pixels: float) -> tuple[float, float | None]:
+    """The side of the frames relative to HR frames of so many pixels, and their CRF, after these steps from those before them."""
+    for step in steps:
+        if isinstance(step, params.Choice):
+            ends = [(option.share, *_follow(option.steps, side, factor, pixels)) for option in step.of]
+            side = math.prod(end**share for share, end, _ in ends)
+            compressed = any(crf is not None for *_, crf in ends)
+            factor = sum(share * (UNCODED if crf is None else crf) for share, _, crf in ends) if compressed else None
+        elif (own := _of_step(step, pixels * side**2)) is not None:
+            factor = own if factor is None else together([factor, own])
+        else:
+            before, side = side, _side_after(step, side)
+            factor = None if factor is None else max(0.0, factor + 2 * DOUBLE_ERROR * math.log2(min(side / before, 1)))
+    return side, factor
+
+
+def _of_step(step: params.Step, pixels: float) -> float | None:
+    if isinstance(step, params.Jpeg):
+        return of_jpeg(_middle(step.quality)).value
+    if not isinstance(step, params.X264 | params.Mpeg4):
+        return None
+    if step.bit_rate is None:
+        return step.crf
+    scale = SCALES["h264 by bits" if isinstance(step, params.X264) else "mpeg4 by bits"]
+    return scale(math.log2(_middle(step.bit_rate) / (step.fps or 25) / pixels)).value
+
+
+def _side_after(step: params.Step, side: float) -> float:
+    match step:
+        case params.Fit():
+            return 1 / step.scale
+        case params.Resize():
+            factors = {"up": (1 + step.factor.high) / 2, "down": (1 + step.factor.low) / 2, "keep": 1.0}
+            return (1 / step.of if step.of else side) * math.prod(factors[way] ** share for way, share in step.shares.items())
+        case params.Bicubic() | params.Gaussian() | params.Anisotropic():
+            return side / (math.sqrt(math.prod(step.scale)) if isinstance(step.scale, tuple) else _middle(step.scale))
+    return side
+
+
+def _middle(value: float | params.Range) -> float:
+    return (value.low + value.high) / 2 if isinstance(value, params.Range) else value

@@ -21,7 +21,7 @@ def run(arguments: Namespace) -> None:
     if baseline.weights:
         path = weights.checkpoint(baseline.weights, baseline.sha256)
         network = networks.load_as(path, baseline.method, profile.options)
-        note, origin = weights.describe(weights.identify(baseline.weights, path)), {**weights.record(baseline.weights, path)}
+        note, origin = weights.describe(baseline.weights, path), {**weights.record(baseline.weights, path)}
     else:
         network = networks.create(baseline.method, **profile.options)
         if network.needs_weights:

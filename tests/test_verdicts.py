@@ -158,3 +158,10 @@ def test_a_network_followed_by_a_resize():
         large = network.restorer(clip)
         assert torch.equal(network(clip, (64, 64)), large)
         assert torch.allclose(network(clip, (32, 48)), imresize_to(large.clamp(0, 1), (32, 48)), atol=1e-6)
+
+
+def test_a_repacked_copy_is_used_and_named(shared_weights, monkeypatch):
+    monkeypatch.setenv("VSR_WEIGHTS", str(shared_weights))
+    name = "realesr_animevideo_v3"
+    path = weights.resolve(name)
+    assert ("repacked copy" in weights.describe(name, path)) == (weights.digest(path) != network_weights()[name].sha256)

@@ -10,7 +10,7 @@ from pipelines import digests, files, params
 from pipelines.errors import VSRError
 from pipelines.params.base import is_path
 from pipelines.weights.download import Unreachable, download
-from pipelines.weights.registry import REGISTRY, Weights, find, recognise
+from pipelines.weights.registry import COPIES, REGISTRY, Weights, find, recognise
 
 VARIABLE = "VSR_WEIGHTS"
 """The folders to search for published weights before the cache, separated by colons."""
@@ -126,8 +126,12 @@ def how_to_get(name: str) -> str:
     return f"needs the weights {name!r}: put {files} from {weights.url} into the folder that VSR_WEIGHTS names"
 
 
-def describe(name: str) -> str:
-    """Weights as text, without the folder of a file."""
+def describe(name: str, path: Path | None = None) -> str:
+    """Weights as text, without the folder of a file. `path` is the file that `checkpoint` returned, if it is known."""
+    if path is not None:
+        name = identify(name, path)
+        if digest(path) == COPIES.get(name):
+            return f"{name} from a repacked copy, which has not been compared with the publisher's file"
     return f"parameters of the file {Path(name).name}" if is_path(name) else f"published parameters {name}"
 
 
@@ -200,7 +204,8 @@ def _find(folder: Path, name: str, weights: Weights) -> Path | None:
     for file, sha256 in (*weights.files.items(), *weights.ports.items()):
         path = files.local(folder / file)
         if path.is_file():
-            _verify(name, path, sha256)
+            if digests.sha256(path) != weights.ports.get(file):
+                _verify(name, path, sha256)
             return path
     return None
 
@@ -221,5 +226,5 @@ def _verify(name: str, path: Path, sha256: str) -> None:
     if not (actual := digests.sha256(path)).startswith(sha256):
         raise VSRError(
             f"{path} is not the published {name}, its sha256 starts with {actual[:12]}, not {sha256[:12]}: "
-            "delete it, and it is downloaded again."
+            "move it away, and it is downloaded again."
         )

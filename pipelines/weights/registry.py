@@ -129,6 +129,10 @@ REGISTRY: dict[str, Weights] = {
     ),
 }
 
+COPIES = {"realesr_animevideo_v3": "4e1e09ba96d08bd4b8455e8897c3242a3501e3766f359941ea894122e158a932"}
+"""The sha256 of repacked copies of a network's file, which are used if they are present. Their tensors have not been compared with the
+publisher's, and results say so."""
+
 
 def published(name: str) -> Weights | None:
     """Published weights by name, or None. Imports only the network whose name `name` starts with."""
@@ -142,6 +146,7 @@ def published(name: str) -> Weights | None:
     if found is None:
         return None
     facts = {key: getattr(found, key) for key in ("trained_on", "differs", "options", "source", "reported")}
+    facts["ports"] = {found.file: COPIES[name]} if name in COPIES else {}
     return Weights(found.url, {found.file: found.sha256}, found.licence, network=network, **facts)
 
 

@@ -18,7 +18,7 @@ from pipelines.clips.video import quantisers
 from pipelines.diagnosis import coding, compression
 from pipelines.diagnosis.diagnose import diagnose
 from pipelines.diagnosis.estimate import Estimate
-from pipelines.diagnosis.severity import Severity, near
+from pipelines.diagnosis.severity import Severity, near, of_degraded
 from pipelines.diagnosis.spectra import luma
 
 FRAMES = [skimage.data.astronaut()[::2, ::2][index:, 2 * index :][:192, :224] for index in range(8)]
@@ -81,3 +81,10 @@ def test_recipes_count_by_all_their_steps() -> None:
     assert crf({"op": "choice", "of": [{"share": 0.5, "steps": [x264]}, {"share": 0.5, "steps": []}]}) == 20
     factors = {name: compression.of_recipe(steps) for name, steps in params.load().recipes.items()}
     assert factors["bi_x4"] is None and factors["crf25_x4"] == 25 and (factors["realworld_x4"] or 0) > 20
+
+
+def test_a_recipe_without_noise_has_none() -> None:
+    grainy = [(frame + np.random.default_rng(0).normal(0, 6, frame.shape)).clip(0, 255).astype(np.uint8) for frame in FRAMES[:2]]
+    clean = of_degraded(grainy, [params.Bicubic(op="bicubic", scale=4)])
+    noisy = of_degraded(grainy, [params.GaussianNoise(op="gaussian_noise", sigma=6, grey=0)])
+    assert clean and noisy and clean.noise == 0 < noisy.noise and clean.blur == noisy.blur

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
 
 import numpy as np
 
-from pipelines.diagnosis import estimator
+from pipelines import params
+from pipelines.diagnosis import compression, estimator
 from pipelines.diagnosis.compression import UNCODED
 from pipelines.diagnosis.spectra import luma, spectra
 
@@ -76,3 +77,21 @@ def of_frames(frames: Iterable[np.ndarray], crf: float | None) -> Severity | Non
     found = estimator.estimate(measured, crf)
     across, along, _ = estimator.axes(found.mean[:3])
     return Severity(math.sqrt(across * along), estimator.noise(found).value, crf)
+
+
+def of_degraded(frames: Sequence[np.ndarray], steps: Sequence[params.Step]) -> Severity | None:
+    """The severity of LR frames, (H, W, 3) uint8 RGB, that a recipe made; None of frames that show too little.
+
+    The steps tell the compression, and whether there is noise at all: the estimator takes fine texture for some.
+    """
+    found = of_frames(frames, compression.of_recipe(steps, frames[0].shape[:2])) if frames else None
+    return replace(found, noise=0.0) if found and steps and not _adds_noise(steps) else found
+
+
+def _adds_noise(steps: Sequence[params.Step]) -> bool:
+    return any(
+        any(_adds_noise(option.steps) for option in step.of)
+        if isinstance(step, params.Choice)
+        else isinstance(step, params.GaussianNoise | params.PoissonNoise)
+        for step in steps
+    )

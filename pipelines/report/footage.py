@@ -150,13 +150,12 @@ def reproduced(cells: Iterable[Cell], recipe: Sequence[Step]) -> Severity | None
         recipe: of the degradation, which says how it was coded.
     """
     folders = next((found for cell in cells if (found := cell.samples())), {})
-    frames = [pictures.read(folder / "lr.png") for folder in folders.values()]
-    return severity.of_frames(frames, rate_factor(recipe, frames[0].shape[:2] if frames else None))
+    return severity.of_degraded([pictures.read(folder / "lr.png") for folder in folders.values()], recipe)
 
 
-def rate_factor(steps: Sequence[Step], size: tuple[int, int] | None = None) -> float | None:
+def rate_factor(steps: Sequence[Step]) -> float | None:
     """x264's rate factor that all steps of a recipe amount to, see `compression.of_recipe`; None where none compresses."""
-    return compression.of_recipe(steps, size)
+    return compression.of_recipe(steps)
 
 
 def _timing(cell: Cell, cells: Iterable[Cell], size: tuple[int, int]) -> Timing | None:

@@ -10,7 +10,7 @@ import cv2
 import numpy as np
 import pytest
 import torch
-from front_door import NTSC, Vsr, error, film, moving, pngs, put, run_ffmpeg
+from front_door import NTSC, Vsr, error, film, moving, pngs, put, run_ffmpeg, stored
 from PIL import Image
 
 import models
@@ -85,6 +85,11 @@ def test_a_single_image(vsr: Vsr, tmp_path: Path, x4: Path) -> None:
         off = np.abs(np.asarray(Image.open(file), int) - pngs(tmp_path / "frames")[0]).mean()
         assert off < 4 if name.endswith("jpg") else off == 0
     assert "already exists" in error(vsr("restore", folder / "000.png", tmp_path / "out.png", *SAME))
+
+
+def test_a_store_as_lossless_videos(vsr: Vsr, tmp_path: Path) -> None:
+    assert vsr("export", stored(tmp_path / "store", {"a": moving(2)}), tmp_path / "out", "--lossless").code == 0
+    assert np.array_equal(list(video.decode(tmp_path / "out/a.mkv")), moving(2))
 
 
 def beep_time(path: Path) -> tuple[float, float]:

@@ -78,6 +78,7 @@ def export(
     destination: Destination,
     clip: Annotated[list[str] | None, typer.Option(help="Only this clip; may be repeated.")] = None,
     video: Annotated[bool, typer.Option("--video", help="Write <clip>.mp4 instead of PNG frames.")] = False,
+    lossless: Annotated[bool, typer.Option("--lossless", help="Write <clip>.mkv in FFV1, which keeps every pixel.")] = False,
 ) -> None:
     """Write the clips of a store as folders of PNG frames or as videos."""
     from pipelines.clips.export import export as write
@@ -92,7 +93,7 @@ def export(
             yield from progress.counted(frames)
             progress.clip()
 
-        write(opened, names, destination, video, counted)
+        write(opened, names, destination, video, counted, lossless)
 
 
 def reading(side: Side | None, exclude: list[str] | None, raw: str | None, **more: Any) -> Reading:

@@ -268,6 +268,7 @@ def test_another_prior_than_in_training_is_an_error(vsr: Vsr, tmp_path: Path) ->
         (lambda tmp, tiny: ["basicvsr"], "basicvsr needs trained parameters: give them with --weights FILE"),
         (lambda tmp, tiny: ["bicubic", "--scale", 2, "--size", "90x90"], "--scale and --size exclude each other"),
         (lambda tmp, tiny: ["bicubic", "--scale", "inf"], "--scale is inf: choose a finite number"),
+        (lambda tmp, tiny: ["bicubic", "--scale", "nan"], "--scale is nan: choose a finite number above 0"),
         (lambda tmp, tiny: ["bicubic", "--size", "90"], "--size is '90': give height x width"),
         (lambda tmp, tiny: ["bicubic", "--size", "90x0"], "--size is '90x0': give height x width"),
         (

@@ -11,7 +11,6 @@ from torch import nn
 
 import models
 from models import Network
-from models.parts import registry
 from pipelines import files
 from pipelines.errors import VSRError
 
@@ -35,9 +34,8 @@ def restorer(network: Network) -> Network:
         VSRError: it is only a part of other networks, e.g. a flow network.
     """
     if not network.restores:
-        methods = [name for name in models.names() if registry.network_class(name).restores]
         raise VSRError(
-            f"{network.name} is a part of other networks and cannot restore clips itself: choose {' or '.join(methods)}."
+            f"{network.name} is a part of other networks and cannot restore clips itself: choose a method, such as basicvsr; `vsr weights` lists pretrained ones."
         )
     return network
 

@@ -10,7 +10,7 @@ import numpy as np
 import psutil
 import pytest
 import yaml
-from front_door import error, film, moving, put, resized
+from front_door import error, film, moving, put, resized, stored
 from project import Project
 from skimage.metrics import peak_signal_noise_ratio
 
@@ -19,6 +19,7 @@ from pipelines.clips import footage, readers
 from pipelines.clips.export import export
 from pipelines.clips.store import Store
 from pipelines.errors import VSRError
+from pipelines.evaluation.clips import Score, combine
 from pipelines.external import fitting, inputs
 from pipelines.external.command import Tool
 from pipelines.workspace import creating, editing
@@ -215,3 +216,13 @@ def test_the_published_frames_of_duf(tmp_path, shared_data):
     workspace(tmp_path, corpora, externals, ["bd_duf_x4"], ["vid4_duf"], ["psnr", "ssim"]).run("vsr", "repro", "duf")
     (cell,) = results.load(tmp_path / "results")
     assert (round(cell.lead.metrics["psnr"], 3), round(cell.lead.metrics["ssim"], 4)) == (24.090, 0.8130)
+
+
+def test_a_metric_that_cannot_score_a_clip_is_counted_in_the_result(tmp_path):
+    frames = {"large": moving(2, 16, 16), "small": moving(2, 8, 8)}  # SSIM needs 11 pixels
+    store = stored(tmp_path / "store", frames)
+    worker = Score(store, store, store, ["y"], ["psnr", "ssim"], pictured=())
+    about = results.Restored(method="m", network="n", corpus="c", degradation="d", split="test", applicable=True)
+    result = combine(about, [next(worker(name)) for name in frames], {"y": {}}, {})
+    assert result.lead.metrics["ssim"] == pytest.approx(1) and result.lead.clips["small"].metrics.keys() == {"psnr"}
+    assert result.notes[0].startswith("ssim (y) leaves out 2 of 4 frames: clip 'small' frame 0")

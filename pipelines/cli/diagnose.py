@@ -84,7 +84,7 @@ def _check_picture(path: Path | None) -> None:
     if path is not None and path.suffix.lower() != ".png":
         raise VSRError(f"{path} does not end in .png: choose a name that does.")
     if path is not None and path.exists():
-        raise VSRError(f"{path} already exists: remove it or choose another name.")
+        raise VSRError(f"{path} already exists: choose another name.")
 
 
 def _opened(clips: list[Path]) -> dict[str, Footage]:
@@ -100,7 +100,7 @@ def _opened(clips: list[Path]) -> dict[str, Footage]:
             )
         if path.is_file() and not path.stat().st_size:
             raise VSRError(f"{path} is empty: give a video file.")
-        for name, clip in footage.open_source(path, reading=footage.Reading(deep=True, alpha="drop")).items():
+        for name, clip in footage.open_source(path, reading=footage.Reading(deep=True, alpha="drop", side="lr")).items():
             if name in opened:
                 raise VSRError(f"{opened[name].path} and {clip.path} are both called {name!r}: rename one.")
             opened[name] = clip

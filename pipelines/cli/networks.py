@@ -60,7 +60,7 @@ def export_network(
     if destination.suffix.lower() != ".onnx":
         raise VSRError(f"OUT is {str(destination)!r}: choose a name that ends in .onnx.")
     if destination.exists():
-        raise VSRError(f"{destination} already exists: remove it or choose another name.")
+        raise VSRError(f"{destination} already exists: choose another name.")
     network = _named(method)
     taken = pixels("--lr", lr)
     found = export(network, destination, taken, frames, sized(network, scale, size)(taken))

@@ -43,7 +43,7 @@ def export(
         if clip not in store.clips:
             raise unknown(f"clip of {store.path}", clip, store.clips)
     if out.exists():
-        raise VSRError(f"{out} already exists: remove it or choose another name.")
+        raise VSRError(f"{out} already exists: choose another name.")
     try:
         with atomic_folder(out) as folder:
             for clip in clips:

@@ -64,7 +64,7 @@ def steps(found: Sequence[Diagnosis], scale: int) -> tuple[list[dict[str, Any]],
         left.append(f"the coding of {', '.join(smooth)} hides noise, so the recipe may have too little of it")
     untold = [one.name for one in found if one.facts["codec"] and one.estimate("crf") is None]
     if untold:
-        left.append(f"the recipe leaves out the coding of {', '.join(untold)}, which is not like x264's")
+        left.append(f"the recipe leaves out the coding of {', '.join(untold)}, whose strength is unknown")
     sharp = [one.name for one in found if isinstance(share := one.found["halos"], float) and share >= SHARPENED]
     if sharp:
         left.append(f"{', '.join(sharp)} {'was' if len(sharp) == 1 else 'were'} sharpened, which the recipe leaves out")

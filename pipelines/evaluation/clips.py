@@ -19,7 +19,7 @@ from pipelines.evaluation.protocols import Protocol, with_parts
 from pipelines.evaluation.redegrade import hallucination_map, redegrade
 from pipelines.evaluation.score import ClipScore, Scorer, frame_pairs, metrics_by_protocol, score_clip, summarise
 from pipelines.metrics import get as registered
-from pipelines.results import VIDEO, Restored, Result
+from pipelines.results import VIDEO, Restored, Result, Scores
 
 
 @dataclass(frozen=True)
@@ -99,7 +99,7 @@ class Score:
         )
         protocols = with_parts(self._protocols, time_scale)
         applicable = [protocol for protocol in protocols if protocol.applies_to(hr.parameters)]
-        result = score(clip, applicable, metrics_by_protocol(protocols, self._metrics), self._device)
+        result = score(clip, applicable, metrics_by_protocol(protocols, self._metrics), self._device, lenient=True)
         lead_applies = applicable[:1] == protocols[:1]
         yield self._add_lr_metrics(result) if self._lr_metrics and lead_applies else result
 
@@ -122,7 +122,9 @@ class Score:
         return replace(result, scores=[lead, *others], pictures=pictures)
 
 
-def score(clip: Clip, protocols: Sequence[Protocol], metrics: Mapping[str, Sequence[str]], device: str = "cpu") -> ClipResult:
+def score(
+    clip: Clip, protocols: Sequence[Protocol], metrics: Mapping[str, Sequence[str]], device: str = "cpu", lenient: bool = False
+) -> ClipResult:
     """Score a restored clip by several protocols in one pass over its frames.
 
     Args:
@@ -131,12 +133,14 @@ def score(clip: Clip, protocols: Sequence[Protocol], metrics: Mapping[str, Seque
         protocols: the protocols to score by.
         metrics: names of metrics by name of protocol, see `metrics_by_protocol`.
         device: where neural networks of metrics run, `cpu` or `cuda`.
+        lenient: see `Scorer`.
 
     Raises:
         VSRError: frame counts or sizes do not match, or there is nothing to score.
     """
     scorers = [
-        Scorer(clip.name, clip.frames, protocol, metrics[protocol.name], device, clip.time_scale) for protocol in protocols
+        Scorer(clip.name, clip.frames, protocol, metrics[protocol.name], device, clip.time_scale, lenient)
+        for protocol in protocols
     ]
     pictures = None if clip.row is None else ClipPictures(clip.frames, clip.row)
     pairs = frame_pairs(clip.restored, clip.truth, clip.name)
@@ -178,13 +182,24 @@ def combine(
         )
     scores = [score for one in clips for score in one.scores]
     means = {
-        protocol: summarise([score for score in scores if score.protocol == protocol], reasons)
+        protocol: summarise([score for score in scores if score.protocol == protocol], reasons, lenient=True)
         for protocol, reasons in skipped.items()
     }
     return Result(
-        **restored.model_dump(exclude={"inputs"}),
+        **restored.model_dump(exclude={"inputs", "notes"}),
+        notes=(*restored.notes, *_left_out(scores, means)),
         inputs={**restored.inputs, **inputs},
         lead_protocol=next(iter(means)),
         protocols=means,
         measured_with={name: details for score in scores for name, details in score.details.items()},
     )
+
+
+def _left_out(scores: Sequence[ClipScore], means: Mapping[str, Scores]) -> Iterator[str]:
+    """A note on every metric that could not score some frames, with the first reason."""
+    for protocol, mean in means.items():
+        own = sorted((score for score in scores if score.protocol == protocol), key=lambda score: score.clip)
+        for name in dict.fromkeys(name for score in own for name in score.left_out):
+            parts = [score.left_out[name] for score in own if name in score.left_out]
+            count = sum(part.frames for part in parts)
+            yield f"{name} ({protocol}) leaves out {count} of {mean.frames} frames: {parts[0].reason.rstrip('.')}"

@@ -48,7 +48,7 @@ class ScoreIncomplete:
         # A part may begin with an interpolated frame, so these are not scored separately.
         metrics = metrics_by_protocol(self._protocols, self._metrics)
         scorers = [
-            Scorer(name, clip.frames, protocol, metrics[protocol.name], self._device, time_scale)
+            Scorer(name, clip.frames, protocol, metrics[protocol.name], self._device, time_scale, lenient=True)
             for protocol in self._protocols
             if protocol.applies_to(hr.attributes.parameters)
         ]

@@ -82,6 +82,6 @@ def _shapes(release: Release, found: Mapping[str, tuple[Place, Sequence[str]]], 
     extra = [name for name in found if name not in release.clips]
     if extra:
         raise VSRError(
-            f"{release.title} in {place} has the {listed_clips(extra)}, which the publisher does not have: remove them."
+            f"{release.title} in {place} has the {listed_clips(extra)}, which the publisher does not have: move them elsewhere, or {subset}."
         )
     return release.clips

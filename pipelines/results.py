@@ -118,6 +118,10 @@ class Restored(Record):
     trained_on: str | None = None
     random: tuple[str, ...] = ()
     """Parts that are networks of their own and started training from random parameters."""
+    device: str | None = None
+    """Where the frames were restored: `cpu`, `cuda`, or `cpu+cuda` if the stage was resumed on the other one. None if it is unknown, as for
+    other tools."""
+    training_device: str | None = None
     training_precision: str | None = None
     run_key: str | None = None
     """Of its training, as is `seed`."""
@@ -138,6 +142,8 @@ class Result(Restored):
     protocols: dict[str, Scores] = {}
     measured_with: dict[str, dict[str, str]] = {}
     """Versions and settings of the tools used, by metric."""
+    scoring_device: str | None = None
+    """Where the networks of metrics ran, as `device`; `cpu` if no metric has one."""
 
     @model_validator(mode="after")
     def _complete(self) -> Result:

@@ -9,7 +9,7 @@ from pipelines import params, weights
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.priors import flows, picture
 from pipelines.runtime import store_builder
-from pipelines.runtime.cluster import connect, gpu_share
+from pipelines.runtime.cluster import connect, place
 from pipelines.runtime.lineage import verify
 from stages.common import begin, data, end, main, prior_store
 from stages.priors import tracked
@@ -29,9 +29,9 @@ def estimate(arguments: Namespace) -> None:
     label = f"flows {name} ({model.backend})"
     with tracked(stage, "flow", entry, provenance, loaded.corpora) as run:
         with connect():
-            share = gpu_share()
+            device, share = place(stage.work, network=isinstance(model, params.Raft))
             jobs = {clip: (frames.path, clip) for clip in frames.clips}
-            factory = partial(flows.Flows, model, "cuda" if share else "cpu")
+            factory = partial(flows.Flows, model, device)
             outputs: dict[str, store_builder.Output] = {"flows": (out, None)}
             store_builder.build(
                 jobs, factory, outputs, stage.work, label=label, scales=flows.SCALES, gpus=share, verify=partial(verify, stage)

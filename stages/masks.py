@@ -9,7 +9,7 @@ from pipelines import params, weights
 from pipelines.clips.store import Store
 from pipelines.priors import masks, picture
 from pipelines.runtime import store_builder
-from pipelines.runtime.cluster import connect, gpu_share
+from pipelines.runtime.cluster import connect, place
 from pipelines.runtime.lineage import verify
 from stages.common import begin, data, end, main, prior_store
 from stages.priors import tracked
@@ -27,9 +27,9 @@ def segment(arguments: Namespace) -> None:
     label = f"masks {name} ({model.backend})"
     with tracked(stage, "masks", entry, provenance, loaded.corpora) as run:
         with connect():
-            share = gpu_share()
+            device, share = place(stage.work, network=isinstance(model, params.Sam))
             jobs = {clip: (frames.path, clip) for clip in frames.clips}
-            factory = partial(masks.Masks, model, "cuda" if share else "cpu")
+            factory = partial(masks.Masks, model, device)
             store_builder.build(
                 jobs, factory, {"masks": (out, None)}, stage.work, label=label, gpus=share, verify=partial(verify, stage)
             )

@@ -11,6 +11,7 @@ from pipelines.clips.store import Store
 from pipelines.computing import all_threads, prepare_process
 from pipelines.results import MEASURED, Cost, Timing
 from pipelines.runtime.cluster import on_gpu
+from pipelines.runtime.gpus import device_here
 from pipelines.runtime.lineage import verify
 from pipelines.training import saved_network
 from stages.common import ROOT, begin, data, end, main
@@ -37,7 +38,7 @@ def run(arguments: Namespace) -> None:
 
 
 def measured(trained: Path, record: saved_network.Record, hr: Path, test: params.Test) -> tuple[Cost, Timing]:
-    """The cost of a network on LR frames of a corpus's size, on a GPU if this machine has one.
+    """The cost of a network on LR frames of a corpus's size, on the device of `device_here`.
 
     Args:
         trained: the folder of the network.
@@ -55,7 +56,7 @@ def measured(trained: Path, record: saved_network.Record, hr: Path, test: params
 
     store = Store(hr)
     first = store.split(test.split)[0]
-    device = "cuda" if torch.cuda.is_available() else "cpu"
+    device = device_here()
     clip = of_corpus(store, first, record["scale"], first.attributes.fps / record["time_scale"], FRAMES[device])
     weights = trained / saved_network.WEIGHTS
     timing = measure(weights, clip, test.passes, device, saved_network.adaptation(record))

@@ -11,7 +11,7 @@ from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.params import RENDERED, Params
 from pipelines.priors import computed, kinds
-from pipelines.runtime import tracking
+from pipelines.runtime import devices_used, tracking
 from pipelines.runtime.lineage import Stage
 from pipelines.training import saved_network
 
@@ -53,3 +53,4 @@ def tracked(
     )
     with run.working():
         yield run
+        run.tag(tracking.device_tags(device=devices_used.of(stage.work)))

@@ -44,6 +44,7 @@ def run(arguments: Namespace) -> None:
         trained_on=record["trained_on"],
         random=record.get("random", []),
         training_precision=record.get("precision"),
+        training_device=record.get("device"),
         run_key=record["run_key"],
         seed=record["params"].get("training.seed"),
     )
@@ -72,12 +73,12 @@ def _restore(
     from functools import partial
 
     from pipelines.restoring.clips import Restore
-    from pipelines.runtime import store_builder
-    from pipelines.runtime.cluster import connect, gpu_share
+    from pipelines.runtime import devices_used, store_builder
+    from pipelines.runtime.cluster import connect, place
 
     with connect():
-        share = gpu_share()
-        device = "cuda" if share else "cpu"
+        device, share = place(stage.work, network=saved_network.has_weights(data("trained", about.method)))
+        about = about.model_copy(update={"device": devices_used.of(stage.work)})
         factory = partial(
             Restore, data("trained", about.method) / saved_network.WEIGHTS, lr.path, passes, device, prior, adaptation
         )

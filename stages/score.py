@@ -16,6 +16,7 @@ from pipelines.evaluation.pictures import pictured
 from pipelines.evaluation.score import available, metrics_by_protocol
 from pipelines.metrics import consistency
 from pipelines.results import Restored, Result
+from pipelines.runtime import devices_used
 from pipelines.runtime.lineage import Stage, verify
 from stages.common import ROOT, begin, data, end, main
 
@@ -52,7 +53,7 @@ def run(arguments: Namespace) -> None:
         for protocol, names in metrics_by_protocol(chosen, test.metrics).items()
     }
     scored = _score(stage, clips, restored, hr, lr, test.protocols, measured, label)
-    found = combine(about, scored, reasons, stage.inputs)
+    found = combine(about, scored, reasons, stage.inputs).model_copy(update={"scoring_device": devices_used.of(stage.work)})
     values = [value for one in scored for score in one.scores for value in score.measured]
     verify(stage)
     results.write(out, found, values, {one.clip: one.pictures for one in scored if one.pictures})
@@ -70,6 +71,12 @@ def _needing_truth(names: Sequence[str]) -> dict[str, str]:
     return {name: "needs ground truth" for name in names if metrics.get(name).reference}
 
 
+def runs_network(names: Sequence[str]) -> bool:
+    """Whether one of the metrics runs a neural network: it has pretrained weights, or comes from a library that brings its own.
+    The weights of NIQE are only statistics."""
+    return any(set(metric.weights) - {"niqe"} or metric.extra for metric in map(metrics.get, names))
+
+
 def _score(
     stage: Stage,
     clips: Sequence[str],
@@ -84,7 +91,7 @@ def _score(
     from functools import partial
 
     from pipelines.runtime import pool
-    from pipelines.runtime.cluster import connect, gpu_share
+    from pipelines.runtime.cluster import connect, place
     from pipelines.runtime.saved_results import SavedResults
 
     video.check_encoder("libx264")  # for the sample videos
@@ -92,8 +99,7 @@ def _score(
     todo = {clip: clip for clip in clips if not kept.has(clip)}
     if todo:
         with connect():
-            share = gpu_share()
-            device = "cuda" if share else "cpu"
+            device, share = place(stage.work, network=runs_network(measured))
             worker = ScoreIncomplete if is_incomplete(restored, hr) else Score
             factory = partial(worker, restored.path, hr.path, lr.path, chosen, measured, device, pictured(clips))
             try:

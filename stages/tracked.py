@@ -87,6 +87,7 @@ def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
         params=known,
         tags={
             **{f"vsr.{name}": value for name, value in known.items()},
+            **tracking.device_tags(device=result.device, scoring_device=result.scoring_device),
             "vsr.suite": _suites(params, result.method, corpus, degradation),
             "vsr.skipped": "; ".join(f"{name}: {reason}" for name, reason in result.lead.skipped.items()) or "nothing",
             "vsr.network": str(result.run_key),
@@ -125,7 +126,7 @@ def measurement(stage: Stage, record: Record, corpus: str, cost: Cost | None, ti
         run_key=stage.run_key,
         params={name.removeprefix("vsr."): value for name, value in tags.items()}
         | {"lr": f"{timing.lr[1]}x{timing.lr[0]}", **where},
-        tags=tags,
+        tags=tags | tracking.device_tags(device=timing.device),
         inputs=[(path, digest, "measurement") for path, digest in stage.inputs.items()],
         experiment=MEASUREMENTS,
     )

@@ -78,7 +78,7 @@ def _adopt_start(stage: Stage, name: str, experiment: Experiment, profile: Profi
         "random": [],
         "notes": [f"{experiment.start} as it is", *adaptation_note(profile), *source.get("notes", [])],
         **adaptation(profile),
-        **{key: source[key] for key in ("corpus", "degradation", "trained_on", "precision", "frozen") if key in source},
+        **{key: source[key] for key in ("corpus", "degradation", "trained_on", "precision", "device", "frozen") if key in source},
         "params": {
             **inherited,
             **saved_network.flat({"start": experiment.start, "profile": experiment.profile, **described(profile)}),

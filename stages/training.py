@@ -7,7 +7,7 @@ from pathlib import Path
 
 from models import Network
 from pipelines.params import Params, Schedule
-from pipelines.runtime import tracking, trainer
+from pipelines.runtime import devices_used, tracking, trainer
 from pipelines.runtime.cluster import connect
 from pipelines.runtime.lineage import Stage, verify
 from pipelines.runtime.outbox import Outbox
@@ -42,8 +42,9 @@ def train(
             state = load(trainer.run(build, schedule, name=stage.run_key, storage=stage.work.parent, tracker=run))
             verify(stage)
             network.load_state_dict(final_weights(state))
-            record = saved_network.write(out, network, record)
+            record = saved_network.write(out, network, {**record, "device": devices_used.of(stage.work)})
             Outbox(run, stage.work / trainer.UNSENT).flush()
+            run.tag(tracking.device_tags(device=record["device"]))
             # Only networks that restore clips are registered as models, not the flow networks inside them.
             registered = tracked.MODEL if network.restores else None
             tracking.register_model(

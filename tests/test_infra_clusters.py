@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import string
+import subprocess
 import sys
 from pathlib import Path
 from typing import Any
@@ -164,7 +165,8 @@ def test_the_kubernetes_cluster_is_not_exposed() -> None:
         assert all(source["podSelector"]["matchLabels"] for source in rule["from"])
     for group in (spec["headGroupSpec"], *spec["workerGroupSpecs"]):
         for container in group["template"]["spec"]["containers"]:
-            assert "env" not in container and container["envFrom"] == [{"secretRef": {"name": "vsr-keys"}}]
+            assert {each["name"] for each in container.get("env", [])} <= {"VSR_GPUS"}
+            assert container["envFrom"] == [{"secretRef": {"name": "vsr-keys"}}]
 
 
 def test_kuberay_accepts_the_job() -> None:
@@ -187,6 +189,23 @@ def test_the_image_has_the_versions_that_are_tested() -> None:
     ignored = (INFRA / "image" / "Dockerfile.dockerignore").read_text().splitlines()
     assert copied and {f"!{name}" for name in copied[1].split()} | {"*"} == {line for line in ignored if not line.startswith("#")}
     assert "\nUSER ray\n" in text
+
+
+def test_the_image_has_the_extras_and_a_compiler() -> None:
+    text = (INFRA / "image" / "Dockerfile").read_text()
+    ((extras, program),) = re.findall(r'ARG EXTRAS="(.+)"\nRUN python -c "(.+)" \$EXTRAS ', text)
+    command = [sys.executable, "-c", program.replace("/tmp/", ""), *extras.split()]
+    listed = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout.splitlines()
+    assert {"torch", "ray", "diffusers", "spandrel", "lmdb"} <= {re.split(r"[=>\[]", line)[0] for line in listed}
+    assert " g++ " in text
+
+
+def test_the_clusters_ask_for_all_their_gpus_and_pass_them_to_containers(aws: dict[str, Any]) -> None:
+    assert f"--env VSR_GPUS={aws['max_workers']}" in aws["docker"]["head_run_options"]
+    assert "--env NVIDIA_VISIBLE_DEVICES=all" in aws["docker"]["worker_run_options"]
+    spec = documents("cluster.yaml")["RayCluster"]["spec"]
+    (head,), (workers,) = spec["headGroupSpec"]["template"]["spec"]["containers"], spec["workerGroupSpecs"]
+    assert head["env"] == [{"name": "VSR_GPUS", "value": str(workers["maxReplicas"])}]
 
 
 def test_every_readme_has_commands_and_costs() -> None:

@@ -241,7 +241,7 @@ def test_fewer_workers_remain_after_the_loss_of_a_node(monkeypatch: pytest.Monke
     six = trainer.Workers(6, 2, True)
     assert six.room() == 8 and six.remaining(12) == six
     nodes[1]["Alive"] = False
-    assert six.room() == 4 and [six.remaining(batch).count for batch in (12, 6, 7)] == [4, 3, 1]
+    assert six.room() == 4 and [six.remaining(batch).count for batch in (12, 6, 7)] == [4, 3, 4]
     nodes[0]["Alive"] = False
     assert six.remaining(12).count == 1
 

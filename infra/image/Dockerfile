@@ -2,12 +2,15 @@
 # as jobs check out their own commit. Build it from the root of the repository: docker build --file infra/image/Dockerfile --tag REGISTRY/vsr:TAG .
 FROM python:3.11-slim
 
+# g++ is for recipes with `compile`.
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends ca-certificates git openssh-client procps rsync \
+    && apt-get install --yes --no-install-recommends ca-certificates g++ git openssh-client procps rsync \
     && rm -rf /var/lib/apt/lists/*
 
 COPY pyproject.toml constraints.txt /tmp/
-RUN python -c "import tomllib; print(*tomllib.load(open('/tmp/pyproject.toml', 'rb'))['project']['dependencies'], sep='\n')" > /tmp/requirements.txt \
+# The extras of pyproject.toml that the shipped studies and corpora need.
+ARG EXTRAS="diffusion image lmdb"
+RUN python -c "import sys, tomllib; p = tomllib.load(open('/tmp/pyproject.toml', 'rb'))['project']; print(*p['dependencies'], *(r for e in sys.argv[1:] for r in p['optional-dependencies'][e]), sep='\n')" $EXTRAS > /tmp/requirements.txt \
     && pip install --no-cache-dir --constraint /tmp/constraints.txt --requirement /tmp/requirements.txt \
     && rm /tmp/pyproject.toml /tmp/constraints.txt /tmp/requirements.txt
 
@@ -15,7 +18,9 @@ RUN python -c "import tomllib; print(*tomllib.load(open('/tmp/pyproject.toml', '
 RUN useradd --create-home --uid 1000 ray && mkdir /shared && chown ray /shared
 USER ray
 WORKDIR /home/ray
+# NVIDIA_VISIBLE_DEVICES is left to the cluster: on Kubernetes, `all` would give a pod the GPUs of other pods.
 ENV RAY_AUTH_MODE=token \
+    NVIDIA_DRIVER_CAPABILITIES=compute,utility \
     RAY_DISABLE_DOCKER_CPU_WARNING=1 \
     MLFLOW_DISABLE_TELEMETRY=true \
     VSR_JOBS=/shared/vsr-jobs

@@ -26,6 +26,7 @@ spec:
         containers:
           - name: ray-head
             image: REGISTRY/vsr:TAG
+            env: [{name: VSR_GPUS, value: "8"}] # a stage with a network asks the autoscaler for up to this many
             envFrom: [{secretRef: {name: vsr-keys}}]
             ports:
               - {containerPort: 6379, name: gcs-server}
@@ -40,7 +41,7 @@ spec:
   workerGroupSpecs:
     - groupName: gpu
       replicas: 1
-      minReplicas: 1 # a stage uses the workers that are running when it starts
+      minReplicas: 1 # with 0, an idle cluster costs less, and a stage waits for its first GPU
       maxReplicas: 8
       rayStartParams: {}
       template:

@@ -11,4 +11,4 @@ spec:
   runtimeEnvYAML: |
     env_vars:
       RAY_JOB_STOP_WAIT_TIME_S: "60"
-  backoffLimit: 0 # applying the job again resumes it
+  backoffLimit: 0 # a job that has ended stays so: to resume, `kubectl delete rayjob vsr-repro` and apply this file again

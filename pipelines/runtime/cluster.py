@@ -21,7 +21,7 @@ from ray.exceptions import RayError, RayTaskError
 from pipelines.checkout import CODE
 from pipelines.computing import usable_cores
 from pipelines.errors import VSRError
-from pipelines.runtime import shortcuts
+from pipelines.runtime import devices_used, gpus, shortcuts
 from pipelines.runtime.driver import Driver
 from pipelines.runtime.shortcuts.fork_server import ADDRESS as FORK_SERVER
 from pipelines.runtime.shortcuts.fork_server import forked_workers
@@ -47,7 +47,7 @@ def connect() -> Iterator[None]:
     address = os.environ.get("RAY_ADDRESS")
     preflight()
     # "local" always starts a new cluster, even if another one is running on this machine.
-    local = {} if address else {"address": "local", "num_cpus": cores(), "include_dashboard": False}
+    local = {} if address else {"address": "local", "num_cpus": cores(), "include_dashboard": False, "labels": {gpus.LOCAL: "1"}}
     code = {} if local or FORK_SERVER in os.environ else {"runtime_env": _code()}
     with forked_workers() if local else nullcontext():
         _init({"address": address, "logging_level": logging.ERROR, "log_to_driver": False, **local, **code})
@@ -216,10 +216,11 @@ def positive_integer(variable: str) -> int | None:
 
 
 def gpu_share() -> float:
-    """Share of a GPU for each worker of a pool: `VSR_GPU_SHARE`, 1 by default; 0 if the cluster has no GPU. Requires a connection to Ray.
+    """Share of a GPU for each worker of a pool that runs a network: `VSR_GPU_SHARE`, 1 by default; 0 if networks run on the CPU. Waits
+    for the first GPU if `VSR_GPUS` wants some. Requires a connection to Ray.
 
     Raises:
-        VSRError: `VSR_GPU_SHARE` is not in (0, 1].
+        VSRError: `VSR_GPU_SHARE` is not in (0, 1], or as `gpus.available`.
     """
     setting = os.environ.get("VSR_GPU_SHARE", "1")
     try:
@@ -228,18 +229,31 @@ def gpu_share() -> float:
         share = 0.0
     if not 0 < share <= 1:
         raise VSRError(f"VSR_GPU_SHARE is {setting!r}: set it to a number above 0 and at most 1.")
-    return share if ray.cluster_resources().get("GPU") else 0.0
+    return share if gpus.available() else 0.0
+
+
+def place(work: Path, network: bool) -> tuple[str, float]:
+    """The device of a pool's workers and their share of a GPU. Raises as `gpu_share`.
+
+    Args:
+        work: the run's work folder, where the device is noted, see `devices_used`.
+        network: whether the workers run a neural network. Others never take a GPU, which would limit them to one worker per GPU.
+    """
+    share = gpu_share() if network else 0.0
+    device = "cuda" if share else "cpu"
+    devices_used.note(work, device)
+    return device, share
 
 
 def on_gpu(function: Callable[[], T]) -> T:
     """Call a function in a Ray task with a GPU of the cluster at `RAY_ADDRESS`; in this process if there is no such cluster or GPU.
 
     Raises:
-        VSRError: as `connect`. Errors of the function are raised as they are.
+        VSRError: as `connect` and `gpus.available`. Errors of the function are raised as they are.
     """
     if os.environ.get("RAY_ADDRESS"):
         with connect():
-            if ray.cluster_resources().get("GPU"):
+            if gpus.available():
                 driver = Driver.this()
 
                 def call() -> T:

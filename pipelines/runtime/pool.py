@@ -22,6 +22,7 @@ from pipelines.computing import keep_freed_memory
 from pipelines.errors import VSRError, mistake
 from pipelines.runtime.cluster import parallel_stages
 from pipelines.runtime.driver import Driver
+from pipelines.runtime.gpus import device_here, wanted
 from pipelines.runtime.progress import Progress
 
 Worker = Callable[[Any], Iterator[Any]]
@@ -79,6 +80,8 @@ class _Actor:
 
     def make(self, job: Any) -> Iterator[Any]:
         if self._worker is None:
+            if ray.get_gpu_ids():
+                device_here()  # explains a GPU that PyTorch cannot use
             self._worker = self._factory()
         yield from self._worker(job)
 
@@ -265,7 +268,9 @@ class _Pool:
 def _pool_size(jobs: int, gpus: float) -> int:
     resources = ray.cluster_resources()
     size = min(jobs, int(resources.get("CPU", 0)))
-    if gpus:
+    if gpus and (count := wanted()):  # actors that wait for a GPU make the autoscaler add nodes, which bring their cores
+        size = min(jobs, int(count / gpus))
+    elif gpus:
         size = min(size, int(resources.get("GPU", 0) / gpus))
     if size < 1:
         raise VSRError(

@@ -10,6 +10,7 @@ between would lose them.
 
 from __future__ import annotations
 
+import math
 import os
 import threading
 from collections.abc import Callable, Iterator
@@ -23,7 +24,7 @@ from typing import Any
 import ray
 import ray.train.torch
 import torch
-from ray.exceptions import OutOfMemoryError, RayActorError
+from ray.exceptions import OutOfMemoryError, RayActorError, RayTaskError
 from ray.train import FailureConfig, RunConfig, ScalingConfig, TrainingFailedError, WorkerGroupError
 from ray.train.torch import TorchTrainer
 from ray.util.placement_group import PlacementGroup, placement_group_table, remove_placement_group
@@ -34,7 +35,7 @@ from pipelines.errors import VSRError, mistake
 from pipelines.monitoring import Images, Points
 from pipelines.monitoring.progress import Tracker, TrainingLog
 from pipelines.params import Schedule
-from pipelines.runtime import shortcuts
+from pipelines.runtime import devices_used, gpus, shortcuts
 from pipelines.runtime.checkpoint_copies import copying
 from pipelines.runtime.cluster import parallel_stages, positive_integer
 from pipelines.runtime.driver import Driver
@@ -45,6 +46,9 @@ from pipelines.training.state import State, newest, packed, put, save
 
 _MAX_FAILURES = 3
 """Failures without a new checkpoint in between after which a training is given up."""
+_MOST_PIXELS_ON_CPU = 10**9
+"""LR pixels over all steps above which a training needs a GPU, unless the CPU is asked for. The shipped recipes for CPUs have about 10^7 at
+most, those of papers at least 8 * 10^9."""
 _CHECKPOINT = "last.pt"
 _FINAL = "final.pt"
 _LOG = "progress.log"
@@ -63,27 +67,30 @@ class Workers:
     sharded: bool = False
 
     @staticmethod
-    def from_environment(batch: int) -> Workers:
+    def from_environment(batch: int, say: Callable[[str], None] = print) -> Workers:
         """`VSR_TRAIN_WORKERS` workers with `VSR_TRAIN_CPUS` cores each.
 
-        By default there is one worker per GPU, but only as many as divide `batch` evenly, or a single one without GPUs; the workers share
-        the cores of a node, and leave as much to each of the other stages that run in parallel (`VSR_PARALLEL_STAGES`). With
+        By default there is one worker per GPU, but only as many as shorten a step of `batch` samples, or a single one without GPUs; the
+        workers share the cores of a node, and leave as much to each of the other stages that run in parallel (`VSR_PARALLEL_STAGES`). With
         `VSR_TRAIN_SHARDED=1`, they share the states of the optimisers.
 
+        The GPUs are those of the cluster, or those that `VSR_GPUS` wants. It waits for the latter and reports that through `say`; if only
+        some have come, not all workers fit yet.
+
         Raises:
-            VSRError: a variable is not a positive whole number, or the cluster is too small.
+            VSRError: a variable is not a positive whole number, the cluster is too small, or as `gpus.available`.
         """
-        nodes = _alive()
-        gpus = sum(int(node.get("GPU", 0)) for node in nodes)
-        nodes = [node for node in nodes if node.get("GPU")] or nodes
-        count = positive_integer("VSR_TRAIN_WORKERS") or _most_workers(batch, gpus)
-        shares = [int(node.get("CPU", 0)) // (min(count, int(node["GPU"])) if gpus else count) for node in nodes]
-        share = (min(shares) if gpus else max(shares)) // parallel_stages()
+        wanted = gpus.wanted()
+        count = positive_integer("VSR_TRAIN_WORKERS") or _most_workers(batch, gpus.present() if wanted is None else wanted)
+        gpu = gpus.available(count, say)
+        nodes = [node for node in _alive() if node.get("GPU") or not gpu]
+        shares = [int(node.get("CPU", 0)) // (min(count, int(node["GPU"])) if gpu else count) for node in nodes]
+        share = (min(shares) if gpu else max(shares)) // parallel_stages()
         cpus = positive_integer("VSR_TRAIN_CPUS") or max(1, share)
-        workers = Workers(count, cpus, gpus > 0, positive_integer("VSR_TRAIN_SHARDED") is not None)
-        if count > (room := workers.room()):  # Ray would wait for more nodes
+        workers = Workers(count, cpus, gpu, positive_integer("VSR_TRAIN_SHARDED") is not None)
+        if (room := workers.room()) < (1 if wanted else count):  # Ray would wait for more nodes
             raise VSRError(
-                f"the training needs {count} workers with {'a GPU and ' if gpus else ''}{cpus} CPU each, but the cluster has room for {room}: "
+                f"the training needs {count} workers with {'a GPU and ' if gpu else ''}{cpus} CPU each, but the cluster has room for {room}: "
                 "lower VSR_TRAIN_WORKERS or VSR_TRAIN_CPUS, or add nodes."
             )
         return workers
@@ -98,13 +105,14 @@ class Workers:
         return sum(map(fitting, _alive()))
 
     def remaining(self, batch: int) -> Workers:
-        """As many of these workers as fit on the nodes that are left and divide `batch` evenly, at least one."""
+        """As many of these workers as fit on the nodes that are left and shorten a step of `batch` samples, at least one."""
         return replace(self, count=_most_workers(batch, min(self.count, self.room())))
 
-    def more_fit(self, batch: int, running: int) -> bool:
-        """Whether a training with `running` of these workers can continue with more, without waiting for others to finish."""
+    def more_fit(self, batch: int, running: int, reserved: int = 0) -> bool:
+        """Whether a training with `running` of these workers can continue with more, without waiting for others to finish. It has
+        `reserved` GPUs besides those of its workers."""
         free = ray.available_resources()
-        more = int(free.get("GPU", 0)) if self.gpu else int(free.get("CPU", 0)) // self.cpus
+        more = int(free.get("GPU", 0)) + reserved if self.gpu else int(free.get("CPU", 0)) // self.cpus
         return _most_workers(batch, min(self.count, self.room(), running + more)) > running
 
 
@@ -118,8 +126,36 @@ def _alive() -> list[dict[str, float]]:
 
 
 def _most_workers(batch: int, most: int) -> int:
-    """The largest number of workers up to `most` that divide a batch evenly, at least one."""
-    return max(count for count in range(1, max(1, most) + 1) if batch % count == 0)
+    """The fewest workers with which a step is as short as with `most`, at least one. A step lasts as long as the largest share of it."""
+    return math.ceil(batch / math.ceil(batch / max(1, most)))
+
+
+def _workers_for(schedule: Schedule, say: Callable[[str], None]) -> Workers:
+    """`Workers.from_environment`, which are on a CPU only if the training is short or `VSR_GPUS` is 0.
+
+    Raises:
+        VSRError: as `Workers.from_environment`, or the training is too long for a CPU.
+    """
+    workers = Workers.from_environment(schedule.batch, say)
+    pixels = schedule.iterations * schedule.batch * schedule.clip_length * schedule.crop**2
+    if not workers.gpu and gpus.wanted() is None and pixels > _MOST_PIXELS_ON_CPU:
+        raise VSRError(
+            f"a training of {schedule.iterations:,} steps with batches of {schedule.batch} is meant for GPUs, and the cluster has none: set "
+            "VSR_GPUS to the number to wait for, choose a smaller profile, or set VSR_GPUS=0 to train on the CPU anyway."
+        )
+    return workers
+
+
+def _check_gpu() -> None:
+    """Check that PyTorch can use a GPU of the cluster. Otherwise the workers would fail while Ray connects them, again and again.
+
+    Raises:
+        VSRError: as `gpus.device_here`.
+    """
+    try:
+        ray.get(ray.remote(num_cpus=0, num_gpus=1, max_calls=1)(gpus.device_here).remote())
+    except RayTaskError as error:
+        raise error.cause from error
 
 
 def run(
@@ -146,14 +182,17 @@ def run(
         The file with the final state, see `pipelines.training.state`.
 
     Raises:
-        VSRError: raised by a worker, or the workers died several times without a new checkpoint.
+        VSRError: raised by a worker, the workers died several times without a new checkpoint, or the training needs GPUs and gets none.
     """
     folder = storage.resolve() / name
     checkpoint, final = folder / _CHECKPOINT, folder / _FINAL
     if final.is_file():
         return final
     folder.mkdir(parents=True, exist_ok=True)
-    workers = workers or Workers.from_environment(schedule.batch)
+    workers = workers or _workers_for(schedule, say)
+    if workers.gpu:
+        _check_gpu()
+    devices_used.note(folder, "cuda" if workers.gpu else "cpu")
     # Other stages may occupy the cores for hours, so wait for them.
     os.environ.setdefault("RAY_TRAIN_WORKER_GROUP_START_TIMEOUT_S", "86400")
     if len(ray.nodes()) == 1:  # without other nodes, nothing could continue after a preemption
@@ -164,11 +203,13 @@ def run(
         "schedule": schedule,
         "tracker": tracker,
         "workers": workers,
+        "grows": workers.gpu and bool(gpus.wanted()),
         "log": folder / _LOG,
         "checkpoint": checkpoint,
     }
     with _following(folder / _LOG, say), copying(checkpoint, say):
-        running, failures, before = workers, 0, None
+        running = workers.remaining(schedule.batch) if config["grows"] and workers.room() < workers.count else workers
+        failures, before = 0, None
         while (failure := _attempt(config, running, name, storage)) is not None:
             _remove_reservations()
             reached = checkpoint.stat().st_mtime_ns if checkpoint.is_file() else None
@@ -179,6 +220,8 @@ def run(
                     "Run the command again to resume from the last checkpoint."
                 ) from failure
             _find_dead_nodes()
+            if workers.gpu:
+                gpus.wait_for(1, say)
             stopped, running = running, workers.remaining(schedule.batch)
             failed = f"a training worker failed ({_last_line(failure)})"
             reason = "more workers fit" if isinstance(failure, _MoreWorkersFit) else failed
@@ -276,24 +319,28 @@ def _work(config: dict[str, Any]) -> None:
             save(state, checkpoint)
         else:
             driver.call(put, packed(state), checkpoint)
-        if step < schedule.iterations and workers.more_fit(schedule.batch, world):
+        if step < schedule.iterations and workers.more_fit(schedule.batch, world, reserved()):
             raise _MoreWorkersFit
 
     state = driver.call(newest, checkpoint, append if rank == 0 else _ignore)
+    if workers.gpu and rank == 0:
+        say(f"training on {world} x {torch.cuda.get_device_name()}")
     if state is not None and rank == 0:
         say(f"resuming at step {state['step']}/{schedule.iterations}")
-    fit(
-        config["build"](),
-        schedule,
-        rank=rank,
-        world=world,
-        device=ray.train.torch.get_device(),
-        sharded=workers.sharded and world > 1,
-        resume=state,
-        on_log=progress.log if rank == 0 else None,
-        on_validate=progress.validated,
-        on_checkpoint=save_checkpoint if rank == 0 else None,
-    )
+    # Asked for here and not by the driver, whose reservations could take the GPUs that these workers were to get.
+    with gpus.asking(workers.count - world if config["grows"] and rank == 0 else 0) as reserved:
+        fit(
+            config["build"](),
+            schedule,
+            rank=rank,
+            world=world,
+            device=ray.train.torch.get_device() if workers.gpu else "cpu",
+            sharded=workers.sharded and world > 1,
+            resume=state,
+            on_log=progress.log if rank == 0 else None,
+            on_validate=progress.validated,
+            on_checkpoint=save_checkpoint if rank == 0 else None,
+        )
 
 
 @dataclass

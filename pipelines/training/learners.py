@@ -156,6 +156,12 @@ class Learner:
             raise VSRError("the training state belongs to another network: remove it to start over.") from error
         if self._scaler.is_enabled():
             self._scaler.load_state_dict(state["scaler"])
+        if self._sharded:
+            # ZeRO loads the counts of steps onto the CPU, but fused Adam reads them on the device (pytorch/pytorch#124133). It also keeps
+            # a second copy of the moments on the device, which no step uses.
+            for parameter, own in self._optimiser.optim.state.items():
+                own["step"] = own["step"].to(parameter.device)
+            self._optimiser.state.clear()
 
     def _laid_out(self, moments: dict[int, dict[str, Tensor]]) -> dict[int, dict[str, Tensor]]:
         """The optimiser's state of every parameter in the memory layout of that parameter, which the fused optimiser takes for granted. A state

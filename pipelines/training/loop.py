@@ -1,7 +1,8 @@
 """The training loop: plain PyTorch, in one process or as one rank of several.
 
 A `Task` says what is trained, a `Schedule` how long and how fast. The loop knows nothing of files, trackers or clusters: it passes
-metrics, images and states to callbacks. A run that resumes from a state ends with the same weights as an uninterrupted one.
+metrics, images and states to callbacks. On a CPU, a run that resumes from a state ends with the same weights as an uninterrupted one.
+On a GPU no two runs do, because CUDA sums some gradients in no fixed order.
 """
 
 from __future__ import annotations

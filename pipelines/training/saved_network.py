@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from safetensors import safe_open
+
 from pipelines import files, params
 from pipelines.atomic import atomic_folder
 from pipelines.errors import VSRError, check_version
@@ -23,7 +25,7 @@ VERSION = 2
 
 Record = dict[str, Any]
 """The record of a network has `name`, `method`, `network`, `run_key`, `sha256` (of the weights), `trained_on` (a pair or null), `precision`
-(of the training), `frozen` (the sha256 of pretrained networks in its losses, by name), `random` (subnetworks with random initial weights),
+and `device` (of the training), `frozen` (the sha256 of pretrained networks in its losses, by name), `random` (subnetworks with random initial weights),
 `notes` and `params` (flat).
 
 `scale`, `time_scale`, `any_scale` and `priors` are those of `models.Network` and decide which pairs it can be tested on. `adaptation`
@@ -96,6 +98,12 @@ def _current(record: Record, path: Path) -> Record:
         fixed = {"masks_per_point": 3} if "points_per_side" in model else {}  # SAM had no such option
         filled["prior"] = {"kind": "masks", "name": record["masks"], "model": {**model, **fixed}}
     return {**record, **filled}
+
+
+def has_weights(folder: Path) -> bool:
+    """Whether the method in a folder has any weights; bicubic interpolation has none."""
+    with safe_open(files.local(folder / WEIGHTS), framework="numpy") as stored:
+        return bool(stored.keys())
 
 
 def adaptation(record: Record) -> params.Adaptation | None:

@@ -1,4 +1,4 @@
-"""Names of runs, short enough for the narrow name column of MLflow's run table."""
+"""Names of runs, short enough for the narrow name column of MLflow's run table, and of the tags that all kinds of runs share."""
 
 from __future__ import annotations
 
@@ -15,3 +15,8 @@ def run_name(subject: str, corpus: str, degradation: str | None, corpora: Collec
         corpora: all those that runs of the experiment can be about.
     """
     return " ".join(part for part in (subject, degradation, corpus if len(corpora) > 1 else None) if part)
+
+
+def device_tags(**devices: str | None) -> dict[str, str]:
+    """The tags that say where a run worked, e.g. `vsr.device` for `device="cuda"`, without those that are unknown."""
+    return {f"vsr.{name}": device for name, device in devices.items() if device}

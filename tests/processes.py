@@ -10,9 +10,9 @@ context = get_context("forkserver")
 context.set_forkserver_preload(["hypothesis", "pytest", "pipelines.runtime.tracking", "pipelines.training.tasks", "toys"])
 
 
-def run_ranks(train: Callable[..., None], folder: Path, *arguments: object) -> None:
-    """Call `train(rank, folder, *arguments)` in a process for each of two ranks."""
-    ranks = [context.Process(target=train, args=(rank, folder, *arguments)) for rank in range(2)]
+def run_ranks(train: Callable[..., None], folder: Path, *arguments: object, world: int = 2) -> None:
+    """Call `train(rank, folder, *arguments)` in a process for each of `world` ranks."""
+    ranks = [context.Process(target=train, args=(rank, folder, *arguments)) for rank in range(world)]
     for process in ranks:
         process.start()
     for process in ranks:

@@ -257,8 +257,8 @@ def test_an_infinite_loss_ends_the_training() -> None:
 
 
 def test_a_batch_that_cannot_be_shared() -> None:
-    with pytest.raises(VSRError, match="3 workers cannot share a batch of 4 evenly"):
-        loop.fit(Broken(), schedule(), world=3)
+    with pytest.raises(VSRError, match="5 workers cannot share a batch of 4: lower VSR_TRAIN_WORKERS to 4"):
+        loop.fit(Broken(), schedule(), world=5)
 
 
 def test_states_of_another_run(hr: Store, lr: Store, tmp_path: Path) -> None:

@@ -1,8 +1,8 @@
 """Training on Ray Train, with any number of workers, resumed from the last checkpoint after any interruption.
 
 The name of a run is its identity: a call with the same name resumes the run. If a worker dies, the training is restarted a few times, with
-fewer workers if a node is lost, and with more again once they fit. The batch stays the same. An error that the user can fix ends it at once
-and is raised here.
+fewer workers if a node is lost, and with more again once they fit. If a GPU runs out of memory, it is restarted with
+micro-batches of half the size. The batch stays the same. An error that the user can fix ends it at once and is raised here.
 
 Checkpoints are files in the run's folder and not Ray's own checkpoints: Ray registers those seconds later, and a run that is killed in
 between would lose them.
@@ -42,6 +42,7 @@ from pipelines.runtime.driver import Driver
 from pipelines.runtime.outbox import Outbox
 from pipelines.runtime.repeating import repeating
 from pipelines.training.loop import Task, fit
+from pipelines.training.microbatches import TooLarge, is_out_of_memory
 from pipelines.training.state import State, newest, packed, put, save
 
 _MAX_FAILURES = 3
@@ -189,6 +190,7 @@ def run(
     if final.is_file():
         return final
     folder.mkdir(parents=True, exist_ok=True)
+    microbatch = positive_integer("VSR_TRAIN_MICROBATCH")
     workers = workers or _workers_for(schedule, say)
     if workers.gpu:
         _check_gpu()
@@ -203,6 +205,7 @@ def run(
         "schedule": schedule,
         "tracker": tracker,
         "workers": workers,
+        "microbatch": microbatch,
         "grows": workers.gpu and bool(gpus.wanted()),
         "log": folder / _LOG,
         "checkpoint": checkpoint,
@@ -212,6 +215,12 @@ def run(
         failures, before = 0, None
         while (failure := _attempt(config, running, name, storage)) is not None:
             _remove_reservations()
+            if isinstance(failure, TooLarge):  # all workers start anew, because the others may be in the middle of an exchange
+                config["microbatch"] = half = math.ceil(failure.samples / 2)
+                say(
+                    f"the GPU ran out of memory with {failure.samples} samples at a time: resuming with {half}; the batch stays the same"
+                )
+                continue
             reached = checkpoint.stat().st_mtime_ns if checkpoint.is_file() else None
             failures, before = 1 if reached != before else failures + 1, reached
             if failures == _MAX_FAILURES:
@@ -336,6 +345,7 @@ def _work(config: dict[str, Any]) -> None:
             world=world,
             device=ray.train.torch.get_device() if workers.gpu else "cpu",
             sharded=workers.sharded and world > 1,
+            microbatch=config["microbatch"],
             resume=state,
             on_log=progress.log if rank == 0 else None,
             on_validate=progress.validated,
@@ -397,8 +407,15 @@ def _worker_error(error: TrainingFailedError) -> Exception:
     """
     failures = error.worker_failures.values() if isinstance(error, WorkerGroupError) else ()
     for failure in failures:
+        if isinstance(failure, TooLarge) and failure.samples > 1:
+            return failure
         if isinstance(failure, VSRError):
             raise failure from None
+        if is_out_of_memory(failure):
+            raise VSRError(
+                "the GPU ran out of memory while the training loaded, validated or saved its networks: end other programs on it, or use a "
+                "larger GPU."
+            ) from error
         if isinstance(failure, _ERRORS_IN_CODE):
             raise VSRError(f"the training met an error in the code: {mistake(failure, str(error))}.") from error
     return next((failure for failure in failures if isinstance(failure, _MoreWorkersFit)), error)

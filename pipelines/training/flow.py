@@ -7,6 +7,7 @@ Sintel). Here the scenes are those of a corpus with exact flow.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -54,19 +55,28 @@ class FlowTask:
         self.learners = [Learner("flow", network, schedule)]
         self.frozen: dict[str, str] = {}
         self._crops = FlowCrops(hr, truth, split="train", crop=schedule.crop, seed=schedule.seed)
-        self._hr, self._truth = hr, truth
+        self._hr, self._truth, self._samples = hr, truth, schedule.batch
+        self._mean_weight = lru_cache(maxsize=8)(self._mean_weight_of)  # the same for all micro-batches of a step
         self.views = flow_clips(hr, truth, "validation")
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
-        return to_device(self._crops.batch(step, indices), device)
+        """The samples of `FlowCrops`. A part of the global batch also has `mean_weight`, that of all pixels of the whole."""
+        indices = list(indices)
+        batch = self._crops.batch(step, indices)
+        if len(indices) < self._samples:
+            batch["mean_weight"] = self._mean_weight(step)
+        return to_device(batch, device)
+
+    def _mean_weight_of(self, step: int) -> Tensor:
+        return _weights(self._crops.batch(step, range(self._samples))["visible"]).mean()
 
     def loss(self, learner: str, batch: Batch) -> dict[str, Tensor]:
         ref, supp, flow, visible = (batch[name] for name in ("ref", "supp", "flow", "visible"))
-        weight = HIDDEN_WEIGHT + (1 - HIDDEN_WEIGHT) * visible
-        # The total weight differs between ranks. This factor makes the mean over ranks the weighted mean over the global batch.
-        total = weight.sum()
-        error = endpoint_error(self.network(ref, supp).float(), flow, weight)
-        return {"epe": error * (total / mean_over_ranks(total))}
+        weight = _weights(visible)
+        # The parts of a batch differ in weight. This factor makes the mean over them the weighted mean over the global batch.
+        own = weight.mean()
+        factor = own / (batch["mean_weight"] if "mean_weight" in batch else mean_over_ranks(own))
+        return {"epe": endpoint_error(self.network(ref, supp).float(), flow, weight) * factor}
 
     def validate(self, network: nn.Module, view: Clip, device: torch.device) -> Metrics:
         """`epe`, the mean endpoint error of visible pixels over some pairs of frames, in pixels of frames reduced by `FLOW_SCALE`, and
@@ -87,6 +97,11 @@ class FlowTask:
         pair = flow_pair(self._hr, self._truth, clip, first, forward)
         ref, supp, flow, visible = (reduce(to_tensor(part), FLOW_SCALE) for part in pair)
         return [ref, supp, flow / FLOW_SCALE, visible]
+
+
+def _weights(visible: Tensor) -> Tensor:
+    """The weight of every pixel in the loss."""
+    return HIDDEN_WEIGHT + (1 - HIDDEN_WEIGHT) * visible
 
 
 def flow_task(network: str, options: Mapping[str, Any], schedule: Schedule, hr: Path, truth: Path) -> FlowTask:

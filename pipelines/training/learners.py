@@ -28,6 +28,10 @@ class Group:
     frozen: int = 0
 
 
+def _total(terms: dict[str, Tensor]) -> Tensor:
+    return torch.stack(list(terms.values())).sum() if len(terms) > 1 else next(iter(terms.values()))
+
+
 class Learner:
     """One network of a training.
 
@@ -72,6 +76,7 @@ class Learner:
         self._scaler = torch.amp.GradScaler(device.type, enabled=schedule.precision == "float16")
         self._average = None if self.learning.ema is None else copy.deepcopy(self.network).requires_grad_(False)
         self._iterations = schedule.iterations
+        self._accumulated: list[tuple[float, dict[str, Tensor]]] = []
 
     @property
     def final(self) -> nn.Module:
@@ -93,21 +98,31 @@ class Learner:
         """Exclude the network from gradients while another learner's loss uses it."""
         self.network.requires_grad_(False)
 
-    def update(self, terms: dict[str, Tensor], step: int) -> Metrics:
-        """Take one optimiser step on the sum of the loss terms.
+    def accumulate(self, terms: dict[str, Tensor], weight: float) -> None:
+        """Add the gradient of the sum of a micro-batch's loss terms, times `weight`, to that of the next `update`."""
+        if not self._accumulated:
+            self._optimiser.zero_grad()
+        self._scaler.scale(_total(terms) * weight).backward()
+        self._accumulated.append((weight, {name: term.detach() for name, term in terms.items()}))
+
+    def update(self, terms: dict[str, Tensor], step: int, weight: float = 1.0) -> Metrics:
+        """Take one optimiser step on the sum of the loss terms, times `weight`, and on what was accumulated since the last one.
 
         Returns:
-            The `loss`, its terms if there are several, the learning `rate` and the norm of the `gradient`. For networks with
-            deformable convolutions of unbounded offsets also `offset`, the largest mean offset of one of them in pixels.
+            The `loss` and its terms if there are several, as weighted means over the micro-batches, the learning `rate` and the norm of the
+            `gradient`. For networks with deformable convolutions of unbounded offsets also `offset`, the largest mean offset of one of them
+            in pixels.
 
         Raises:
             VSRError: the loss or its gradient is not finite.
         """
-        loss = torch.stack(list(terms.values())).sum() if len(terms) > 1 else next(iter(terms.values()))
+        self.accumulate(terms, weight)
+        parts, self._accumulated = self._accumulated, []
+        whole = sum(share for share, _ in parts)
+        terms = {name: torch.stack([part[name] * (share / whole) for share, part in parts]).sum() for name in terms}
+        loss = _total(terms)
         for group, options in zip(self.groups, self._optimiser.param_groups, strict=True):
             options["lr"] = rate(self.learning, self._iterations, step, group.factor)
-        self._optimiser.zero_grad()
-        self._scaler.scale(loss).backward()
         self._scaler.unscale_(self._optimiser)
         norm = nn.utils.clip_grad_norm_(self._parameters, self.learning.clip_gradients or float("inf"))
         self._check(loss, norm, step)

@@ -8,9 +8,8 @@ On a GPU no two runs do, because CUDA sums some gradients in no fixed order.
 from __future__ import annotations
 
 import time
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, nullcontext
 from datetime import timedelta
 from functools import partial
 from typing import Any, Protocol
@@ -26,11 +25,10 @@ from pipelines.params import Precision, Schedule
 from pipelines.restoring.compiling import compiler_errors
 from pipelines.training.crops import Batch
 from pipelines.training.learners import Learner
+from pipelines.training.microbatches import Feeder, TooLarge, divide, is_out_of_memory
 from pipelines.training.state import State
 
 _AUTOCAST: dict[Precision, torch.dtype] = {"bfloat16": torch.bfloat16, "float16": torch.float16}
-_AHEAD = 4
-"""Batches that are prepared during a step, each in its own thread. Degrading clips with codecs can take longer than a step."""
 _VALIDATION_TIMEOUT = timedelta(days=7)
 """How long a rank waits for the others at the end of a validation."""
 
@@ -63,7 +61,8 @@ class Task(Protocol):
         ...
 
     def loss(self, learner: str, batch: Batch) -> dict[str, Tensor]:
-        """The loss terms of a learner by name, float32 scalars. Their mean over ranks must be the loss of the global batch.
+        """The loss terms of a learner by name, float32 scalars. Their mean over all parts of the global batch, weighted by the numbers
+        of samples, must be the loss of the whole.
 
         The networks of the other learners have no gradients during the call. A learner may add tensors to the batch for the ones
         after it: a generator leaves its restored frames for the discriminator.
@@ -88,6 +87,7 @@ def fit(
     world: int = 1,
     device: torch.device | str = "cpu",
     sharded: bool = False,
+    microbatch: int | None = None,
     resume: State | None = None,
     on_log: Callable[[int, Metrics], None] | None = None,
     on_validate: Callable[[int, Metrics, Images], None] | None = None,
@@ -95,11 +95,14 @@ def fit(
 ) -> State:
     """Train the learners of `task` along `schedule`.
 
-    Each of the `world` ranks processes an equal share of the `schedule.batch` samples of a step. With `world` > 1 the default
-    process group must be initialised. Random numbers that networks draw in a step depend on the seed, the step and the rank.
+    Each of the `world` ranks processes a share of the `schedule.batch` samples of a step. With `world` > 1 the default
+    process group must be initialised. Random numbers that networks draw in a step depend on the seed, the step, the rank and the
+    size of the micro-batches.
 
     Args:
         sharded: the ranks share the states of the optimisers, which saves memory and changes no result.
+        microbatch: the most samples in one pass of the networks; by default the rank's whole share. The gradients of all passes are
+            summed, so it changes results only by rounding, unless a network draws random numbers or normalises over its batch.
         resume: the state of an earlier call with the same task and schedule.
         on_log: called on every rank after each step with the metrics of `Learner.update`. Those of all but the first learner are
             prefixed with its name and `/`. `waiting` is the share of the step's time, from 0 to 1, that the loop waited for its batch.
@@ -113,10 +116,11 @@ def fit(
         complete.
 
     Raises:
-        VSRError: the ranks cannot share the batch evenly, the state belongs to another run, a loss or gradient is not finite, or this
-            machine cannot compile a network.
+        VSRError: there are more ranks than samples, the state belongs to another run, a loss or gradient is not finite, or this machine
+            cannot compile a network.
+        TooLarge: a micro-batch does not fit into the memory of the GPU.
     """
-    device, indices = torch.device(device), _indices_of_rank(schedule.batch, rank, world)
+    device, parts = torch.device(device), divide(schedule.batch, rank, world, microbatch)
     for learner in task.learners:
         learner.begin(schedule, device, sharded)
     start = _restore(task, resume) if resume is not None else 0
@@ -131,18 +135,20 @@ def fit(
     if resume is None:
         validate(0)
     state = resume
-    updates = _Updates(task, schedule.precision, device, world)
-    for step, batch, waited in _prefetched(task, range(start, schedule.iterations), indices, device):
-        _seed(int(np.random.SeedSequence([schedule.seed % 2**64, step, rank]).generate_state(1)[0]), device)
-        began = time.monotonic()
-        metrics = updates.run(step, batch)
-        if on_log is not None:
-            on_log(step + 1, metrics | {"waiting": waited / (waited + time.monotonic() - began)})
-        if (step + 1) % schedule.validate_every == 0 or step + 1 == schedule.iterations:
-            validate(step + 1)
-            state = _state(task, step + 1)
-            if on_checkpoint is not None:
-                on_checkpoint(step + 1, state)
+    updates = _Updates(task, schedule, device, world, [len(part) for part in parts])
+    steps = range(start, schedule.iterations)
+    with Feeder(lambda step, part: task.batch(step, part, device), steps, parts) as feeder:
+        for step in steps:
+            _seed(int(np.random.SeedSequence([schedule.seed % 2**64, step, rank]).generate_state(1)[0]), device)
+            began = time.monotonic()
+            metrics = updates.run(step, feeder.next_step())
+            if on_log is not None:
+                on_log(step + 1, metrics | {"waiting": feeder.waited / (time.monotonic() - began)})
+            if (step + 1) % schedule.validate_every == 0 or step + 1 == schedule.iterations:
+                validate(step + 1)
+                state = _state(task, step + 1)
+                if on_checkpoint is not None:
+                    on_checkpoint(step + 1, state)
     assert state is not None
     return state
 
@@ -161,28 +167,66 @@ class _Loss(nn.Module):
 
 
 class _Updates:
-    """Updates all learners of a task in every step."""
+    """Updates all learners of a task in every step.
 
-    def __init__(self, task: Task, precision: Precision, device: torch.device, world: int) -> None:
-        self._task, self._world = task, world
+    Args:
+        sizes: the number of samples in each micro-batch of this rank.
+    """
+
+    def __init__(self, task: Task, schedule: Schedule, device: torch.device, world: int, sizes: Sequence[int]) -> None:
+        self._task, self._world, self._largest = task, world, max(sizes)
+        # Losses are means over a micro-batch, and DistributedDataParallel averages the gradients of the ranks.
+        self._weights = [size * world / schedule.batch for size in sizes]
         self._losses: dict[str, nn.Module] = {}
-        dtype = _AUTOCAST.get(precision)
+        dtype = _AUTOCAST.get(schedule.precision)
         self._autocast = partial(torch.autocast, device.type, dtype, enabled=dtype is not None)
 
-    def run(self, step: int, batch: Batch) -> Metrics:
-        """Update every learner once; returns the metrics that `fit` logs."""
+    def run(self, step: int, batches: Iterable[Batch]) -> Metrics:
+        """Update every learner once on the micro-batches of a step; returns the metrics that `fit` logs.
+
+        Raises:
+            TooLarge: the GPU ran out of memory.
+        """
+        learners = self._task.learners
         metrics: Metrics = {}
-        for learner in self._task.learners:
-            for other in self._task.learners:
-                other.disable_gradients()
-            learner.enable_gradients(step)
-            if learner.name not in self._losses or learner.unfreezes(step):
-                self._losses[learner.name] = self._loss(learner)
-            with self._autocast():
-                terms = self._losses[learner.name](batch)
-            prefix = "" if learner is self._task.learners[0] else f"{learner.name}/"
-            metrics |= {prefix + name: value for name, value in learner.update(terms, step).items()}
+        try:
+            # Later learners need the micro-batches again, with what earlier ones have added to them.
+            batches = list(batches) if len(learners) > 1 else batches
+            for learner in learners:
+                prefix = "" if learner is learners[0] else f"{learner.name}/"
+                metrics |= {prefix + name: value for name, value in self._update(learner, step, iter(batches)).items()}
+        except RuntimeError as error:
+            if is_out_of_memory(error):
+                raise TooLarge(self._largest) from error
+            raise
         return metrics
+
+    def _update(self, learner: Learner, step: int, batches: Iterator[Batch]) -> Metrics:
+        for other in self._task.learners:
+            other.disable_gradients()
+        learner.enable_gradients(step)
+        if learner.name not in self._losses or learner.unfreezes(step):
+            self._losses[learner.name] = self._loss(learner)
+        loss = self._losses[learner.name]
+        *earlier, last = self._weights
+        for weight in earlier:
+            # Ranks exchange gradients once, after their last micro-batch, so they may have different numbers of them.
+            with loss.no_sync() if isinstance(loss, DistributedDataParallel) else nullcontext(), self._same_buffers():
+                learner.accumulate(self._terms(loss, next(batches)), weight)
+        return learner.update(self._terms(loss, next(batches)), step, last)
+
+    def _terms(self, loss: nn.Module, batch: Batch) -> dict[str, Tensor]:
+        with self._autocast():
+            return loss(batch)
+
+    @contextmanager
+    def _same_buffers(self) -> Iterator[None]:
+        """Undo what the block does to buffers. A spectral norm refines its estimate in every pass, and each micro-batch has to see the
+        one that the whole batch would."""
+        before = [(buffer, buffer.clone()) for learner in self._task.learners for buffer in learner.network.buffers()]
+        yield
+        for buffer, value in before:
+            buffer.copy_(value)
 
     def _loss(self, learner: Learner) -> nn.Module:
         # DistributedDataParallel exchanges the gradients of those parameters that require them when it is created.
@@ -195,14 +239,6 @@ def _seed(seed: int, device: torch.device) -> None:
     torch.default_generator.manual_seed(seed)
     if device.type == "cuda":
         torch.cuda.manual_seed_all(seed)
-
-
-def _indices_of_rank(batch: int, rank: int, world: int) -> range:
-    """The indices of the samples of the global batch that a rank processes."""
-    if batch % world:
-        raise VSRError(f"{world} workers cannot share a batch of {batch} evenly: set `batch` to a multiple of {world}.")
-    share = batch // world
-    return range(rank * share, (rank + 1) * share)
 
 
 @torch.no_grad()
@@ -248,16 +284,3 @@ def _restore(task: Task, state: State) -> int:
     for learner in task.learners:
         learner.restore(state["learners"][learner.name])
     return int(state["step"])
-
-
-def _prefetched(task: Task, steps: range, indices: range, device: torch.device) -> Iterator[tuple[int, Batch, float]]:
-    """The batches of `steps`, each with the seconds that the loop waited for it."""
-    with ThreadPoolExecutor(_AHEAD, thread_name_prefix="batches") as pool:
-        upcoming = deque(pool.submit(task.batch, step, indices, device) for step in steps[:_AHEAD])
-        for step in steps:
-            began = time.monotonic()
-            batch = upcoming.popleft().result()
-            waited = time.monotonic() - began
-            if step + _AHEAD in steps:
-                upcoming.append(pool.submit(task.batch, step + _AHEAD, indices, device))
-            yield step, batch, waited

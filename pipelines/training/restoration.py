@@ -86,7 +86,7 @@ class Restoration:
         targets = {name: batch[name] for name in outputs if name in batch}
         found = {term.name: term.value(outputs, targets.get(term.of, truth), self._target(truth)) for term in self._terms}
         for term in self._terms:
-            if term.summed:  # over the global batch, so the mean over ranks has to be scaled up
+            if term.summed:  # over the global batch, so the mean over its parts has to be scaled up
                 found[term.name] = found[term.name] * (self.training.batch / len(truth))
         return found
 

@@ -103,6 +103,8 @@ def test_all_stages_leave_their_results(project: Project) -> None:
     assert [cell.method for cell in cells] == sorted(METHODS)
     for cell in cells:
         assert cell.cost and cell.timing and cell.lr == cell.cost.lr == cell.timing.lr == (16, 24)
+        assert (cell.device, cell.scoring_device) == ("cpu" if cell.method == "bicubic" else cell.timing.device, "cpu")
+        assert cell.training_device == (None if cell.method == "bicubic" else cell.timing.device)
     assert not list((project.root / ".vsr" / "work").iterdir())
 
 

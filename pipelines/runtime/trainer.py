@@ -206,6 +206,7 @@ def run(
         "tracker": tracker,
         "workers": workers,
         "microbatch": microbatch,
+        "checkpoint_at": positive_integer("VSR_CHECKPOINT_AT"),
         "grows": workers.gpu and bool(gpus.wanted()),
         "log": folder / _LOG,
         "checkpoint": checkpoint,
@@ -350,6 +351,7 @@ def _work(config: dict[str, Any]) -> None:
             on_log=progress.log if rank == 0 else None,
             on_validate=progress.validated,
             on_checkpoint=save_checkpoint if rank == 0 else None,
+            checkpoint_at=config["checkpoint_at"],
         )
 
 

@@ -92,6 +92,7 @@ def fit(
     on_log: Callable[[int, Metrics], None] | None = None,
     on_validate: Callable[[int, Metrics, Images], None] | None = None,
     on_checkpoint: Callable[[int, State], None] | None = None,
+    checkpoint_at: float | None = None,
 ) -> State:
     """Train the learners of `task` along `schedule`.
 
@@ -110,6 +111,7 @@ def fit(
             none, because they share the work.
         on_checkpoint: called on every rank at the same steps as `on_validate`, except before the first. The state holds
             references to live tensors: write it before returning.
+        checkpoint_at: a time in seconds since 1970, the same on all ranks. The first step that ends after it has a checkpoint too.
 
     Returns:
         The final state, equal to that of the last checkpoint; see `pipelines.training.state`. With `sharded`, only that of rank 0 is
@@ -144,8 +146,12 @@ def fit(
             metrics = updates.run(step, feeder.next_step())
             if on_log is not None:
                 on_log(step + 1, metrics | {"waiting": feeder.waited / (time.monotonic() - began)})
-            if (step + 1) % schedule.validate_every == 0 or step + 1 == schedule.iterations:
+            regular = (step + 1) % schedule.validate_every == 0 or step + 1 == schedule.iterations
+            if regular:
                 validate(step + 1)
+            if due := checkpoint_at is not None and _has_passed(checkpoint_at, validation_group):
+                checkpoint_at = None
+            if regular or due:
                 state = _state(task, step + 1)
                 if on_checkpoint is not None:
                     on_checkpoint(step + 1, state)
@@ -232,6 +238,14 @@ class _Updates:
         # DistributedDataParallel exchanges the gradients of those parameters that require them when it is created.
         loss = _Loss(self._task, learner)
         return DistributedDataParallel(loss, broadcast_buffers=False) if self._world > 1 else loss
+
+
+def _has_passed(moment: float, group: distributed.ProcessGroup | None) -> bool:
+    """Whether a time has passed on the clock of any rank, so that all decide alike."""
+    passed = torch.tensor([int(time.time() >= moment)])
+    if group is not None:
+        distributed.all_reduce(passed, group=group)
+    return bool(passed)
 
 
 def _seed(seed: int, device: torch.device) -> None:

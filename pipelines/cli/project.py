@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -157,17 +158,32 @@ def ui(port: Annotated[int, typer.Option(min=1, max=65535, help="Port on this ma
     os.execv(sys.executable, command)
 
 
-def doctor() -> None:
+def doctor(
+    cluster: Annotated[
+        bool,
+        typer.Option(
+            "--cluster",
+            help="Also try the cluster at RAY_ADDRESS, or this machine: every node, and a training that is killed and resumed.",
+        ),
+    ] = False,
+) -> None:
     """Check that this machine has everything that the pipeline needs, and say how to fix what is missing."""
     from pipelines.runtime.doctor import examine, next_step
 
+    checks = examine()
+    if cluster:
+        from pipelines.runtime.cluster_trial import try_cluster
+
+        checks = chain(checks, try_cluster())
     healthy = True
-    for check in examine():
+    for check in checks:
         mark = "ok" if check.ok else "NO" if check.needed else "--"
         print(f"{mark}  {check.name}: {check.found}", flush=True)
         healthy &= mark != "NO"
     if not healthy:
-        raise VSRError("the pipeline cannot run on this machine yet: fix the checks that are marked NO.")
+        raise VSRError(
+            f"the pipeline cannot run on this {'cluster' if cluster else 'machine'} yet: fix the checks that are marked NO."
+        )
     print(f"\nNext: {next_step()}")
 
 

@@ -15,7 +15,7 @@ import os
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -168,6 +168,7 @@ def run(
     workers: Workers | None = None,
     tracker: Tracker | None = None,
     say: Callable[[str], None] = print,
+    copies: bool = True,
 ) -> Path:
     """Train to the end of `schedule`, resuming an earlier call with the same `name`. Requires a connection to Ray.
 
@@ -178,6 +179,7 @@ def run(
         workers: by default `Workers.from_environment(schedule.batch)`.
         tracker: receives metrics and images; if it does not answer, they stay in the folder `UNSENT` of the run.
         say: receives the progress lines, in this process.
+        copies: whether to copy checkpoints to `VSR_CHECKPOINTS`, and to resume from there.
 
     Returns:
         The file with the final state, see `pipelines.training.state`.
@@ -211,7 +213,7 @@ def run(
         "log": folder / _LOG,
         "checkpoint": checkpoint,
     }
-    with _following(folder / _LOG, say), copying(checkpoint, say):
+    with _following(folder / _LOG, say), copying(checkpoint, say) if copies else nullcontext():
         running = workers.remaining(schedule.batch) if config["grows"] and workers.room() < workers.count else workers
         failures, before = 0, None
         while (failure := _attempt(config, running, name, storage)) is not None:

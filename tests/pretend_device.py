@@ -1,0 +1,160 @@
+"""A device with the rules of a GPU and the arithmetic of the CPU.
+
+Its tensors cannot be mixed with those of the CPU or read by NumPy, and it counts every time that the host would have to wait for it. It
+shows nothing of speed, memory, streams or CUDA's own kernels.
+
+Importing this module registers the device with PyTorch for good, so only a process of its own may do it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any
+
+import torch
+from torch import Tensor
+from torch._ops import OpOverload
+from torch.utils import _pytree as trees
+from torch.utils import backend_registration
+from torch.utils._python_dispatch import return_and_correct_aliasing
+
+aten = torch.ops.aten
+
+_READING = {aten._local_scalar_dense, aten.equal, aten.nonzero, aten.masked_select, aten._unique2, aten.unique_dim, aten.bincount}
+"""Operators whose result, or the shape of it, the host has to fetch."""
+_INDEXING = {aten.index, aten.index_put, aten.index_put_, aten._index_put_impl_}
+_FACTORIES = (aten.empty, aten.empty_strided, aten.arange, aten.linspace, aten.eye, aten.randint, aten.randperm)
+_COMPOSITE = torch._C.DispatchKey.CompositeImplicitAutograd
+
+syncs: list[str] = []
+"""The operators that have made the host wait."""
+
+
+class _Module(backend_registration._DummyBackendModule):
+    """What `torch.cuda` is for a GPU. Random numbers come from the CPU's generator."""
+
+    def get_amp_supported_dtype(self) -> list[torch.dtype]:
+        return [torch.bfloat16, torch.float16]
+
+    def get_rng_state(self, device: object = None) -> Tensor:
+        return torch.get_rng_state()
+
+    def set_rng_state(self, state: Tensor, device: object = None) -> None:
+        torch.set_rng_state(state)
+
+    @contextmanager
+    def device(self, index: object) -> Iterator[None]:
+        yield
+
+
+backend_registration._setup_privateuseone_for_python_backend("pretend", backend_module=_Module())
+DEVICE = torch.device("pretend", 0)
+
+
+class OnDevice(Tensor):
+    """A tensor of the device; `host` has its values."""
+
+    host: Tensor
+    __torch_function__ = torch._C._disabled_torch_function_impl  # type: ignore[assignment]
+
+    @staticmethod
+    def __new__(cls, host: Tensor) -> OnDevice:
+        layout = {"strides": host.stride(), "storage_offset": host.storage_offset(), "dtype": host.dtype}
+        with torch.inference_mode(host.is_inference()):
+            tensor = Tensor._make_wrapper_subclass(cls, host.shape, device=DEVICE, **layout)
+        tensor.host = host
+        return tensor
+
+    @classmethod
+    def __torch_dispatch__(cls, operator: OpOverload, types: object, args: Any = (), kwargs: Any = None) -> Any:
+        # In inference mode, operators such as `item` and `to` arrive before they are split into those that do their work.
+        if torch._C._dispatch_has_kernel_for_dispatch_key(operator.name(), _COMPOSITE):
+            return operator._op_dk(_COMPOSITE, *args, **(kwargs or {}))
+        return _compute(operator, *args, **(kwargs or {}))
+
+    def __deepcopy__(self, memo: dict[int, Any]) -> Tensor:
+        twin = memo[id(self)] = OnDevice(self.host.clone())
+        return torch.nn.Parameter(twin, self.requires_grad) if isinstance(self, torch.nn.Parameter) else twin
+
+    def __reduce_ex__(self, protocol: Any) -> Any:
+        """Saved as a tensor of the CPU, which is how checkpoints are loaded."""
+        return self.cpu().__reduce_ex__(protocol)
+
+    def tolist(self) -> Any:
+        return self.cpu().tolist()
+
+
+def _is_on_host(value: object) -> bool:
+    return isinstance(value, Tensor) and not isinstance(value, OnDevice)
+
+
+def _check(operator: OpOverload, args: tuple[Any, ...], kwargs: dict[str, Any], leaves: list[Any]) -> None:
+    """Refuse what CUDA refuses. It takes single numbers and indices from the host, and copies in both directions."""
+    kind = operator.overloadpacket
+    if kwargs.get("generator") is not None:
+        raise RuntimeError(f"{operator} got a generator of the CPU for the device")
+    if kind in (aten.copy_, aten._copy_from, aten._has_compatible_shallow_copy_type):
+        return
+    if kind in _INDEXING:
+        leaves = [args[0], *args[2:]]
+    writes_to_host = operator._schema.is_mutable and _is_on_host(args[0])
+    takes_numbers = not kind.__name__.startswith("_fused")  # one kernel reads all tensors of a fused optimiser
+    if writes_to_host or any(_is_on_host(leaf) and (leaf.dim() or not takes_numbers) for leaf in leaves):
+        raise RuntimeError(f"{operator} got tensors of both the device and the CPU")
+
+
+def _waits(operator: OpOverload, args: tuple[Any, ...], leaves_device: bool) -> bool:
+    kind = operator.overloadpacket
+    if kind in _INDEXING:
+        return any(isinstance(index, OnDevice) and index.dtype == torch.bool for index in args[1])
+    return kind in _READING or leaves_device or (kind is aten.copy_ and _is_on_host(args[0]))
+
+
+def _to_host(value: Any) -> Any:
+    if isinstance(value, torch.device):
+        return torch.device("cpu")
+    return value.host if isinstance(value, OnDevice) else value
+
+
+def _compute(operator: OpOverload, *args: Any, **kwargs: Any) -> Any:
+    """Run an operator of the device on the CPU."""
+    if operator is aten._copy_from.default:  # how `torch.tensor` fills what it has made on a device
+        operator, args = aten.copy_.default, (args[1], args[0])
+    leaves, structure = trees.tree_flatten((args, kwargs))
+    _check(operator, args, kwargs, leaves)
+    leaves_device = (kwargs.get("device") or DEVICE).type != DEVICE.type
+    if _waits(operator, args, leaves_device and operator.overloadpacket is aten._to_copy):
+        syncs.append(str(operator))
+    values = [_to_host(leaf) for leaf in leaves]
+    host_args, host_kwargs = trees.tree_unflatten(values, structure)
+    result = operator(*host_args, **host_kwargs)
+    if leaves_device:
+        return result
+    if torch.Tag.inplace_view in operator.tags:
+        return return_and_correct_aliasing(operator, args, kwargs, args[0])
+    written = {id(value): leaf for value, leaf in zip(values, leaves, strict=True)} if operator._schema.is_mutable else {}
+    return trees.tree_map_only(Tensor, lambda tensor: written[id(tensor)] if id(tensor) in written else OnDevice(tensor), result)
+
+
+# Operators that make tensors do not reach `OnDevice`.
+_aten = torch.library.Library("aten", "IMPL")
+_aten.impl(aten._copy_from.default, partial(_compute, aten._copy_from.default), "PrivateUse1")
+_aten.impl("_efficientzerotensor", partial(_compute, aten.zeros.default), "PrivateUse1")  # second derivatives make these
+for _factory in _FACTORIES:
+    for _overload in (getattr(_factory, name) for name in _factory.overloads()):
+        if any(argument.name == "device" for argument in _overload._schema.arguments):
+            _aten.impl(_overload, partial(_compute, _overload), "PrivateUse1")
+
+
+def _load(load: Any, file: Any, map_location: Any = None, **options: Any) -> Any:
+    """`torch.load`, which would put storages on the device. It has none."""
+    if str(map_location).startswith(DEVICE.type):
+        return trees.tree_map_only(Tensor, OnDevice, load(file, "cpu", **options))
+    return load(file, map_location, **options)
+
+
+torch.load = partial(_load, torch.load)
+torch.__future__.set_swap_module_params_on_conversion(True)  # parameters stay the same objects when they move, as on a GPU
+torch.autograd.set_multithreading_enabled(False)

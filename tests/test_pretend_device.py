@@ -1,0 +1,113 @@
+"""Training, resuming, restoring, priors and metrics on a device that has the rules of a GPU, see `pretend_device.py`."""
+
+from __future__ import annotations
+
+import importlib
+from collections.abc import Callable, Iterator
+from concurrent.futures import ProcessPoolExecutor
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pytest
+from processes import context
+from test_networks import TINY, TWINS, each
+
+from pipelines import params
+
+Call = Callable[..., Any]
+
+STEP_SYNCS = 4
+"""Syncs of a learner's step: its loss and gradient are checked and logged. Each further value that is logged takes one more."""
+FRAME_SYNCS = 2
+"""Syncs of a restored frame: it is checked and fetched."""
+DIFFUSION = ("sdatc", "sdatc_mini", "star_mini")
+"""Their steps take one more, to look up the noise levels that they have drawn."""
+
+
+def _call(name: str, *arguments: Any) -> Any:
+    return getattr(importlib.import_module("on_pretend_device"), name)(*arguments)
+
+
+@pytest.fixture(scope="module")
+def call() -> Iterator[Call]:
+    """Calls a function of `on_pretend_device.py` by its name, in the process that has the device."""
+    with ProcessPoolExecutor(1, mp_context=context) as process:
+        yield lambda *arguments: process.submit(_call, *arguments).result()
+
+
+@cache
+def recipes() -> dict[tuple[str, str], params.Training]:
+    """For every network, the first profile with each set of losses."""
+    found: dict[tuple[str, ...], tuple[tuple[str, str], params.Training]] = {}
+    for name, profiles in params.load().methods.items():
+        small = {key: profile for key, profile in profiles.items() if key.startswith("small") and profile.training}
+        for key, profile in (small or profiles).items():
+            if name in TINY and profile.training:
+                terms = [f"{loss.kind} {getattr(loss, 'of', None)}" for loss in profile.training.losses]
+                found.setdefault((name, *terms), ((name, key), profile.training))
+    return dict(found.values())
+
+
+@pytest.mark.parametrize(
+    ("name", "profile"), [pytest.param(*key, marks=[pytest.mark.long] * (key[0] in TWINS)) for key in recipes()]
+)
+def test_a_network_trains_and_resumes(call: Call, name: str, profile: str) -> None:
+    recipe = recipes()[name, profile]
+    syncs, difference = call("train", name, profile)
+    assert difference == 0
+    assert syncs <= STEP_SYNCS + len(recipe.losses) + (STEP_SYNCS + 2 if recipe.adversarial else 0) + (name in DIFFUSION)
+
+
+@each(TINY)
+def test_a_network_restores_what_it_does_on_the_cpu(call: Call, name: str) -> None:
+    syncs, levels = call("restore_clip", name)
+    assert levels <= 1 and syncs <= FRAME_SYNCS + (name == "realbasicvsr")  # it decides on the host whether to clean again
+
+
+@pytest.mark.parametrize("kind", ["stored", "meta", "flow"])
+def test_clips_from_stores_reach_the_device(call: Call, kind: str, tmp_path: Path) -> None:
+    assert call("train_on_clips", kind, tmp_path) == 0
+
+
+def test_a_sharded_training_resumes(call: Call) -> None:
+    assert call("resume_sharded", True) < 1e-5
+    with pytest.raises(RuntimeError, match="_fused_adam_.* got tensors of both the device and the CPU"):
+        call("resume_sharded", False)
+
+
+@pytest.mark.parametrize("backend", ["sam", "sam2"])
+def test_masks(call: Call, backend: str, tmp_path: Path) -> None:
+    expected, found, syncs = call("segment", backend, tmp_path)
+    assert expected.any() and (found != expected).mean() < 1e-3 and syncs <= 7
+
+
+def test_flow(call: Call, tmp_path: Path) -> None:
+    expected, found, syncs = call("estimate_flow", tmp_path)
+    np.testing.assert_allclose(found, expected, atol=1e-3)
+    assert expected.any() and syncs <= 4  # flow and occlusion of both directions
+
+
+def test_perceptual_losses_and_metrics(call: Call, tmp_path: Path) -> None:
+    for kind in ("loss", "lpips", "dists"):
+        expected, found, syncs = call("compare_features", kind, tmp_path)
+        assert expected != 0 and found == pytest.approx(expected, rel=1e-2) and syncs == 1, kind
+
+
+@pytest.mark.parametrize(
+    ("mistake", "message"),
+    [
+        ("tensor", "both the device and the CPU"),
+        ("module", "both the device and the CPU"),
+        ("numpy", "numpy"),
+        ("generator", "generator"),
+    ],
+)
+def test_a_planted_mistake_is_refused(call: Call, mistake: str, message: str) -> None:
+    with pytest.raises(RuntimeError, match=message):
+        call("plant", mistake)
+
+
+def test_a_planted_sync_is_counted(call: Call) -> None:
+    assert call("plant", "item") == call("plant", "mask") == call("plant", "none") + 2

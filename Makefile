@@ -40,7 +40,7 @@ FROM_HERE = for name in VSR_DATA VSR_WEIGHTS; do value=$$(printenv $$name); case
 benchmark: $(READY)
 	test -f $(BENCHMARK)/params.yaml || $(BIN)/vsr init $(BENCHMARK) --study benchmark
 	@$(FROM_HERE); cd $(BENCHMARK) && vsr="$(CURDIR)/$(BIN)/vsr" && \
-		"$$vsr" fetch vid4 && "$$vsr" repro --jobs 2 --skip-missing && echo && "$$vsr" report
+		"$$vsr" fetch vid4 && "$$vsr" repro --jobs 2 --skip-missing && echo && "$$vsr" report --tables
 	@echo "These paths are in $(BENCHMARK); for MLflow, run vsr ui there."
 
 demo: $(READY)

@@ -96,16 +96,19 @@ def _of_suites(loaded: Params, suites: list[str], targets: list[str]) -> list[st
 
 def report(
     latex: Annotated[str | None, typer.Option(metavar="SUITE", help="Only print the table of this suite, as LaTeX.")] = None,
+    tables: Annotated[bool, typer.Option("--tables", help="Only print the tables, and write nothing.")] = False,
 ) -> None:
     """Write the report from the existing results, and print its tables and the best methods."""
     from rich.console import Console
 
-    from pipelines import params
+    from pipelines import params, results
     from pipelines.report import formats, page
 
     root, loaded = params.workspace(), params.load()
     if latex is not None:
         return _print_latex(loaded, root, latex)
+    if tables:
+        return formats.show_tables(loaded, results.load(root / "results"), Console())
     cells = page.publish(loaded, root)
     formats.show_tables(loaded, cells, Console())
     _show_answers(loaded, cells, root)

@@ -75,6 +75,10 @@ class SPyNet(Network):
     def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
         return {} if "basic_module.0.basic_module.0.weight" in state else None
 
+    def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
+        """Add the constants `mean` and `std`, which BasicSR's released file lacks."""
+        return {"mean": self.mean, "std": self.std, **state}
+
     def forward(self, ref: Tensor, supp: Tensor) -> Tensor:
         """The flow that warps `supp` to `ref`.
 

@@ -144,6 +144,13 @@ def test_checkpoints_of_mmagic(tmp_path: Path) -> None:
     assert same(network.spynet, models.load(tmp_path / "spynet.pth", expect="spynet"))
 
 
+def test_a_flow_network_without_its_constants(tmp_path: Path) -> None:
+    """As in BasicSR's released file of SPyNet."""
+    network = models.create("spynet")
+    torch.save({"params": {name: value.detach() for name, value in network.named_parameters()}}, tmp_path / "spynet.pth")
+    assert same(network, models.load(tmp_path / "spynet.pth", expect="spynet"))
+
+
 def test_checkpoint_of_another_network(tmp_path: Path) -> None:
     models.save(models.create("spynet"), tmp_path / "flow.safetensors")
     with pytest.raises(ValueError, match=r"looks like a checkpoint of spynet, not of basicvsr: it lacks .* and has unexpected"):

@@ -7,6 +7,8 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from models.parts.framewise import FramewiseNetwork
+from models.parts.online import OnlineNetwork
 from models.parts.registry import Network, create, register
 from models.parts.resize import imresize_to
 
@@ -16,7 +18,7 @@ class Resized(Network):
     """Restores with another network, then resizes bicubically with antialiasing.
 
     Args:
-        network: the network that restores the frames; it must restore all frames of a clip and need no priors.
+        network: the network that restores the frames; it must restore all frames of a clip and have neither priors nor a state.
         options: options of that network; None for its defaults.
 
     Raises:
@@ -28,13 +30,13 @@ class Resized(Network):
     def __init__(self, network: str = "bicubic", options: dict[str, Any] | None = None) -> None:
         super().__init__()
         self.restorer = create(network, **(options or {}))
-        if self.restorer.priors or self.restorer.window or self.restorer.time_scale > 1 or not self.restorer.restores:
-            raise ValueError(
-                f"option 'network' of resized is {network!r}: give one that restores every frame of a clip without priors."
-            )
-        self.scale, self.min_frames = self.restorer.scale, self.restorer.min_frames
         # The state of an online network would be lost between passes of one frame.
-        self.lookahead = None if hasattr(self.restorer, "unroll") else self.restorer.lookahead
+        state = isinstance(self.restorer, OnlineNetwork) and not isinstance(self.restorer, FramewiseNetwork)
+        if state or self.restorer.priors or self.restorer.window or self.restorer.time_scale > 1 or not self.restorer.restores:
+            raise ValueError(
+                f"option 'network' of resized is {network!r}: give one that restores every frame of a clip, without priors or a state."
+            )
+        self.scale, self.min_frames, self.lookahead = self.restorer.scale, self.restorer.min_frames, self.restorer.lookahead
 
     def forward(self, clip: Tensor, size: tuple[int, int] | None = None) -> Tensor:
         """Restore a clip: (N, T, 3, h, w) RGB in [0, 1] to (N, T, 3, *size), by default at the other network's scale; not clamped."""

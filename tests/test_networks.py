@@ -88,6 +88,7 @@ TINY: dict[str, Options] = {
     "basicvsr_plusplus_metasr": SECOND_ORDER | PERCEPTRON,
     "bicubic": {},
     "cascade": {"interpolate": "cubic"},
+    "resized": {"network": "basicvsr", "options": RECURRENT | SUB_PIXEL},
     "dap_128": PYRAMID,
     "dap_64": PYRAMID,
     "edvr_l": WINDOW | SUB_PIXEL,
@@ -435,7 +436,7 @@ def test_every_frame_counts_and_every_parameter_is_used(name: str) -> None:
 @each(
     name
     for name in RESTORING
-    if name != "bicubic" and network_class(name).time_scale == 1 and not network_class(name).needs_truth
+    if name not in ("bicubic", "resized") and network_class(name).time_scale == 1 and not network_class(name).needs_truth
 )
 def test_the_last_layer_makes_what_is_added_to_the_base(name: str, base: str) -> None:
     network = small(name, base=base)

@@ -107,3 +107,8 @@ def test_the_estimate_follows_the_length_of_a_training(tmp_path):
 )
 def test_what_is_hard_to_see_is_named(load, old, new, said):
     assert said in faults(load, STARTER.replace(old, new, 1))[0]
+
+
+def test_a_key_that_overrides_a_merged_one_is_no_duplicate(tmp_path):
+    (tmp_path / "file").write_text("a: {<<: &b {<<: {x: 1}, x: 2}}\nb: *b")
+    assert reading.read(tmp_path / "file") == {"a": {"x": 2}, "b": {"x": 2}}

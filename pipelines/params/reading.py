@@ -20,18 +20,10 @@ _BYTES_PER_VALUE = 4
 
 
 class _Loader(yaml.CSafeLoader):
-    """A YAML loader that rejects duplicate keys, of which PyYAML silently takes the last, and reads 023 as 23, as DVC does.
+    """A YAML loader that reads 023 as 23, as DVC does.
 
     It parses by libyaml, ten times as fast as PyYAML's default.
     """
-
-    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
-        seen = set()
-        for key in (key for key, _ in node.value if isinstance(key, yaml.ScalarNode)):
-            if key.value in seen:
-                raise yaml.constructor.ConstructorError(None, None, f"the key {key.value!r} appears twice", key.start_mark)
-            seen.add(key.value)
-        return super().construct_mapping(node, deep)
 
     def construct_integer(self, node: yaml.ScalarNode) -> int:
         return int(node.value) if re.fullmatch(r"[-+]?\d+", node.value) else self.construct_yaml_int(node)
@@ -114,10 +106,24 @@ def _most() -> int:
 
 
 def _values(node: yaml.Node, counted: dict[int, int], most: int) -> int:
-    """The scalars in a node, with aliases written out; any number above `most` if there are more."""
+    """The scalars in a node, with aliases written out; any number above `most` if there are more.
+
+    Raises:
+        yaml.YAMLError: a key appears twice, of which PyYAML would silently take the last.
+    """
     if isinstance(node, yaml.ScalarNode):
         return 1
     if id(node) not in counted:
+        if isinstance(node, yaml.MappingNode):
+            _check_keys(node)
         children = [child for pair in node.value for child in pair] if isinstance(node, yaml.MappingNode) else node.value
         counted[id(node)] = min(most + 1, 1 + sum(_values(child, counted, most) for child in children))
     return counted[id(node)]
+
+
+def _check_keys(node: yaml.MappingNode) -> None:
+    seen = set()
+    for key in (key for key, _ in node.value if isinstance(key, yaml.ScalarNode)):
+        if key.value in seen:
+            raise yaml.constructor.ConstructorError(None, None, f"the key {key.value!r} appears twice", key.start_mark)
+        seen.add(key.value)

@@ -122,7 +122,8 @@ def write(params: Params, results: Iterable[Cell], out: Path, versions: dict[str
 
 def _content(params: Params, methods: Sequence[str], cells: Sequence[Cell], versions: dict[str, str]) -> dict[str, Any]:
     """What the page and the Markdown show, by name."""
-    pairs, styles = tables.tested_pairs(params), charts.series(methods, set(params.baselines))
+    closed_form = {name for name, baseline in params.baselines.items() if not baseline.weights}
+    pairs, styles = tables.tested_pairs(params), charts.series(methods, closed_form)
     tested = [
         (pair, [cell for cell in cells if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation) and cell.applicable])
         for pair in pairs

@@ -19,11 +19,13 @@ PROFILE = "fine_tuned"
 
 @dataclass
 class Candidates:
-    """The `methods` to compare, the `entries` that params.yaml needs for them by map and name, and `notes` for the user."""
+    """The `methods` to compare, the `entries` that params.yaml needs for them by map and name, and `notes` for the user. `missing` are
+    the weights that cannot be had."""
 
     methods: list[str] = field(default_factory=list)
     entries: dict[str, dict[str, dict[str, Any]]] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
+    missing: list[str] = field(default_factory=list)
 
     def add(self, place: str, name: str, entry: dict[str, Any]) -> None:
         self.entries.setdefault(place, {})[name] = entry
@@ -41,7 +43,8 @@ def candidates(known: Params, recipe: str, scale: int, ranked: Sequence[str] = (
     Raises:
         VSRError: a file of weights is not the published one.
     """
-    found, missing = Candidates(), []
+    found = Candidates()
+    missing = found.missing
     offered = studies.shipped()[STUDY].tree["baselines"] if scale == SCALE else {}
     baselines: dict[str, Baseline] = {}
     for name, entry in offered.items():
@@ -62,7 +65,7 @@ def candidates(known: Params, recipe: str, scale: int, ranked: Sequence[str] = (
             found.add("baselines", name, entry)
     found.notes += [f"Left out, as their weights cannot be downloaded: {', '.join(missing)}."] if missing else []
     if not any(baseline.weights for baseline in baselines.values()):
-        return Candidates(notes=found.notes)
+        return Candidates(notes=found.notes, missing=missing)
     found.methods += baselines
     _add_fine_tuning(found, known, recipe, baselines, ranked)
     return found

@@ -157,7 +157,8 @@ def add(path: Path, name: str, found: Sequence[Diagnosis], scale: int, pretraine
     """
     known, methods = check_new(path, name, scale)
     pretrained = pretrained or Candidates()
-    methods = list(dict.fromkeys([*methods, *pretrained.methods]))
+    lacking = {key for key, baseline in known.baselines.items() if baseline.weights in pretrained.missing}
+    methods = [method for method in dict.fromkeys([*methods, *pretrained.methods]) if method not in lacking]
     made, left = steps(found, scale)
     corpora = [corpus for corpus in known.tests.corpora if not isinstance(known.corpora[corpus], params.Unpaired)]
     recipes = path.parent / params.FILES["recipes"]
@@ -175,7 +176,7 @@ def add(path: Path, name: str, found: Sequence[Diagnosis], scale: int, pretraine
     said = [f"Added the recipe {name} to {recipes}, and a suite of that name to {path}."]
     said += [f"{note[0].upper()}{note[1:]}." for note in left]
     said += pretrained.notes
-    if pretrained.methods and pretrained.methods != methods:
+    if pretrained.methods and {*pretrained.methods} != {*methods}:
         said.append(f"To compare the pretrained networks on it: {command} {' '.join(pretrained.methods)}")
     elif trained and not pretrained.methods:
         said.append(f"To compare the {len(trained)} trained methods on it: {command} {' '.join(trained)}")

@@ -317,8 +317,11 @@ def test_a_metric_without_weights_and_a_clip_that_fails_are_named(project: Proje
     assert set(found["y"]["metrics"]) == set(found["y"]["clips"][clip]["metrics"]) == {"psnr", "tof_farneback"}
     assert set(found["rgb"]["metrics"]) == {"psnr"}  # the others do not depend on the protocol
     measure("psnr", "ms_ssim")
+    project.run("dvc", "repro", "--single-item", stage)
+    assert f"ms_ssim (y) leaves out 6 of 6 frames: clip '{clip}' frame 0" in " ".join(json.loads(path.read_text())["notes"])
+    measure("ms_ssim")
     shown = project.run("dvc", "repro", "--single-item", stage, status=255)
-    assert f"clip '{clip}' frame 0 is 96x64, too small for protocol 'y' with psnr and ms_ssim" in shown
+    assert f"clip '{clip}' frame 0 is 96x64, too small for protocol 'y' with ms_ssim" in shown
     assert "Traceback" not in shown and not path.exists()
     (project.root / "params.yaml").write_bytes(params)
     project.run("dvc", "repro", "--single-item", stage)

@@ -19,6 +19,10 @@ def sha256(path: Path) -> str:
 
 @functools.cache  # metrics verify their weights for every clip, and VGG16 has half a gigabyte
 def _hashed(path: Path, size: int, modified: int) -> str:
+    return _of_content(path)
+
+
+def _of_content(path: Path) -> str:
     with path.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
@@ -35,7 +39,7 @@ def remembered(memory: Path) -> Iterator[Callable[[Path], str]]:
         status, key = path.stat(), str(path.absolute())
         state: list[int | str] = [status.st_size, status.st_mtime_ns, status.st_ctime_ns]
         if known.get(key, [])[:-1] != state:
-            known[key] = new[key] = [*state, _hashed.__wrapped__(path, 0, 0)]
+            known[key] = new[key] = [*state, _of_content(path)]
         return str(known[key][-1])
 
     yield digest

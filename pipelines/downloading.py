@@ -34,6 +34,11 @@ class Unreachable(Exception):
     """The file cannot be downloaded; the message is a short reason."""
 
 
+def cache() -> Path:
+    """The folder that downloads are kept in."""
+    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "vsr"
+
+
 def fetch(url: str, file: Path) -> None:
     """Download to a file. What it already has counts as the beginning, and stays after an error.
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from pipelines import downloading
 from pipelines.datasets.registry import DATASETS, LINKS, Dataset
 from pipelines.errors import VSRError
 from pipelines.params import Params
@@ -18,7 +19,7 @@ VARIABLE = "VSR_DATA"
 
 def cache() -> Path:
     """The folder that data sets are downloaded to by default."""
-    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "vsr" / "datasets"
+    return downloading.cache() / "datasets"
 
 
 def folders() -> list[Path]:

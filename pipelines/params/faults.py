@@ -48,7 +48,7 @@ def sentence(fault: ErrorDetails, schema: Schema) -> str:
     """The message for a fault.
 
     Args:
-        fault: from `most_important`.
+        fault: from `of_entries` or `most_important`.
         schema: the JSON schema of the whole file, to look up valid keys.
     """
     keys, _ = _follow(schema, fault["loc"])

@@ -55,10 +55,16 @@ class Times:
         kinds: dict[str, list[str]] = {}
         for stage in self._seconds:
             kinds.setdefault(kind(stage), []).append(stage)
-        like = {stage: [stage] if stage in self._seconds else kinds.get(kind(stage)) for stage in stages}
-        return {
-            stage: statistics.median(self._scaled(other, stage) for other in others) for stage, others in like.items() if others
-        }
+        medians = {name: statistics.median(self._seconds[stage] for stage in earlier) for name, earlier in kinds.items()}
+
+        def estimate(stage: str) -> float:
+            if stage in self._seconds:
+                return self._scaled(stage, stage)
+            if stage in self._work:
+                return statistics.median(self._scaled(earlier, stage) for earlier in kinds[kind(stage)])
+            return medians[kind(stage)]
+
+        return {stage: estimate(stage) for stage in stages if kind(stage) in kinds}
 
     def _scaled(self, earlier: str, stage: str) -> float:
         """The seconds of an earlier stage, for the work of another."""

@@ -162,10 +162,9 @@ def _missing_weights(root: Path, jobs: int, stages: Iterable[str]) -> dict[str, 
     Raises:
         VSRError: something else is wrong.
     """
-    checked = sorted(stage for stage in stages if kind(stage) in readiness.KINDS)
-    if not checked:
+    command = _readiness(root, stages, readiness.MISSING)
+    if not command:
         return {}
-    command = [*checkout.python(root).split(), readiness.__name__, readiness.MISSING, *checked]
     done = subprocess.run(command, cwd=root, env=_environment(jobs), stdout=subprocess.PIPE, text=True)
     if done.returncode:
         raise VSRError("nothing was run: correct the errors above.")
@@ -174,9 +173,14 @@ def _missing_weights(root: Path, jobs: int, stages: Iterable[str]) -> dict[str, 
 
 def _are_ready(root: Path, jobs: int, stages: Iterable[str]) -> bool:
     """Check the networks and weights of stages, and print what is wrong."""
+    command = _readiness(root, stages)
+    return not command or not subprocess.run(command, cwd=root, env=_environment(jobs)).returncode
+
+
+def _readiness(root: Path, stages: Iterable[str], *options: str) -> list[str]:
+    """The command that checks stages; empty if none of them has anything to check."""
     checked = sorted(stage for stage in stages if kind(stage) in readiness.KINDS)
-    command = [*checkout.python(root).split(), readiness.__name__, *checked]
-    return not checked or not subprocess.run(command, cwd=root, env=_environment(jobs)).returncode
+    return [*checkout.python(root).split(), readiness.__name__, *options, *checked] if checked else []
 
 
 @contextmanager

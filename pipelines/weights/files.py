@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from pipelines import digests, files, params
+from pipelines import digests, downloading, files, params
 from pipelines.errors import VSRError
 from pipelines.params.base import is_path
 from pipelines.weights.download import Unreachable, download
@@ -44,7 +44,7 @@ def resolve(name: str) -> Path:
     found = local(name)
     if found is not None:
         return found
-    weights, cache = find(name), _cache()
+    weights, cache = find(name), downloading.cache()
     target = cache / name if weights.folder else cache
     for file, sha256 in weights.files.items():
         if not (target / file).exists():
@@ -104,7 +104,7 @@ def _renamed(weights: Weights) -> Path | None:
     if weights.folder or files.is_remote():
         return None
     wanted = (*weights.files.values(), *weights.ports.values())
-    with digests.remembered(_cache() / "digests.json") as sha256:
+    with digests.remembered(downloading.cache() / "digests.json") as sha256:
         return next((path for folder in folders()[:-1] for path in _candidates(folder) if sha256(path).startswith(wanted)), None)
 
 
@@ -184,11 +184,7 @@ def folders() -> list[Path]:
     for folder in named:
         if not files.is_remote() and not folder.is_dir():
             raise VSRError(f"{VARIABLE}={folder} is not a folder: set it to a folder of weights, or unset it.")
-    return [*named, _cache()]
-
-
-def _cache() -> Path:
-    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "vsr"
+    return [*named, downloading.cache()]
 
 
 def _find(folder: Path, name: str, weights: Weights) -> Path | None:

@@ -52,7 +52,7 @@ def restore(
         str | None,
         typer.Option(
             metavar="FILE|NAME",
-            help="Its parameters: a file of this project, BasicSR, mmagic or spandrel, or the name of published ones. Without it and --method, the best at hand.",
+            help="Its parameters: a file of this project, BasicSR, mmagic or spandrel, or the name of published ones. Without it and --method, a default.",
         ),
     ] = None,
     scale: Annotated[

@@ -13,6 +13,7 @@ import json
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -21,13 +22,15 @@ import torch
 from torch import Tensor
 
 from models.parts import formats, inert
+from models.parts.frozen import Source
 from models.parts.registry import Network, create, names, network_class, unknown_name, weights
 
 METADATA = "vsr"
 """The only metadata key. The order of several keys in the file would differ from run to run."""
 
-VERSION = 2
-"""Of the format of this project's files, which state it as `version` beside the name and options."""
+VERSION = 3
+"""Of the format of this project's files, which state it as `version` beside the name and options. Version 3 adds `frozen`, the sources
+of pretrained parts. Networks without any are written as version 2, which earlier releases read."""
 
 WRAPPERS = (
     *("params_ema", "params-ema", "generator_ema", "net_g_ema", "model_ema", "ema_model", "state_dict_ema", "ema"),
@@ -76,13 +79,15 @@ FALLBACK = "image"
 
 
 def save(network: Network, path: Path | str) -> None:
-    """Write a network's parameters, buffers, name and options to a safetensors file, atomically.
+    """Write a network's parameters, buffers, name, options and the sources of its frozen parts to a safetensors file, atomically.
 
     The same parameters give the same bytes.
     """
     path = Path(path)
     path.parent.mkdir(parents=True, exist_ok=True)
-    identity = json.dumps({"network": network.name, "options": network.options, "version": VERSION}, sort_keys=True)
+    sources = {name: asdict(part.source) for name, part in network.frozen.items() if part.source}
+    version = {"version": VERSION, "frozen": sources} if sources else {"version": 2}
+    identity = json.dumps({"network": network.name, "options": network.options, **version}, sort_keys=True)
     state = {key: value.detach().cpu().contiguous() for key, value in network.state_dict().items()}
     partial = path.with_name(f".{path.name}.partial")
     # `save_file` would create a file that only its owner can read.
@@ -125,6 +130,8 @@ def load(path: Path | str, expect: str | None = None) -> Network:
     if difference:
         raise ValueError(f"{path} looks like a checkpoint of {name}, but it {difference}: {VARIANT}.")
     network.load_state_dict(state)
+    for part, source in json.loads(metadata.get(METADATA, "{}")).get("frozen", {}).items():
+        network.frozen[part].source = Source(**source)
     return network.eval()
 
 

@@ -17,6 +17,11 @@ def sha256(path: Path) -> str:
     return _hashed(path, status.st_size, status.st_mtime_ns)
 
 
+def of_text(text: str) -> str:
+    """The SHA-256 of a text in UTF-8, as hex digits."""
+    return hashlib.sha256(text.encode()).hexdigest()
+
+
 @functools.cache  # metrics verify their weights for every clip, and VGG16 has half a gigabyte
 def _hashed(path: Path, size: int, modified: int) -> str:
     return _of_content(path)

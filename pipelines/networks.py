@@ -11,8 +11,12 @@ from torch import nn
 
 import models
 from models import Network
+from models.parts import frozen
 from pipelines import files
 from pipelines.errors import VSRError
+from pipelines.weights import pretrained
+
+frozen.locate_with(pretrained.locate)
 
 
 def create(name: str, **options: Any) -> Network:
@@ -68,6 +72,8 @@ def load_as(path: Path, name: str, options: Mapping[str, Any]) -> Network:
         )
     if differing:
         wanted.load_state_dict(network.state_dict())
+        for part, handle in network.frozen.items():
+            wanted.frozen[part].source = handle.source
         return wanted.eval()
     return network
 

@@ -12,7 +12,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-INSTALL = "latent diffusion needs diffusers, which is not installed: `pip install 'vsr[diffusion]'`."
+from models.parts.frozen import INSTALL as INSTALL
 
 
 def check_widths(network: str, option: str, value: Sequence[int]) -> tuple[int, ...]:

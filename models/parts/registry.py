@@ -14,10 +14,12 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
+from types import MappingProxyType
 from typing import Any, TypeVar
 
 from torch import Tensor, nn
 
+from models.parts.frozen import Frozen
 from models.parts.weights import Published
 
 
@@ -44,6 +46,7 @@ class Network(nn.Module):
         restores: False for networks that are only parts of others and do not map clips to clips.
         discriminator: class of the discriminator for adversarial training. The network's own file imports it, so that DVC
             tracks its code.
+        frozen: the parts of a pretrained pipeline that it uses, by name. They are not among its parameters.
     """
 
     name: str
@@ -62,6 +65,7 @@ class Network(nn.Module):
     adjustable: tuple[str, ...] = ()
     restores: bool = True
     discriminator: type[Network] | None = None
+    frozen: Mapping[str, Frozen] = MappingProxyType({})
 
     def output_frames(self, frames: int) -> int:
         """Number of output frames for a clip of `frames` frames."""
@@ -96,6 +100,15 @@ class Network(nn.Module):
             name: further frames, or a loss as a scalar.
         """
         return {"restored": self(clip, **keywords)}
+
+    def attach(self, parts: Mapping[str, Frozen]) -> None:
+        """Use these parts of a pretrained pipeline, which a start supplies, for those of the same names in `frozen`.
+
+        Raises:
+            ValueError: a part does not fit the network.
+        """
+        for name in parts.keys() & self.frozen.keys():
+            self.frozen[name].source = parts[name].source
 
     def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
         """Map the parameters of a checkpoint to this network's names. A network whose options do not define its layers creates

@@ -34,6 +34,11 @@ Choices = Annotated[list[str], Field(min_length=1), AfterValidator(_check_unique
 """A non-empty list of names that this project defines, such as metrics."""
 
 
+_WORD = r"\w[\w.-]*"
+HUB_NAME = re.compile(rf"(?P<repository>{_WORD}/{_WORD})(?P<subfolder>(?:/{_WORD})*)@(?P<revision>{_WORD})", re.ASCII)
+"""A pretrained pipeline, or a part of one, on huggingface.co."""
+
+
 def is_path(weights: str) -> bool:
     """Whether `weights` is a path and not the name of published weights: it contains a `/`, or starts with `.` or `~`.
 

@@ -14,6 +14,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.parts.framewise import FeatureNetwork, feature_options
+from models.parts.pooling import adaptive_max_pool
 from models.parts.registry import check_positive, register, unknown_name
 from models.parts.weights import Published
 
@@ -113,7 +114,7 @@ class Modulation(nn.Module):
                 levels.append(conv(part))
             else:
                 side = self.finest << (level - 1)
-                small = conv(F.adaptive_max_pool2d(part, (max(1, height // side), max(1, width // side))))
+                small = conv(adaptive_max_pool(part, (max(1, height // side), max(1, width // side))))
                 levels.append(F.interpolate(small, size=(height, width), mode="nearest"))
         return F.gelu(self.aggr(torch.cat(levels, dim=1))) * x
 

@@ -14,6 +14,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.parts.framewise import FeatureNetwork, feature_options
+from models.parts.pooling import adaptive_max_pool
 from models.parts.registry import check_positive, register
 from models.parts.weights import Published
 
@@ -93,7 +94,7 @@ class Aggregation(nn.Module):
     def forward(self, x: Tensor) -> Tensor:
         height, width = x.shape[-2:]
         local, context = self.linear_0(x).chunk(2, dim=1)
-        maxima = F.adaptive_max_pool2d(context, (max(1, height // AREA), max(1, width // AREA)))
+        maxima = adaptive_max_pool(context, (max(1, height // AREA), max(1, width // AREA)))
         variance = torch.var(context, dim=(-2, -1), keepdim=True, correction=int(height * width > 1))
         weights = F.gelu(self.linear_1(self.dw_conv(maxima) * self.alpha + variance * self.belt))
         return self.linear_2(context * F.interpolate(weights, size=(height, width), mode="nearest") + self.lde(local))

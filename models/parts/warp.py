@@ -31,4 +31,6 @@ def flow_warp(x: Tensor, flow: Tensor, padding: str = "zeros") -> Tensor:
     moved_x = 2 * (columns + flow[:, 0].to(exact)) / max(width - 1, 1) - 1
     moved_y = 2 * (rows + flow[:, 1].to(exact)) / max(height - 1, 1) - 1
     grid = torch.stack([moved_x, moved_y], dim=-1)
+    if padding == "border" and x.is_mps:  # Apple's GPU lacks this mode (pytorch/pytorch#125098)
+        grid, padding = grid.clamp(-1, 1), "zeros"
     return F.grid_sample(x.to(exact), grid, mode="bilinear", padding_mode=padding, align_corners=True).to(x.dtype)

@@ -207,7 +207,7 @@ def adapting(network: Any, weights: Path | None, steps: int | None, device: str)
         network: see `chosen`.
         weights: its parameters; a training record beside them contains the settings for the adaptation.
         steps: replaces the number in the record; 0 for no adaptation.
-        device: for the adaptation.
+        device: for the adaptation. In place of Apple's GPU, which lacks the gradients of sampling, the CPU adapts.
     """
     from pipelines import params
     from pipelines.training import saved_network
@@ -220,6 +220,9 @@ def adapting(network: Any, weights: Path | None, steps: int | None, device: str)
         return lambda clip, most: network
     if found.kernel == "oracle":  # the degradation of footage is unknown
         found = found.model_copy(update={"kernel": "estimated"})
+    if device == "mps":
+        typer.echo("Apple's GPU lacks some gradients: adapting on the CPU, then restoring on the GPU.", err=True)
+        device = "cpu"
 
     def adapted_to(clip: Any, most: int) -> Any:
         from itertools import islice

@@ -98,7 +98,7 @@ def restore(
         ),
     ] = None,
     tile_overlap: Annotated[int, typer.Option(min=0, help="Pixels that a tile drops at each side that has a neighbour.")] = 16,
-    device: Annotated[str | None, typer.Option(help="cpu or cuda; by default the GPU, if there is one.")] = None,
+    device: Annotated[str | None, typer.Option(help="cpu, cuda or mps (Apple); by default the GPU, if there is one.")] = None,
     compile_network: Annotated[
         bool,
         typer.Option("--compile", help="Compile the network first, for a GPU; takes a minute or more, and needs a C++ compiler."),
@@ -107,7 +107,7 @@ def restore(
         bool,
         typer.Option("--channels-last", help="Keep a pixel's channels together in a GPU's memory; on a CPU they always are."),
     ] = False,
-    precision: Annotated[str | None, typer.Option(help="float32 (default), or bfloat16, which is less exact.")] = None,
+    precision: Annotated[str | None, typer.Option(help="float32 (default), or the less exact tf32 or bfloat16.")] = None,
     fast: Annotated[
         bool, typer.Option("--fast", help="Use bfloat16 where the GPU or processor has fast instructions for it.")
     ] = False,
@@ -173,10 +173,11 @@ def restore(
     with importing_torch():
         from pipelines.clips import editing, footage
         from pipelines.evaluation import protocols
+        from pipelines.restoring import devices
         from pipelines.restoring.restore import uses_other_frames
         from pipelines.restoring.sizes import Wanted
 
-    device = _device(device)
+    device = devices.choose(device)
     speed = replace(_speed(compile_network, precision, fast, device), channels_last=channels_last)
     if device == "cpu":
         limit_memory()
@@ -308,7 +309,8 @@ class _Restorer:
         _, made = footage.write_like(destination, clip, frames, None, writing, self.size(clip), known, progress.note, scale)
         if scale > 1:
             typer.echo(_rate_note(clip, self.network), err=True)
-        return {**made, "cuts": cuts, "tile": self.tiles.get(clip.size, self.how["tile"])}
+        computed = {"device": self.how["device"], "precision": self.how["speed"].precision}
+        return {**made, "cuts": cuts, "tile": self.tiles.get(clip.size, self.how["tile"]), **computed}
 
     def _frames(self, clip: Any, cuts: list[int], first: int, note: Callable[[str], None]) -> Iterator[Any]:
         """The restored frames of a clip from index `first` on. Where they do not fit into memory, they are restored in smaller and smaller tiles,
@@ -349,7 +351,7 @@ class _Restorer:
         if height * width < 100 * TRIAL**2:  # the trial takes at most 1 % of a pass
             return None
         device = self.how["device"]
-        free = free_memory() if device == "cpu" else torch.cuda.mem_get_info()[0]
+        free = torch.cuda.mem_get_info()[0] if device == "cuda" else free_memory()  # Apple's GPU has no memory of its own
         scale = self.sizes(clip).made[0] / height
         pixels = 1.5 * free / max(1, memory_per_pixel(network, min(window, clip.count), scale, device))
         if height * width <= pixels:
@@ -408,20 +410,9 @@ def _edited(clip: Any, span: tuple[Any, Any], fields: str | None, fps: Fraction 
     return clip
 
 
-def _device(name: str | None) -> str:
-    """--device, or the GPU if there is one."""
-    import torch
-
-    if name not in (None, "cpu", "cuda"):
-        raise unknown("device", name, ("cpu", "cuda"))
-    if name == "cuda" and not torch.cuda.is_available():
-        raise VSRError("this machine has no CUDA device: leave --device out.")
-    return name or ("cuda" if torch.cuda.is_available() else "cpu")
-
-
 def _speed(compile_network: bool, precision: str | None, fast: bool, device: str) -> Any:
     """--compile, --precision and --fast as a `Speed`. Says what --fast chose, and warns of a precision that is slow here."""
-    from pipelines.restoring.speed import Speed, fastest_precision, is_emulated
+    from pipelines.restoring.speed import Speed, check_precision, fastest_precision, is_emulated
 
     if fast:
         if precision is not None:
@@ -429,6 +420,7 @@ def _speed(compile_network: bool, precision: str | None, fast: bool, device: str
         precision, reason = fastest_precision(device)
         typer.echo(f"--fast: restoring in {precision}, as {reason}.", err=True)
     speed = Speed(compile_network, "float32" if precision is None else precision)  # type: ignore[arg-type]  # it checks the precision
+    check_precision(speed.precision, device)
     if is_emulated(speed, device):
         typer.echo("This device has no instructions for bfloat16: restore faster without --precision.", err=True)
     return speed

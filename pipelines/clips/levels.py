@@ -22,8 +22,9 @@ def quantise(levels: Tensor) -> np.ndarray:
 def to_frame(image: Tensor, deep: bool = False) -> np.ndarray:
     """(C, H, W) in [0, 1], unclipped, as a frame (H, W, C): uint8, or uint16 of full scale if `deep`."""
     if deep:
-        levels = (image.double() * 65535).add_(0.5).floor_().clamp_(0, 65535).to(torch.int32)
-        return levels.permute(1, 2, 0).contiguous().cpu().numpy().astype(np.uint16)
+        exact = image.cpu().double()  # Apple's GPU has no float64
+        levels = (exact * 65535).add_(0.5).floor_().clamp_(0, 65535).to(torch.int32)
+        return levels.permute(1, 2, 0).contiguous().numpy().astype(np.uint16)
     return quantise(image * 255)
 
 

@@ -8,7 +8,7 @@ from pydantic import Field, PositiveFloat, model_validator
 
 from pipelines.params.base import Name, Strict
 
-Precision = Literal["float32", "bfloat16", "float16"]
+Precision = Literal["float32", "tf32", "bfloat16", "float16"]
 
 
 class Optimiser(Strict):

@@ -16,7 +16,8 @@ class Schedule(Learning):
     """The schedule of a training.
 
     `crop` is the side length of an LR patch in pixels, `clip_length` its number of frames, and `batch` the number of patches per step over
-    all workers. `precision` applies to the forward pass. The papers use `float32`; the others use autocast, `float16` with loss scaling.
+    all workers. The papers use the `precision` `float32`. `tf32` rounds the inputs of convolutions and matrix products on a GPU that has it;
+    the others use autocast in the forward pass, `float16` with loss scaling.
     """
 
     iterations: PositiveInt

@@ -16,10 +16,11 @@ from models.native import filtering, routine, sampling, winograd
 from models.native.convolution import use_native
 from models.parts.online import OnlineNetwork, State, Step
 from pipelines import networks
-from pipelines.errors import unknown
+from pipelines.errors import VSRError, unknown
 from pipelines.restoring.compiling import RECOMPILE_LIMIT, compile_parts, compiler_errors
+from pipelines.restoring.devices import apple_errors
 
-Precision = Literal["float32", "bfloat16"]
+Precision = Literal["float32", "tf32", "bfloat16"]
 
 
 @dataclass(frozen=True)
@@ -29,8 +30,9 @@ class Speed:
     Args:
         compile: compile the network for every new frame size, which takes a minute and needs a C++ compiler.
         precision: of convolutions and matrix products. "bfloat16" has 8 significant bits; flow and sampling positions stay in
-            single precision.
-        channels_last: keep the channels of a pixel together in memory also on a GPU in float32; everywhere else they always are.
+            single precision. "tf32" rounds their inputs to 11 bits and keeps all tensors in single precision; see `check_precision`.
+        channels_last: keep the channels of a pixel together in memory also on Apple's GPU, and on others in float32; everywhere else
+            they always are.
 
     Raises:
         VSRError: there is no such precision.
@@ -54,9 +56,10 @@ def accelerate(network: Network, speed: Speed) -> Network:
     Compiles its larger parts. On a GPU, the step of an online network is compiled as a whole and replayed as a CUDA graph.
     """
     on_gpu = any(parameter.is_cuda for parameter in network.parameters())
-    planar = on_gpu and speed.precision == "float32" and not speed.channels_last
+    on_apple = any(parameter.is_mps for parameter in network.parameters())
+    planar = (on_apple or on_gpu and speed.precision == "float32") and not speed.channels_last
     networks.set_layout(network, torch.contiguous_format if planar else torch.channels_last)
-    if not on_gpu and not speed.compile:
+    if not (on_gpu or on_apple or speed.compile):
         use_native(network)
         load_native()
     if speed.compile and isinstance(network, OnlineNetwork) and on_gpu:
@@ -81,12 +84,14 @@ def load_native() -> None:
 
 
 def is_emulated(speed: Speed, device: str) -> bool:
-    """Whether the device, `cpu` or `cuda`, lacks instructions for the precision, which then takes longer than float32."""
-    return speed.precision == "bfloat16" and not _has_bfloat16(device)
+    """Whether the device is known to lack instructions for the precision, which then takes longer than float32."""
+    return speed.precision == "bfloat16" and device != "mps" and not _has_bfloat16(device)
 
 
 def fastest_precision(device: str) -> tuple[Precision, str]:
-    """The precision that should be fastest on `cpu` or `cuda`, and the reason. It is not timed, so a machine always gives the same frames."""
+    """The precision that should be fastest on a device, and the reason. It is not timed, so a machine always gives the same frames."""
+    if device == "mps":
+        return "float32", "bfloat16 is not known to be faster on Apple's GPU"
     name = "this GPU" if device == "cuda" else "this processor"
     if not _has_bfloat16(device):
         return "float32", f"{name} has no instructions for bfloat16"
@@ -103,15 +108,50 @@ def _has_bfloat16(device: str) -> bool:
     return any(map(torch.cpu.get_capabilities().get, ("avx512_bf16", "amx_bf16", "bf16")))
 
 
+def check_precision(precision: str, device: torch.device | str) -> None:
+    """Check that a device has a precision. PyTorch would compute in float32 instead of TF32 without a word.
+
+    Raises:
+        VSRError: it is "tf32", and the device is no CUDA GPU of compute capability 8.0 or higher.
+    """
+    place = torch.device(device)
+    if precision != "tf32" or place.type == "cuda" and torch.cuda.get_device_capability(place) >= (8, 0):
+        return
+    name = torch.cuda.get_device_name(place) if place.type == "cuda" else place.type
+    raise VSRError(
+        f"the precision tf32 needs an NVIDIA GPU from Ampere (A100, RTX 30) on, and the device is {name}: choose float32."
+    )
+
+
+@contextmanager
+def tensor_float(precision: str, device: torch.device | str) -> Iterator[None]:
+    """Context in which the convolutions and matrix products of the whole process use TF32, if that is the precision.
+
+    Raises:
+        VSRError: as `check_precision`.
+    """
+    if precision != "tf32":
+        yield
+        return
+    check_precision(precision, device)
+    convolutions, products = torch.backends.cudnn, torch.backends.cuda.matmul
+    before = convolutions.allow_tf32, products.allow_tf32
+    convolutions.allow_tf32 = products.allow_tf32 = True
+    try:
+        yield
+    finally:
+        convolutions.allow_tf32, products.allow_tf32 = before
+
+
 @contextmanager
 def running(speed: Speed, device: torch.device | str) -> Iterator[None]:
     """Context in which to call a network that `accelerate` has prepared.
 
     Raises:
-        VSRError: this machine cannot compile the network.
+        VSRError: this machine cannot compile the network, or the device lacks the precision or an operator.
     """
-    half = speed.precision == "bfloat16"
-    with compiler_errors(), torch.autocast(torch.device(device).type, torch.bfloat16, enabled=half):
+    autocast = torch.autocast(torch.device(device).type, torch.bfloat16, enabled=speed.precision == "bfloat16")
+    with apple_errors(), compiler_errors(), tensor_float(speed.precision, device), autocast:
         yield
 
 

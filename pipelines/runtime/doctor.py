@@ -99,6 +99,8 @@ def _gpu() -> Check:
                     "GPU", False, f"{name} has compute capability {has}, but this torch needs {needs}: {_OTHER_TORCH}", needed
                 )
         return Check("GPU", True, ", ".join(name for name, _ in found), needed=False)
+    if torch.backends.mps.is_available():
+        return Check("GPU", True, "Apple's, for `vsr restore`; stages run on the CPU", needed=False)
     driver = _driver_version()
     if driver is None:
         return Check("GPU", False, "none, so everything runs on the CPU", needed=False)

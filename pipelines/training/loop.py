@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager, nullcontext
 from datetime import timedelta
 from functools import partial
 from typing import Any, Protocol
@@ -23,6 +23,7 @@ from pipelines.errors import VSRError
 from pipelines.monitoring import Images, Metrics
 from pipelines.params import Precision, Schedule
 from pipelines.restoring.compiling import compiler_errors
+from pipelines.restoring.speed import tensor_float
 from pipelines.training.crops import Batch
 from pipelines.training.learners import Learner
 from pipelines.training.microbatches import Feeder, TooLarge, divide, is_out_of_memory
@@ -118,8 +119,8 @@ def fit(
         complete.
 
     Raises:
-        VSRError: there are more ranks than samples, the state belongs to another run, a loss or gradient is not finite, or this machine
-            cannot compile a network.
+        VSRError: there are more ranks than samples, the state belongs to another run, a loss or gradient is not finite, the device lacks
+            the precision, or this machine cannot compile a network.
         TooLarge: a micro-batch does not fit into the memory of the GPU.
     """
     device, parts = torch.device(device), divide(schedule.batch, rank, world, microbatch)
@@ -134,12 +135,14 @@ def fit(
             if rank == 0:
                 on_validate(step, *task.summary(found, step))
 
-    if resume is None:
-        validate(0)
     state = resume
     updates = _Updates(task, schedule, device, world, [len(part) for part in parts])
     steps = range(start, schedule.iterations)
-    with Feeder(lambda step, part: task.batch(step, part, device), steps, parts) as feeder:
+    with ExitStack() as stack:
+        stack.enter_context(tensor_float(schedule.precision, device))
+        if resume is None:
+            validate(0)
+        feeder = stack.enter_context(Feeder(lambda step, part: task.batch(step, part, device), steps, parts))
         for step in steps:
             _seed(int(np.random.SeedSequence([schedule.seed % 2**64, step, rank]).generate_state(1)[0]), device)
             began = time.monotonic()

@@ -1,22 +1,66 @@
-"""The links of the documentation, and the files and commands that it names."""
+"""The documentation: its links, the files that it names, its commands and YAML examples, and its tense. Nothing is run."""
 
 from __future__ import annotations
 
 import re
+import shlex
 import subprocess
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from functools import cache
+from itertools import dropwhile, groupby, takewhile
 from pathlib import Path
+from typing import Any
+from unittest import mock
 
 import pytest
 import typer
+import yaml
+from dvc.cli.parser import get_main_parser
 
+import models
+from benchmarks.__main__ import NAMES as BENCHMARKS
 from pipelines import cli, params
+from pipelines.datasets.registry import DATASETS
+from pipelines.evaluation.protocols import PROTOCOLS
+from pipelines.metrics import METRICS
+from pipelines.params import references
+from pipelines.weights.registry import REGISTRY, network_weights
+from pipelines.workspace import studies
 
 ROOT = params.ROOT
 LISTED = subprocess.run(["git", "ls-files"], cwd=ROOT, capture_output=True, text=True, check=True).stdout.splitlines()
 PAGES = [name for name in LISTED if name.endswith(".md")]
 EXAMPLES = {"models/nearest.py", "pipelines/degradations/vignette.py"}
 """Files that CONTRIBUTING.md says how to write."""
+MANUAL = [page for page in PAGES if not page.startswith("tests/")]
+"""The pages about today's release."""
+NAMED = {
+    "--study": "study",
+    "--suite": "suite",
+    "--method": "network",
+    "--weights": "weights",
+    "--metrics": "metric",
+    "--protocol": "protocol",
+    "degrade --recipe": "recipe",
+    "add": "study",
+    "card": "network",
+    "compare": "target",
+    "export-network": "network or weights",
+    "fetch": "data set",
+    "repro": "target",
+    "submit": "target",
+    "weights": "weights",
+}
+"""The kind of name that an option of `vsr` takes, or the arguments of a command."""
+DIARY = re.compile(
+    r"(?<!\bis )(?<!\bare )(?<!\bbe )\bused to\b|\b(so far|until now|previously|formerly|originally|what failed|turned out)\b"
+    r"|\b(was|were|been) (fixed|mended)\b|\b(measured|from) before\b|\bbefore (it used|and after)\b|\b(earlier|later) run\b"
+    r"|[*|] ?before[.:]|\| now \||\bnow (has|have|is|are)\b|\bissue #?\d",
+    re.IGNORECASE,
+)
+"""Phrases that tell the project's history, which belongs into commits."""
 
 
 def _text(page: str) -> str:
@@ -53,37 +97,248 @@ def test_files_that_are_named_exist(page: str) -> None:
         assert (ROOT / name).exists(), name
 
 
-@pytest.fixture
-def options(monkeypatch: pytest.MonkeyPatch) -> dict[str, set[str]]:
-    """The options of every command of `vsr`."""
-    apps: list[typer.Typer] = []
-    monkeypatch.setattr(typer.Typer, "__call__", lambda app, **_: apps.append(app))
-    cli.main()
-    commands = vars(typer.main.get_command(apps[0]))["commands"]
+def _blocks(page: str, *languages: str) -> list[str]:
+    """The blocks of code of a page that are in one of these languages."""
+    found = re.findall(r"^ *```(\w*)\n(.*?)^ *```", _text(page), re.DOTALL | re.MULTILINE)
+    return [code for language, code in found if language in languages]
+
+
+@dataclass(frozen=True)
+class Call:
+    """A command that a page shows. One in a block is `complete`; one in a sentence may lack arguments."""
+
+    program: str
+    words: list[str]
+    complete: bool
+
+
+def _calls(code: str, complete: bool) -> Iterator[Call]:
+    """The calls of `PROGRAMS` in shell code, without variables before them and redirections after them."""
+    for line in code.replace("\\\n", " ").splitlines():
+        if not re.search(rf"\b({'|'.join(PROGRAMS)}) ", line):
+            continue
+        lexer = shlex.shlex(line, posix=True, punctuation_chars="|&;")
+        lexer.whitespace_split = True
+        for _, group in groupby(lexer, lambda word: word in ("|", "||", "&", "&&", ";")):
+            words = list(takewhile(lambda word: word != ">", dropwhile(lambda word: re.match(r"\w+=", word), group)))
+            if words and words[0] in PROGRAMS:
+                yield Call(words[0], words[1:], complete)
+
+
+def _calls_of(page: str) -> Iterator[Call]:
+    for block in _blocks(page, "sh", "bash"):
+        yield from _calls(block, complete=True)
+    for span in re.findall(r"`([^`]+)`", _prose(page)):
+        yield from _calls(" ".join(span.split()), complete=False)
+
+
+def _is_placeholder(word: str) -> bool:
+    return bool(re.search(r"[A-Z]{2}|^[A-Z]$|…|<\w+>", word))
+
+
+@cache
+def _vsr() -> Any:
+    """The command `vsr`, built but not run."""
+    with mock.patch.object(typer.Typer, "__call__", autospec=True) as run:
+        cli.main()
+    return typer.main.get_command(run.call_args.args[0])
+
+
+@cache
+def _names() -> dict[str, set[str]]:
+    """The names that commands and examples may use, by kind, with those that the pages tell the reader to make."""
+    shipped = studies.shipped().values()
+    examples = [yaml.safe_load(block) for page in MANUAL for block in _blocks(page, "yaml")]
+    trees = [*(study.tree for study in shipped), *examples]
+    tested = {name for tree in trees for key in ("experiments", "baselines", "externals") for name in tree.get(key) or ()}
+    networks = {*models.names(), "nearest"}
+    weights = {*REGISTRY, *network_weights()}
     return {
-        name: {"--help", *(option for each in command.params for option in (*each.opts, *each.secondary_opts))}
-        for name, command in commands.items()
+        "study": {study.name for study in shipped},
+        "suite": {name for tree in trees for name in tree.get("suites") or ()} | {"mine"},
+        "target": tested | {"mine_tuned", *yaml.safe_load(_text("dvc.yaml"))["stages"]},
+        "network": networks,
+        "weights": weights,
+        "network or weights": networks | weights,
+        "recipe": set(params.load().recipes),
+        "data set": set(DATASETS),
+        "metric": {*METRICS, "mae"},
+        "protocol": set(PROTOCOLS),
     }
 
 
-def _calls(page: str) -> Iterator[list[str]]:
-    """The words of every call of `vsr` that a page shows, in code or between backticks."""
-    text = _text(page)
-    blocks = re.findall(r"```(?:sh|bash)\n(.*?)```", text, re.DOTALL)
-    for code in (*re.findall(r"`(vsr [^`]+)`", _prose(page)), *blocks):
-        for call in re.findall(r"(?:^|[|;&] *)vsr ([a-z][^#|;&\n]+)", code.replace("\\\n", " "), re.MULTILINE):
-            yield call.split()
+def _check_names(kind: str, values: Iterable[str]) -> None:
+    """Check the values that are neither placeholders nor files. Of a stage, the part before `@` counts."""
+    for name in (value.partition("@")[0] for value in values):
+        if not _is_placeholder(name) and not re.search(r"/|\.[a-z]+$", name):
+            assert name in _names()[kind], f"there is no {kind} {name}"
 
 
-def test_commands_and_options_that_are_named_exist(options: dict[str, set[str]]) -> None:
-    seen = 0
-    for page in PAGES:
-        for name, *words in _calls(page):
-            assert name in options, f"{page}: vsr {name}"
-            for option in (word.partition("=")[0] for word in words if re.match(r"--?[a-z]", word)):
-                assert option in options[name], f"{page}: vsr {name} {option}"
-                seen += 1
-    assert seen > 50
+def _check_vsr(call: Call) -> None:
+    name, *words = call.words
+    if _is_placeholder(name):
+        return
+    if name.startswith("-"):
+        command, words = _vsr(), call.words
+    else:
+        assert name in _vsr().commands, f"there is no command {name}"
+        command = _vsr().commands[name]
+    context = command.context_class(command)
+    valued = {option for each in command.params if not getattr(each, "is_flag", True) for option in each.opts}
+    if not call.complete and words and words[-1] in valued:
+        words = [*words, "VALUE"]
+    given, surplus, _ = command.make_parser(context).parse_args(list(words))
+    assert not surplus, f"too many arguments: {surplus}"
+    for each in command.params:
+        value = given.get(each.name)
+        values = [value] if isinstance(value, str) else list(value) if isinstance(value, list | tuple) else []
+        assert values or not (each.required and call.complete), f"{each.name} is missing"
+        if values and each.callback is None and not any(map(_is_placeholder, values)):
+            each.process_value(context, value)
+        key = each.opts[0] if each.param_type_name == "option" else ""
+        if kind := NAMED.get(f"{name} {key}".strip()) or NAMED.get(key):
+            _check_names(kind, (part for word in values for part in word.split(",")))
+
+
+def _check_make(call: Call) -> None:
+    targets = re.findall(r"^([\w-]+):(?!=)", _text("Makefile"), re.MULTILINE)
+    for word in call.words:
+        assert word in targets or "=" in word, f"there is no target {word}"
+
+
+def _check_dvc(call: Call) -> None:
+    if len(call.words) == 1 and not call.complete:
+        assert re.search(rf"^ +{call.words[0]} ", _dvc_parser().format_help(), re.MULTILINE), "there is no such command"
+        return
+    parsed = _dvc_parser().parse_args(call.words)
+    if call.words[0] == "repro":
+        _check_names("target", parsed.targets)
+
+
+def _check_python(call: Call) -> None:
+    """Check a module's options against its calls of `add_argument`, since most build their parser only when they are run."""
+    if call.words[0] != "-m":
+        return
+    module, *words = call.words[1:]
+    path = ROOT / module.replace(".", "/")
+    if module in ("venv", "pip"):
+        return
+    file = path / "__main__.py" if path.is_dir() else path.with_suffix(".py")
+    assert file.is_file(), f"there is no module {module}"
+    source = file.read_text(encoding="utf-8")
+    assert "__main__" in source, f"{module} cannot be run"
+    options = re.findall(r'add_argument\(\s*"(--[\w-]+)"', source)
+    for word in words:
+        if word.startswith("--"):
+            assert word.partition("=")[0] in options, f"{module} has no option {word}"
+        elif module == "benchmarks" and not _is_placeholder(word):
+            assert word in BENCHMARKS, f"there is no benchmark {word}"
+
+
+_dvc_parser = cache(get_main_parser)
+PROGRAMS = {"vsr": _check_vsr, "make": _check_make, "dvc": _check_dvc, "python": _check_python}
+
+
+@pytest.mark.parametrize("page", MANUAL)
+def test_commands_are_valid(page: str) -> None:
+    for call in _calls_of(page):
+        try:
+            if call.words:
+                PROGRAMS[call.program](call)
+        except Exception as error:
+            pytest.fail(f"{call.program} {' '.join(call.words)}: {error}")
+
+
+def test_commands_of_every_program_are_found() -> None:
+    found = Counter(call.program for page in MANUAL for call in _calls_of(page))
+    assert found["vsr"] > 100 and all(found[program] > 10 for program in PROGRAMS)
+
+
+@pytest.mark.parametrize(
+    ("line", "error"),
+    [
+        ("vsr restor a b", "no command"),
+        ("vsr restore a b --wieghts FILE", "No such option"),
+        ("vsr restore a", "is missing"),
+        ("vsr restore a b c", "too many"),
+        ("vsr restore a b --window many", "integer"),
+        ("cat a | X=1 vsr restore - - --method bicubik > b  # remark", "no network bicubik"),
+        ("vsr export-network safmn_x4 safmn.onnx", "no network or weights"),
+        ("vsr score a b --metrics psnr,snr", "no metric snr"),
+        ("vsr init a --study none", "no study"),
+        ("vsr repro -j 2 basicvsr_none", "no target"),
+        ("make demos", "no target"),
+        ("dvc repro --forced", "parser error"),
+        ("dvc repro trian@NAME", "no target"),
+        ("python -m benchmarks.none", "no module"),
+        ("python -m benchmarks.memory --tiles 96", "no option"),
+        ("python -m benchmarks none", "no benchmark"),
+    ],
+)
+def test_a_wrong_command_is_noticed(line: str, error: str) -> None:
+    (call,) = _calls(line, complete=True)
+    with pytest.raises(Exception, match=error):
+        PROGRAMS[call.program](call)
+
+
+def _merged(tree: dict[str, Any], fragment: dict[str, Any]) -> dict[str, Any]:
+    """The content of params.yaml and its recipes with the entries of a fragment."""
+    merged = dict(tree)
+    for key, value in fragment.items():
+        if isinstance(value, list):
+            merged[key] = list(dict.fromkeys([*tree.get(key, ()), *value]))
+        else:
+            merged[key] = _merged(tree[key], value) if key == "tests" else {**tree.get(key, {}), **value}
+    return merged
+
+
+def _placed(example: dict[str, Any]) -> dict[str, Any]:
+    """An example under the key that it belongs to. It may show bare recipes, experiments or profiles of a method."""
+    first = next(iter(example.values()))
+    if example.keys() & params.Params.model_fields.keys():
+        return example
+    if isinstance(first, list):
+        return {"recipes": {name: [step for step in steps if step["op"] != "vignette"] for name, steps in example.items()}}
+    return {"experiments" if "method" in first else "methods": example}
+
+
+def _check_examples(blocks: Iterable[str]) -> None:
+    """Add YAML examples one after the other to the shipped params.yaml with the study `benchmark`, and check it after each."""
+    tree = params.load().model_dump(exclude_unset=True)
+    tree = _merged(tree, {key: value for key, value in studies.shipped()["benchmark"].tree.items() if key != "version"})
+    for block in blocks:
+        tree = _merged(tree, _placed(yaml.safe_load(block)))
+        loaded = params.Params.model_validate(tree)
+        references.check(loaded)
+        _check_names("network", loaded.methods)
+        _check_names("weights", (each.weights for each in (*loaded.baselines.values(), *loaded.starts.values()) if each.weights))
+        for test in loaded.tests.corpora.values():
+            _check_names("metric", test.metrics)
+            _check_names("protocol", test.protocols)
+
+
+@pytest.mark.parametrize("page", [page for page in MANUAL if _blocks(page, "yaml")])
+def test_yaml_examples_fit_the_schema(page: str) -> None:
+    _check_examples(_blocks(page, "yaml"))
+
+
+@pytest.mark.parametrize(
+    ("block", "error"),
+    [
+        ("corpora: {a: {kind: videos, source: a, splitt: test}}", "splitt"),
+        ("baselines: {a: {method: basicvsr, profile: tiny, prior: none}}", "tiny"),
+        ("baselines: {a: {method: safmn, profile: published, prior: none, weights: safmn_x4}}", "no weights"),
+        ("a_x4: [{op: bicubik, scale: 4}]", "bicubik"),
+    ],
+)
+def test_a_wrong_example_is_noticed(block: str, error: str) -> None:
+    with pytest.raises(Exception, match=error):
+        _check_examples([block])
+
+
+@pytest.mark.parametrize("page", MANUAL)
+def test_pages_describe_the_present(page: str) -> None:
+    assert [found.group() for found in DIARY.finditer(" ".join(_prose(page).split()))] == []
 
 
 def test_folders_of_the_map_exist() -> None:

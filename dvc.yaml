@@ -1,7 +1,8 @@
 # The stage graph. It iterates over the maps in params.yaml, so new entries there need no change here.
 
 vars:
-  - externals: {} # params.yaml need not have this key
+  - externals: {} # params.yaml need not have these keys
+  - latents: {}
 
 metrics: # for `dvc metrics show` and `dvc metrics diff`, one row per method
   - report/dvc/metrics
@@ -181,6 +182,21 @@ stages:
         - data/trained/${item.first}
         - data/trained/${item.second}
         - data/code/stages/join.json
+      outs:
+        - data/trained/${key}
+
+  latents:
+    foreach: ${latents}
+    do:
+      desc: ${item.start} with its latents of ${item.corpus} under ${item.degradation}, to train a decoder from
+      cmd: python -m stages.latents --latents ${key}
+      params:
+        - latents.${key}
+      deps:
+        - data/guides/${item.start}/${item.corpus}/${item.degradation}.json
+        - data/lr/${item.corpus}/${item.degradation}
+        - data/trained/${item.start}
+        - data/code/stages/latents.json
       outs:
         - data/trained/${key}
 

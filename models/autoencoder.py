@@ -12,7 +12,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.parts.base import add_base, optional_base_upsampler
-from models.parts.latent import AfterBlock, AfterLevel, autoencoder, check_widths, decode, encode, identity
+from models.parts.latent import AfterBlock, AfterLevel, Run, autoencoder, check_widths, decode, encode, identity, plainly
 from models.parts.registry import Network, check_booleans, check_positive, register
 
 LATENT_SCALE = 0.18215
@@ -79,31 +79,33 @@ class Autoencoder(Network):
         """Encode and decode frames (N, 3, H, W), RGB in [0, 1]. The output is not clamped."""
         return self.decode(self.encode(frames)[0])
 
-    def encode(self, frames: Tensor) -> tuple[Tensor, list[Tensor]]:
+    def encode(self, frames: Tensor, run: Run = plainly) -> tuple[Tensor, list[Tensor]]:
         """Encode frames (N, 3, H, W), RGB in [0, 1], with sides that are multiples of `reduction`.
 
         Returns:
             The latents, which are the normalised means of their distributions; and the features of the encoder levels, finest
             first.
         """
-        hidden, features = self.moments(frames)
+        hidden, features = self.moments(frames, run)
         return (hidden.chunk(2, dim=1)[0] - self.mean) / self.deviation, features
 
-    def moments(self, frames: Tensor) -> tuple[Tensor, list[Tensor]]:
+    def moments(self, frames: Tensor, run: Run = plainly) -> tuple[Tensor, list[Tensor]]:
         """The means and log variances of the latents, concatenated to (N, 2 * latents, h, w); and the features of the encoder
         levels."""
-        hidden, features = encode(self.kl.encoder, 2 * frames - 1)
+        hidden, features = encode(self.kl.encoder, 2 * frames - 1, run)
         moments = self.kl.quant_conv(hidden)
         if self.upsample_base is not None:
             small = F.avg_pool2d(2 * frames - 1, self.reduction)
             moments = torch.cat([moments[:, :3] + small, moments[:, 3:]], dim=1)
         return moments, features
 
-    def decode(self, latents: Tensor, after_block: AfterBlock = identity, after_level: AfterLevel = identity) -> Tensor:
+    def decode(
+        self, latents: Tensor, after_block: AfterBlock = identity, after_level: AfterLevel = identity, run: Run = plainly
+    ) -> Tensor:
         """Decode latents (N, C, h, w) to frames, RGB, not clamped. The callbacks refine decoder features, see
         `models.parts.latent`."""
         raw = latents * self.deviation + self.mean
-        frames = decode(self.kl.decoder, self.kl.post_quant_conv(raw), after_block, after_level)
+        frames = decode(self.kl.decoder, self.kl.post_quant_conv(raw), after_block, after_level, run)
         return (add_base(frames, raw[:, :3], self.upsample_base) + 1) / 2
 
     def train_on(self, frames: Tensor) -> dict[str, Tensor]:

@@ -8,29 +8,34 @@ say where this implementation fills gaps of the paper.
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from functools import partial
 
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.autoencoder import Autoencoder
-from models.parts import chunks, noise
+from models.parts import chunks, latent, noise, stable_diffusion
 from models.parts.blocks import pad_to_multiple
 from models.parts.colour import adain
 from models.parts.control import ControlEncoder
-from models.parts.latent import check_widths, denoiser, predict_noise
+from models.parts.frozen import Frozen
+from models.parts.latent import Run, check_widths, denoiser, predict_noise
 from models.parts.motion import MotionError, resize_flow
+from models.parts.pretrained_vae import PretrainedAutoencoder
 from models.parts.priors import FLOW_CHANNELS, check_prior, pad_flow
 from models.parts.prompts import CompressionPrompts
 from models.parts.refining import FeatureWarping, SpatioTemporalAttention
 from models.parts.registry import Network, check_booleans, check_positive, register, unknown_name
 from models.parts.resize import imresize_to
 from models.parts.swin import DistortionControl
+from models.parts.tiling import InTiles
 from models.parts.zero_init import zero_init
 
 STAGES = ("denoiser", "decoder")
-PREDICTIONS = ("noise", "residual")
+PREDICTIONS = ("noise", "velocity", "residual")
+PRETRAINED = ("unet", "vae")
 MODULES = ("dcm", "capm", "stam", "cfw")
 
 
@@ -48,8 +53,8 @@ class SDATC(Network):
     Args:
         stage: the training stage: "denoiser" for the distortion control module and the denoiser, "decoder" to add the modules
             of the decoder.
-        predicts: the output of the denoiser: "noise" as published, or "residual", the difference between the clean latents and
-            the condition, which is initially 0.
+        predicts: the output of the denoiser: "noise" as published, "velocity" as in Stable Diffusion's models for 768 pixels, or
+            "residual", the difference between the clean latents and the condition, which is initially 0.
         modules: those of the paper's modules that are used, for its ablations: "dcm" (distortion control; without it, bicubically
             upsampled frames are the condition), "capm" (prompts), "stam" (attention over time) and "cfw" (encoder features).
         dcm_channels, dcm_blocks, dcm_layers, dcm_heads, window: of the distortion control module, see `DistortionControl`.
@@ -71,6 +76,9 @@ class SDATC(Network):
         fidelity: strength of the encoder features in the decoder; always 1 in training.
         chunk, overlap: frames per chunk, and frames dropped from each side where two chunks meet.
         seed: of the noise.
+        pretrained: those of "unet" and "vae" that are frozen parts of a pretrained pipeline, which the start of a training supplies. The
+            others are submodules with random initial weights.
+        tile: a pretrained autoencoder restores larger frames in tiles of at most this side, in output pixels.
 
     Raises:
         ValueError: an option has an invalid value, or diffusers is not installed.
@@ -80,6 +88,7 @@ class SDATC(Network):
     scale = 4
     priors = ("flow",)
     needs_truth = True
+    adjustable = ("steps", "guidance", "fidelity", "chunk", "overlap", "seed", "tile")
 
     def __init__(
         self,
@@ -113,6 +122,8 @@ class SDATC(Network):
         chunk: int = 5,
         overlap: int = 1,
         seed: int = 1,
+        pretrained: Sequence[str] = (),
+        tile: int = 512,
     ) -> None:
         super().__init__()
         if stage not in STAGES:
@@ -122,12 +133,17 @@ class SDATC(Network):
         for module in modules:
             if module not in MODULES:
                 raise ValueError(unknown_name(f"value in modules of {self.name}", str(module), MODULES))
+        for part in [pretrained] if isinstance(pretrained, str) else pretrained:
+            if part not in PRETRAINED:
+                raise ValueError(unknown_name(f"value in pretrained of {self.name}", str(part), PRETRAINED))
+        if "unet" in pretrained and predicts == "residual":
+            raise ValueError(f"a pretrained unet predicts no residual: set the option 'predicts' of {self.name} to noise.")
         check_positive(self.name, dcm_channels=dcm_channels, dcm_blocks=dcm_blocks, dcm_layers=dcm_layers, dcm_heads=dcm_heads)
         check_positive(
             self.name, window=window, dcm_hidden=dcm_hidden, control_channels=control_channels, layers=layers, head=head
         )
         check_positive(self.name, context=context, tokens=tokens, vae_layers=vae_layers, latents=latents, groups=groups)
-        check_positive(self.name, prompts=prompts, steps=steps, chunk=chunk, overlap=overlap, seed=seed)
+        check_positive(self.name, prompts=prompts, steps=steps, chunk=chunk, overlap=overlap, seed=seed, tile=tile)
         check_booleans(self.name, vae_attention=vae_attention)
         levels = check_widths(self.name, "channels", channels)
         vae_levels = check_widths(self.name, "vae_channels", vae_channels)
@@ -141,22 +157,33 @@ class SDATC(Network):
             )
         chunks.check(self.name, chunk, overlap)
         self.stage, self.predicts, self.steps, self.guidance, self.fidelity = stage, predicts, steps, guidance, fidelity
-        self.chunk, self.overlap, self.seed, self.latents = chunk, overlap, seed, latents
+        self.chunk, self.overlap, self.seed, self.latents, self.tile = chunk, overlap, seed, latents, tile
         self.schedule = noise.scaled_linear()
         self.dcm = (
             DistortionControl(self.name, dcm_channels, dcm_blocks, dcm_layers, dcm_heads, window, dcm_hidden, base)
             if "dcm" in modules
             else Bicubic()
         )
-        self.vae = Autoencoder(vae_levels, vae_layers, latents, groups, vae_attention, base)
-        self.unet = denoiser(levels, attention, layers, latents, context, head, groups)
+        blanks = {
+            "unet": partial(denoiser, levels, attention, layers, latents, context, head, groups),
+            "vae": partial(latent.autoencoder, vae_levels, vae_layers, latents, groups, vae_attention),
+        }
+        self.frozen = {part: Frozen(part, blank=blanks[part]) for part in PRETRAINED if part in pretrained}
+        self.reduction = 2 ** (len(vae_levels) - 1)
+        self.vae = (
+            PretrainedAutoencoder(self.frozen["vae"])
+            if "vae" in pretrained
+            else Autoencoder(vae_levels, vae_layers, latents, groups, vae_attention, base)
+        )
+        if "unet" not in pretrained:
+            self.unet = blanks["unet"]()
         if predicts == "residual":
             zero_init(self.unet.conv_out)
         self.control = ControlEncoder(latents, control_channels, multiples, 2, levels, groups)
         self.unet_prompts = self._prompts(levels, prompts, "capm" in modules)
         self.register_buffer("prompt", torch.zeros(1, tokens, context))
         # LR frames are padded so that attention windows, latents and all levels of the denoiser have whole sizes.
-        coarsest = self.vae.reduction * 2 ** (len(levels) - 1)
+        coarsest = self.reduction * 2 ** (len(levels) - 1)
         self.multiple = math.lcm(window, coarsest // math.gcd(coarsest, self.scale))
         if stage == "decoder":
             self.vae_prompts = self._prompts(vae_levels, prompts, "capm" in modules)
@@ -176,6 +203,22 @@ class SDATC(Network):
     def period(self) -> int:  # type: ignore[override]
         """See `Network`."""
         return self.chunk - 2 * self.overlap
+
+    def attach(self, parts: Mapping[str, Frozen]) -> None:
+        """See `Network`. With a UNet, the scheduler is checked, and the text encoder embeds the empty prompt; neither is needed again."""
+        with_unet = ("scheduler", "text_encoder") if "unet" in self.frozen else ()
+        for name in (name for name in (*self.frozen, *with_unet) if name in parts):
+            for option, value in stable_diffusion.options_of(parts[name]).items():
+                if self.options[option] != value:
+                    raise ValueError(
+                        f"option {option!r} of {self.name} is {self.options[option]!r}, but the pretrained {name} has {value!r}: "
+                        "set the option to that, or choose another pipeline."
+                    )
+        if with_unet and parts.keys() >= {"text_encoder", "tokenizer"}:
+            self.prompt.copy_(stable_diffusion.empty_prompt(parts["text_encoder"], parts["tokenizer"], self.prompt))
+        elif with_unet and "unet" in parts and not self.prompt.any():
+            raise ValueError(f"{self.name} needs the text_encoder and the tokenizer of its unet: start from the whole pipeline.")
+        super().attach(parts)
 
     def forward(self, clip: Tensor, *, flow: Tensor | None = None) -> Tensor:
         """Restore a clip.
@@ -201,38 +244,69 @@ class SDATC(Network):
             restored.append(adain(frames, bicubic).clamp(0, 1))
         return torch.cat(restored, dim=1)
 
-    def learn(self, clip: Tensor, *, truth: Tensor, flow: Tensor | None = None) -> dict[str, Tensor]:  # type: ignore[override]
-        """See `Network`. The stage "denoiser" returns the mean squared error of what the denoiser predicts, `noise` or
-        `residual`, and `cleaned`, the condition as frames. The stage "decoder" returns `restored`, decoded from latents sampled
-        without gradients, with a fidelity of 1 and without colour transfer.
+    def learn(
+        self, clip: Tensor, *, truth: Tensor, flow: Tensor | None = None, latents: Tensor | None = None
+    ) -> dict[str, Tensor]:  # type: ignore[override]
+        """See `Network`. The stage "denoiser" returns the mean squared error of what the denoiser predicts, under
+        that name, and `cleaned`, the condition as frames. The stage "decoder" returns `restored`, decoded from the denoiser's latents
+        with a fidelity of 1 and without colour transfer.
 
         Args:
             clip, flow: see `forward`.
             truth: (N, T, 3, 4H, 4W), the HR clip.
+            latents: those of `sample_latents` for the stage "decoder"; without them, they are sampled now.
         """
         flow = pad_flow(check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS), self.multiple)
         height, width = truth.shape[-2:]
         clip = pad_to_multiple(clip, self.multiple)
         if self.stage == "decoder":
-            return {"restored": self.restore_chunk(clip, flow, 1.0, learning=True)[..., :height, :width]}
+            return {"restored": self.restore_chunk(clip, flow, 1.0, learning=True, latents=latents)[..., :height, :width]}
+        run = latent.recomputing if self.recomputes else latent.plainly
         truth = pad_to_multiple(truth, 4 * self.multiple)
         with torch.no_grad():
             latents, _ = self.vae.encode(truth.flatten(0, 1))
-        cleaned = self.dcm(clip.flatten(0, 1))
-        condition, _ = self.vae.encode(cleaned)
+        cleaned = run(self.dcm, clip.flatten(0, 1))
+        condition, _ = self.vae.encode(cleaned, run)
         times = torch.randint(noise.LEVELS, (len(clip),), device=clip.device).repeat_interleave(clip.shape[1])
         added = torch.randn_like(latents)
         alpha, sigma = self.schedule.at(times, latents)
         predicted = self.predict(alpha * latents + sigma * added, condition, times)
-        error = F.mse_loss(predicted, added if self.predicts == "noise" else latents - condition)
+        targets = {"noise": added, "velocity": alpha * added - sigma * latents, "residual": latents - condition}
+        error = F.mse_loss(predicted, targets[self.predicts])
         return {self.predicts: error, "cleaned": cleaned.unflatten(0, clip.shape[:2])[..., :height, :width]}
 
-    def restore_chunk(self, clip: Tensor, flow: Tensor, fidelity: float, learning: bool = False) -> Tensor:
-        """Restore one padded chunk, (N, T, 3, h, w) to (N, T, 3, 4h, 4w), without colour transfer."""
+    def restore_chunk(
+        self, clip: Tensor, flow: Tensor, fidelity: float, learning: bool = False, latents: Tensor | None = None
+    ) -> Tensor:
+        """Restore one padded chunk, (N, T, 3, h, w) to (N, T, 3, 4h, 4w), without colour transfer. Given `latents` are not sampled again."""
         with torch.set_grad_enabled(torch.is_grad_enabled() and not learning):
-            condition, features = self.vae.encode(self.dcm(clip.flatten(0, 1)))
-            latents = self.sample(condition.unflatten(0, clip.shape[:2]), flow)
-        return self.decode(latents.flatten(0, 1), features, clip.shape[1], fidelity).unflatten(0, clip.shape[:2])
+            condition, features = self._condition(clip)
+            flat = (self.sample(condition, flow) if latents is None else latents).flatten(0, 1)
+        right, below = (condition.shape[axis] - flat.shape[axis] for axis in (-1, -2))
+        padded = F.pad(flat, (0, right, 0, below), mode="replicate") if right or below else flat
+        return self.decode(padded, features, clip.shape[1], fidelity).unflatten(0, clip.shape[:2])
+
+    def sample_latents(self, clip: Tensor, *, flow: Tensor | None = None) -> Tensor:
+        """The latents that `forward` decodes for a clip of at most `chunk` frames, so that they can be stored for the stage "decoder".
+
+        Returns:
+            (N, T, C, H, W). A latent covers `reduction` output pixels along each side, from the top left of the padded frame.
+        """
+        flow = pad_flow(check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS), self.multiple)
+        return self.sample(self._condition(pad_to_multiple(clip, self.multiple))[0], flow)
+
+    def _condition(self, clip: Tensor) -> tuple[Tensor, list[Tensor]]:
+        """The latents of the cleaned frames of a padded chunk, (N, T, C, H, W), and the features of the encoder."""
+        frames, run = clip.flatten(0, 1), self._run(clip, self.scale)
+        cleaned = torch.cat([self.dcm(frame) for frame in frames.split(1)]) if isinstance(run, InTiles) else self.dcm(frames)
+        condition, features = self.vae.encode(cleaned, run)
+        return condition.unflatten(0, clip.shape[:2]), features
+
+    def _run(self, like: Tensor, factor: int) -> Run:
+        """How to call the blocks of the autoencoder for frames that are `factor` times as large as a tensor."""
+        if "vae" in self.frozen and not torch.is_grad_enabled() and factor * max(like.shape[-2:]) > self.tile:
+            return InTiles(self.tile, factor * like.shape[-1], like.device)
+        return latent.recomputing if self.recomputes else latent.plainly
 
     def sample(self, condition: Tensor, flow: Tensor) -> Tensor:
         """Sample latents (N, T, C, h, w) for a condition of the same shape, guided by flow in LR pixels (Eq. 13)."""
@@ -246,7 +320,10 @@ class SDATC(Network):
             times = torch.full((len(flat),), time, device=flat.device)
             predicted = self.predict(flat, condition.flatten(0, 1), times).unflatten(0, condition.shape[:2])
             alpha, sigma = float(self.schedule.alpha[time]), float(self.schedule.sigma[time])
-            clean = (latents - sigma * predicted) / alpha if self.predicts == "noise" else condition + predicted
+            if self.predicts == "residual":
+                clean = condition + predicted
+            else:
+                clean = (latents - sigma * predicted) / alpha if self.predicts == "noise" else alpha * latents - sigma * predicted
             mean, variance = noise.posterior(self.schedule, time, following, latents, clean)
             latents = mean
             if following is not None:
@@ -259,21 +336,24 @@ class SDATC(Network):
         """The output of the denoiser for latents (N, C, h, w) at the time steps (N,), and for a condition of the same shape."""
         control = self.control(noisy, condition, times)
         context = self.prompt.expand(len(noisy), -1, -1)
-        return predict_noise(self.unet, noisy, times, context, control, lambda x, level: self.unet_prompts[level](x))
+        unet = self.frozen["unet"].module(noisy) if "unet" in self.frozen else self.unet
+        run = latent.recomputing if self.recomputes else latent.plainly
+        return predict_noise(unet, noisy, times, context, control, lambda x, level: self.unet_prompts[level](x), run)
 
     def decode(self, latents: Tensor, features: list[Tensor], frames: int, fidelity: float) -> Tensor:
         """Decode latents (N * T, C, h, w) to frames. `features` are the encoder features of the condition, and `frames` is T."""
+        run = self._run(latents, self.reduction)
         if self.stage == "denoiser":
-            return self.vae.decode(latents)
+            return self.vae.decode(latents, run=run)
 
         def after_block(x: Tensor, level: int, block: int) -> Tensor:
-            return self.stam[level][block](x, frames) if len(self.stam[level]) else x  # type: ignore[arg-type, index]
+            return run(self.stam[level][block], x, frames) if len(self.stam[level]) else x  # type: ignore[arg-type, index]
 
         def after_level(x: Tensor, level: int) -> Tensor:
-            x = self.vae_prompts[level](x)
-            return self.cfw[str(level)](x, features[level], fidelity) if str(level) in self.cfw else x
+            x = run(self.vae_prompts[level], x)
+            return run(self.cfw[str(level)], x, features[level], fidelity) if str(level) in self.cfw else x
 
-        return self.vae.decode(latents, after_block, after_level)
+        return self.vae.decode(latents, after_block, after_level, run)
 
 
 class Bicubic(nn.Module):

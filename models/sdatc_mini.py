@@ -53,5 +53,7 @@ class SDATCMini(SDATC):
         chunk: int = 5,
         overlap: int = 1,
         seed: int = 1,
+        pretrained: Sequence[str] = (),
+        tile: int = 512,
     ) -> None:
         super().__init__(**{name: value for name, value in locals().items() if name not in ("self", "__class__")})

@@ -435,9 +435,9 @@ rdg_s:
     options: {channels: 8, base: bicubic}
     training: *small_rdg
 
-sdatc:                          # arXiv:2502.07381, which gives batch, patch, rate and 50 steps. `published` starts from `denoiser`
-  denoiser:
-    options: {stage: denoiser}
+sdatc:                          # arXiv:2502.07381, which gives batch, patch, rate and 50 steps
+  denoiser:                     # starts from Stable Diffusion 2.1
+    options: &sdatc_denoiser {stage: denoiser, pretrained: [unet, vae]}
     training: &sdatc
       initial: default
       iterations: 50000
@@ -447,27 +447,43 @@ sdatc:                          # arXiv:2502.07381, which gives batch, patch, ra
       rate: 5.0e-5
       final_rate: 5.0e-5
       optimiser: *adam
-      groups: [{prefix: unet., rate: 0, frozen: 0}, {prefix: vae., rate: 0, frozen: 0}]
       losses: [{kind: own, weight: 1, of: noise}, {kind: l1, weight: 0.1, of: cleaned}]
       precision: float32
       mirror: false
-      recompute: false
+      recompute: true
       clip_gradients: null
       validate_every: 5000
       seed: 0
       ema: null
-  published:                    # trains only the decoder
+  published:                    # starts from the latents of `denoiser`, and trains only the modules of the decoder
+    options: {pretrained: [unet, vae]}
     training: &sdatc_decoder
       <<: *sdatc
+      upright: true
       groups:
-        - {prefix: "", rate: 0, frozen: 0}
-        - {prefix: vae_prompts., rate: 1, frozen: 0}
-        - {prefix: stam., rate: 1, frozen: 0}
+        - &rest {prefix: "", rate: 0, frozen: 0}
+        - &capm {prefix: vae_prompts., rate: 1, frozen: 0}
+        - &stam {prefix: stam., rate: 1, frozen: 0}
         - {prefix: cfw., rate: 1, frozen: 0}
       losses:
         - {kind: l1, weight: 1}
         - {kind: perceptual, weight: 0.5, weights: vgg19, layers: {conv1_2: 0.1, conv2_2: 0.1, conv3_4: 1, conv4_4: 1, conv5_4: 1}}
         - {kind: frame_difference, weight: 0.5}
+  alone:                        # Tables IV to VII: latent diffusion alone, and with one module
+    options: {<<: *sdatc_denoiser, modules: []}
+    training: &sdatc_without_dcm {<<: *sdatc, losses: [{kind: own, weight: 1, of: noise}]}
+  dcm:
+    options: {<<: *sdatc_denoiser, modules: [dcm]}
+    training: *sdatc
+  capm_denoiser:
+    options: {<<: *sdatc_denoiser, modules: [capm]}
+    training: *sdatc_without_dcm
+  capm:                         # starts from the latents of `capm_denoiser`
+    options: {pretrained: [unet, vae], modules: [capm]}
+    training: {<<: *sdatc_decoder, groups: [*rest, *capm]}
+  stam:                         # starts from the latents of `alone`
+    options: {pretrained: [unet, vae], modules: [stam]}
+    training: {<<: *sdatc_decoder, groups: [*rest, *stam]}
 sdatc_mini:                     # SDATC's modules with a denoiser and an autoencoder that are trained here
   small_denoiser:
     options: {stage: denoiser}
@@ -479,6 +495,7 @@ sdatc_mini:                     # SDATC's modules with a denoiser and an autoenc
       clip_length: 1
       rate: 1.0e-3
       final_rate: 2.0e-5
+      recompute: false
       groups: [{prefix: vae., rate: 0, frozen: 0}]
       losses: [{kind: own, weight: 1, of: residual}, {kind: l1, weight: 1, of: cleaned}]
       clip_gradients: 1.0

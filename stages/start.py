@@ -1,4 +1,5 @@
-"""Start: makes a network that methods start from, a flow network trained on exact flow or published, or an autoencoder trained on HR clips."""
+"""Start: makes a network that methods start from, a flow network trained on exact flow or published, an autoencoder trained on HR clips,
+or a pretrained diffusion pipeline."""
 
 from __future__ import annotations
 
@@ -6,13 +7,16 @@ from argparse import Namespace
 from collections.abc import Callable
 from functools import partial
 
+from models.parts.frozen import Frozen
 from pipelines import networks, params, weights
 from pipelines.errors import VSRError
+from pipelines.params.methods import PIPELINE
 from pipelines.runtime.lineage import verify
 from pipelines.training import saved_network
 from pipelines.training.autoencoding import AUTOENCODER, autoencoding_task
 from pipelines.training.flow import flow_task
 from pipelines.training.loop import Task
+from pipelines.weights import pretrained
 from stages.common import begin, data, end, main
 from stages.training import train
 
@@ -27,7 +31,7 @@ def run(arguments: Namespace) -> None:
     chosen = start.model_dump(exclude={"sha256"})
     record = {"name": name, "method": start.network, "trained_on": None, "params": saved_network.flat(chosen)}
     out = data("trained", name)
-    if start.training:
+    if start.training and start.network != PIPELINE:
         network = networks.create(start.network, **start.options)
         trained = f"trained here for {start.training.iterations} steps"
         if network.name == AUTOENCODER:
@@ -36,6 +40,17 @@ def run(arguments: Namespace) -> None:
             note = f"flow network {trained} on the exact flow of {start.corpus}"
         record |= {"corpus": start.corpus, "trained_on": start.corpus, "notes": [note]}
         train(stage, loaded, task_builder(start), start.training, network, record, out)
+    elif start.network == PIPELINE:
+        network = networks.create(PIPELINE, **start.options)
+        sources = pretrained.of_start(start)
+        network.frozen = {part: Frozen(part, source) for part, source in sources.items()}
+        licence = next(iter(sources.values())).licence
+        record |= {
+            "run_key": stage.run_key,
+            "notes": [f"{', '.join(sources)} of {pretrained.describe(start)}, licence {licence}"],
+        }
+        verify(stage)
+        saved_network.write(out, network, record)
     else:
         assert start.weights
         path = weights.checkpoint(start.weights, start.sha256)

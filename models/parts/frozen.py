@@ -102,6 +102,7 @@ class Frozen:
 
     def __init__(self, part: str, source: Source | None = None, blank: Callable[[], nn.Module] | None = None) -> None:
         self.part, self.source, self._blank = part, source, blank
+        self._shapes: nn.Module | None = None
 
     def folder(self, whole: bool = True) -> Path:
         """Its folder on this machine; with `whole` false, it may have only the configuration.
@@ -131,8 +132,10 @@ class Frozen:
         """
         device = like.device
         if device.type == "meta":
-            with device:
-                return _freeze(self._blank() if self._blank else _create(self.part, self.config))
+            if self._shapes is None:
+                with device, torch.inference_mode(False):
+                    self._shapes = _freeze(self._blank() if self._blank else _create(self.part, self.config))
+            return self._shapes
         reduced = torch.amp.is_autocast_available(device.type) and torch.is_autocast_enabled(device.type)
         place = device, torch.get_autocast_dtype(device.type) if reduced else torch.float32
         key = self.part, self.source

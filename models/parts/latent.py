@@ -7,10 +7,12 @@ diffusers.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 import torch
 from torch import Tensor, nn
+from torch.utils.checkpoint import checkpoint
 
 from models.parts.frozen import INSTALL as INSTALL
 
@@ -112,23 +114,37 @@ def identity(features: Tensor, *position: int) -> Tensor:
     return features
 
 
-def encode(encoder: Any, frames: Tensor) -> tuple[Tensor, list[Tensor]]:
+Run = Callable[..., Any]
+"""Calls a block with its arguments: `plainly`, `recomputing`, or by `models.parts.tiling.InTiles`."""
+
+
+def plainly(block: Callable[..., Any], *arguments: Any) -> Any:
+    """Call a block."""
+    return block(*arguments)
+
+
+def recomputing(block: Callable[..., Any], *arguments: Any) -> Any:
+    """Call a block, and compute its activations again in the backward pass instead of keeping them."""
+    return checkpoint(block, *arguments, use_reentrant=False) if torch.is_grad_enabled() else block(*arguments)
+
+
+def encode(encoder: Any, frames: Tensor, run: Run = plainly) -> tuple[Tensor, list[Tensor]]:
     """Run the encoder of an `AutoencoderKL` on frames (N, 3, H, W) in [-1, 1].
 
     Returns:
         The output of the encoder; and the features of its levels, finest first, before downsampling.
     """
-    x, features = encoder.conv_in(frames), []
+    x, features = run(encoder.conv_in, frames), []
     for block in encoder.down_blocks:
         for layer in block.resnets:
-            x = layer(x, temb=None)
+            x = run(layer, x, None)
         features.append(x)
-        x = _apply(block.downsamplers, x)
-    x = encoder.mid_block(x)
+        x = _apply(block.downsamplers, x, run)
+    x = encoder.mid_block(x.to(frames.device))  # its attention sees the whole frame, whose features are small here
     return encoder.conv_out(encoder.conv_act(encoder.conv_norm_out(x))), features
 
 
-def decode(decoder: Any, latents: Tensor, after_block: AfterBlock, after_level: AfterLevel) -> Tensor:
+def decode(decoder: Any, latents: Tensor, after_block: AfterBlock, after_level: AfterLevel, run: Run = plainly) -> Tensor:
     """Run the decoder of an `AutoencoderKL` on latents, to (N, 3, H, W).
 
     Args:
@@ -138,13 +154,19 @@ def decode(decoder: Any, latents: Tensor, after_block: AfterBlock, after_level: 
     x = decoder.mid_block(decoder.conv_in(latents))
     for level, block in zip(reversed(range(len(decoder.up_blocks))), decoder.up_blocks, strict=True):
         for index, layer in enumerate(block.resnets):
-            x = after_block(layer(x, temb=None), level, index)
-        x = _apply(block.upsamplers, after_level(x, level))
-    return decoder.conv_out(decoder.conv_act(decoder.conv_norm_out(x)))
+            x = after_block(run(layer, x, None), level, index)
+        x = _apply(block.upsamplers, after_level(x, level), run)
+    return run(nn.Sequential(decoder.conv_norm_out, decoder.conv_act, decoder.conv_out), x).to(latents.device)
 
 
 def predict_noise(
-    unet: Any, noisy: Tensor, times: Tensor, context: Tensor, control: Sequence[Tensor], after_level: AfterLevel
+    unet: Any,
+    noisy: Tensor,
+    times: Tensor,
+    context: Tensor,
+    control: Sequence[Tensor],
+    after_level: AfterLevel,
+    run: Run = plainly,
 ) -> Tensor:
     """Run a `UNet2DConditionModel` with additional control features and refinement.
 
@@ -168,14 +190,14 @@ def predict_noise(
     for level, block in zip(reversed(range(len(unet.up_blocks))), unet.up_blocks, strict=True):
         attentions: Any = block.attentions if getattr(block, "has_cross_attention", False) else [None] * len(block.resnets)
         for layer, attention in zip(block.resnets, attentions, strict=True):
-            x = layer(torch.cat([x, skips.pop()], dim=1), embedding)
+            x = run(layer, torch.cat([x, skips.pop()], dim=1), embedding)
             if attention is not None:
-                x = attention(x, encoder_hidden_states=context, return_dict=False)[0]
-        x = _apply(block.upsamplers, after_level(x, level))
+                x = run(partial(attention, return_dict=False), x, context)[0]
+        x = _apply(block.upsamplers, run(after_level, x, level))
     return unet.conv_out(unet.conv_act(unet.conv_norm_out(x)))
 
 
-def _apply(layers: nn.ModuleList | None, x: Tensor) -> Tensor:
+def _apply(layers: nn.ModuleList | None, x: Tensor, run: Run = plainly) -> Tensor:
     for layer in layers or ():
-        x = layer(x)
+        x = run(layer, x)
     return x

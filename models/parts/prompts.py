@@ -84,6 +84,8 @@ class CompressionPrompts(nn.Module):
         size: side of the prompts in pixels.
     """
 
+    sees_whole_frames = True
+
     def __init__(self, channels: int, prompts: int = 5, size: int = 16) -> None:
         super().__init__()
         reduced, width = max(1, channels // 4), max(1, channels // 2)

@@ -15,6 +15,9 @@ from torch.nn import functional as F
 
 from models.parts.zero_init import zero_init
 
+_SEQUENCES = 2**15
+"""Sequences per call of the attention. Every pixel is one, and CUDA's kernels take at most 65,535."""
+
 
 class TemporalAttention(nn.Module):
     """Self-attention over the frames at every pixel, after layer normalisation; (N, T, channels, H, W)."""
@@ -29,7 +32,8 @@ class TemporalAttention(nn.Module):
     def forward(self, x: Tensor) -> Tensor:
         tokens = self.norm(x.permute(0, 3, 4, 1, 2))
         query, key, value = self.qkv(tokens).flatten(0, 2).unflatten(-1, (3, self.heads, -1)).permute(2, 0, 3, 1, 4)
-        attended = F.scaled_dot_product_attention(query, key, value).transpose(1, 2).reshape(tokens.shape)
+        parts = zip(*(each.split(_SEQUENCES) for each in (query, key, value)), strict=True)
+        attended = torch.cat([F.scaled_dot_product_attention(*part) for part in parts]).transpose(1, 2).reshape(tokens.shape)
         return self.proj(attended).permute(0, 3, 4, 1, 2)
 
 

@@ -42,6 +42,7 @@ class Network(nn.Module):
         chunk: number of frames that the network processes jointly in longer clips.
         needs_truth: whether `learn` takes the keyword `truth`, the HR clip (N, T, 3, sH, sW). Diffusion models do, since they
             learn to denoise it.
+        recomputes: whether `learn` saves memory by computing activations twice; a recipe with `recompute` sets it.
         adjustable: options that any parameters work with, so that a profile may change them.
         restores: False for networks that are only parts of others and do not map clips to clips.
         discriminator: class of the discriminator for adversarial training. The network's own file imports it, so that DVC
@@ -62,6 +63,7 @@ class Network(nn.Module):
     lookahead: int | None = None
     chunk: int = 1
     needs_truth: bool = False
+    recomputes: bool = False
     adjustable: tuple[str, ...] = ()
     restores: bool = True
     discriminator: type[Network] | None = None

@@ -1,7 +1,9 @@
-"""Runs the convolutional layers of an autoencoder in tiles.
+"""Runs the blocks of an autoencoder in tiles, with the result of whole frames.
 
-A group normalisation takes its statistics from the whole frame. Tiles that take their own differ in colour and contrast, which no
-overlap hides. Here a first pass over the tiles only gathers the statistics, and the second uses them in every tile.
+A group normalisation takes its statistics from the whole frame. Tiles that take their own differ in colour and contrast, which no overlap
+hides, and estimated statistics are not enough either: Stable Diffusion's encoder amplifies small errors. So the tiles are run up to
+each normalisation in turn, which gives its exact statistics. That is cheap only for a function with few of them: tile an autoencoder
+block by block, with `InTiles`.
 """
 
 from __future__ import annotations
@@ -12,9 +14,12 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.overrides import TorchFunctionMode
+
+_ON_DEVICE = 2**30
+"""Bytes of the largest output that stays on a GPU. Larger ones wait in the memory of the host."""
 
 
 class Span(NamedTuple):
@@ -24,6 +29,13 @@ class Span(NamedTuple):
     kept: range
 
 
+class Moments(NamedTuple):
+    """Of the groups of a normalisation, (N, groups) each."""
+
+    variance: Tensor
+    mean: Tensor
+
+
 def spans(length: int, side: int, margin: int) -> list[Span]:
     """Divide an axis evenly into parts of at most `side`, each read with `margin` more at its inner ends."""
     count = math.ceil(length / side)
@@ -31,39 +43,85 @@ def spans(length: int, side: int, margin: int) -> list[Span]:
     return [Span(range(max(0, a - margin), min(length, b + margin)), range(a, b)) for a, b in itertools.pairwise(ends)]
 
 
-def tiled(function: Callable[..., Tensor], inputs: Sequence[Tensor], side: int, margin: int, unit: int = 1) -> Tensor:
-    """`function(*inputs)`, with the memory of one tile, and in two passes unless there is only one.
+class InTiles:
+    """Calls the blocks of an autoencoder in tiles, see `models.parts.latent.Run`.
+
+    A block whose attribute `sees_whole_frames` is true is called frame by frame instead.
+
+    Args:
+        side: of a tile in a frame, in pixels; blocks of lower resolution get tiles that cover as much.
+        width: of the frame.
+        device: of the blocks.
+    """
+
+    def __init__(self, side: int, width: int, device: torch.device) -> None:
+        self._side, self._width, self._device = side, width, device
+
+    def __call__(self, block: nn.Module, x: Tensor, *arguments: Any) -> Tensor:
+        """`block(x, *arguments)`. Arguments with four axes are feature maps like `x`, (N, C, H, W), and are cut with it."""
+        if getattr(block, "sees_whole_frames", False):
+            place = _place(x.nbytes, self._device)
+            return torch.cat([block(frame.to(self._device), *arguments).to(place) for frame in x.split(1)])
+        maps = {index: each for index, each in enumerate(arguments) if isinstance(each, Tensor) and each.dim() == 4}
+
+        def on_tile(first: Tensor, *others: Tensor) -> Tensor:
+            cut = dict(zip(maps, others, strict=True))
+            return block(first, *(cut.get(index, each) for index, each in enumerate(arguments)))
+
+        reach = sum(layer.kernel_size[-1] // 2 for layer in block.modules() if isinstance(layer, nn.Conv2d | nn.Conv3d))
+        unit = math.gcd(2, *x.shape[-2:])  # a block may halve the resolution
+        side = math.ceil(self._side * x.shape[-1] / self._width / unit)
+        return tiled(on_tile, [x, *maps.values()], side, math.ceil(reach / unit), unit, self._device)
+
+
+def tiled(
+    function: Callable[..., Tensor],
+    inputs: Sequence[Tensor],
+    side: int,
+    margin: int,
+    unit: int = 1,
+    device: torch.device | None = None,
+) -> Tensor:
+    """`function(*inputs)`, with the intermediate results of only one tile in memory. Every group normalisation adds a partial pass.
 
     Args:
         function: takes and returns tensors (..., H, W) of any resolution. Only its group normalisations may reach further than `margin`.
         inputs: their sides are multiples of those of the smallest.
         side, margin: of a tile, and what it reads beyond that, in cells.
         unit: the side of a cell in pixels of the smallest input. Every feature map must have whole pixels per cell.
+        device: where the function runs, if the inputs may be on the host. A large output is then put there too.
     """
     height, width = (min(tensor.shape[axis] for tensor in inputs) // unit for axis in (-2, -1))
     tiles = list(itertools.product(spans(height, side, margin), spans(width, side, margin)))
     if len(tiles) == 1:
-        return function(*inputs)
+        return function(*(tensor.to(device) for tensor in inputs))
     whole = range(height), range(width)
-
-    def run(norms: _SharedNorms, rows: Span, columns: Span) -> Tensor:
-        norms.begin(rows, columns)
-        with norms:
-            return function(*(_crop(tensor, whole, (rows.read, columns.read)) for tensor in inputs))
-
-    gathering = _SharedNorms()
-    for tile in tiles:
-        run(gathering, *tile)
-    sharing = _SharedNorms(gathering.statistics())
+    known: list[Moments] = []
     output: Tensor | None = None
-    for rows, columns in tiles:
-        kept = _crop(run(sharing, rows, columns), (rows.read, columns.read), (rows.kept, columns.kept))
-        if output is None:
-            factor = kept.shape[-1] // len(columns.kept)
-            output = kept.new_empty(*kept.shape[:-2], height * factor, width * factor)
-        _crop(output, whole, (rows.kept, columns.kept)).copy_(kept)
-    assert output is not None
+    while output is None:
+        gathered: list[tuple[float, Moments]] = []
+        for rows, columns in tiles:
+            read, kept = (rows.read, columns.read), (rows.kept, columns.kept)
+            parts = [_crop(tensor, whole, read).to(device) for tensor in inputs]
+            try:
+                with _SharedNorms(known, read, kept):
+                    result = _crop(function(*parts), read, kept)
+            except _Unknown as reached:
+                gathered.append((len(rows.kept) * len(columns.kept) / (height * width), reached.moments))
+                continue
+            if output is None:
+                factor = result.shape[-1] // len(columns.kept)
+                shape = (*result.shape[:-2], height * factor, width * factor)
+                place = result.device if device is None else _place(math.prod(shape) * result.element_size(), device)
+                output = torch.empty(shape, dtype=result.dtype, device=place)
+            _crop(output, whole, kept).copy_(result)
+        if gathered:
+            known.append(_pooled(gathered))
     return output
+
+
+def _place(size: int, device: torch.device) -> torch.device:
+    return device if size <= _ON_DEVICE or device.type == "meta" else torch.device("cpu")
 
 
 def _crop(tensor: Tensor, covers: tuple[range, range], wanted: tuple[range, range]) -> Tensor:
@@ -74,28 +132,26 @@ def _crop(tensor: Tensor, covers: tuple[range, range], wanted: tuple[range, rang
     return tensor
 
 
-class _SharedNorms(TorchFunctionMode):
-    """Gathers the statistics of every group normalisation over tiles, or applies the `given` ones: mean and variance, (N, groups), in the
-    order of the calls."""
+def _pooled(tiles: Sequence[tuple[float, Moments]]) -> Moments:
+    """The moments of a frame from those of its tiles with their shares of it, by the law of total variance."""
+    mean = torch.stack([share * own.mean for share, own in tiles]).sum(0)
+    return Moments(torch.stack([share * (own.variance + (own.mean - mean) ** 2) for share, own in tiles]).sum(0), mean)
 
-    def __init__(self, given: Sequence[tuple[Tensor, Tensor]] | None = None) -> None:
+
+class _Unknown(Exception):
+    """A tile has reached a normalisation whose statistics are not known yet; has those of the tile."""
+
+    def __init__(self, moments: Moments) -> None:
         super().__init__()
-        self._given = given
-        self._gathered: dict[int, list[tuple[int, Tensor, Tensor]]] = {}
+        self.moments = moments
 
-    def begin(self, rows: Span, columns: Span) -> None:
-        """Announce the next tile."""
-        self._read, self._kept, self._calls = (rows.read, columns.read), (rows.kept, columns.kept), itertools.count()
 
-    def statistics(self) -> list[tuple[Tensor, Tensor]]:
-        """Mean and variance over all tiles, by the law of total variance."""
-        found = []
-        for tiles in self._gathered.values():
-            total = sum(cells for cells, _, _ in tiles)
-            mean = torch.stack([own * (cells / total) for cells, own, _ in tiles]).sum(0)
-            variance = torch.stack([(spread + (own - mean) ** 2) * (cells / total) for cells, own, spread in tiles]).sum(0)
-            found.append((mean, variance))
-        return found
+class _SharedNorms(TorchFunctionMode):
+    """Normalises a tile with the `known` statistics of the frame, in the order of the calls."""
+
+    def __init__(self, known: Sequence[Moments], read: tuple[range, range], kept: tuple[range, range]) -> None:
+        super().__init__()
+        self._known, self._read, self._kept = iter(known), read, kept
 
     def __torch_function__(self, func: Any, types: Any, args: Sequence[Any] = (), kwargs: Mapping[str, Any] | None = None) -> Any:
         return (self._normalise if func is F.group_norm else func)(*args, **(kwargs or {}))
@@ -103,13 +159,13 @@ class _SharedNorms(TorchFunctionMode):
     def _normalise(
         self, x: Tensor, num_groups: int, weight: Tensor | None = None, bias: Tensor | None = None, eps: float = 1e-5
     ) -> Tensor:
-        call = next(self._calls)
-        if self._given is None:
-            groups = _crop(x, self._read, self._kept).float().reshape(len(x), num_groups, -1)
-            variance, mean = torch.var_mean(groups, dim=-1, correction=0)
-            self._gathered.setdefault(call, []).append((math.prod(map(len, self._kept)), mean, variance))
-            return F.group_norm(x, num_groups, weight, bias, eps)
-        mean, variance = (value.repeat_interleave(x.shape[1] // num_groups, dim=1) for value in self._given[call])
+        moments = next(self._known, None)
+        if moments is None:
+            groups = (
+                _crop(x, self._read, self._kept).to(torch.promote_types(x.dtype, torch.float32)).reshape(len(x), num_groups, -1)
+            )
+            raise _Unknown(Moments(*torch.var_mean(groups, dim=-1, correction=0)))
+        variance, mean = (value.repeat_interleave(x.shape[1] // num_groups, dim=1) for value in moments)
         factor = torch.rsqrt(variance + eps) * (1 if weight is None else weight)
         shift = (0 if bias is None else bias) - mean * factor
         shape = (*x.shape[:2], *(1,) * (x.dim() - 2))

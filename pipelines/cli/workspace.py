@@ -81,7 +81,7 @@ def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ())
 
     loaded = params.load()
     known = {*loaded.tested, *loaded.corpora, *loaded.degradations, *loaded.tests.degradations}
-    known |= {*loaded.masks, *loaded.flows, *loaded.starts, *loaded.joins}
+    known |= {*loaded.masks, *loaded.flows, *loaded.starts, *loaded.joins, *loaded.latents}
     names = [name for target in targets for name in (keys(target) if "@" in target else [target]) if name not in known]
     lacking = [suite for suite in suites if suite not in loaded.suites]
     if not (names or lacking):

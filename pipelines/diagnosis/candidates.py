@@ -107,4 +107,4 @@ def _training_corpus(found: Candidates, known: Params) -> str:
 
 
 def _is_free(known: Params, name: str) -> bool:
-    return name not in (*known.tested, *known.starts, *known.joins)
+    return name not in (*known.tested, *known.starts, *known.joins, *known.latents)

@@ -74,6 +74,7 @@ from pipelines.params.methods import (
     Diagnosed,
     Experiment,
     Join,
+    Latents,
     Meta,
     MethodProfile,
     ParameterGroup,
@@ -114,6 +115,7 @@ class Params(Strict):
     methods: dict[Name, dict[Name, Profile]]
     starts: dict[Name, Start]
     joins: dict[Name, Join]
+    latents: dict[Name, Latents] = {}
     experiments: dict[Name, Experiment]
     baselines: dict[Name, Baseline]
     externals: dict[Name, External] = {}

@@ -12,6 +12,10 @@ from pipelines.params.degradations import Bicubic, Range, Recipe, Sharpen
 from pipelines.params.learning import Learning, Losses, Precision
 
 
+PIPELINE = "pipeline"
+"""The network of starts that are pretrained diffusion pipelines."""
+
+
 class Schedule(Learning):
     """The schedule of a training.
 
@@ -161,6 +165,8 @@ class GivenWeights(Strict):
     @model_validator(mode="after")
     def _check_sha256(self) -> Self:
         is_file = self.weights is not None and is_path(self.weights)
+        if getattr(self, "network", None) == PIPELINE:  # `pipelines.weights.pretrained` says what a folder's checksum is
+            return self
         if is_file and self.sha256 is None:
             raise ValueError(f"weights {self.weights!r} are a file: add its `sha256`, which `sha256sum {self.weights}` prints")
         if not is_file and self.sha256 is not None:
@@ -170,7 +176,8 @@ class GivenWeights(Strict):
 
 class Start(GivenWeights):
     """A network that is part of methods: a flow network, either trained here (`training`) on a `corpus` with exact flow or given as
-    `weights`; or the autoencoder of latent diffusion, trained here on the HR clips of a corpus."""
+    `weights`; the autoencoder of latent diffusion, trained here on the HR clips of a corpus; or a pretrained `pipeline`, whose `weights`
+    are `owner/name@revision` on huggingface.co, or a folder with its `sha256`."""
 
     network: Name
     options: dict[str, Any] = {}
@@ -185,11 +192,20 @@ class Join(Strict):
     second: Name
 
 
+class Latents(Strict):
+    """A start for the second stage of latent diffusion: the experiment `start`, with the latents that it samples for the training clips of a
+    pair."""
+
+    start: Name
+    corpus: Name
+    degradation: Name
+
+
 class Experiment(MethodProfile):
     """A method trained here on a corpus.
 
     `degradation` is that of the LR clips to train on, or `in_step` to degrade HR crops in every step by the `degradation` of the profile.
-    `prior` is a prior, or `none`. `start` is the trained network to begin with (a start, join, baseline or another experiment), or
+    `prior` is a prior, or `none`. `start` is the trained network to begin with (a start, join, latents, baseline or another experiment), or
     `scratch` for random weights. `seed` replaces the seed of the profile. Experiments that differ only in their seed count as
     repetitions of one experiment.
     """

@@ -37,6 +37,7 @@ def check(params: Params) -> None:
         _check_networks,
         _check_methods,
         _check_experiments,
+        _check_latents,
         _check_starts,
         _check_tests,
         _check_externals,
@@ -100,6 +101,7 @@ def _network_maps(params: Params) -> dict[str, Mapping[str, object]]:
     return {
         "starts": params.starts,
         "joins": params.joins,
+        "latents": params.latents,
         "experiments": params.experiments,
         "baselines": params.baselines,
     }
@@ -198,10 +200,26 @@ def _check_experiment(params: Params, key: str, computed: Container[tuple[str, s
         )
 
 
+def _check_latents(params: Params, found: list[str]) -> None:
+    """Check that latents are of the pair that the experiments before and after them are trained on."""
+    for key, latents in params.latents.items():
+        with _collected(found):
+            _known("experiment", latents.start, params.experiments, f"latents.{key}")
+            for name, experiment in params.experiments.items():
+                pair = experiment.corpus, experiment.degradation
+                if (name == latents.start or experiment.start == key) and pair != (latents.corpus, latents.degradation):
+                    raise VSRError(
+                        f"params.yaml: latents.{key} are of {latents.corpus}/{latents.degradation}, but experiments.{name} is trained on "
+                        f"{'/'.join(pair)}: give both the same corpus and degradation."
+                    )
+            if latents.degradation == IN_STEP:
+                raise VSRError(f"params.yaml: latents.{key} need stored LR clips: choose another degradation than {IN_STEP}.")
+
+
 def _check_starts(params: Params, found: list[str]) -> None:
     """Check that every start is a network, and that starts form no cycle."""
     networks = {name for names in _network_maps(params).values() for name in names}
-    needs: dict[str, tuple[str, ...]] = {}
+    needs: dict[str, tuple[str, ...]] = {key: (latents.start,) for key, latents in params.latents.items()}
     for key, join in params.joins.items():
         needs[key] = (join.first, join.second)
         for name in needs[key]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from pipelines import weights
@@ -19,9 +20,12 @@ from pipelines.params import (
     Raft,
     Sam,
     Schedule,
+    Start,
     Step,
     Training,
 )
+from pipelines.params.base import HUB_NAME
+from pipelines.params.methods import PIPELINE
 from pipelines.params.references import IN_STEP, NO_PRIOR
 from pipelines.report import tables
 from pipelines.report.comparable import comparable
@@ -198,13 +202,17 @@ def starts(params: Params) -> list[StartingNetwork]:
         StartingNetwork(
             name,
             start.network,
-            f"trained here on {start.corpus} ({_schedule(start.training)})"
-            if start.training
-            else weights.describe(start.weights or ""),
+            f"trained here on {start.corpus} ({_schedule(start.training)})" if start.training else _pretrained(start),
             tuple(key for key, experiment in params.experiments.items() if name in _begins_with(params, experiment.start)),
         )
         for name, start in params.starts.items()
     ]
+
+
+def _pretrained(start: Start) -> str:
+    if start.network == PIPELINE:
+        return f"the pipeline {start.weights if HUB_NAME.fullmatch(start.weights or '') else Path(start.weights or '').name}"
+    return weights.describe(start.weights or "")
 
 
 def _begins_with(params: Params, start: str) -> tuple[str, ...]:

@@ -20,6 +20,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "models.parts.dap": _OF_NETWORKS,
     "models.parts.deform": _OF_NETWORKS,
     "models.parts.edvr": _OF_NETWORKS,
+    "models.parts.frozen": "in the fingerprints of all networks",
     "models.parts.latent": _OF_NETWORKS,
     "models.parts.online": _OF_NETWORKS,
     "models.parts.rdg": _OF_NETWORKS,
@@ -33,6 +34,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.errors": "messages",
     "pipelines.params": "checks values that DVC tracks; no field has a default that changes a result (tested)",
     "pipelines.priors.picture": "images for MLflow",
+    "pipelines.weights.pretrained": "finds the parts of a pipeline, whose SHA-256 the networks contain",
     "pipelines.runtime": "decides where and when the work runs",
     "pipelines.monitoring": "progress lines, curves and images of a training; nothing depends on them",
     "pipelines.atomic": "decides when outputs are published, not what they contain",
@@ -49,6 +51,10 @@ OF_STAGES: Mapping[str, Mapping[str, str]] = {
         "pipelines.degradations": "in data/lr/<corpus>/in_step, a dependency of trainings that degrade in each step",
         "pipelines.clips.video": "used by degradations, see there",
         "pipelines.weights": "finds the file of a perceptual loss by its name, which identifies one SHA-256 that the record contains",
+    },
+    "latents": {
+        "pipelines.degradations": "latents are sampled from stored LR clips",
+        "pipelines.weights": "finds the parts of a pipeline, whose SHA-256 the network contains",
     },
     "start": {"pipelines.degradations": "a flow network is trained on HR clips"},
     **{

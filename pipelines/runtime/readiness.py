@@ -13,6 +13,7 @@ from pipelines import params, weights
 from pipelines.errors import VSRError
 from pipelines.faults import translate_errors
 from pipelines.params import Params
+from pipelines.params.methods import PIPELINE
 from pipelines.runtime.plan import keys, kind
 
 KINDS = ("masks", "flows", "start", "adopt", "train", "score")
@@ -80,8 +81,10 @@ def _entry(loaded: Params, stage: str) -> tuple[str, str]:
 def _check_entry(loaded: Params, group: str, name: str) -> None:
     # Imported here, because they import torch.
     from models.parts import registry
+    from pipelines import networks
     from pipelines.evaluation import score
     from pipelines.training import checking
+    from pipelines.weights import pretrained
 
     if group == "priors":
         weights.provenance(loaded.priors[name])
@@ -98,7 +101,10 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
             registry.network_class(given.network if isinstance(given, params.Start) else given.method)
         except ValueError as error:
             raise VSRError(str(error)) from error
-        if given.weights:
+        if isinstance(given, params.Start) and given.network == PIPELINE:
+            networks.create(PIPELINE, **given.options)
+            pretrained.of_start(given)
+        elif given.weights:
             weights.checkpoint(given.weights, given.sha256)
 
 

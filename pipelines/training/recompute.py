@@ -13,6 +13,7 @@ import torch
 from torch import nn
 from torch.utils.checkpoint import checkpoint
 
+from models import Network
 from models.parts.any_scale import Head
 from models.parts.blocks import ResidualBlockNoBN, SubPixelNetwork
 from models.parts.deform import SecondOrderDeformAlignment
@@ -23,6 +24,8 @@ _KINDS = (SecondOrderDeformAlignment, PCDAlignment, Head)
 
 def recompute(network: nn.Module) -> None:
     """Checkpoint the chains of residual blocks, the deformable alignments and the upsampling of a network, in place."""
+    if isinstance(network, Network):
+        network.recomputes = True
     for module in _heavy(network):
         module.forward = partial(_checkpointed, module.forward)
     if isinstance(network, SubPixelNetwork):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import nullcontext
 from typing import Any
 
 import numpy as np
@@ -18,6 +19,7 @@ from pipelines.params import Training
 from pipelines.restoring.compiling import compile_parts
 from pipelines.training import groups, objective
 from pipelines.training.crops import CPU, Batch
+from pipelines.training.latents import LATENTS
 from pipelines.training.learners import Learner
 from pipelines.training.losses import deceive, discriminate
 from pipelines.training.objective import RESTORED
@@ -25,6 +27,8 @@ from pipelines.training.recompute import recompute
 from pipelines.training.sources import SHARPENED, Source, View, mirrored
 
 DISCRIMINATOR = "discriminator"
+
+_REDUCED = {"bfloat16": torch.bfloat16, "float16": torch.float16}
 
 
 class Restoration:
@@ -47,7 +51,8 @@ class Restoration:
         self.network, self.training, self._source = network, training, source
         self.learners = [Learner("restorer", network, training, groups.groups(network, training))]
         self.views = source.views
-        self.frozen = objective.backbones(training.losses)
+        parts = {name: part.source.sha256 for name, part in network.frozen.items() if part.source}
+        self.frozen = objective.backbones(training.losses) | parts
         self._terms = objective.terms(training.losses, network)
         self._adversarial = training.adversarial
         if self._adversarial:
@@ -72,6 +77,8 @@ class Restoration:
         inputs = {name: batch[name] for name in self.network.priors} | self._size(truth)
         if self.network.needs_truth:
             inputs["truth"] = truth
+        if LATENTS in batch:
+            inputs[LATENTS] = batch[LATENTS]
         outputs = {name: output.float() for name, output in self.network.learn(batch["lr"], **inputs).items()}
         found = self.terms(outputs, batch, truth)
         if self._adversarial:
@@ -95,7 +102,11 @@ class Restoration:
         restores windows."""
         clip = self._source.middle(view, device)
         lr, hr = clip["lr"], clip["hr"]
-        restored = self.restored(network, lr, {name: clip[name] for name in self.network.priors}, **self._size(hr))
+        # Frozen parts are loaded in the precision of the recipe. A second copy in float32 might not fit.
+        dtype = _REDUCED.get(self.training.precision) if self.network.frozen else None
+        with torch.autocast(device.type, dtype) if dtype else nullcontext():
+            restored = self.restored(network, lr, {name: clip[name] for name in self.network.priors}, **self._size(hr))
+        restored = restored.float() if dtype else restored
         middle = slice(None) if self.network.window is None else slice(len(lr) // 2, len(lr) // 2 + 1)
         shown = interpolate_frames(lr[None], "linear")[0] if self.network.time_scale > 1 else lr[middle]
         return view.scale, validation.compare(view.clip.name, shown, restored, hr[middle], shown=view.shown)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -29,7 +29,8 @@ and `device` (of the training), `frozen` (the sha256 of pretrained networks in i
 `notes` and `params` (flat).
 
 `scale`, `time_scale`, `any_scale` and `priors` are those of `models.Network` and decide which pairs it can be tested on. `adaptation`
-(`params.Adaptation`) is there if the network adapts to every clip before restoring it. A join and `scratch` have `parts` instead: the records
+(`params.Adaptation`) is there if the network adapts to every clip before restoring it. `pretrained` has the location, sha256 and licence of
+each frozen part, if there are any, and `latents` the pair whose latents are stored beside the network. A join and `scratch` have `parts` instead: the records
 of their networks, each with its `file`."""
 
 
@@ -56,8 +57,10 @@ def write(folder: Path, network: Network, record: Record) -> Record:
     """Write a network and its record to a folder atomically; returns the completed record."""
     import models
 
-    of_network = {"network": network.name, "priors": list(network.priors)}
+    of_network: Record = {"network": network.name, "priors": list(network.priors)}
     of_network |= {name: getattr(network, name) for name in ("scale", "time_scale", "any_scale")}
+    if sources := {name: asdict(part.source) for name, part in network.frozen.items() if part.source}:
+        of_network["pretrained"] = sources
     with atomic_folder(folder) as building:
         models.save(network, building / WEIGHTS)
         sha256 = hashlib.sha256((building / WEIGHTS).read_bytes()).hexdigest()

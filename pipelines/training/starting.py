@@ -10,8 +10,10 @@ import torch
 from torch import Tensor, nn
 
 from models import Network
+from models.parts.frozen import Frozen
 from pipelines import networks
 from pipelines.errors import VSRError
+from pipelines.params.methods import PIPELINE
 from pipelines.training import saved_network
 
 State = dict[str, Tensor]
@@ -32,17 +34,31 @@ def begin_with(network: Network, folder: Path) -> Beginning:
     """Copy the parameters of the trained networks in a folder into a network, one after the other.
 
     If a trained network is of the type of a part of `network`, such as its flow network, it goes there. Otherwise parameters are matched
-    by name. A top-level module is copied whole, or not at all if the two networks share none of its parameter names.
+    by name. A top-level module is copied whole, or not at all if the two networks share none of its parameter names. The frozen
+    parts of the trained networks and of pipelines are attached last.
 
     Raises:
-        VSRError: the folder has no network, a module differs in its parameters, or no module of a trained network fits.
+        VSRError: the folder has no network, a module differs in its parameters, no module of a trained network fits, or a frozen part
+            does not.
     """
     notes: list[str] = []
     copied: set[str] = set()
     scopes: dict[str, nn.Module] = {}
     random: dict[str, str] = {}  # copied parts that began at random, with the trained network where they did
+    offered: dict[str, Frozen] = {}
     for origin in saved_network.origins(folder):
         source = networks.load(origin.weights)
+        # A pipeline was chosen for its parts, so they replace those that another network of a join brings along.
+        own = {name: part for name, part in source.frozen.items() if part.source}
+        offered = offered | own if source.name == PIPELINE else own | offered
+        if source.name == PIPELINE:
+            if not network.frozen:
+                raise VSRError(
+                    f"{network.name} uses no part of the pipeline {origin.name}: choose another start or, for SDATC, add "
+                    "`pretrained: [unet, vae]` to the options of its profile."
+                )
+            notes.append(f"begins with {origin.name} ({origin.note})")
+            continue
         part = next((name for name, child in network.named_children() if isinstance(source, type(child))), None)
         prefix, scope = ("", network) if part is None else (f"{part}.", network.get_submodule(part))
         scopes[prefix] = scope
@@ -60,6 +76,10 @@ def begin_with(network: Network, folder: Path) -> Beginning:
         unused = [module for module in theirs if module not in shared]
         if unused:
             notes.append(f"not used of it: {', '.join(unused)}")
+    try:
+        network.attach(offered)
+    except ValueError as error:
+        raise VSRError(str(error)) from error
     untouched = [part for part in networks.subnetworks(network) if not _includes(copied, part)]
     # If only parts were copied, everything else is new and goes without saying.
     new = [

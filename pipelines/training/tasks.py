@@ -13,7 +13,9 @@ from pipelines import networks
 from pipelines.clips.store import Store
 from pipelines.errors import VSRError
 from pipelines.params import Training
+from pipelines.training import saved_network
 from pipelines.training.initial import initialise_near_base
+from pipelines.training.latents import LATENTS, WithLatents
 from pipelines.training.meta import MetaTransfer
 from pipelines.training.restoration import Restoration
 from pipelines.training.sources import source
@@ -45,6 +47,10 @@ def restoration_task(
         needed, found = (" and ".join(sorted(names)) or "no priors" for names in (created.priors, given))
         raise VSRError(f"the network takes {needed} and got {found}: train it with {needed}.")
     stores = {name: Store(given[name]) for name in created.priors}
+    if start is not None and lr is not None and LATENTS in saved_network.read(start):
+        return Restoration(
+            created, training, WithLatents(training, Store(hr), Store(lr), stores, Store(start / LATENTS), created)
+        )
     task = MetaTransfer if training.meta else Restoration
     return task(created, training, source(training, Store(hr), Store(lr) if lr else None, stores))
 
@@ -58,7 +64,7 @@ def initial_network(network: str, options: Mapping[str, Any], training: Training
         start: folder of the trained network to start from, see `begin_with`.
 
     Raises:
-        VSRError: as `begin_with`.
+        VSRError: as `begin_with`, or the start lacks a frozen part.
     """
     torch.manual_seed(training.seed)
     created = networks.restorer(networks.create(network, **options))
@@ -66,4 +72,6 @@ def initial_network(network: str, options: Mapping[str, Any], training: Training
         initialise_near_base(created)
     if start is not None:
         begin_with(created, start)
+    if lacking := [name for name, part in created.frozen.items() if part.source is None]:
+        raise VSRError(f"{network} needs a pretrained {' and '.join(lacking)}: start from a `pipeline` with such parts.")
     return created

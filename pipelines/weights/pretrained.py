@@ -128,33 +128,51 @@ def _locations(location: str) -> dict[str, str]:
     )
 
 
-def resolve(location: str, parts: Collection[str] | None = None, sha256: str | None = None) -> dict[str, Source]:
+def of_start(start: params.Start) -> dict[str, Source]:
+    """The parts of a start whose network is `pipeline`, see `resolve`. A folder needs its checksum, since DVC does not look into it.
+
+    Raises:
+        VSRError: as `resolve`, or the start has no `weights` or not their checksum.
+    """
+    if start.weights is None:
+        raise VSRError("a pipeline is not trained here: replace `training` by `weights: owner/name@revision`, or by a folder.")
+    sources = resolve(start.weights, start.options.get("parts"))
+    actual = checksum(sources)
+    if start.sha256 is None and not HUB_NAME.fullmatch(start.weights):
+        raise VSRError(f"weights {start.weights!r} are a folder: add `sha256: '{actual[:16]}'`, the checksum of its parts.")
+    if not actual.startswith(start.sha256 or ""):
+        raise VSRError(
+            f"the checksum of {start.weights} is {actual[:16]}, but params.yaml has {start.sha256}: update params.yaml to use these files, "
+            "or restore the old ones."
+        )
+    return sources
+
+
+def describe(start: params.Start) -> str:
+    """The pipeline of a start as text, without the folders that it lies in."""
+    location = start.weights or ""
+    return location if HUB_NAME.fullmatch(location) else f"the folder {Path(location).name}"
+
+
+def resolve(location: str, parts: Collection[str] | None = None) -> dict[str, Source]:
     """The parts of a pipeline with their checksums and licence, by name. Downloads them if necessary.
 
     Args:
         location: a name, or a folder relative to the workspace.
         parts: those to take; by default all that it has.
-        sha256: the first digits of `checksum` for a folder; None for no check.
 
     Raises:
-        VSRError: it is no pipeline, lacks a part or a file, has another checksum, or cannot be downloaded.
+        VSRError: it is no pipeline, lacks a part or a file, or cannot be downloaded.
     """
     found = _locations(location)
     if lacking := sorted(set(parts or ()) - found.keys()):
         raise VSRError(f"{location} has no {lacking[0]}, only {', '.join(found)}: remove it from `parts`.")
     licence = _licence(location)
-    sources = {
+    return {
         part: Source(where, _digest(_files(part, _place(where))), licence)
         for part, where in found.items()
         if parts is None or part in parts
     }
-    actual = checksum(sources)
-    if not HUB_NAME.fullmatch(location) and sha256 is not None and not actual.startswith(sha256):
-        raise VSRError(
-            f"the checksum of {location} is {actual[:16]}, but params.yaml has {sha256}: set `sha256` to it to use these files, or restore "
-            "the old ones."
-        )
-    return sources
 
 
 def checksum(sources: dict[str, Source]) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pipelines import params
 from pipelines.params import Params
 
-_EXTRAS = {"sdatc": "diffusion", "star": "diffusion", "autoencoder": "diffusion", "image": "image"}
+_EXTRAS = {"sdatc": "diffusion", "star": "diffusion", "autoencoder": "diffusion", "pipeline": "diffusion", "image": "image"}
 """The extra of the package that a network needs, by the first word of its name."""
 
 
@@ -13,7 +13,7 @@ def stages(loaded: Params) -> int:
     """The number of stages of dvc.yaml."""
     once = len(("code", "check", "scratch", "report"))
     of_corpora = len(loaded.corpora) * (3 + len(loaded.degradations))  # ingest, given, in_step, degrade
-    of_entries = len(loaded.masks) + len(loaded.flows) + len(loaded.starts) + len(loaded.joins)
+    of_entries = len(loaded.masks) + len(loaded.flows) + len(loaded.starts) + len(loaded.joins) + len(loaded.latents)
     of_tests = len(loaded.tests.corpora) * (1 + 2 * len(loaded.tests.degradations))  # measure, restore, score
     return once + of_corpora + of_entries + len(loaded.tested) * (2 + of_tests) - len(loaded.externals)  # guide; train or adopt
 

@@ -21,7 +21,7 @@ SYSTEMS = "systems"
 """The study that is the shipped params.yaml."""
 
 _MAPS = (
-    *((name,) for name in ("corpora", "priors", "masks", "flows", "starts", "joins", "experiments", "baselines")),
+    *((name,) for name in ("corpora", "priors", "masks", "flows", "starts", "joins", "latents", "experiments", "baselines")),
     ("tests", "corpora"),
     ("suites",),
 )
@@ -96,6 +96,7 @@ def merge(text: str, names: Iterable[str]) -> Merged:
         for keys, name, entry in _entries(study):
             there = _at(tree, keys).get(name)
             if there is None:
+                merged.text = _with_key(merged.text, keys[0])
                 merged.text = editing.with_entry(merged.text, keys, editing.entry_of(study.text, (*keys, name)))
                 merged.added.append(".".join((*keys, name)))
             elif keys == ("suites",):
@@ -124,6 +125,11 @@ def add(root: Path, names: Collection[str]) -> Merged:
                 f"of its own with `vsr init DIR --study {' --study '.join(names)}`."
             ) from error
     return merged
+
+
+def _with_key(text: str, key: str) -> str:
+    """The text with a map that params.yaml need not have."""
+    return text if key in yaml.load(text, yaml.CSafeLoader) else f"{text.rstrip()}\n\n{key}: {{}}\n"
 
 
 def _entries(study: Study) -> Iterator[tuple[tuple[str, ...], str, Any]]:

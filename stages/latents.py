@@ -1,0 +1,50 @@
+"""Latents: samples the latents of all training clips with a trained denoiser, for the training of its decoder."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from argparse import Namespace
+from functools import partial
+
+from pipelines import networks, params
+from pipelines.atomic import atomic_folder
+from pipelines.clips.store import Store
+from pipelines.runtime import store_builder
+from pipelines.runtime.cluster import connect, place
+from pipelines.runtime.lineage import verify
+from pipelines.training import saved_network
+from pipelines.training.latents import LATENTS, Sampler, two_stages
+from stages.common import begin, data, end, main, prior_store
+
+
+def run(arguments: Namespace) -> None:
+    """Make `data/trained/<latents>`: the network of its start, and the store of its latents in a subfolder."""
+    name = arguments.latents
+    stage, loaded = begin(f"latents@{name}")
+    entry = params.entry("latents", loaded.latents, name)
+    start, frames = data("trained", entry.start), f"lr/{entry.corpus}/{entry.degradation}"
+    two_stages(networks.load(start / saved_network.WEIGHTS))
+    lr, prior = Store(data(frames)), prior_store(loaded.experiments[entry.start].prior, frames)
+    store = stage.work / "store"
+    with connect():
+        device, share = place(stage.work, network=True)
+        store_builder.build(
+            {clip.name: clip.name for clip in lr.split("train")},
+            partial(Sampler, start / saved_network.WEIGHTS, lr.path, prior, device),
+            {LATENTS: (store, None)},
+            stage.work,
+            label=f"latents {name}",
+            gpus=share,
+            verify=partial(verify, stage),
+        )
+    record = {**saved_network.read(start), LATENTS: f"{entry.corpus}/{entry.degradation}"}
+    with atomic_folder(data("trained", name)) as building:
+        shutil.copyfile(start / saved_network.WEIGHTS, building / saved_network.WEIGHTS)
+        (building / saved_network.RECORD).write_text(json.dumps(record, indent=2, sort_keys=True) + "\n")
+        shutil.move(store, building / LATENTS)
+    end(stage)
+
+
+if __name__ == "__main__":
+    main(run, "latents", about="Sample the latents of all training clips with a trained denoiser.")

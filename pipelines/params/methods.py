@@ -11,7 +11,6 @@ from pipelines.params.base import Choices, Name, Names, Seed, Split, Strict, is_
 from pipelines.params.degradations import Bicubic, Range, Recipe, Sharpen
 from pipelines.params.learning import Learning, Losses, Precision
 
-
 PIPELINE = "pipeline"
 """The network of starts that are pretrained diffusion pipelines."""
 

@@ -657,6 +657,32 @@ realbasicvsr:                   # CVPR 2022. `published` starts from `without_ga
           form: vanilla
           discriminator: {<<: *judge, options: {channels: 8}, rate: 5.0e-3, final_rate: 5.0e-3}
 
+star:                           # arXiv:2501.02976; starts from VEnhancer's parameters or its own. The paper gives no size of crops
+  published:
+    options: {learns: control}
+    training: &star
+      initial: default
+      iterations: 15000
+      batch: 8
+      crop: 128
+      clip_length: 32
+      rate: 5.0e-5
+      final_rate: 5.0e-5
+      optimiser: {kind: adamw, betas: [0.9, 0.999], decay: 0.01}
+      losses: [&velocity {kind: own, weight: 1, of: velocity}, {kind: own, weight: 0.01, of: frequency}]
+      precision: float16
+      mirror: false
+      upright: true
+      recompute: true
+      clip_gradients: 1.0
+      validate_every: 1000
+      seed: 0
+      ema: null
+      degradation: *realworld
+  without_frequency: {options: {learns: control, frequency: none}, training: {<<: *star, losses: [*velocity]}}
+  unseparated: {options: {learns: control, frequency: unseparated}, training: *star}
+  inverse: {options: {learns: control, frequency: inverse}, training: *star}
+
 realesrgan:                     # ICCVW 2021. `published` starts from `without_gan` (RealESRNet)
   without_gan:
     training: &realesrgan_without_gan

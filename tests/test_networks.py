@@ -117,8 +117,9 @@ TINY: dict[str, Options] = {
 CONTINUOUS: Options = {"points": "square", "gate": False, "gps": False, "range_filter": "none"}
 """Options of DCGU without discrete choices, which rounding errors could change."""
 
-RESTORING = [name for name in models.names() if network_class(name).restores and name != "image"]
-"""All restoration networks except `image`, which has no layers without a checkpoint (test_image.py)."""
+RESTORING = [name for name in models.names() if network_class(name).restores and name not in ("image", "star")]
+"""All restoration networks except `image`, which has no layers without a checkpoint (test_image.py), and `star`, which needs
+the files of its frozen parts (test_star_restoring.py)."""
 
 
 TWINS = {

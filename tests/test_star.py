@@ -69,7 +69,7 @@ def test_the_published_denoiser() -> None:
 def test_files_of_the_release_are_recognised() -> None:
     with torch.device("meta"):
         network = models.create("star")
-    assert network_class("star").options_of(network.state_dict()) == {} and not network_class("star").restores
+    assert network_class("star").options_of(network.state_dict()) == {}
     assert network_class("star").options_of(models.create("spynet").state_dict()) is None
 
 

@@ -11,6 +11,9 @@ from torch import Tensor
 FORMS = ("none", "released", "paper")
 """No loss; the loss of the released code; the loss of the paper."""
 
+ABLATIONS = ("unseparated", "inverse")
+"""The other rows of the paper's Table 4: all frequencies alike; high frequencies while there is much noise."""
+
 EXPONENT = 2.0
 """Exponent of the time in the weight of low frequencies."""
 
@@ -34,12 +37,14 @@ def dynamic_frequency(output: Tensor, truth: Tensor, time: Tensor, form: str) ->
     Args:
         output, truth: (N, T, C, H, W).
         time: time of the noise from which `output` was predicted, (N,) in [0, 1]; 1 is pure noise.
-        form: "released" or "paper".
+        form: "released", "paper" or one of `ABLATIONS`.
 
     Returns:
         (N,), means over the coefficients.
     """
     first, second = (torch.view_as_real(torch.fft.rfft2(clip.float(), norm="ortho")) for clip in (output, truth))
+    if form == "unseparated":
+        return (first - second).abs().flatten(1).mean(1)
     if form == "released":
         first, second = first.detach(), second.detach()
         low, low_truth = _small_coefficients(first), _small_coefficients(second)
@@ -48,6 +53,8 @@ def dynamic_frequency(output: Tensor, truth: Tensor, time: Tensor, form: str) ->
     low_difference = (low * first - low_truth * second).abs().flatten(1).mean(1)
     high_difference = ((1 - low) * first - (1 - low_truth) * second).abs().flatten(1).mean(1)
     weight = time.float().pow(EXPONENT)
+    if form == "inverse":
+        weight = 1 - weight
     return weight * low_difference + (1 - weight) * high_difference
 
 

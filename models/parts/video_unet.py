@@ -12,6 +12,7 @@ from typing import NamedTuple
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
+from torch.utils.checkpoint import checkpoint
 
 from models.parts.control import timestep_embedding
 from models.parts.liem import SpatialGate, TemporalGate, normalise_and_gate
@@ -19,14 +20,24 @@ from models.parts.zero_init import zero_init
 
 DROPOUT = 0.1
 
+MAX_SEQUENCES = 2**16 - 1
+"""CUDA's attention kernels take no more sequences at once. Temporal attention has one for every latent pixel."""
+
 
 class Conditioning(NamedTuple):
-    """Inputs of a layer besides its features: the time embedding (N, channels), the text embeddings (N, tokens, size), and the
-    number of frames per clip."""
+    """Inputs of a layer besides its features: the time embedding (N, channels), the text embeddings (N, tokens, size), the
+    number of frames per clip, and whether activations are computed again for the backward pass instead of being kept."""
 
     time: Tensor
     text: Tensor
     frames: int
+    recompute: bool = False
+
+
+def _apply(layer: nn.Module, x: Tensor, conditioning: Conditioning) -> Tensor:
+    if conditioning.recompute and torch.is_grad_enabled():
+        return checkpoint(layer, x, conditioning, use_reentrant=False)
+    return layer(x, conditioning)
 
 
 def _norm_silu(inputs: int, layer: nn.Module, groups: int, dropout: bool = False) -> nn.Sequential:
@@ -84,7 +95,9 @@ class Attention(nn.Module):
             layer(part).unflatten(-1, (self.heads, -1)).transpose(1, 2)
             for layer, part in ((self.to_q, tokens), (self.to_k, others), (self.to_v, others))
         )
-        return self.to_out(F.scaled_dot_product_attention(query, key, value).transpose(1, 2).flatten(2))
+        parts = zip(*(part.split(MAX_SEQUENCES) for part in (query, key, value)), strict=True)
+        first, *rest = (F.scaled_dot_product_attention(*part) for part in parts)
+        return self.to_out((torch.cat([first, *rest]) if rest else first).transpose(1, 2).flatten(2))
 
 
 class GatedGELU(nn.Module):
@@ -266,10 +279,10 @@ class Encoder(nn.Module):
         spatial = SpatialTransformer(channels, self._context, heads, self._groups, self._liem)
         return [spatial, TemporalTransformer(channels, heads, self._head, self._groups, self._liem)]
 
-    def conditioning(self, times: Tensor, text: Tensor, frames: int) -> Conditioning:
+    def conditioning(self, times: Tensor, text: Tensor, frames: int, recompute: bool = False) -> Conditioning:
         """The conditioning of all layers, from time steps (N,) and text embeddings (N, tokens, size) of clips."""
         time = self.time_embed(timestep_embedding(times, self.widths[0]).to(text.dtype))
-        return Conditioning(time.repeat_interleave(frames, 0), text.repeat_interleave(frames, 0), frames)
+        return Conditioning(time.repeat_interleave(frames, 0), text.repeat_interleave(frames, 0), frames, recompute)
 
     def encode(self, x: Tensor, conditioning: Conditioning, hint: Tensor | None = None) -> list[Tensor]:
         """The outputs of all encoder blocks for (N * T, C, h, w), and last that of the middle block. The hint is added after
@@ -277,12 +290,12 @@ class Encoder(nn.Module):
         outputs = []
         for block in self.input_blocks:
             for layer in block if isinstance(block, nn.ModuleList) else [block]:
-                x = layer(x, conditioning)
+                x = _apply(layer, x, conditioning)
                 if hint is not None:
                     x, hint = x + hint, None
             outputs.append(x)
         for layer in self.middle_block:
-            x = layer(x, conditioning)
+            x = _apply(layer, x, conditioning)
         return [*outputs, x]
 
 
@@ -296,8 +309,8 @@ class VideoControlNet(Encoder):
         self.middle_block_out = nn.Sequential(zero_init(nn.Conv2d(coarsest, coarsest, 1)))
         self.input_hint_block = zero_init(nn.Conv2d(config.latents, config.channels[0], 3, padding=1))
 
-    def forward(self, x: Tensor, hint: Tensor, times: Tensor, text: Tensor, frames: int) -> list[Tensor]:
-        *outputs, middle = self.encode(x, self.conditioning(times, text, frames), self.input_hint_block(hint))
+    def forward(self, x: Tensor, hint: Tensor, times: Tensor, text: Tensor, frames: int, recompute: bool = False) -> list[Tensor]:
+        *outputs, middle = self.encode(x, self.conditioning(times, text, frames, recompute), self.input_hint_block(hint))
         return [*(conv(part) for conv, part in zip(self.zero_convs, outputs, strict=True)), self.middle_block_out(middle)]
 
 
@@ -332,7 +345,7 @@ class ControlledVideoUNet(Encoder):
         """Number of times the resolution is halved."""
         return len(self.widths) - 1
 
-    def predict(self, noisy: Tensor, hint: Tensor, times: Tensor, text: Tensor) -> Tensor:
+    def predict(self, noisy: Tensor, hint: Tensor, times: Tensor, text: Tensor, recompute: bool = False) -> Tensor:
         """The output of the denoiser, of the shape of the latents. STAR's predicts the velocity, `alpha * noise - sigma * x`.
 
         Args:
@@ -340,14 +353,16 @@ class ControlledVideoUNet(Encoder):
             hint: latents of the LR clip, of the same shape.
             times: time steps, (N,).
             text: text embeddings, (N, tokens, size).
+            recompute: see `Conditioning`.
         """
         frames = noisy.shape[1]
         x = noisy.flatten(0, 1)
-        control = self.VideoControlNet(x, hint.flatten(0, 1), times, text, frames)
-        conditioning = self.conditioning(times, text, frames)
+        control = self.VideoControlNet(x, hint.flatten(0, 1), times, text, frames, recompute)
+        conditioning = self.conditioning(times, text, frames, recompute)
         *skips, x = (skip + added for skip, added in zip(self.encode(x, conditioning), control, strict=True))
+        del control  # as large as all skip connections
         for block in self.output_blocks:
             x = torch.cat([x, skips.pop()], dim=1)
             for layer in block:  # type: ignore[attr-defined]
-                x = layer(x, conditioning)
+                x = _apply(layer, x, conditioning)
         return self.out(x).unflatten(0, noisy.shape[:2])

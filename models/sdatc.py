@@ -28,6 +28,7 @@ from models.parts.priors import FLOW_CHANNELS, check_prior, pad_flow
 from models.parts.prompts import CompressionPrompts
 from models.parts.refining import FeatureWarping, SpatioTemporalAttention
 from models.parts.registry import Network, check_booleans, check_positive, register, unknown_name
+from models.parts.repeats import alike
 from models.parts.resize import imresize_to
 from models.parts.swin import DistortionControl
 from models.parts.tiling import InTiles
@@ -315,7 +316,7 @@ class SDATC(Network):
         # All clips of a batch get the same noise, so that the result does not depend on the batch.
         latents = noise.draw((1, frames, *shape), condition, generator).expand_as(condition)
         motion_error = MotionError(resize_flow(flow, (shape[-2], shape[-1]))) if self.guidance and frames > 1 else None
-        for time, following in noise.steps(self.steps):
+        for time, following in alike(noise.steps(self.steps)):
             flat = latents.flatten(0, 1)
             times = torch.full((len(flat),), time, device=flat.device)
             predicted = self.predict(flat, condition.flatten(0, 1), times).unflatten(0, condition.shape[:2])

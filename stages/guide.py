@@ -1,4 +1,4 @@
-"""Guide: records which prior a method gets on each pair that it is trained or tested on."""
+"""Guide: records which prior and which prompt a method gets on each pair that it is trained or tested on."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pathlib import Path
 
 from pipelines import params
 from pipelines.atomic import atomic_folder
+from pipelines.params.corpora import PROMPTED
 from pipelines.params.references import NO_PRIOR
 from stages.common import ROOT, begin, data, end, main, prior_store
 
@@ -20,7 +21,7 @@ def run(arguments: Namespace) -> None:
 
     Dependencies in DVC cannot be conditional. A stage that restores a pair therefore depends on the file of its method and pair, which changes
     only with the prior of that pair, and never for a method without a prior. The files cover all corpora, tested or not, so that editing a
-    test's metrics does not make them stale.
+    test's metrics does not make them stale. A file has a `prompt` only if its corpus has one and the network takes it.
     """
     method = arguments.method
     stage, loaded = begin(params.load().stage("guide", method))
@@ -33,7 +34,10 @@ def run(arguments: Namespace) -> None:
         for corpus, degradation in sorted(pairs):
             path = building / corpus / f"{degradation}.json"
             path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(json.dumps(guide(chosen.prior, corpus, degradation), indent=2) + "\n")
+            content = guide(chosen.prior, corpus, degradation)
+            if chosen.method in PROMPTED and (prompt := loaded.corpora[corpus].prompt):
+                content["prompt"] = prompt
+            path.write_text(json.dumps(content, indent=2) + "\n")
     end(stage)
 
 

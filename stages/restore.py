@@ -54,8 +54,28 @@ def run(arguments: Namespace) -> None:
         assemble(stage.work, [], out, about.model_dump(mode="json"))
         print(f"{name} on {corpus} {degradation}: not applicable, {reason}")
     else:
+        if record.get("pretrained"):
+            _announce(name, test.passes, lr, clips)
         _restore(about, test.passes, stage, out, lr, clips, prior, saved_network.adaptation(record))
     end(stage)
+
+
+def _announce(method: str, passes: params.Passes, lr: Store, clips: list[str]) -> None:
+    """Say what a method with frozen parts needs, and how long one worker would take for all clips."""
+    from models.parts.threads import limit_threads
+    from pipelines.restoring import forecast
+    from pipelines.runtime.cluster import on_gpu
+    from pipelines.runtime.gpus import device_here
+
+    sizes = [(clip.frames, fit.size(clip)) for clip in map(lr.clip, clips)]
+    job = forecast.Job(sizes, passes.window, passes.overlap, passes.mirrored)
+    checkpoint = data("trained", method) / saved_network.WEIGHTS
+
+    def sentences() -> list[str]:
+        with limit_threads(1):  # as in a worker
+            return forecast.of_file(checkpoint, job, device_here())
+
+    print(f"{method}, if one worker restores all clips:", *on_gpu(sentences), sep="\n  ", flush=True)
 
 
 def _restore(
@@ -79,9 +99,9 @@ def _restore(
     with connect():
         device, share = place(stage.work, network=saved_network.has_weights(data("trained", about.method)))
         about = about.model_copy(update={"device": devices_used.of(stage.work)})
-        factory = partial(
-            Restore, data("trained", about.method) / saved_network.WEIGHTS, lr.path, passes, device, prior, adaptation
-        )
+        checkpoint = data("trained", about.method) / saved_network.WEIGHTS
+        prompt = _guide(about.method, about.corpus, about.degradation).get("prompt")
+        factory = partial(Restore, checkpoint, lr.path, passes, device, prior, adaptation, prompt)
         store_builder.build(
             {clip: clip for clip in clips},
             factory,
@@ -111,8 +131,13 @@ def _misfit(record: saved_network.Record, hr: Store, lr: Store, clips: list[str]
 
 def _prior(method: str, corpus: str, degradation: str) -> Path | None:
     """The store of the prior that a method gets on a pair; None if it takes none or none was computed."""
-    guide = json.loads(data("guides", method, corpus, f"{degradation}.json").read_text())
-    return ROOT / guide["prior"] if guide["prior"] else None
+    prior = _guide(method, corpus, degradation)["prior"]
+    return ROOT / prior if prior else None
+
+
+def _guide(method: str, corpus: str, degradation: str) -> dict[str, str | None]:
+    """What the stage `guide` wrote for a method and a pair."""
+    return dict(json.loads(data("guides", method, corpus, f"{degradation}.json").read_text()))
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from argparse import Namespace
 from collections.abc import Callable, Container
 from functools import partial
@@ -14,6 +15,7 @@ from pipelines.errors import VSRError
 from pipelines.params import Experiment, Profile, Training
 from pipelines.params.methods import published_profile
 from pipelines.params.references import IN_STEP, NO_PRIOR
+from pipelines.restoring.prompting import tell
 from pipelines.runtime.lineage import Stage, verify
 from pipelines.training import objective, saved_network
 from pipelines.training.checking import check_discriminator
@@ -39,6 +41,9 @@ def run(arguments: Namespace) -> None:
     frozen = objective.backbones(training.losses)  # fails here if their weights are missing
     start = data("trained", experiment.start)
     build, facts = task_builder(loaded, experiment, profile, training, start)
+    guide = data("guides", name, experiment.corpus, f"{experiment.degradation}.json")
+    if prompt := json.loads(guide.read_text()).get("prompt"):
+        build, facts = partial(prompted, build, prompt), {**facts, "prompt": prompt}
     notes = [f"trained for {training.iterations} steps on {facts['trained_on']}"]
     beginning = begin_with(network, start)
     notes += [beginning.note] if beginning.note else []
@@ -58,6 +63,13 @@ def run(arguments: Namespace) -> None:
     }
     train(stage, loaded, build, training, network, record, data("trained", name))
     end(stage)
+
+
+def prompted(build: Callable[[], Any], prompt: str) -> Task:
+    """Build a restoration task whose network is told what the clips of the corpus show."""
+    task = build()
+    tell(task.network, prompt, "the `prompt` of the corpus")
+    return task
 
 
 def _adopt_start(stage: Stage, name: str, experiment: Experiment, profile: Profile, network: Network) -> None:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, get_args
 
 import typer
 
+from pipelines.cli import diffusion
 from pipelines.errors import VSRError, unknown
 
 if TYPE_CHECKING:
@@ -70,6 +71,8 @@ def restore(
     sizes = wanted.of(network, (header.height, header.width))
     for note in sizes.notes:
         typer.echo(f"{note}.", err=True)
+    one_pass = [(passes.window, (header.height, header.width))]
+    diffusion.announce(network, one_pass, None, {"overlap": 0, "device": device, "speed": speed})
     frames = sizes.resized(live(network, source.frames(), passes, device=device, size=sizes.asked, speed=speed))
     began = time.monotonic()
     try:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from pipelines.atomic import write
-from pipelines.cli import live, networks
+from pipelines.cli import diffusion, live, networks
 from pipelines.cli.footage import Exclude, Range, Raw, check_apart, check_name, each_clip, reading
 from pipelines.computing import free_memory, importing_torch, limit_memory, prepare_process
 from pipelines.errors import VSRError, unknown
@@ -26,10 +26,10 @@ UNCHANGED_FRAMES = {"source", "destination", "codec", "crf", "fps", "no_sound", 
 """The parameters of `restore` that no restored frame depends on. `fast` only chooses the precision."""
 
 OF_STREAMS = {"source", "destination", "raw", "matrix", "method", "weights", "scale", "size", "height", "width"}
-OF_STREAMS |= {"window", "overlap", "device", "compile_network", "precision", "fast", "channels_last"}
+OF_STREAMS |= {"window", "overlap", "device", "compile_network", "precision", "fast", "channels_last", "prompt"}
 """The parameters of `restore` that apply to streams."""
 
-ADDED = ("masks", "channels_last", "height", "width", "start", "end", "deinterlace", "fields", "levels")
+ADDED = ("masks", "channels_last", "height", "width", "start", "end", "deinterlace", "fields", "levels", "prompt")
 """Parameters that a release lacked. Unless they are given, what it began is resumed."""
 
 TILES = (1024, 512, 256, 128)
@@ -82,7 +82,9 @@ def restore(
         str | None,
         typer.Option(help="Restore as this protocol requires: whole clips in one pass, also mirrored in time if it says so."),
     ] = None,
-    window: Annotated[int | None, typer.Option(min=1, help="Frames per pass, 30 by default; fewer need less memory.")] = None,
+    window: Annotated[
+        int | None, typer.Option(min=1, help="Frames per pass, 30 by default (star: 80); fewer need less memory.")
+    ] = None,
     overlap: Annotated[
         int | None,
         typer.Option(
@@ -159,6 +161,7 @@ def restore(
         str | None, typer.Option(help="Deinterlace as tff (top field first), bff or telecine, whatever the frames show.")
     ] = None,
     levels: Range = None,
+    prompt: diffusion.Prompt = None,
 ) -> None:
     """Super-resolve footage. A video stays a video in which only the frames change; frames become PNG frames. Space-time networks
     double the frame rate: T frames become 2T - 1, and sound stays in sync.
@@ -173,7 +176,7 @@ def restore(
     with importing_torch():
         from pipelines.clips import editing, footage
         from pipelines.evaluation import protocols
-        from pipelines.restoring import devices
+        from pipelines.restoring import devices, prompting
         from pipelines.restoring.restore import uses_other_frames
         from pipelines.restoring.sizes import Wanted
 
@@ -183,8 +186,6 @@ def restore(
         limit_memory()
     if protocol is not None and (window, overlap, tile) != (None, None, None):
         raise VSRError("--protocol restores whole clips and frames: leave --window, --overlap and --tile out.")
-    window = window or 30
-    overlap = min(5, (window - 1) // 2) if overlap is None else overlap
     wanted, span = Wanted(scale, size, height, width), (editing.position("--from", start), editing.position("--to", end))
     if weights is None and method is None:
         if not live.is_stream(source, destination) and not source.exists():
@@ -192,6 +193,9 @@ def restore(
         weights = _default_weights()
     checkpoint = None if weights is None else networks.weights_file(weights)
     network = networks.chosen(method, checkpoint)
+    prompting.tell(network, prompt)
+    window = window or getattr(network, "pass_frames", 30)
+    overlap = min(5, (window - 1) // 2) if overlap is None else overlap
     if cuts not in ("auto", "off"):
         raise unknown("--cuts", cuts, ("auto", "off"))
     if live.is_stream(source, destination):
@@ -243,6 +247,9 @@ def restore(
             typer.echo(f"{clips[name].path.name}: {note}.", err=True)
     if finished:
         typer.echo(f"{len(finished)} of {len(clips)} clips are already in {destination}.", err=True)
+    remaining = {name: clip for name, clip in clips.items() if name not in finished}
+    sizes = [(clip.count, clip.size) for clip in remaining.values() for _ in range(1 + clip.transparent)]
+    diffusion.announce(network, sizes, restorer.window, restorer.how)
     compared = {name: before["compared"].get(name) for name in finished}
     begun = {"made_from": made_from, "compared": compared, "report": report and str(report.resolve())}
 
@@ -253,7 +260,6 @@ def restore(
 
     with _marked_unfinished(destination, begun):
         try:
-            remaining = {name: clip for name, clip in clips.items() if name not in finished}
             total = sum(network.output_frames(clip.count) for clip in remaining.values())
             each_clip(remaining, destination, work, total)
         finally:
@@ -348,7 +354,8 @@ class _Restorer:
         from pipelines.restoring.measure import TRIAL, memory_per_pixel
 
         height, width = clip.size
-        if height * width < 100 * TRIAL**2:  # the trial takes at most 1 % of a pass
+        # The trial takes at most 1 % of a pass, unless the network pads small frames or loads frozen parts in it.
+        if height * width < 100 * TRIAL**2 or network.frozen:
             return None
         device = self.how["device"]
         free = torch.cuda.mem_get_info()[0] if device == "cuda" else free_memory()  # Apple's GPU has no memory of its own

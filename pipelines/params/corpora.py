@@ -14,6 +14,9 @@ RENDERED = "rendered"
 GIVEN = "given"
 """The name of the degradation of the LR clips of `Pairs` and `Unpaired`."""
 
+PROMPTED = ("star",)
+"""The networks that take the `prompt` of a corpus. They are named here, because asking a network takes the import of torch."""
+
 
 class Rendered(Strict):
     """LR frames and G-buffers rendered at LR resolution, not derived from HR. `scale` is HR size / LR size."""
@@ -21,7 +24,13 @@ class Rendered(Strict):
     scale: Annotated[float, Field(ge=1)]
 
 
-class Parallax(Strict):
+class Described(Strict):
+    """Any corpus. `prompt` says in words what its clips show, for the networks that are guided by text."""
+
+    prompt: str | None = None
+
+
+class Parallax(Described):
     """The embedded corpus, generated from a seed (`pipelines/clips/parallax`).
 
     `clips` is the number of clips per split. With `rendered`, LR frames are rendered, too.
@@ -37,7 +46,7 @@ class Parallax(Strict):
     rendered: Rendered | None = None
 
 
-class Footage(Strict):
+class Footage(Described):
     """Your own clips: a folder of video files (`videos`), of folders of PNG frames (`frames`), or of such folders with a G-buffer next
     to every frame, as EXR or NPZ (`gbuffers`).
 
@@ -55,7 +64,7 @@ class Footage(Strict):
     exclude: list[str] = []
 
 
-class Pairs(Strict):
+class Pairs(Described):
     """HR clips with their LR clips, in the folders `hr` and `lr` of the source: videos or folders of frames with the same names.
 
     The LR clips are the degradation `given`. `split` is `test` unless it is stated; `splits` and `fps` are as for `Footage`.
@@ -70,7 +79,7 @@ class Pairs(Strict):
     fps: PositiveFloat | None = None
 
 
-class Unpaired(Strict):
+class Unpaired(Described):
     """Footage without ground truth: videos or folders of frames, to be restored at `scale` under the degradation `given`. All its clips
     are test clips."""
 
@@ -80,7 +89,7 @@ class Unpaired(Strict):
     fps: PositiveFloat | None = None
 
 
-class Reds(Strict):
+class Reds(Described):
     """REDS. `partition` selects the test clips: `reds4`, four clips of the original training set, which leaves 266 clips for training; or
     `official`, the publisher's validation set, which leaves 240."""
 
@@ -89,7 +98,7 @@ class Reds(Strict):
     partition: Literal["reds4", "official"]
 
 
-class Vimeo90k(Strict):
+class Vimeo90k(Described):
     """The septuplets of Vimeo-90K, with the publisher's splits. `exclude` names training septuplets to leave out."""
 
     kind: Literal["vimeo90k"]
@@ -97,7 +106,7 @@ class Vimeo90k(Strict):
     exclude: list[str] = []
 
 
-class TestSet(Strict):
+class TestSet(Described):
     """A published test set. All its clips are test clips."""
 
     kind: Literal["vid4", "udm10", "spmcs", "reds4"]

@@ -26,6 +26,7 @@ class Restore:
         device: `cpu` or `cuda`.
         prior: path of the store of the LR clips' prior, for networks that take one.
         adaptation: how to adapt the network to every clip first; None for no adaptation.
+        prompt: what the clips show, for networks that take text.
 
     Raises:
         VSRError: the checkpoint or a store cannot be read, or the prior is missing.
@@ -39,10 +40,13 @@ class Restore:
         device: str = "cpu",
         prior: Path | None = None,
         adaptation: Adaptation | None = None,
+        prompt: str | None = None,
     ) -> None:
         from pipelines import networks  # here and not in the driver, because importing torch takes seconds
+        from pipelines.restoring.prompting import tell
 
         self._network = networks.load(checkpoint)
+        tell(self._network, prompt, "the `prompt` of the corpus")
         self._lr, self._passes, self._device, self._adaptation = Store(lr), passes, device, adaptation
         self._priors = {name: Store(prior) for name in self._network.priors} if prior is not None else {}
         if len(self._priors) < len(self._network.priors):

@@ -35,6 +35,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.params": "checks values that DVC tracks; no field has a default that changes a result (tested)",
     "pipelines.priors.picture": "images for MLflow",
     "pipelines.weights.pretrained": "finds the parts of a pipeline, whose SHA-256 the networks contain",
+    "pipelines.restoring.forecast": "messages",
     "pipelines.runtime": "decides where and when the work runs",
     "pipelines.monitoring": "progress lines, curves and images of a training; nothing depends on them",
     "pipelines.atomic": "decides when outputs are published, not what they contain",

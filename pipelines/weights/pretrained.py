@@ -197,6 +197,12 @@ def locate(part: str, source: Source, whole: bool) -> Path:
     return place.local() if whole else found[-1].parent
 
 
+def needs_download(part: str, source: Source) -> bool:
+    """Whether `locate` would download the content of a part. Asks no server."""
+    place = _place(source.location)
+    return place.url is not None and frozen.contents(part, place.folder) is None
+
+
 def _files(part: str, place: _Place, whole: bool = True) -> list[Path]:
     """The files of a part on this machine, the configuration last."""
     layout = LAYOUTS[part]

@@ -1,0 +1,178 @@
+"""Says what a network with frozen parts needs and how long it will take, before gigabytes are downloaded and hours are spent."""
+
+from __future__ import annotations
+
+import json
+import math
+import time
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import torch
+from safetensors import safe_open
+from torch import nn
+from torch.nn import functional as F
+
+from models import Network
+from models.checkpoints import METADATA
+from models.parts import chunks
+from models.parts.frozen import LAYOUTS, Source
+from pipelines import files, networks
+from pipelines.computing import free_memory
+from pipelines.errors import VSRError
+from pipelines.restoring.counting import work
+from pipelines.restoring.restore import TILE_OVERLAP, check_passes, windows
+from pipelines.restoring.speed import PLAIN, Speed, running
+from pipelines.restoring.tiles import Size, tiles
+from pipelines.weights import pretrained
+
+TRIAL_SECONDS = 0.3
+"""For which the trial convolution is repeated."""
+
+
+@dataclass(frozen=True)
+class Job:
+    """The frames and (h, w) of every LR clip, and how they are restored, see `restore`. Without a `window`, a clip is one pass."""
+
+    clips: list[tuple[int, Size]]
+    window: int | None
+    overlap: int
+    mirrored: bool = False
+    tile: int | None = None
+    tile_overlap: int = TILE_OVERLAP
+
+
+def of_network(network: Network, job: Job, device: str, speed: Speed = PLAIN) -> list[str]:
+    """The sentences for a network that is loaded on the CPU; none if it has no frozen parts.
+
+    Raises:
+        VSRError: the network cannot do the job, or the configuration of a part cannot be had.
+    """
+    if not network.frozen or not job.clips:
+        return []
+    twin = _without_weights(network.name, network.options, {name: part.source for name, part in network.frozen.items()})
+    return _sentences(twin, job, device, speed, loaded=_bytes(network) if device == "cpu" else 0)
+
+
+def of_file(checkpoint: Path, job: Job, device: str) -> list[str]:
+    """`of_network` for a file of this project, whose parameters are not read."""
+    with safe_open(files.local(checkpoint), framework="numpy") as file:
+        stored = json.loads(file.metadata()[METADATA])
+    sources = {name: Source(**source) for name, source in stored.get("frozen", {}).items()}
+    return _sentences(_without_weights(stored["network"], stored["options"], sources), job, device, PLAIN, loaded=0)
+
+
+def fetch(network: Network) -> None:
+    """Download and verify all frozen parts, so that none turns out to be missing after an hour of work.
+
+    Raises:
+        VSRError: one cannot be had.
+    """
+    try:
+        for part in network.frozen.values():
+            part.folder()
+    except ValueError as error:
+        raise VSRError(str(error)) from error
+
+
+def _without_weights(name: str, options: Mapping[str, Any], sources: Mapping[str, Source | None]) -> Network:
+    with torch.device("meta"):
+        network = networks.create(name, **options).eval()
+    for part, source in sources.items():
+        network.frozen[part].source = source
+    return network
+
+
+def _sentences(network: Network, job: Job, device: str, speed: Speed, loaded: int) -> list[str]:
+    """`loaded` are the bytes of the network's weights that are in the device's memory already."""
+    operations, memory = _totals(network, job)
+    nothing = torch.empty(0, device="meta")
+    parts = {name: _bytes(part.module(nothing)) for name, part in network.frozen.items() if LAYOUTS[name].classes}
+    weights = _bytes(network) + sum(parts.values())
+    free = (torch.cuda.mem_get_info()[0] if device == "cuda" else free_memory()) + loaded
+    advice = ": expect tiles or a failure, or restore fewer frames at a time" * (weights + memory > free)
+    rate = _rate(device, speed)
+    frames = sum(count for count, _ in job.clips)
+    return [
+        _downloads(network, parts),
+        f"{network.name} needs {_size(weights)} for weights and {_size(memory)} for frames, counted in float32; "
+        f"{device} has {_size(free)} free{advice}.",
+        f"{network.name} takes {_duration(operations / rate)} or more for {frames} frames: {operations / 1e9:,.0f} GMAC are counted, and "
+        f"a trial convolution on {device} did {rate / 1e9:,.0f} per second.",
+    ]
+
+
+def _totals(network: Network, job: Job) -> tuple[float, int]:
+    """The operations of a job, and the bytes of its largest pass.
+
+    One chunk is counted for every frame size, and the frames of all chunks cost as its frames do.
+    """
+    overlap = (network.chunk - network.period) // 2
+    passes: dict[Size, list[int]] = defaultdict(list)
+    for count, size in job.clips:
+        if job.window:
+            check_passes(network, job.window, job.overlap)
+        found = windows(range(count), job.window, job.overlap) if job.window else [([0] * count, 0, count)]
+        passes[size] += [len(frames) * (2 if job.mirrored else 1) for frames, _, _ in found]
+    operations, memory = 0.0, 0
+    for (height, width), lengths in passes.items():
+        restored = round(network.scale * height), round(network.scale * width)
+        pieces = len(list(tiles((height, width), restored, job.tile, job.tile_overlap))) if job.tile else 1
+        height, width = (min(side, job.tile or side) for side in (height, width))
+        longest = max(1, *lengths)
+        counted = work(network, chunk := min(longest, network.chunk), height, width)
+        seen = sum(part.stop - part.start for length in lengths for part, _ in chunks.chunks(length, network.chunk, overlap))
+        operations += pieces * counted.operations * seen / chunk
+        memory = max(memory, counted.memory + round((longest - chunk) * 3 * 4 * height * width * network.scale**2))
+    return operations, memory
+
+
+def _downloads(network: Network, sizes: Mapping[str, int]) -> str:
+    sources = {name: part.source for name, part in network.frozen.items() if part.source}
+    missing = {name: source for name, source in sources.items() if pretrained.needs_download(name, source)}
+    if not missing:
+        return f"{network.name} downloads nothing: its {_listed(sources)} can be read from disk."
+    named = (f"{source.location} (licence {source.licence or 'not stated'})" for source in missing.values())
+    return f"{network.name} downloads about {_size(sum(sizes.get(name, 0) for name in missing))} from huggingface.co: {_listed(named)}."
+
+
+def _rate(device: str, speed: Speed) -> float:
+    """Multiply-accumulates per second in a convolution like those of a denoiser. Most other layers are slower."""
+    channels = 320
+    x = torch.ones((1, channels, 32, 32) if device == "cpu" else (8, channels, 90, 160), device=device)
+    kernel = x.new_ones(channels, channels, 3, 3)
+
+    def seconds() -> float:
+        began = time.perf_counter()
+        F.conv2d(x, kernel, padding=1)[0, 0, 0, 0].item()  # which waits for the device
+        return time.perf_counter() - began
+
+    with torch.inference_mode(), running(speed, device):
+        seconds()  # libraries choose their kernels
+        found = [seconds()]
+        while sum(found) < TRIAL_SECONDS:
+            found.append(seconds())
+    return x.numel() * channels * 9 * len(found) / sum(found)
+
+
+def _bytes(module: nn.Module) -> int:
+    return 4 * sum(parameter.numel() for parameter in module.parameters())
+
+
+def _size(count: float) -> str:
+    return f"{count / 1e9:.1f} GB" if count >= 1e9 else f"{math.ceil(count / 1e6)} MB"
+
+
+def _duration(seconds: float) -> str:
+    for unit, length in ("days", 86400), ("h", 3600), ("min", 60):
+        if seconds >= 2 * length:
+            return f"{seconds / length:.0f} {unit}"
+    return f"{seconds:.0f} s"
+
+
+def _listed(words: Iterable[str]) -> str:
+    *first, last = words
+    return f"{', '.join(first)} and {last}" if first else last

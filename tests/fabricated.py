@@ -20,7 +20,7 @@ from pipelines.results import load
 
 HOSTILE = "<img src=x onerror=alert(1)>&\"'|/*_$x$"
 CLIPS = ("city", HOSTILE, "walk")
-VID4 = ("calendar", "city", "foliage", "walk")
+VID4 = {"calendar": 41, "city": 34, "foliage": 49, "walk": 47}
 NOTE = "reduced network, trained for 900 steps on parallax; not comparable to published figures"
 METHODS = {"bicubic": "bicubic", "basicvsr_bi": "basicvsr", "basicvsr_crf25": "basicvsr"}
 DEGRADATIONS = ("bi_x4", "crf25_x4")
@@ -81,7 +81,7 @@ def results(
 def result(folder: Path, method: str, network: str, seed: int, extra: Sequence[str] = ()) -> None:
     """One result, its numbers drawn from `seed`."""
     corpus, degradation = folder.parts[-2:]
-    clips = VID4 if corpus == "vid4" else CLIPS
+    clips = tuple(VID4) if corpus == "vid4" else CLIPS
     draw = np.random.default_rng(seed)
     rows: list[tuple[str, int, str, str, float]] = []
     protocols: dict[str, Any] = {}
@@ -95,7 +95,7 @@ def result(folder: Path, method: str, network: str, seed: int, extra: Sequence[s
             }
             rows += [(clip, frame, protocol, name, value) for name, found in values.items() for frame, value in enumerate(found)]
             means = {name: float(found.mean()) for name, found in values.items()}
-            measured[clip] = {"metrics": means, "frames": FRAMES, "lossless": 0}
+            measured[clip] = {"metrics": means, "frames": VID4[clip] if corpus == "vid4" else FRAMES, "lossless": 0}
         names = list(next(iter(measured.values()))["metrics"])
         protocols[protocol] = {
             "metrics": {name: float(np.mean([clip["metrics"][name] for clip in measured.values()])) for name in names},

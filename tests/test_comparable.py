@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from fabricated import VID4
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -35,8 +36,9 @@ def _cell(**changes: object) -> Cell:
     clips = changes.pop("clips", ("calendar", "city", "foliage", "walk"))
     protocol = changes.pop("protocol", "vid4")
     assert isinstance(clips, tuple) and isinstance(protocol, str)
-    one = ClipScores(metrics={"psnr": 27.0}, frames=1)
-    scores = Scores(metrics={"psnr": 27.0}, frames=len(clips), clips=dict.fromkeys(clips, one))
+    usual = 32 if changes.get("corpus") == "udm10" else 100
+    each = {name: ClipScores(metrics={"psnr": 27.0}, frames=VID4.get(name, usual)) for name in clips}
+    scores = Scores(metrics={"psnr": 27.0}, frames=sum(clip.frames for clip in each.values()), clips=each)
     values: dict[str, object] = {
         **{"method": "published_basicvsr", "network": "basicvsr", "corpus": "vid4", "degradation": "bi_x4", "split": "test"},
         **{"applicable": True, "lead_protocol": protocol, "protocols": {protocol: scores}, "folder": Path()},
@@ -178,7 +180,7 @@ def test_given_flow_is_not_the_published_network() -> None:
         ({"corpus": "vimeo90k", "protocol": "vimeo90k_fast", "clips": ("00001_0266",)}, ["not the 1225 of Vimeo-90K-T"]),
         ({"corpus": "vimeo90k", "protocol": "y", "clips": tuple(map(str, range(7824)))}, ["scores all frames"]),
         ({"protocol": "vid4_duf"}, ["leaves out 8 pixels", "2 frames"]),
-        ({"degradation": "bd_duf_x4"}, ["none of the papers uses the degradation bd_duf_x4"]),
+        ({"degradation": "aniso_x4"}, ["none of the papers uses the degradation aniso_x4"]),
         ({"degradation": "bitrate_x4"}, ["none of the papers uses the degradation bitrate_x4"]),
         ({"degradation": "realworld_x4"}, ["random"]),
         ({"degradation": "aniso_x4_t2"}, ["random"]),

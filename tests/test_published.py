@@ -77,7 +77,7 @@ def test_clips_of_public_sets_have_their_names() -> None:
         ("slides_dap", "dap_128", "udm10", "", "bd_x4", "y", "ssim", "0.9664"),
         ("slides_dap", "edvr_l", "vimeo90k", "", "bd_x4", "y", "psnr", "37.81"),
         ("slides_dap", "basicvsr_plusplus", "", "", "", "", "macs", "418.1"),
-        ("slides_dap", "bicubic", "udm10", "", "bd_x4", "y", "psnr", "28.47"),
+        ("slides_dap", "bicubic", "udm10", "", "bd_duf_x4", "y", "psnr", "28.47"),
         ("slides_star", "star", "udm10", "", "realworld_x4", "", "lpips", "0.1885"),
         ("slides_star", "star", "videolq", "", "real", "", "warping_error", "6.38"),
         ("adavsr", "ada_vsr", "vimeo90k", "fast", "", "", "niqe", "6.99"),

@@ -25,9 +25,10 @@ BASICVSR = "basicvsr_vimeo90k_bi_basicsr"
 BENCHMARK = editing.check(checkout.SHIPPED, {Path("params.yaml"): creating.params_of(["benchmark"]).text})
 
 
-def cell(psnr=27.2383, ssim=0.82506, protocols=("vid4",), **changes):
+def cell(psnr=27.2383, ssim=0.82506, protocols=("vid4",), longest=49, **changes):
     metrics = {"psnr": psnr, "ssim": ssim}
-    scores = Scores(metrics=metrics, frames=4, clips=dict.fromkeys(fabricated.VID4, ClipScores(metrics=metrics, frames=1)))
+    clips = {name: ClipScores(metrics=metrics, frames=min(frames, longest)) for name, frames in fabricated.VID4.items()}
+    scores = Scores(metrics=metrics, frames=171, clips=clips)
     values = {"method": BASICVSR, "network": "basicvsr", "profile": "vimeo", "weights": BASICVSR, "folder": Path()}
     values |= {"corpus": "vid4", "degradation": "bi_x4", "split": "test", "applicable": True, "lead_protocol": protocols[0]}
     return Cell.model_validate(values | {"protocols": dict.fromkeys(protocols, scores)} | changes)
@@ -44,6 +45,19 @@ def cell(psnr=27.2383, ssim=0.82506, protocols=("vid4",), **changes):
             "reproduced",
             "reproduced",
         ),
+        ({"longest": 5}, "not comparable: its 20 frames are not the 171 of Vid4", "not comparable"),
+        (
+            {
+                "psnr": 21.80,
+                "ssim": 0.5246,
+                "network": "bicubic",
+                "weights": None,
+                "profile": "published",
+                "degradation": "bd_duf_x4",
+            },
+            "reproduced",
+            "reproduced",
+        ),
         ({"protocols": ("vid4_duf",)}, "not comparable: protocol vid4_duf leaves out 8 pixels", "not comparable"),
         ({"protocols": ("vid4_duf", "vid4")}, "reproduced", "reproduced"),
         ({"protocols": ("rgb",)}, "not comparable: protocol rgb scores RGB, the figure is of Y", "not comparable"),
@@ -54,7 +68,7 @@ def cell(psnr=27.2383, ssim=0.82506, protocols=("vid4",), **changes):
     ],
 )
 def test_verdicts(changes, psnr, ssim):
-    first, second = map(str, verdicts.of_results(BENCHMARK, [cell(**changes)]))
+    first, second = map(str, verdicts.of_result(BENCHMARK, cell(**changes)))
     assert first.startswith(psnr) and second.startswith(ssim)
 
 

@@ -74,7 +74,13 @@ def _of_the_test_set(cell: Cell, protocol: str) -> list[str]:
     expected = (vimeo90k.RELEASE.motion[motion],) if motion else known.clips
     whole = clips == expected if isinstance(expected, frozenset) else len(clips) in expected
     number = len(expected) if isinstance(expected, frozenset) else max(expected)
-    return [] if whole else [f"its {len(clips)} clips are not the {number} of {known.title}"]
+    if not whole:
+        return [f"its {len(clips)} clips are not the {number} of {known.title}"]
+    scored, convention = protocols.get(protocol), _convention(cell.degradation)
+    # Where the protocol or the degradation drops frames, that is a reason of its own.
+    counted = known.length and not scored.skip and scored.frames == "all" and convention and not convention.differs
+    frames = sum(clip.frames for clip in cell.protocols[protocol].clips.values())
+    return [f"its {frames} frames are not the {known.length} of {known.title}"] if counted and frames != known.length else []
 
 
 def _of_the_degradation(cell: Cell, protocol: str) -> list[str]:

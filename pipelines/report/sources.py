@@ -151,6 +151,7 @@ _CODED = "the paper states neither how frames were reduced before coding nor the
 CONVENTIONS: Mapping[str, Convention] = {
     "bi": Convention("bi_x{scale}", "MATLAB's imresize, bicubic with antialiasing, rounded to 8 bits"),
     "bd": Convention("bd_x{scale}", "Gaussian blur of sigma 1.6, then every fourth pixel, as for BasicVSR"),
+    "bd_duf": Convention("bd_duf_x{scale}", "Gaussian blur of sigma 1.6, then every fourth pixel from the first, as for DUF"),
     **{f"crf{crf}": Convention(f"crf{crf}_x4", f"reduced, then H.264 at CRF {crf}", caveat=_CODED) for crf in (15, 25, 35)},
     "aniso_blind": Convention(
         "aniso_x4_t2",
@@ -171,12 +172,13 @@ CONVENTIONS: Mapping[str, Convention] = {
 @dataclass(frozen=True)
 class TestSet:
     """A published test set. `clips` are the clip names, or the possible numbers of clips if copies use different names. `corpora` are
-    its names in params.yaml, and `frames` the frames of a clip that are scored."""
+    its names in params.yaml, `frames` the frames of a clip that are scored, and `length` the number of frames of all clips, if it is known."""
 
     title: str
     clips: frozenset[str] | tuple[int, ...] = ()
     corpora: tuple[str, ...] = ()
     frames: str = "all"
+    length: int | None = None
 
 
 def _clips(name: str) -> frozenset[str] | tuple[int, ...]:
@@ -184,12 +186,17 @@ def _clips(name: str) -> frozenset[str] | tuple[int, ...]:
     return (clips.count,) if isinstance(clips, Uniform) else frozenset(clips)
 
 
+def _length(name: str) -> int:
+    clips = testsets.RELEASES[name].clips
+    return clips.count * clips.shape.frames if isinstance(clips, Uniform) else sum(shape.frames for shape in clips.values())
+
+
 _VIMEO = vimeo90k.RELEASE
 
 TEST_SETS: Mapping[str, TestSet] = {
-    "reds4": TestSet("REDS4", frozenset(reds.REDS4), ("reds4", "reds")),
-    "vid4": TestSet("Vid4", _clips("vid4"), ("vid4",)),
-    "udm10": TestSet("UDM10", _clips("udm10"), ("udm10",)),
+    "reds4": TestSet("REDS4", frozenset(reds.REDS4), ("reds4", "reds"), length=_length("reds4")),
+    "vid4": TestSet("Vid4", _clips("vid4"), ("vid4",), length=_length("vid4")),
+    "udm10": TestSet("UDM10", _clips("udm10"), ("udm10",), length=_length("udm10")),
     # Nine test clips are missing from the lists by motion. The papers do not say which set they score.
     "vimeo90k": TestSet("Vimeo-90K-T", (_VIMEO.test, sum(_VIMEO.motion.values())), ("vimeo90k", "vimeo90k_t"), frames="centre"),
     "rdg": TestSet("RDG's eight scenes", (8,), ("rdg",)),

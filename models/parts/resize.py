@@ -11,7 +11,7 @@ of a dense matrix product.
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -134,7 +134,7 @@ def resize_rows(planes: Tensor, scale: float, dtype: torch.dtype, outputs: int |
     for block in _blocks(height, scale, outputs, dtype, planes.device):
         # Converting block by block keeps 8-bit frames in the cache.
         inputs = planes[:, block.start : block.stop].to(dtype)
-        torch.bmm(block.weights.expand(count, -1, -1), inputs, out=out[:, block.first : block.last])
+        _into(out[:, block.first : block.last], torch.bmm, block.weights.expand(count, -1, -1), inputs)
     return out
 
 
@@ -144,8 +144,15 @@ def resize_columns(lines: Tensor, scale: float, outputs: int | None = None) -> T
     outputs = math.ceil(width * scale) if outputs is None else outputs
     out = lines.new_empty(count, outputs)
     for block in _blocks(width, scale, outputs, lines.dtype, lines.device):
-        torch.mm(lines[:, block.start : block.stop], block.weights.T, out=out[:, block.first : block.last])
+        _into(out[:, block.first : block.last], torch.mm, lines[:, block.start : block.stop], block.weights.T)
     return out
+
+
+def _into(out: Tensor, multiply: Callable[..., Tensor], first: Tensor, second: Tensor) -> None:
+    if out.is_mps:  # its matrix products have failed to write to slices, without an error (pytorch/pytorch#104832)
+        out.copy_(multiply(first, second))
+    else:
+        multiply(first, second, out=out)
 
 
 # A custom operator, which autocast leaves in full precision and which FLOP counters can tell from the layers of a network. It

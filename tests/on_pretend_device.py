@@ -7,17 +7,20 @@ import os
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import numpy as np
 import torch
 import torchvision
-from moving import picture, schedule, training, truth_store
-from pretend_device import DEVICE, syncs
+from moving import masks_store, picture, schedule, training, truth_store
+from pretend_apple import apple
+from pretend_device import DEVICE, PEAK, OnDevice, Stream, syncs, uploads
 from space_time import BLUR, degraded, hr_clips, meta
 from test_edvr import liven
 from test_masks import NETWORKS, THRESHOLDS
 from test_networks import TINY
 from torch import Tensor, nn
+from torch.nn import functional as F
 from toys import Gan, recipe
 
 import models
@@ -27,8 +30,10 @@ from pipelines.metrics import perceptual
 from pipelines.priors import flows, kinds, masks
 from pipelines.restoring.restore import restore
 from pipelines.training import loop, losses
+from pipelines.training.autoencoding import autoencoding_task
 from pipelines.training.crops import Batch, to_device
 from pipelines.training.flow import flow_task
+from pipelines.training.microbatches import Feeder
 from pipelines.training.restoration import Restoration
 from pipelines.training.state import State, final_weights, packed
 from pipelines.training.tasks import restoration_task
@@ -114,17 +119,67 @@ def train_on_clips(kind: str, folder: Path) -> float:
     return _train_and_resume(builds[kind], chosen, on_validate=lambda *_: None)[1]
 
 
-def restore_clip(name: str) -> tuple[float, int]:
-    """Returns the syncs per restored frame, and by how many levels the frames differ from those of the CPU."""
+def feed(kind: str, folder: Path) -> tuple[int, set[tuple[str, bool]], bool]:
+    """Make a batch of two samples as the loop does.
+
+    Returns:
+        The syncs that it takes, its `Upload`s, and whether it equals the batch of the CPU.
+    """
+    hr = hr_clips(folder)
+    lr = degraded(hr, folder, "lr", [BLUR])
+    real = METHODS["realbasicvsr"]["published"].training
+    assert real is not None
+
+    def task(network: str, chosen: params.Training, *stores: Any) -> loop.Task:
+        return restoration_task(network, TINY[network], chosen, hr.path, *stores)
+
+    builds: dict[str, Callable[[], loop.Task]] = {
+        "stored": lambda: task("safmn", training(groups=(), mirror=True), lr.path),
+        "masks": lambda: task("seem_basicvsr", training(), lr.path, None, {"masks": masks_store(lr, folder / "masks").path}),
+        "degraded": lambda: task("safmn", training(groups=(), degradation=real.degradation, crop=12)),
+        "sharpened": lambda: task("safmn", training(groups=(), degradation=real.degradation[:1] + [BLUR], sharpened=True)),
+        "meta": lambda: task("ada_vsr", meta(1, 1)),
+        "autoencoder": lambda: autoencoding_task({"channels": [4, 4], "groups": 2}, schedule(), hr.path),
+    }
+    built = builds[kind]()
+    syncs.clear()
+    uploads.clear()
+    with Feeder(lambda step, part: built.batch(step, part, DEVICE), range(1), [range(2)], DEVICE) as feeder:
+        (batch,) = feeder.next_step()
+    count, expected = len(syncs), built.batch(0, range(2), torch.device("cpu"))
+    same = batch.keys() == expected.keys() and all(torch.equal(batch[name].cpu(), expected[name]) for name in batch)
+    return count, {(str(upload.dtype).removeprefix("torch."), upload.hidden) for upload in uploads}, same
+
+
+def train_without(safeguard: str) -> None:
+    """Train a step without `wait_event` or `record_stream`."""
+    with patch.object(Stream if safeguard == "wait_event" else OnDevice, safeguard, lambda *_: None):
+        loop.fit(Gan(Path()), schedule(iterations=1), device=DEVICE)
+
+
+def logged_memory() -> tuple[float, int]:
+    """The `gpu_memory` of a step, and the bytes that the device claims."""
+    logged: list[float] = []
+    loop.fit(Gan(Path()), schedule(iterations=1), device=DEVICE, on_log=lambda _, metrics: logged.append(metrics["gpu_memory"]))
+    return logged[0], PEAK
+
+
+def on_apple(name: str, *arguments: Any) -> Any:
+    """Call another function of this module on the second form of the device."""
+    with apple():
+        return globals()[name](*arguments)
+
+
+def restore_clip(name: str, size: tuple[int, int] = (SIDE, SIDE), deep: bool = False) -> tuple[float, int]:
+    """Returns the syncs per restored frame, and by how many levels the frames differ from those of the CPU; of 16 bits if `deep`."""
 
     def frames(device: torch.device | str) -> np.ndarray:
         network = _create(name)
-        clip = [picture(t, 0, SIDE, SIDE) for t in range(max(3, network.min_frames))]
-        priors = {
-            key: [np.ones((kinds.get(key).channels, SIDE, SIDE), kinds.get(key).dtype)] * len(clip) for key in network.priors
-        }
-        size = (40, 40) if network.any_scale else None
-        return np.stack(list(restore(network, clip, window=15, overlap=3, device=device, priors=priors, size=size))).astype(int)
+        clip = [picture(t, 0, *size) for t in range(max(3, network.min_frames))]
+        clip = [frame.astype(np.uint16) * 257 for frame in clip] if deep else clip
+        priors = {key: [np.ones((kinds.get(key).channels, *size), kinds.get(key).dtype)] * len(clip) for key in network.priors}
+        made = (40, 40) if network.any_scale else None
+        return np.stack(list(restore(network, clip, window=15, overlap=3, device=device, priors=priors, size=made))).astype(int)
 
     expected = frames("cpu")
     syncs.clear()
@@ -212,6 +267,10 @@ class Planted(Gan):
             "module": lambda: nn.Linear(8, 8)(x),
             "item": lambda: x.sum().item(),
             "mask": lambda: x[x > 0],
+            "double": lambda: x.double(),
+            "border": lambda: F.grid_sample(x[None, None], x.view(1, 1, -1, 2), padding_mode="border", align_corners=True),
+            "pooling": lambda: F.adaptive_max_pool2d(x[None], 3),
+            "operator": lambda: torch.frexp(x),
             "none": lambda: x * torch.tensor(2.0),
         }
         mistakes[self.mistake]()

@@ -1,17 +1,19 @@
 """A device with the rules of a GPU and the arithmetic of the CPU.
 
-Its tensors cannot be mixed with those of the CPU or read by NumPy, and it counts every time that the host would have to wait for it. It
-shows nothing of speed, memory, streams or CUDA's own kernels.
+Its tensors cannot be mixed with those of the CPU or read by NumPy, and it counts every time that the host would have to wait for it. A tensor
+from another stream can only be used after the wait and the notice that CUDA needs. It shows nothing of speed, memory or CUDA's own kernels.
 
 Importing this module registers the device with PyTorch for good, so only a process of its own may do it.
 """
 
 from __future__ import annotations
 
+import itertools
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 from torch import Tensor
@@ -32,8 +34,63 @@ syncs: list[str] = []
 """The operators that have made the host wait."""
 
 
+class Upload(NamedTuple):
+    """A copy to the device. It is `hidden` if neither the host nor the default stream waits for it."""
+
+    dtype: torch.dtype
+    hidden: bool
+
+
+uploads: list[Upload] = []
+PEAK = 3 * 10**9
+"""What the device claims as the peak of its memory."""
+_clock = itertools.count()
+
+
+class Stream:
+    """An event is a stream and a time; `seen` has the latest of every other stream that this one has waited for."""
+
+    def __init__(self, device: object = None) -> None:
+        self.seen: dict[Stream, int] = {}
+
+    def record_event(self) -> tuple[Stream, int]:
+        return self, next(_clock)
+
+    def wait_event(self, event: tuple[Stream, int]) -> None:
+        self.seen[event[0]] = max(event[1], self.seen.get(event[0], -1))
+
+    def wait_stream(self, stream: Stream) -> None:
+        self.wait_event(stream.record_event())
+
+
+_DEFAULT = Stream()
+
+
+class _Thread(threading.local):
+    stream = _DEFAULT
+
+
+_thread = _Thread()
+
+
 class _Module(backend_registration._DummyBackendModule):
     """What `torch.cuda` is for a GPU. Random numbers come from the CPU's generator."""
+
+    Stream = Stream
+
+    def current_stream(self, device: object = None) -> Any:
+        return _thread.stream
+
+    @contextmanager
+    def stream(self, stream: Any) -> Iterator[None]:
+        before, _thread.stream = _thread.stream, stream
+        try:
+            yield
+        finally:
+            _thread.stream = before
+
+    def max_memory_allocated(self, device: object = None) -> int:
+        return PEAK
 
     def get_amp_supported_dtype(self) -> list[torch.dtype]:
         return [torch.bfloat16, torch.float16]
@@ -54,9 +111,11 @@ DEVICE = torch.device("pretend", 0)
 
 
 class OnDevice(Tensor):
-    """A tensor of the device; `host` has its values."""
+    """A tensor of the device; `host` has its values. `made` is the event of its making, unless that was on the default stream."""
 
     host: Tensor
+    made: tuple[Stream, int] | None = None
+    recorded: Stream | None = None
     __torch_function__ = torch._C._disabled_torch_function_impl  # type: ignore[assignment]
 
     @staticmethod
@@ -65,7 +124,12 @@ class OnDevice(Tensor):
         with torch.inference_mode(host.is_inference()):
             tensor = Tensor._make_wrapper_subclass(cls, host.shape, device=DEVICE, **layout)
         tensor.host = host
+        if _thread.stream is not _DEFAULT:
+            tensor.made = _thread.stream.record_event()
         return tensor
+
+    def record_stream(self, stream: Any) -> None:
+        self.recorded = stream
 
     @classmethod
     def __torch_dispatch__(cls, operator: OpOverload, types: object, args: Any = (), kwargs: Any = None) -> Any:
@@ -95,6 +159,12 @@ def _check(operator: OpOverload, args: tuple[Any, ...], kwargs: dict[str, Any], 
     kind = operator.overloadpacket
     if kwargs.get("generator") is not None:
         raise RuntimeError(f"{operator} got a generator of the CPU for the device")
+    for leaf in leaves:
+        if isinstance(leaf, OnDevice) and leaf.made and leaf.made[0] is not _thread.stream:
+            if _thread.stream.seen.get(leaf.made[0], -1) < leaf.made[1]:
+                raise RuntimeError(f"{operator} got a tensor of another stream without waiting for it")
+            if leaf.recorded is not _thread.stream:
+                raise RuntimeError(f"{operator} got a tensor of another stream without `record_stream`")
     if kind in (aten.copy_, aten._copy_from, aten._has_compatible_shallow_copy_type):
         return
     if kind in _INDEXING:
@@ -127,6 +197,9 @@ def _compute(operator: OpOverload, *args: Any, **kwargs: Any) -> Any:
     leaves_device = (kwargs.get("device") or DEVICE).type != DEVICE.type
     if _waits(operator, args, leaves_device and operator.overloadpacket is aten._to_copy):
         syncs.append(str(operator))
+    if operator is aten.copy_.default and _is_on_host(args[1]):
+        pinned = hasattr(args[1], "pinned") and args[2:] == (True,)  # and `non_blocking`
+        uploads.append(Upload(args[1].dtype, pinned and _thread.stream is not _DEFAULT))
     values = [_to_host(leaf) for leaf in leaves]
     host_args, host_kwargs = trees.tree_unflatten(values, structure)
     result = operator(*host_args, **host_kwargs)
@@ -138,14 +211,18 @@ def _compute(operator: OpOverload, *args: Any, **kwargs: Any) -> Any:
     return trees.tree_map_only(Tensor, lambda tensor: written[id(tensor)] if id(tensor) in written else OnDevice(tensor), result)
 
 
+def _make(operator: OpOverload, *args: Any, **kwargs: Any) -> Any:
+    return _compute(operator, *args, **kwargs)  # looked up at every call, because the second form replaces it
+
+
 # Operators that make tensors do not reach `OnDevice`.
 _aten = torch.library.Library("aten", "IMPL")
-_aten.impl(aten._copy_from.default, partial(_compute, aten._copy_from.default), "PrivateUse1")
-_aten.impl("_efficientzerotensor", partial(_compute, aten.zeros.default), "PrivateUse1")  # second derivatives make these
+_aten.impl(aten._copy_from.default, partial(_make, aten._copy_from.default), "PrivateUse1")
+_aten.impl("_efficientzerotensor", partial(_make, aten.zeros.default), "PrivateUse1")  # second derivatives make these
 for _factory in _FACTORIES:
     for _overload in (getattr(_factory, name) for name in _factory.overloads()):
         if any(argument.name == "device" for argument in _overload._schema.arguments):
-            _aten.impl(_overload, partial(_compute, _overload), "PrivateUse1")
+            _aten.impl(_overload, partial(_make, _overload), "PrivateUse1")
 
 
 def _load(load: Any, file: Any, map_location: Any = None, **options: Any) -> Any:
@@ -155,6 +232,13 @@ def _load(load: Any, file: Any, map_location: Any = None, **options: Any) -> Any
     return load(file, map_location, **options)
 
 
+def _pin(tensor: Tensor) -> Tensor:
+    pinned = tensor.clone()
+    pinned.pinned = True  # type: ignore[attr-defined]
+    return pinned
+
+
+Tensor.pin_memory = _pin  # type: ignore[assignment,method-assign]
 torch.load = partial(_load, torch.load)
 torch.__future__.set_swap_module_params_on_conversion(True)  # parameters stay the same objects when they move, as on a GPU
 torch.autograd.set_multithreading_enabled(False)

@@ -66,6 +66,60 @@ def test_a_network_restores_what_it_does_on_the_cpu(call: Call, name: str) -> No
     assert levels <= 1 and syncs <= FRAME_SYNCS + (name == "realbasicvsr")  # it decides on the host whether to clean again
 
 
+@each(TINY)
+def test_a_network_restores_on_apples_gpu(call: Call, name: str) -> None:
+    assert call("on_apple", "restore_clip", name)[1] <= 1
+
+
+@pytest.mark.parametrize("name", ["safmn", "smfanet"])
+def test_pooling_to_any_size_and_16_bits_on_apples_gpu(call: Call, name: str) -> None:
+    assert call("on_apple", "restore_clip", name, (19, 29), True)[1] <= 1
+
+
+def test_priors_on_apples_gpu(call: Call, tmp_path: Path) -> None:
+    for backend in ("sam", "sam2"):
+        expected, found, _ = call("on_apple", "segment", backend, tmp_path / backend)
+        assert expected.any() and (found != expected).mean() < 1e-3
+    expected, found, _ = call("on_apple", "estimate_flow", tmp_path)
+    np.testing.assert_allclose(found, expected, atol=1e-3)
+
+
+@pytest.mark.parametrize(
+    ("mistake", "message"), [("double", "float64"), ("border", "Border"), ("pooling", "divisible"), ("operator", "frexp")]
+)
+def test_apples_gpu_refuses_what_others_take(call: Call, mistake: str, message: str) -> None:
+    assert call("plant", mistake) == call("plant", "none")
+    with pytest.raises((RuntimeError, TypeError), match=message):
+        call("on_apple", "plant", mistake)
+
+
+@pytest.mark.parametrize(
+    ("kind", "types"),
+    [
+        ("stored", ["uint8"]),
+        ("masks", ["uint8", "bool"]),
+        ("degraded", ["uint8"]),
+        ("sharpened", ["uint8", "float32"]),
+        ("meta", ["uint8"]),
+        ("autoencoder", ["uint8"]),
+    ],
+)
+def test_a_batch_travels_in_8_bits_and_nothing_waits_for_it(call: Call, kind: str, types: list[str], tmp_path: Path) -> None:
+    syncs, uploads, same = call("feed", kind, tmp_path)
+    assert syncs == 0 and same and uploads == {(name, True) for name in types}
+
+
+@pytest.mark.parametrize(("safeguard", "message"), [("wait_event", "without waiting"), ("record_stream", "record_stream")])
+def test_a_batch_from_another_stream_needs_both_safeguards(call: Call, safeguard: str, message: str) -> None:
+    with pytest.raises(RuntimeError, match=message):
+        call("train_without", safeguard)
+
+
+def test_a_training_logs_the_peak_of_its_memory(call: Call) -> None:
+    logged, peak = call("logged_memory")
+    assert logged == peak / 1e9
+
+
 @pytest.mark.parametrize("kind", ["stored", "meta", "flow"])
 def test_clips_from_stores_reach_the_device(call: Call, kind: str, tmp_path: Path) -> None:
     assert call("train_on_clips", kind, tmp_path) == 0

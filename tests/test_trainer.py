@@ -133,7 +133,9 @@ def test_a_run_goes_on_whatever_stops_it(cluster: None, tmp_path: Path) -> None:
     final = trainer.run(partial(make, tmp_path), SCHEDULE, workers=alone, tracker=tracker, **arguments)  # type: ignore[arg-type]
     assert sorted(steps()) == list(range(8, 12)) and "resuming at step 8/12" in said and said[-1].startswith("step 12/12")
     tracked = (tmp_path / "tracked").read_text().splitlines()
-    assert {"12 gradient,loss,rate,steps_per_second,waiting", "12 validation/slope", "12 image dot"} <= set(tracked)
+    assert {"12 gradient,loss,rate,samples_per_second,steps_per_second,waiting", "12 validation/slope", "12 image dot"} <= set(
+        tracked
+    )
     state = load(final)
     undisturbed = loop.fit(make(tmp_path), SCHEDULE)
     assert state["step"] == 12

@@ -39,10 +39,13 @@ class TrainingLog:
         iterations: steps of the whole run.
         say: prints a line.
         tracker: stores metrics and images.
+        batch: samples of a step over all workers, for `samples_per_second`.
     """
 
-    def __init__(self, iterations: int, say: Callable[[str], None], tracker: Tracker | None = None) -> None:
-        self._iterations, self._say, self._tracker = iterations, say, tracker
+    def __init__(
+        self, iterations: int, say: Callable[[str], None], tracker: Tracker | None = None, batch: int | None = None
+    ) -> None:
+        self._iterations, self._say, self._tracker, self._batch = iterations, say, tracker, batch
         self._interval = max(1, iterations // _POINTS)
         self._losses: dict[str, list[float]] = {}
         self._unsent: Points = {}
@@ -50,7 +53,7 @@ class TrainingLog:
         self._steps = 0
         self._warned = False
         self._seconds = 0.0
-        self._since_point = self._waited = 0.0
+        self._since_point = self._waited = self._all_waited = 0.0
         self._last_step = self._last_line = time.monotonic()
 
     def log(self, step: int, metrics: Metrics) -> None:
@@ -60,6 +63,7 @@ class TrainingLog:
         self._seconds += seconds
         self._since_point += seconds
         self._waited += seconds * metrics["waiting"]
+        self._all_waited += seconds * metrics["waiting"]
         self._last_step = now
         self._steps += 1
         for name, value in metrics.items():
@@ -75,6 +79,8 @@ class TrainingLog:
             means = {name: sum(values) / len(values) for name, values in self._losses.items()}
             self._losses.clear()
             times = {"steps_per_second": self._steps / self._seconds, "waiting": self._waited / self._since_point}
+            if self._batch is not None:
+                times["samples_per_second"] = self._batch * times["steps_per_second"]
             self._since_point = self._waited = 0.0
             self._unsent[step] = {**metrics, **means, **times}
         if now - self._last_line >= _INTERVAL or step == self._iterations:
@@ -100,4 +106,8 @@ class TrainingLog:
         speed = self._steps / self._seconds
         left = int((self._iterations - step) / speed)
         values = "  ".join(f"{name} {value:.3f}" for name, value in self._validated.items())
-        return f"step {step}/{self._iterations}  loss {metrics['loss']:.5f}  {values}  {speed:.1f} steps/s  {left // 60}:{left % 60:02d} left"
+        pace = f"{speed:.1f} steps/s"
+        if "gpu_memory" in metrics:
+            samples = "" if self._batch is None else f"  {self._batch * speed:.1f} samples/s"
+            pace += f"{samples}  {self._all_waited / self._seconds:.0%} waiting  {metrics['gpu_memory']:.1f} GB"
+        return f"step {step}/{self._iterations}  loss {metrics['loss']:.5f}  {values}  {pace}  {left // 60}:{left % 60:02d} left"

@@ -318,13 +318,13 @@ def _work(config: dict[str, Any]) -> None:
     context = ray.train.get_context()
     rank, world = context.get_world_rank(), context.get_world_size()
     schedule: Schedule = config["schedule"]
-    # By default, convolutions on a GPU round to TF32, which has a mantissa of ten bits.
+    # Under autocast, convolutions that stay in float32 may round to TF32, which has a mantissa of ten bits.
     torch.backends.cudnn.allow_tf32 = schedule.precision != "float32"
     checkpoint: Path = config["checkpoint"]
     append = partial(_append, config["log"])
     say = partial(driver.call, append)
     outbox = Outbox(config["tracker"], checkpoint.with_name(UNSENT), append) if config["tracker"] else None
-    progress = TrainingLog(schedule.iterations, say, _DriverTracker(driver, outbox) if outbox else None)
+    progress = TrainingLog(schedule.iterations, say, _DriverTracker(driver, outbox) if outbox else None, schedule.batch)
 
     def save_checkpoint(step: int, state: State) -> None:
         if driver.here:

@@ -24,6 +24,7 @@ from pipelines.errors import VSRError
 from pipelines.monitoring import Images, Metrics, validation
 from pipelines.params import Schedule
 from pipelines.training.crops import CPU, Batch, HRCrops, Window
+from pipelines.training.feeding import send
 from pipelines.training.learners import Learner
 from pipelines.training.losses import fft
 
@@ -79,7 +80,7 @@ class AutoencodingTask:
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
         frames = torch.cat([self._crops.sample(step, index)[1] for index in indices])
-        return {"hr": frames.to(device).float() / 255}
+        return send({"hr": frames}, device)
 
     def loss(self, learner: str, batch: Batch) -> dict[str, Tensor]:
         truth = batch["hr"]

@@ -19,14 +19,13 @@ from pipelines.clips.store import Clip, Store
 from pipelines.errors import VSRError
 from pipelines.priors import kinds
 from pipelines.priors.kinds import KINDS, Kind
+from pipelines.training.feeding import Batch, send
+from pipelines.training.feeding import to_device as to_device
 
 FLOW_SCALE = 4
 """Flow networks are trained on frames reduced by this factor, because VSR methods apply them to LR frames."""
 
 CPU = torch.device("cpu")
-
-Batch = dict[str, Tensor]
-"""Samples by name, stacked along the first axis."""
 
 
 @dataclass(frozen=True)
@@ -159,14 +158,18 @@ class PairCrops:
             `lr` (T, 3, h, w) and `hr` (time_scale (T - 1) + 1, 3, scale*h, scale*w), float32 RGB in [0, 1], and the priors by
             name, (T, C, h, w) float32.
         """
+        return send(self.compact(step, index), CPU)
+
+    def compact(self, step: int, index: int) -> Batch:
+        """The tensors of `sample` as they travel to a device, see `feeding.send`: frames as uint8, masks as bool."""
         rng = generator(self._seed, step, index)
         window = self._sampler.draw(rng, self._crop)
         orientation = Orientation.draw(rng) if self._flips else UPRIGHT
         hr_frames = fit.spanned(self._lr.clip(window.clip), window.frames)
         clips = {"lr": window.read(self._lr), "hr": window.read(self._hr, self.scale, hr_frames)}
         priors = {name: window.read_prior(name, store) for name, store in self._priors.items()}
-        return {name: to_tensor(orientation.turn(frames)) for name, frames in clips.items()} | {
-            name: as_tensor(orientation.turn_prior(kinds.get(name), planes)) for name, planes in priors.items()
+        return {name: _compact_frames(orientation.turn(frames)) for name, frames in clips.items()} | {
+            name: _compact_prior(orientation.turn_prior(kinds.get(name), planes)) for name, planes in priors.items()
         }
 
     def batch(self, step: int, indices: Iterable[int]) -> Batch:
@@ -260,11 +263,12 @@ class FlowCrops:
         return stack(self.sample(step, index) for index in indices)
 
 
-def to_device(batch: Batch, device: torch.device) -> Batch:
-    """Copy a batch from the CPU to a device."""
-    if device.type != "cuda":
-        return {name: tensor.to(device) for name, tensor in batch.items()}
-    return {name: tensor.pin_memory().to(device, non_blocking=True) for name, tensor in batch.items()}
+def _compact_frames(frames: np.ndarray) -> Tensor:
+    return to_planes(frames) if frames.dtype == np.uint8 else to_tensor(frames)
+
+
+def _compact_prior(planes: np.ndarray) -> Tensor:
+    return torch.from_numpy(np.ascontiguousarray(planes)) if planes.dtype == np.bool_ else as_tensor(planes)
 
 
 def stack(samples: Iterable[Batch]) -> Batch:

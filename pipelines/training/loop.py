@@ -25,6 +25,7 @@ from pipelines.params import Precision, Schedule
 from pipelines.restoring.compiling import compiler_errors
 from pipelines.restoring.speed import tensor_float
 from pipelines.training.crops import Batch
+from pipelines.training.feeding import gpu_module
 from pipelines.training.learners import Learner
 from pipelines.training.microbatches import Feeder, TooLarge, divide, is_out_of_memory
 from pipelines.training.state import State
@@ -57,7 +58,8 @@ class Task(Protocol):
         """The samples `indices` of the global batch of `step`, stacked along the first axis, on `device`.
 
         A sample may depend only on the seed, the step and its index, so that neither the number of workers nor an interruption
-        changes it. The loop prepares the batches of the next steps in other threads during the current one.
+        changes it. The loop prepares the batches of the next steps in other threads during the current one, on a stream of
+        their own; `feeding.send` copies them without waiting.
         """
         ...
 
@@ -108,6 +110,7 @@ def fit(
         resume: the state of an earlier call with the same task and schedule.
         on_log: called on every rank after each step with the metrics of `Learner.update`. Those of all but the first learner are
             prefixed with its name and `/`. `waiting` is the share of the step's time, from 0 to 1, that the loop waited for its batch.
+            On a GPU, `gpu_memory` is the most that the tensors of this rank have taken of it so far, in GB.
         on_validate: called on rank 0 before the first step and every `schedule.validate_every` steps. Pass it on all ranks or on
             none, because they share the work.
         on_checkpoint: called on every rank at the same steps as `on_validate`, except before the first. The state holds
@@ -142,13 +145,13 @@ def fit(
         stack.enter_context(tensor_float(schedule.precision, device))
         if resume is None:
             validate(0)
-        feeder = stack.enter_context(Feeder(lambda step, part: task.batch(step, part, device), steps, parts))
+        feeder = stack.enter_context(Feeder(lambda step, part: task.batch(step, part, device), steps, parts, device))
         for step in steps:
             _seed(int(np.random.SeedSequence([schedule.seed % 2**64, step, rank]).generate_state(1)[0]), device)
             began = time.monotonic()
             metrics = updates.run(step, feeder.next_step())
             if on_log is not None:
-                on_log(step + 1, metrics | {"waiting": feeder.waited / (time.monotonic() - began)})
+                on_log(step + 1, metrics | {"waiting": feeder.waited / (time.monotonic() - began)} | _memory(device))
             regular = (step + 1) % schedule.validate_every == 0 or step + 1 == schedule.iterations
             if regular:
                 validate(step + 1)
@@ -241,6 +244,11 @@ class _Updates:
         # DistributedDataParallel exchanges the gradients of those parameters that require them when it is created.
         loss = _Loss(self._task, learner)
         return DistributedDataParallel(loss, broadcast_buffers=False) if self._world > 1 else loss
+
+
+def _memory(device: torch.device) -> Metrics:
+    gpu = gpu_module(device)
+    return {} if gpu is None else {"gpu_memory": gpu.max_memory_allocated(device) / 1e9}
 
 
 def _has_passed(moment: float, group: distributed.ProcessGroup | None) -> bool:

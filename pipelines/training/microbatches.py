@@ -6,12 +6,15 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
 from itertools import islice
+from typing import Any
 
 import torch
 
 from pipelines.errors import VSRError
-from pipelines.training.crops import Batch
+from pipelines.training.crops import CPU, Batch
+from pipelines.training.feeding import Uploads
 
 _AHEAD = 4
 """Micro-batches that are prepared in advance, each in its own thread. Degrading clips with codecs can take longer than a step."""
@@ -63,13 +66,16 @@ class Feeder:
         make: returns the samples of a step with these indices.
         steps: the steps to come.
         parts: the micro-batches of each step.
+        device: where `make` puts them. It does so on a stream of its own.
     """
 
-    def __init__(self, make: Callable[[int, range], Batch], steps: range, parts: Sequence[range]) -> None:
-        self._count = len(parts)
+    def __init__(
+        self, make: Callable[[int, range], Batch], steps: range, parts: Sequence[range], device: torch.device = CPU
+    ) -> None:
+        self._count, self._uploads = len(parts), Uploads(device)
         self._threads = ThreadPoolExecutor(_AHEAD, thread_name_prefix="batches")
-        self._later = (self._threads.submit(make, step, part) for step in steps for part in parts)
-        self._upcoming: deque[Future[Batch]] = deque(islice(self._later, _AHEAD))
+        self._later = (self._threads.submit(self._uploads.begin, partial(make, step, part)) for step in steps for part in parts)
+        self._upcoming: deque[Future[tuple[Batch, Any]]] = deque(islice(self._later, _AHEAD))
         self.waited = 0.0
         """Seconds that the current step has waited for its samples."""
 
@@ -84,7 +90,7 @@ class Feeder:
         self.waited = 0.0
         for _ in range(self._count):
             began = time.monotonic()
-            batch = self._upcoming.popleft().result()
+            batch = self._uploads.finish(*self._upcoming.popleft().result())
             self.waited += time.monotonic() - began
             self._upcoming.extend(islice(self._later, 1))
             yield batch

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import cache, partial
 from typing import Protocol
 
 import numpy as np
@@ -34,6 +36,7 @@ from pipelines.training.crops import (
     to_device,
     to_tensor,
 )
+from pipelines.training.feeding import send
 
 SHARPENED = "sharpened"
 """The name of the sharpened HR frames in a batch."""
@@ -110,7 +113,7 @@ class Stored:
         self.views = [View(clip, self._crops.scale, index < validation.SHOWN) for index, clip in enumerate(clips)]
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
-        batch = to_device(self._crops.batch(step, indices), device)
+        batch = send(stack(self._crops.compact(step, index) for index in indices), device)
         return mirrored(batch) if self._mirror else batch
 
     def middle(self, view: View, device: torch.device = CPU) -> Batch:
@@ -123,6 +126,8 @@ class Stored:
 
 class Degraded:
     """HR clips, each degraded in the training step with newly drawn parameters of the recipe's `degradation`.
+
+    The CPU degrades them, whatever the device: on a GPU, the steps would make the host wait hundreds of times for every sample.
 
     If its bicubic step has a range of scales, one is drawn uniformly for all clips of a step. LR crops have the side `crop` at every scale.
 
@@ -141,7 +146,7 @@ class Degraded:
     def __init__(self, training: Training, hr: Store) -> None:
         assert training.degradation is not None
         self._steps, self._training, self._hr = training.degradation, training, hr
-        self._range = training.scales
+        self._range, self._cores = training.scales, torch.get_num_threads()
         recipes.check(self._steps)
         low, high = (self._range.low, self._range.high) if self._range else (_scale(self._steps),) * 2
         self.scale = None if self._range else low
@@ -178,10 +183,20 @@ class Degraded:
         return round(self._training.crop * drawn)
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
-        return stack(self.sample(step, index, device)[0] for index in indices)
+        return send(stack(pair for pair, _ in self._compacts(step, indices, device)), device)
 
     def sample(self, step: int, index: int, device: torch.device = CPU) -> tuple[Batch, recipes.DrawnRecipe]:
         """Sample `index` of the global batch of `step`, without N, and its degradation as drawn."""
+        pair, drawn = self._compact(step, index)
+        return send(pair, device), drawn
+
+    def _compacts(self, step: int, indices: Iterable[int], device: torch.device) -> Iterable[tuple[Batch, recipes.DrawnRecipe]]:
+        """`_compact` of every index; side by side unless the training itself needs the cores."""
+        each = partial(self._compact, step)
+        return map(each, indices) if device.type == "cpu" else _threads(self._cores).map(each, indices)
+
+    def _compact(self, step: int, index: int) -> tuple[Batch, recipes.DrawnRecipe]:
+        """`sample` in the types of `_pair`."""
         clip, hr = self._crops.sample(step, index)
         random = generator(self._training.seed, step, index, 2)
         scale = hr.shape[-1] / self._training.crop
@@ -189,14 +204,14 @@ class Degraded:
             self._training.mirror
         ):  # before the degradation, whose parameters keep changing over the reversed half (RealBasicVSR, Sec. 5)
             hr = torch.cat([hr, hr.flip(0)])
-        return self._pair(random, hr.to(device), scale, self._hr.clips[clip].attributes.fps)
+        return self._pair(random, hr, scale, self._hr.clips[clip].attributes.fps)
 
     def middle(self, view: View, device: torch.device = CPU) -> Batch:
         multiple = int(view.scale) if view.scale.is_integer() else 1
         frames = hr_frames_needed(self._steps, self._training.clip_length)
         window = Window.middle(view.clip, frames, validation.SIDE, multiple)
-        hr = torch.from_numpy(window.read(self._hr)).permute(0, 3, 1, 2).to(device)
-        return self._pair(rng("validation", view.clip.name), hr, view.scale, view.clip.attributes.fps)[0]
+        hr = torch.from_numpy(window.read(self._hr)).permute(0, 3, 1, 2)
+        return send(self._pair(rng("validation", view.clip.name), hr, view.scale, view.clip.attributes.fps)[0], device)
 
     def _hr_side(self, scale: float) -> int:
         """The side of the HR crops at a scale, rounded up so that they cover the LR crop, or to the nearest pixel for drawn scales."""
@@ -204,32 +219,43 @@ class Degraded:
         return round(side) if self._range else math.ceil(side - 1e-9)
 
     def _pair(self, random: np.random.Generator, hr: Tensor, scale: float, fps: float) -> tuple[Batch, recipes.DrawnRecipe]:
-        """Degrade an HR clip (T, 3, H, W) uint8 RGB on its device; returns the sample and the degradation as drawn.
+        """Degrade an HR clip (T, 3, H, W) uint8 RGB; returns the sample, for `send`, and the degradation as drawn.
 
-        LR frames are computed in double precision and rounded to 8 bits. The sharpened HR frames are the output of the degradation's
-        first step.
+        LR frames are computed in double precision and rounded to uint8. The sharpened HR frames are the output of the degradation's
+        first step, which is not rounded: they are float32 in [0, 1].
         """
         height, width = hr.shape[-2:]
         drawn = draw(_with_scale(self._steps, scale), random, len(hr), (height, width), fps)
         kept = recipes.hr_indices(drawn)[: self._training.clip_length * (1 + self._training.mirror)]
         spanned = hr[kept[0] : kept[-1] + 1]
         height, width = drawn["crop"]
-        pair = {"hr": spanned[..., :height, :width].float() / 255}
+        pair = {"hr": spanned[..., :height, :width]}
         if self._training.sharpened:
             sharpen, *rest = drawn["steps"]
             sharp = unsharp(hr[..., :height, :width].double(), sharpen["weight"], sharpen["radius"], sharpen["threshold"])
             pair[SHARPENED] = sharp[kept[0] : kept[-1] + 1].float() / 255
-            pair["lr"] = degraded({**drawn, "steps": rest}, sharp)[: len(kept)]
+            pair["lr"] = _levels({**drawn, "steps": rest}, sharp)[: len(kept)]
         else:
-            pair["lr"] = degraded(drawn, hr)[: len(kept)]
+            pair["lr"] = _levels(drawn, hr)[: len(kept)]
         if self.time_scale > 1:
-            pair["between"] = degraded(recipes.spatial_steps(drawn, (hr.shape[-2], hr.shape[-1])), spanned)
+            pair["between"] = _levels(recipes.spatial_steps(drawn, (hr.shape[-2], hr.shape[-1])), spanned)
         return pair, drawn
+
+
+@cache
+def _threads(cores: int) -> ThreadPoolExecutor:
+    """Threads that compute on one core each. Most steps of a degradation are too small to be shared by several."""
+    return ThreadPoolExecutor(cores, "degrading", initializer=torch.set_num_threads, initargs=(1,))
 
 
 def degraded(drawn: recipes.DrawnRecipe, clip: Tensor) -> Tensor:
     """Apply a drawn degradation to a clip (T, 3, H, W) in 8-bit levels; returns (t, 3, h, w) float32 in [0, 1]."""
-    return recipes.apply(drawn, clip.double()).float() / 255
+    return _levels(drawn, clip).float() / 255
+
+
+def _levels(drawn: recipes.DrawnRecipe, clip: Tensor) -> Tensor:
+    """`degraded` as uint8."""
+    return recipes.apply(drawn, clip.double()).byte()
 
 
 def mirrored(batch: Batch) -> Batch:
@@ -264,17 +290,17 @@ class MetaTasks(Degraded):
 
         Returns:
             The names of `Degraded` and, for each sample, `inner`, the LR clip reduced again by the same kernel, all frames
-            (t, 3, h / scale, w / scale); `inner_lr`, the frames of `inner` that the same temporal step keeps; `inner_first`, one number,
-            the index in `inner` of the first of these. Samples keep different numbers of frames, so they are not stacked: each name is
-            prefixed with the position of its sample and a point.
+            (t, 3, h / scale, w / scale); `inner_lr`, the frames of `inner` that the same temporal step keeps; `inner_first`, one number
+            on the CPU, the index in `inner` of the first of these. Samples keep different numbers of frames, so they are not stacked: each
+            name is prefixed with the position of its sample and a point.
         """
         batch: Batch = {}
-        for place, index in enumerate(indices):
-            sample, drawn = self.sample(step, index, device)
-            clip = sample["lr"] * 255
-            inner = degraded(recipes.spatial_steps(drawn, (clip.shape[-2], clip.shape[-1])), clip)
+        for place, (sample, drawn) in enumerate(self._compacts(step, indices, device)):
+            clip = sample["lr"]
+            inner = _levels(recipes.spatial_steps(drawn, (clip.shape[-2], clip.shape[-1])), clip)
             side = inner.shape[-2], inner.shape[-1]
-            sample |= {"inner": inner, "inner_lr": degraded(recipes.temporal_steps(drawn, side), inner * 255)}
+            inner_lr = _levels(recipes.temporal_steps(drawn, side), inner)
+            sample = send(sample | {"inner": inner, "inner_lr": inner_lr}, device)
             sample["inner_first"] = torch.tensor([drawn["time"]["first"]])
             batch |= {f"{place}.{name}": value for name, value in sample.items()}
         return batch

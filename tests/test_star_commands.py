@@ -29,6 +29,7 @@ from models.parts.repeats import alike
 from pipelines import params
 from pipelines.restoring import forecast
 from pipelines.restoring.clips import Restore
+from pipelines.restoring.cost import cost
 from pipelines.restoring.counting import work
 from stages import guide, restore, train
 
@@ -155,7 +156,7 @@ def test_operations_and_memory_of_a_known_network() -> None:
 
 
 @pytest.mark.parametrize("name", ["star", "sdatc"])
-def test_counting_one_round_of_each_loop_gives_the_operations_of_all(parts: Path, tmp_path: Path, name: str) -> None:
+def test_counting_one_round_of_each_loop_gives_the_operations_of_all(parts: Path, name: str) -> None:
     with torch.device("meta"):
         network = models.create(name, **(OPTIONS if name == "star" else SDATC_OPTIONS)).eval()
     priors = {key: torch.empty(1, 3, 4, 8, 8, device="meta") for key in network.priors}
@@ -163,7 +164,8 @@ def test_counting_one_round_of_each_loop_gives_the_operations_of_all(parts: Path
         handle.source = Source(str(parts / part))
     with torch.no_grad(), FlopCounterMode(display=False) as counter:
         network(torch.empty(1, 3, 3, 8, 8, device="meta"), **priors)
-    assert work(network, 3, 8, 8).operations == pytest.approx(counter.get_total_flops() / 2, rel=0.01)
+    assert 2 * work(network, 3, 8, 8).operations == counter.get_total_flops()
+    assert 3 * 2e9 * cost(network, 8, 8, frames=3)["gmacs"] == pytest.approx(counter.get_total_flops())
 
 
 def test_passes_chunks_and_tiles_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:

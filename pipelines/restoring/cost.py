@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import math
+from functools import partial
 from typing import Any
 
 import torch
@@ -13,6 +14,7 @@ from torch.utils.flop_counter import FlopCounterMode
 
 from models import Network
 from models.parts.deform import ModulatedDeformConv
+from models.parts.repeats import abridged
 from pipelines.errors import VSRError
 from pipelines.priors import kinds
 
@@ -84,11 +86,17 @@ def _count(network: Network, frames: int, height: int, width: int, size: tuple[i
     if size is not None:
         inputs["size"] = size
     try:
-        with torch.no_grad(), counter, ShapesOnly():
+        with torch.no_grad(), abridged() as rounds, counter, ShapesOnly():
+            counter.flop_registry = {key: partial(_repeated, rounds, formula) for key, formula in counter.flop_registry.items()}
             network(clip, **inputs)
     except ValueError as error:
         raise VSRError(str(error)) from error
     return counter.get_total_flops(), counter.get_flop_counts().get("Global", {}).get(deform, 0)
+
+
+def _repeated(rounds: list[int], formula: Any, *args: Any, **kwargs: Any) -> int:
+    """The count of an operation, times the rounds of the loops that it stands for."""
+    return int(math.prod(rounds) * formula(*args, **kwargs))
 
 
 class ShapesOnly(TorchDispatchMode):

@@ -1,15 +1,30 @@
-# The baselines of STAR at paper size: real-world degradation (Xie et al., 2025)
-# STAR itself has no row, as its released denoiser restores nothing without its autoencoder and text encoder.
+# STAR at paper size: real-world degradation, restored by a text-to-video model (Xie et al., 2025)
+# No checksums of the published files are known, so the three `sha256` below are yours to fill in.
+# The paper trains on 200,000 captioned clips of OpenVid-1M; REDS stands in for them.
 
 corpora:
   udm10: {kind: udm10, source: datasets/UDM10}
+  reds: {kind: reds, source: datasets/REDS, partition: reds4}
 
 degradations: [realworld_x4]
+
+starts:
+  # From https://huggingface.co/jwhejwhe/VEnhancer. Replace the zeros by what `sha256sum` prints.
+  venhancer: {network: star, corpus: reds, weights: weights/venhancer_v2.pt, sha256: "00000000"}
+
+experiments:
+  star_reds: {method: star, profile: published, corpus: reds, degradation: in_step, prior: none, start: venhancer}
+  star_without_frequency: {method: star, profile: without_frequency, corpus: reds, degradation: in_step, prior: none, start: venhancer}
+  star_unseparated: {method: star, profile: unseparated, corpus: reds, degradation: in_step, prior: none, start: venhancer}
+  star_inverse: {method: star, profile: inverse, corpus: reds, degradation: in_step, prior: none, start: venhancer}
 
 baselines:
   bicubic: {method: bicubic, profile: published, prior: none}
   realbasicvsr_published: {method: realbasicvsr, profile: published, prior: none, weights: realbasicvsr_reds}
   realesrgan_published: {method: realesrgan, profile: published, prior: none, weights: realesrgan_x4plus}
+  # From https://huggingface.co/SherryX/STAR/tree/main/I2VGen-XL-based. Replace the zeros by what `sha256sum` prints.
+  star_light: {method: star, profile: published, prior: none, weights: weights/light_deg.pt, sha256: "00000000"}
+  star_heavy: {method: star, profile: published, prior: none, weights: weights/heavy_deg.pt, sha256: "00000000"}
 
 tests:
   corpora:
@@ -19,7 +34,13 @@ tests:
 suites:
   star_results:
     title: STAR, Table 1
-    methods: [bicubic, realbasicvsr_published, realesrgan_published]
+    methods: [bicubic, realbasicvsr_published, realesrgan_published, star_light, star_heavy, star_reds]
+    corpora: [udm10]
+    degradations: [realworld_x4]
+    metrics: [psnr, ssim]
+  star_frequency:
+    title: STAR, Table 4
+    methods: [star_without_frequency, star_unseparated, star_inverse, star_reds]
     corpora: [udm10]
     degradations: [realworld_x4]
     metrics: [psnr, ssim]

@@ -115,7 +115,7 @@ def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
     if _HINT not in state:
         return None
     levels: list[list[int]] = [[]]
-    for index in sorted({int(found[1]) for key in state if (found := re.match(r"input_blocks\.([1-9]\d*)\.", key))}):
+    for index in sorted({int(block[1]) for key in state if (block := re.match(r"input_blocks\.([1-9]\d*)\.", key))}):
         if f"input_blocks.{index}.op.weight" in state:
             levels.append([])
         else:

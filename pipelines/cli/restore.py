@@ -194,7 +194,7 @@ def restore(
     checkpoint = None if weights is None else networks.weights_file(weights)
     network = networks.chosen(method, checkpoint)
     prompting.tell(network, prompt)
-    window = window or getattr(network, "pass_frames", 30)
+    window = window or int(getattr(network, "pass_frames", 30))
     overlap = min(5, (window - 1) // 2) if overlap is None else overlap
     if cuts not in ("auto", "off"):
         raise unknown("--cuts", cuts, ("auto", "off"))

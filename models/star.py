@@ -241,7 +241,7 @@ class STAR(ControlledVideoUNet, Network, Prompted):
         """The autoencoder on the device of `like`. All parts are checked first: the default ones fit only the published sizes."""
         for part in self.frozen.values():
             star_release.check_part(part, self.latents, self._context)
-        return TemporalAutoencoder(self.frozen["vae"].module(like), tile)
+        return TemporalAutoencoder(self.frozen["vae"].module(like), tile, self.recomputes)
 
     def _embed(self, texts: tuple[str, ...], like: Tensor) -> Tensor:
         """Embeddings (len(texts), tokens, size). They are kept, so that the text encoder need not stay in memory."""

@@ -228,13 +228,13 @@ def test_the_prompt_and_the_seed_change_the_frames_and_nothing_else_does(parts: 
 
 @torch.no_grad()
 def test_tiles_of_the_autoencoder(parts: Path) -> None:
-    """To 40 dB of the range of the results."""
+    """They differ by rounding, which shows that there were tiles."""
     module = handles(parts)["vae"].module(torch.empty(0))
     whole, tiles = TemporalAutoencoder(module, None), TemporalAutoencoder(module, 64)
     frames = F.interpolate(clip_of(2, 2, 8)[0], (16, 128), mode="bilinear")
     latents = whole.encode(frames)[0]
     for found, expected in (tiles.encode(frames)[0], latents), (tiles.decode(latents[None]), whole.decode(latents[None])):
-        assert 0 < F.mse_loss(found, expected) < 1e-4 * (expected.max() - expected.min()) ** 2
+        assert 0 < F.mse_loss(found, expected) < 1e-10 * (expected.max() - expected.min()) ** 2
 
 
 def test_parts_that_do_not_fit(parts: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -22,23 +22,51 @@ def card(
     frames: Annotated[int, typer.Option(min=1, help="Length of the clip, over which the cost is averaged.")] = 100,
     scale: Scale = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+    profile: Annotated[
+        str | None,
+        typer.Option(
+            help="A profile of the method, e.g. published: count its network, and estimate the GPU memory of its training."
+        ),
+    ] = None,
 ) -> None:
-    """Print the parameters of a network and its multiply-accumulate operations per frame, counted as in papers."""
-    from pipelines import networks
+    """Print the parameters of a network and its multiply-accumulate operations per frame, counted as in papers; with --profile also the
+    memory of a training step."""
+    from pipelines import networks, params
     from pipelines.restoring.cost import cost
 
     height, width = pixels("--lr", lr)
-    network = networks.restorer(networks.create(method))
+    recipe = params.Profile()
+    if profile is not None:
+        recipe = params.entry(f"profile of {method}", params.entry("method", params.load().methods, method), profile)
+    network = networks.restorer(networks.create(method, **recipe.options))
     size = sized(network, scale, None)((height, width))
     found = cost(network, height, width, frames, size)
+    memory, lines = _step_memory(method, recipe) if recipe.training else ({}, [f"{profile} has no training"] if profile else [])
     if as_json:
-        print(json.dumps({"method": method, **found}))
+        print(json.dumps({"method": method, **found, **memory}))
         return
     enlarged = f" to {size[0]}x{size[1]}" if size else ""
     print(f"{method} at {height}x{width}{enlarged}, per frame of a clip of {frames}")
     print(f"  parameters                          {found['parameters']:,}")
     print(f"  GMAC                                {found['gmacs']:.1f}")
     print(f"  GMAC without deformable convolution {found['gmacs_without_deform']:.1f}")
+    for line in lines:
+        print(line)
+
+
+def _step_memory(method: str, recipe: Any) -> tuple[dict[str, int], list[str]]:
+    """The estimated memory of a profile's training step, as fields of JSON and as lines."""
+    from pipelines.training.memory import RESERVE, estimate
+
+    training = recipe.training
+    memory = estimate(method, recipe.options, training)
+    fitting = ", ".join(f"{min(training.batch, memory.samples(size))} in {size} GB" for size in (24, 48, 80))
+    return {"networks_bytes": memory.networks, "sample_bytes": memory.sample, "batch": training.batch}, [
+        f"a training step, estimated in float32, with a batch of {training.batch}",
+        f"  weights, gradients and optimiser    {memory.networks / 1e9:.2f} GB",
+        f"  each sample                         {memory.sample / 1e9:.2f} GB",
+        f"  samples at a time                   {fitting}, leaving {RESERVE / 1e9:g} GB to CUDA",
+    ]
 
 
 def export_network(
@@ -207,7 +235,7 @@ def adapting(network: Any, weights: Path | None, steps: int | None, device: str)
         network: see `chosen`.
         weights: its parameters; a training record beside them contains the settings for the adaptation.
         steps: replaces the number in the record; 0 for no adaptation.
-        device: for the adaptation. In place of Apple's GPU, which lacks the gradients of sampling, the CPU adapts.
+        device: for the adaptation. In place of Apple's GPU, which lacks the gradient of deformable convolution, the CPU adapts.
     """
     from pipelines import params
     from pipelines.training import saved_network

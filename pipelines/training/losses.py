@@ -68,14 +68,14 @@ class Perceptual:
 
     Args:
         network: torchvision's `vgg16` or `vgg19`.
-        file: its published parameters.
+        file: its published parameters; None for a loss of tensors on the meta device.
         layers: loss weights by layer name; `conv3_4` is the fourth convolution after the second pooling.
 
     Raises:
         VSRError: there is no such layer, or the file belongs to another network.
     """
 
-    def __init__(self, network: Literal["vgg16", "vgg19"], file: Path, layers: Mapping[str, float]) -> None:
+    def __init__(self, network: Literal["vgg16", "vgg19"], file: Path | None, layers: Mapping[str, float]) -> None:
         from torchvision import models  # takes seconds, and no other loss needs it
 
         with torch.device("meta"):  # the parameters are replaced below: allocate none and draw none
@@ -85,13 +85,8 @@ class Perceptual:
             if layer not in indices:
                 raise unknown(f"layer of {network}", layer, indices)
         self._weights = {indices[layer]: weight for layer, weight in layers.items()}
-        try:
-            state = torch.load(file, map_location="cpu", weights_only=True)
-            features.load_state_dict(
-                {key.removeprefix("features."): value for key, value in state.items() if key.startswith("features.")}, assign=True
-            )
-        except Exception as error:  # each kind of damage raises a different exception in torch
-            raise VSRError(f"{file} does not hold the parameters of {network}: remove it to download it again.") from error
+        if file is not None:
+            _load(features, network, file)
         self._layers = features[: max(self._weights) + 1].requires_grad_(False).eval()
         self._mean = torch.tensor([0.485, 0.456, 0.406]).view(3, 1, 1)
         self._deviation = torch.tensor([0.229, 0.224, 0.225]).view(3, 1, 1)
@@ -113,6 +108,16 @@ class Perceptual:
             if index in self._weights:
                 found[index] = x
         return [found[index] for index in self._weights]
+
+
+def _load(features: torch.nn.Sequential, network: str, file: Path) -> None:
+    try:
+        state = torch.load(file, map_location="cpu", weights_only=True)
+        features.load_state_dict(
+            {key.removeprefix("features."): value for key, value in state.items() if key.startswith("features.")}, assign=True
+        )
+    except Exception as error:  # each kind of damage raises a different exception in torch
+        raise VSRError(f"{file} does not hold the parameters of {network}: remove it to download it again.") from error
 
 
 def convolutions(features: torch.nn.Sequential) -> dict[str, int]:

@@ -1,0 +1,183 @@
+"""Estimates the memory that a step of a recipe takes on a GPU, without data, weights or a GPU.
+
+The losses of the training run forwards and backwards on one sample without values, see `allocations`. That counts every tensor, in
+float32. It does not count CUDA itself, the workspaces of kernels, the gaps between tensors and the batches that wait; `RESERVE` is for these.
+"""
+
+from __future__ import annotations
+
+import gc
+import math
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any
+from unittest.mock import patch
+
+import torch
+from torch import Tensor
+from torch.nn import functional as F
+
+from models import Network
+from pipelines import networks, params
+from pipelines.degradations.draw import scale_of
+from pipelines.params import Training
+from pipelines.priors import kinds
+from pipelines.training import losses, objective
+from pipelines.training.allocations import Allocations
+from pipelines.training.crops import Batch
+from pipelines.training.latents import LATENTS, TwoStages
+from pipelines.training.learners import Learner
+from pipelines.training.meta import MetaTransfer
+from pipelines.training.restoration import Restoration
+from pipelines.training.sources import SHARPENED, View
+
+RESERVE = 3e9
+"""Bytes of a GPU that are left for what is not counted. It is an allowance, not a measurement."""
+
+META = torch.device("meta")
+
+
+@dataclass(frozen=True)
+class Memory:
+    """The memory of a step, in bytes.
+
+    Attributes:
+        networks: all weights, also frozen ones and those of losses, with their gradients, moving averages and Adam's moments.
+        sample: the peak of everything else, for one sample.
+    """
+
+    networks: int
+    sample: int
+
+    def samples(self, gigabytes: float) -> int:
+        """How many samples fit at a time into a GPU of this size."""
+        return max(0, math.floor((gigabytes * 1e9 - RESERVE - self.networks) / self.sample))
+
+
+def estimate(method: str, options: Mapping[str, Any], training: Training) -> Memory:
+    """The memory of a step in which all groups of parameters learn, at the largest scale of the recipe.
+
+    Args:
+        method, options: for `models.create`.
+        training: the recipe. Its `precision` and `compile` are ignored; they can only save memory.
+
+    Raises:
+        VSRError: the network does not exist, or the recipe does not fit it.
+    """
+    with (
+        Allocations() as allocations,
+        patch.object(F, "scaled_dot_product_attention", _attention(F.scaled_dot_product_attention)),
+    ):
+        with META:
+            network = networks.restorer(networks.create(method, **options))
+            _keep_frozen_parts(network)
+            task = (_MetaTransfer if training.meta else _Restoration)(network, training)
+        gc.collect()
+        allocations.reset_peak()
+        _step(task)
+        gc.collect()
+        return Memory(allocations.kept + sum(map(_optimiser_and_average, task.learners)), allocations.peak)
+
+
+def _step(task: Restoration) -> None:
+    """The passes of `loop.fit`. Their gradients stay, as they do from one micro-batch to the next."""
+    batch = task.batch(0, range(1), META)
+    for learner in task.learners:
+        for other in task.learners:
+            other.disable_gradients()
+        learner.enable_gradients(task.training.iterations - 1)
+        torch.stack(list(task.loss(learner.name, batch).values())).sum().backward()
+
+
+def _optimiser_and_average(learner: Learner) -> int:
+    """Bytes of Adam's two moments and of the moving average."""
+    parameters = list(learner.network.parameters())
+    averaged = [] if learner.learning.ema is None else [*parameters, *learner.network.buffers()]
+    return sum(2 * each.nbytes for each in parameters if each.grad is not None) + sum(each.nbytes for each in averaged)
+
+
+def _keep_frozen_parts(network: Network) -> None:
+    """Let every frozen part be built once and stay, as on a GPU. On the meta device it would be built for every use."""
+
+    def once(build: Callable[[Tensor], Any]) -> Callable[[Tensor], Any]:
+        built: list[Any] = []
+
+        def module(like: Tensor) -> Any:
+            if not built:
+                built.append(build(like))
+            return built[0]
+
+        return module
+
+    for part in network.frozen.values():
+        part.module = once(part.module)  # type: ignore[assignment,method-assign]
+        if isinstance(network, TwoStages):  # the steps of its decoder do without the denoiser, but a validation loads it
+            part.module(torch.empty(0, device=META))
+
+
+def _attention(plain: Callable[..., Tensor]) -> Callable[..., Tensor]:
+    """Attention as CUDA computes it in float32, which keeps no matrix of scores where the shapes allow that. The meta device would."""
+
+    def attend(query: Tensor, key: Tensor, value: Tensor, attn_mask: Tensor | None = None, *rest: Any, **options: Any) -> Tensor:
+        parts = query, key, value
+        fused = all(x.dim() == 4 and x.shape[:2] == query.shape[:2] and x.shape[-1] % 4 == 0 and x.stride(-1) == 1 for x in parts)
+        if not (query.is_meta and fused and attn_mask is None):
+            return plain(*parts, attn_mask, *rest, **options)
+        return torch.ops.aten._scaled_dot_product_efficient_attention(*parts, None, True)[0]
+
+    return attend
+
+
+class _Shapes:
+    """A source of clips without values, in the largest shapes that a recipe draws; see `sources.Source`."""
+
+    def __init__(self, network: Network, training: Training) -> None:
+        self.views: list[View] = []
+        self.time_scale = network.time_scale
+        self.scale: float | None = network.scale
+        crop, frames = training.crop, training.clip_length * (1 + training.mirror)
+        if training.scales:
+            # Heads compute less where the sides of LR and HR have a common divisor, which they have at few drawn scales.
+            self.scale, side = None, round(crop * training.scales.high) - 1
+        else:
+            self.scale = scale_of(training.degradation)[0] if training.degradation else network.scale
+            side = math.ceil(crop * self.scale - 1e-9)
+        made = network.time_scale * (frames - 1) + 1
+        self._shapes = {"lr": (frames, 3, crop, crop), "hr": (made, 3, side, side)}
+        self._shapes |= {name: (frames, kinds.get(name).channels, crop, crop) for name in network.priors}
+        if training.sharpened:
+            self._shapes[SHARPENED] = self._shapes["hr"]
+        if training.degradation and self.time_scale > 1:
+            self._shapes["between"] = made, 3, crop, crop
+        if isinstance(network, TwoStages) and network.stage == "decoder":
+            self._shapes[LATENTS] = frames, network.latents, *[-(-side // network.reduction)] * 2  # type: ignore[attr-defined]
+        self._meta = training.meta is not None
+        if self._meta:
+            inner = crop * crop // side
+            self._shapes |= {"inner": (frames, 3, inner, inner), "inner_lr": (-(-frames // self.time_scale), 3, inner, inner)}
+
+    def batch(self, step: int, indices: Iterable[int], device: torch.device) -> Batch:
+        """One sample."""
+        sample = {name: torch.empty(shape, device=device) for name, shape in self._shapes.items()}
+        if self._meta:
+            return {f"0.{name}": value for name, value in sample.items()} | {"0.inner_first": torch.tensor([0])}
+        return {name: value[None] for name, value in sample.items()}
+
+    def middle(self, view: View, device: torch.device) -> Batch:
+        return {name: torch.empty(shape, device=device) for name, shape in self._shapes.items()}
+
+
+class _Restoration(Restoration):
+    """The task on `_Shapes`, with perceptual losses that need no file."""
+
+    def __init__(self, network: Network, training: Training) -> None:
+        others = [loss for loss in training.losses if not isinstance(loss, params.Perceptual)]
+        super().__init__(network, training.model_copy(update={"losses": others, "compile": False}), _Shapes(network, training))
+        for place, loss in enumerate(training.losses):
+            if isinstance(loss, params.Perceptual):
+                compare = losses.Perceptual(loss.weights, None, loss.layers)
+                self._terms.append(objective.Term(f"perceptual{place}", loss.weight, loss.of or objective.RESTORED, compare))
+
+
+class _MetaTransfer(_Restoration, MetaTransfer):
+    """`_Restoration` with an inner loop."""

@@ -26,6 +26,7 @@ THREADS = 2
 ROUNDS = 3
 WAYS = {
     "float32": Speed(),
+    "tf32": Speed(precision="tf32"),
     "bfloat16": Speed(precision="bfloat16"),
     "compiled": Speed(compile=True),
     "bfloat16, compiled": Speed(compile=True, precision="bfloat16"),
@@ -39,8 +40,8 @@ def main(
     names: Sequence[str] = NETWORKS,
     chosen: Sequence[str] = (),
 ) -> None:
-    """Print the table for a clip of LR frames, `float32` and the chosen ways, by default all."""
-    ways = {way: speed for way, speed in WAYS.items() if not chosen or way in ("float32", *chosen)}
+    """Print the table for a clip of LR frames, `float32` and the chosen ways, by default all but `tf32`."""
+    ways = {way: speed for way, speed in WAYS.items() if way in ("float32", *chosen) or not chosen and way != "tf32"}
     threads = torch.get_num_threads()
     torch.set_num_threads(THREADS)
     frames, (height, width, _) = len(clip), clip[0].shape

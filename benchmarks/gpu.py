@@ -50,8 +50,9 @@ def main(
         for precision in ("float32", "bfloat16"):
             print("\nThe official code", flush=True)
             official.main(folder, clip, 1, weights, device, Speed(precision=precision))
-    print("\nBFloat16 and compilation, whole clips", flush=True)
-    acceleration.main(clip, weights, device, CLIPS, ("bfloat16", "bfloat16, compiled"))
+    print("\nReduced precision and compilation, whole clips", flush=True)
+    has_tf32 = device == "cuda" and torch.cuda.get_device_capability() >= (8, 0)
+    acceleration.main(clip, weights, device, CLIPS, ("bfloat16", "bfloat16, compiled", *["tf32"] * has_tf32))
     print("\nBFloat16 and CUDA graphs, frame by frame", flush=True)
     acceleration.main(clip, weights, device, ONLINE, ("bfloat16", "compiled", "bfloat16, compiled"))
     print("\nUpsampling to any scale", flush=True)

@@ -156,6 +156,20 @@ def test_guided_networks_are_held_against_those_with_the_papers_masks(masks: dic
     assert fits or why == says
 
 
+@pytest.mark.parametrize(
+    ("degradation", "flow", "says"),
+    [
+        ("bitrate_x4", "raft", "iterations and losses chosen here"),
+        ("crf25_x4", "raft", "trained under"),
+        ("bitrate_x4", "dis", "not by RAFT"),
+    ],
+)
+def test_sdatc_is_trained_under_random_bit_rates_with_raft(degradation: str, flow: str, says: str) -> None:
+    trained = {"weights": None, "trained_on": f"reds/{degradation}", "prior": {"kind": "flow", "model": {"backend": flow}}}
+    fits, why = comparable(_cell(**trained, network="sdatc", degradation="crf25_x4", protocol="compressed"))
+    assert says in why and fits == ("chosen" in says)
+
+
 def test_given_flow_is_not_the_published_network() -> None:
     prior = {"kind": "flow", "name": "here", "model": {"backend": "dis"}}
     assert comparable(_cell(**HERE, network="seem_basicvsr", prior=prior)) == (False, "flow by dis, not by the network's own")

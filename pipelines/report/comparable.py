@@ -24,6 +24,7 @@ UNPRINTED = {
     "metasr": "iterations, rates and scales chosen here",
     "liif": "iterations, rates and scales chosen here",
     "lte": "iterations, rates and scales chosen here",
+    "sdatc": "batch, patches and rate as printed, the widths of its modules, iterations and losses chosen here",
     "dcgu": "iterations, rates and scales chosen here",
 }
 """Notes on the `published` recipe of networks whose paper does not print the whole training, by a part of the network's name."""
@@ -117,7 +118,10 @@ def _of_the_training(cell: Cell) -> list[str]:
     given = weights.published(cell.weights) if cell.weights else None
     reasons += [given.differs] if given and given.differs else []
     # One network for all scales is trained under bicubic reduction, as those of the papers.
-    if degraded != cell.degradation and not (degraded.startswith("any scale") and cell.degradation.startswith("bi_x")):
+    any_scale = degraded.startswith("any scale") and cell.degradation.startswith("bi_x")
+    # SDATC is trained once, under random bit rates, for all three rate factors.
+    any_rate = cell.network == "sdatc" and cell.degradation.startswith("crf")
+    if degraded != ("bitrate_x4" if any_rate else cell.degradation) and not any_scale:
         reasons.append(f"trained under {degraded}")
     if cell.training_precision not in (None, PRECISION):
         reasons.append(f"trained in {cell.training_precision}, not in {PRECISION}")
@@ -150,7 +154,10 @@ def other_prior(cell: Cell) -> list[str]:
     if not cell.prior:
         return []
     if cell.prior["kind"] == "flow":
-        return [f"flow by {cell.prior['model']['backend']}, not by the network's own"]
+        backend = cell.prior["model"]["backend"]
+        if cell.network == "sdatc":
+            return [] if backend == "raft" else [f"flow by {backend}, not by RAFT"]
+        return [f"flow by {backend}, not by the network's own"]
     if cell.prior["kind"] != "masks":
         return []
     masks = cell.prior["model"]

@@ -134,7 +134,8 @@ class Frozen:
         if device.type == "meta":
             if self._shapes is None:
                 with device, torch.inference_mode(False):
-                    self._shapes = _freeze(self._blank() if self._blank else _create(self.part, self.config))
+                    # diffusers makes the mixing factors of its temporal decoder on the CPU.
+                    self._shapes = _freeze(self._blank() if self._blank else _create(self.part, self.config)).to(device)
             return self._shapes
         reduced = torch.amp.is_autocast_available(device.type) and torch.is_autocast_enabled(device.type)
         place = device, torch.get_autocast_dtype(device.type) if reduced else torch.float32

@@ -74,11 +74,6 @@ class Part(Frozen):
         """See `Frozen`."""
         return CONFIGS[self.part] if self.source == SOURCES[self.part] and self.part in CONFIGS else super().config
 
-    def module(self, like: Tensor) -> Any:
-        """See `Frozen`."""
-        module = super().module(like)
-        return module.to("meta") if like.is_meta else module  # diffusers makes the decoder's mixing factors on the CPU
-
 
 def check_part(part: Frozen, latents: int, context: int) -> None:
     """Check that a part fits a denoiser with these latent channels and this size of text embeddings.

@@ -43,11 +43,11 @@ class _Place:
             Missing: the hub does not answer, or refuses.
         """
         target = self.folder / name
-        if self.url is None or target.is_file():
-            return self.local(name).is_file()
         partial, absent = (target.with_name(f".{target.name}.{state}") for state in ("partial", "absent"))
+        if self.url is None or target.is_file() or absent.exists():
+            return self.local(name).is_file()
         with _alone(target.parent):  # the workers of a node download once
-            if not target.is_file() and not absent.exists():
+            if not target.is_file():
                 try:
                     downloading.fetch(self.url + name, partial)
                     partial.replace(target)

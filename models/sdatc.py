@@ -266,7 +266,9 @@ class SDATC(Network):
         truth = pad_to_multiple(truth, 4 * self.multiple)
         with torch.no_grad():
             latents, _ = self.vae.encode(truth.flatten(0, 1))
-        cleaned = run(self.dcm, clip.flatten(0, 1))
+        # Frame by frame, the backward pass holds the attention maps of only one.
+        frames = clip.flatten(0, 1)
+        cleaned = torch.cat([run(self.dcm, frame) for frame in frames.split(1)]) if self.recomputes else self.dcm(frames)
         condition, _ = self.vae.encode(cleaned, run)
         times = torch.randint(noise.LEVELS, (len(clip),), device=clip.device).repeat_interleave(clip.shape[1])
         added = torch.randn_like(latents)

@@ -10,10 +10,11 @@ from urllib.error import HTTPError
 
 import numpy as np
 import pytest
+import ray
 from dvc.repo import Repo
 from s3fs import S3FileSystem
 
-from pipelines.runtime import dvc_remote
+from pipelines.runtime import cluster_trial, dvc_remote
 from pipelines.runtime.driver import Driver, _DriverFiles
 from pipelines.runtime.file_cache import Cache
 
@@ -94,6 +95,14 @@ def test_files_come_from_the_remote_or_else_from_the_driver(
     assert dvc_remote.signed_address(file, root) is None  # DVC has not hashed it
 
 
+def test_the_doctor_asks_every_node_for_the_remote(cluster: None, s3_server: Any, root: Path) -> None:
+    address = dvc_remote.trial_address(root)
+    assert address and cluster_trial._remote_check(ray.nodes(), address).ok
+    s3_server.stop()
+    check = cluster_trial._remote_check(ray.nodes(), address)
+    assert not check.ok and not check.needed and f"not reached from {ray.nodes()[0]['NodeManagerHostname']} (" in check.found
+
+
 def test_without_keys_there_is_no_address(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("AWS_ACCESS_KEY_ID")
     monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
@@ -108,4 +117,4 @@ def test_remotes_without_addresses(root: Path, tmp_path: Path) -> None:
     for settings in (f"[core]\n    remote = folder\n['remote \"folder\"']\n    url = {tmp_path}\n", ""):
         (root / ".dvc" / "config").write_text(settings)
         dvc_remote._remote.cache_clear()
-        assert dvc_remote.signed_address(file, root) is None
+        assert dvc_remote.signed_address(file, root) is None and dvc_remote.trial_address(root) is None

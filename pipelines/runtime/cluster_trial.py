@@ -6,7 +6,7 @@ import io
 import os
 import signal
 import tempfile
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import redirect_stdout
 from importlib import metadata
 from pathlib import Path
@@ -21,11 +21,12 @@ from torch import Tensor, distributed, nn
 from torch.nn import functional as F
 
 import models
+from pipelines import params
 from pipelines.errors import VSRError
 from pipelines.monitoring import Images, Metrics
 from pipelines.params import Optimiser, Schedule
 from pipelines.restoring.restore import restore
-from pipelines.runtime import gpus, trainer
+from pipelines.runtime import dvc_remote, gpus, trainer
 from pipelines.runtime.cluster import connect, positive_integer
 from pipelines.runtime.doctor import Check
 from pipelines.training.crops import Batch, to_device
@@ -66,6 +67,8 @@ def try_cluster() -> Iterator[Check]:
                 check = _node_check(node, call, expected)
                 healthy &= check.ok
                 yield check
+            if healthy and (address := dvc_remote.trial_address(params.ROOT)):
+                yield _remote_check(nodes, address)
             yield _training(on_gpus) if healthy else Check("training", False, "not tried: fix the nodes first")
     except VSRError as error:
         yield Check("cluster", False, str(error))
@@ -125,6 +128,21 @@ def _node_check(node: Mapping[str, Any], call: Any, expected: np.ndarray) -> Che
     return Check(
         name, levels <= 1, f"{resources}, the same versions; frames of its {device} differ by at most {levels} of 255 levels"
     )
+
+
+def _remote_check(nodes: Sequence[Mapping[str, Any]], address: str) -> Check:
+    """Whether every node reaches the DVC remote. One that does not gets its files from the driver, which is slower."""
+    ask = ray.remote(num_cpus=0)(dvc_remote.fault)
+    places = (NodeAffinitySchedulingStrategy(node["NodeID"], soft=False) for node in nodes)
+    try:
+        faults = ray.get([ask.options(scheduling_strategy=place).remote(address) for place in places], timeout=_NODE_SECONDS)
+    except RayError as error:
+        return Check("DVC remote", False, f"a node did not answer ({type(error).__name__}): try again", needed=False)
+    failed = [f"{node['NodeManagerHostname']} ({fault})" for node, fault in zip(nodes, faults, strict=True) if fault]
+    if failed:
+        found = f"not reached from {', '.join(failed)}, where all files would come from this node: check the network and the keys"
+        return Check("DVC remote", False, found, needed=False)
+    return Check("DVC remote", True, "every node reaches it", needed=False)
 
 
 def _training(on_gpus: bool) -> Check:

@@ -31,17 +31,34 @@ def signed_address(path: Path, root: Path) -> str | None:
     Returns:
         None if there is no remote that can sign addresses, no access to it, or no hash of the file as it is now.
     """
-    from botocore.exceptions import BotoCoreError
-
     found = _remote(root)
     if found is None:
         return None
     repo, objects = found
     _, digest = repo.state.get(str(path), repo.fs)
-    if digest is None:
-        return None
+    return None if digest is None else _signed(objects, digest.value)
+
+
+def trial_address(root: Path) -> str | None:
+    """`signed_address` of an object that no remote has, for `fault`."""
+    found = _remote(root)
+    return None if found is None else _signed(found[1], "0" * 32)
+
+
+def fault(address: str) -> str | None:
+    """Why this node cannot download from the remote of a `trial_address`; None if it can."""
     try:
-        return str(objects.fs.sign(objects.oid_to_path(digest.value), expiration=_SECONDS_VALID))
+        _get(address, 0, 1)
+    except OSError as error:
+        return None if getattr(error, "code", None) == 404 else str(error)
+    return None
+
+
+def _signed(objects: Any, digest: str) -> str | None:
+    from botocore.exceptions import BotoCoreError
+
+    try:
+        return str(objects.fs.sign(objects.oid_to_path(digest), expiration=_SECONDS_VALID))
     except (BotoCoreError, NotImplementedError):  # no credentials; a folder as remote
         return None
 

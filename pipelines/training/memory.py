@@ -10,7 +10,7 @@ import gc
 import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, cast
 from unittest.mock import patch
 
 import torch
@@ -150,7 +150,8 @@ class _Shapes:
         if training.degradation and self.time_scale > 1:
             self._shapes["between"] = made, 3, crop, crop
         if isinstance(network, TwoStages) and network.stage == "decoder":
-            self._shapes[LATENTS] = frames, network.latents, *[-(-side // network.reduction)] * 2  # type: ignore[attr-defined]
+            cells = -(-side // network.reduction)
+            self._shapes[LATENTS] = frames, cast(int, network.latents), cells, cells
         self._meta = training.meta is not None
         if self._meta:
             inner = crop * crop // side

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
-import hashlib
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -13,8 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from pipelines.atomic import write
-from pipelines.cli import diffusion, live, networks
+from pipelines.cli import diffusion, live, networks, resuming
 from pipelines.cli.footage import Exclude, Range, Raw, check_apart, check_name, each_clip, reading
 from pipelines.computing import free_memory, importing_torch, limit_memory, prepare_process
 from pipelines.errors import VSRError, unknown
@@ -220,14 +217,14 @@ def restore(
             "speed": speed,
         },
     )
-    before = _begun(destination)
+    before = resuming.begun_in(destination)
     if report is not None and report.exists() and str(report.resolve()) != before["report"]:
         raise VSRError(f"{report} already exists: choose another name.")
     identity = {name: value for name, value in sorted(context.params.items()) if name not in UNCHANGED_FRAMES}
     for name in ADDED:
         if not identity[name]:
             del identity[name]
-    identity |= {"weights": checkpoint and _file_stamp(checkpoint), "device": device, "precision": speed.precision}
+    identity |= {"weights": checkpoint and resuming.file_stamp(checkpoint), "device": device, "precision": speed.precision}
     check_name(destination)
     transparency = "refuse" if alpha is None else "keep" if alpha else "drop"
     how = reading("lr", exclude, raw, deep=not network.priors, alpha=transparency, matrix=matrix, range=levels)
@@ -237,7 +234,7 @@ def restore(
     for note in dict.fromkeys(note for clip in clips.values() for note in restorer.sizes(clip).notes):
         typer.echo(f"{note}.", err=True)
     clips = {name: _edited(clip, span, fields or ("auto" if deinterlace else None), writing.fps) for name, clip in clips.items()}
-    made_from = {name: _made_from(clip, [identity, repr(writing)]) for name, clip in clips.items() if not clip.alone}
+    made_from = {name: resuming.made_from(clip, [identity, repr(writing)]) for name, clip in clips.items() if not clip.alone}
     same = frozenset(name for name, digest in made_from.items() if digest == before["made_from"].get(name))
     targets = footage.check_destination(destination, clips, writing, restorer.size, same)
     finished = {name for name in same if targets[name].exists}
@@ -256,9 +253,9 @@ def restore(
     def work(clip: footage.Footage, progress: Any) -> None:
         compared[clip.name] = restorer.write(clip, destination, writing, identity, progress)
         if not clip.alone:
-            _mark(destination, begun)
+            resuming.mark(destination, begun)
 
-    with _marked_unfinished(destination, begun):
+    with resuming.marked_unfinished(destination, begun):
         try:
             total = sum(network.output_frames(clip.count) for clip in remaining.values())
             each_clip(remaining, destination, work, total)
@@ -454,54 +451,6 @@ def _rate(text: str | None) -> Fraction | None:
     if rate <= 0:
         raise VSRError(f"--fps is {text}: give frames per second, e.g. 24 or 30000/1001.")
     return rate
-
-
-def _file_stamp(file: Path) -> list[Any]:
-    """The path, size and modification time of a file, which show whether it was replaced."""
-    return [str(file.resolve()), file.stat().st_size, file.stat().st_mtime_ns]
-
-
-def _made_from(clip: Any, options: list[Any]) -> str:
-    """A digest of a clip's files and of the options that it is restored with."""
-    files = [_file_stamp(file) for file in clip.stored]
-    return hashlib.sha256(json.dumps([options, files]).encode()).hexdigest()
-
-
-MARK = ".unfinished"
-"""A hidden file in DST until all clips of a folder are restored: what each is made from (`made_from`), how finished ones compare with
-their sources (`compared`), and the path of the `report`."""
-
-
-def _begun(destination: Path) -> dict[str, Any]:
-    """What `MARK` holds after an interrupted run."""
-    mark = destination / MARK
-    found: dict[str, Any] = json.loads(mark.read_text()) if mark.is_file() else {"made_from": {}, "compared": {}, "report": None}
-    return found
-
-
-def _mark(destination: Path, begun: Mapping[str, Any]) -> None:
-    """Write `MARK`. An interruption leaves the old one."""
-    write(destination / MARK, json.dumps(begun).encode())
-
-
-@contextlib.contextmanager
-def _marked_unfinished(destination: Path, begun: Mapping[str, Any]) -> Iterator[None]:
-    """Keep `MARK` in DST until all clips of a folder are restored. If none is, DST is left as it was."""
-    if not begun["made_from"]:
-        yield
-        return
-    new = not destination.exists()
-    destination.mkdir(parents=True, exist_ok=True)
-    try:
-        _mark(destination, begun)
-        yield
-    except BaseException:
-        if all(entry.name == MARK for entry in destination.iterdir()):
-            (destination / MARK).unlink(missing_ok=True)
-            if new:
-                destination.rmdir()
-        raise
-    (destination / MARK).unlink()
 
 
 def _rate_note(clip: Any, network: Any) -> str:

@@ -245,9 +245,9 @@ class SDATC(Network):
             restored.append(adain(frames, bicubic).clamp(0, 1))
         return torch.cat(restored, dim=1)
 
-    def learn(
+    def learn(  # type: ignore[override]
         self, clip: Tensor, *, truth: Tensor, flow: Tensor | None = None, latents: Tensor | None = None
-    ) -> dict[str, Tensor]:  # type: ignore[override]
+    ) -> dict[str, Tensor]:
         """See `Network`. The stage "denoiser" returns the mean squared error of what the denoiser predicts, under
         that name, and `cleaned`, the condition as frames. The stage "decoder" returns `restored`, decoded from the denoiser's latents
         with a fidelity of 1 and without colour transfer.

@@ -14,9 +14,15 @@ from models import Network
 from models.parts import frozen
 from pipelines import files
 from pipelines.errors import VSRError
-from pipelines.weights import pretrained
 
-frozen.locate_with(pretrained.locate)
+
+def _locate(part: str, source: frozen.Source, whole: bool) -> Path:
+    from pipelines.weights import pretrained  # imported here, because other networks restore without the schema of params.yaml
+
+    return pretrained.locate(part, source, whole)
+
+
+frozen.locate_with(_locate)
 
 
 def create(name: str, **options: Any) -> Network:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from models import Network
+from models.parts.prompted import Prompted
 from pipelines import networks, params
 from pipelines.errors import VSRError
 from pipelines.params import Experiment, Profile, Training
@@ -42,7 +43,7 @@ def run(arguments: Namespace) -> None:
     start = data("trained", experiment.start)
     build, facts = task_builder(loaded, experiment, profile, training, start)
     guide = data("guides", name, experiment.corpus, f"{experiment.degradation}.json")
-    if prompt := json.loads(guide.read_text()).get("prompt"):
+    if isinstance(network, Prompted) and (prompt := json.loads(guide.read_text()).get("prompt")):
         build, facts = partial(prompted, build, prompt), {**facts, "prompt": prompt}
     notes = [f"trained for {training.iterations} steps on {facts['trained_on']}"]
     beginning = begin_with(network, start)

@@ -143,8 +143,8 @@ def test_networks_give_the_frames_that_they_gave(release: str, tmp_path: Path) -
         if release == FIRST:  # which are converted, and must stay so
             models.save(network, tmp_path / "again.safetensors")
             network = models.load(tmp_path / "again.safetensors")
-        # Other kernels of the CPU make a tenth of this.
-        assert (write.frames(network) - expected).abs().max() < 5e-5 * expected.abs().max(), name
+        # An eighth of a level. With other kernels of the CPU, the random RealBasicVSR differs by a quarter of that.
+        assert (write.frames(network) - expected).abs().max() < 5e-4 * expected.abs().max(), name
 
 
 def test_the_first_dcgu_is_created_by_its_options_and_learns() -> None:
@@ -281,8 +281,8 @@ def test_new_files_state_their_version_and_newer_ones_are_refused(workspace: Pat
 
     with safetensors.safe_open(weights, "pt") as file:
         assert json.loads(file.metadata()["vsr"])["version"] == 2
-    safetensors.torch.save_file({}, weights, {"vsr": '{"version": 3}'})
-    assert refusal(networks.load, weights) == newer("network", weights)
+    safetensors.torch.save_file({}, weights, {"vsr": '{"version": 4}'})
+    assert refusal(networks.load, weights) == newer("network", weights, known=3)
 
     last = workspace / "last.pt"
     state.put(state.packed(state.load(last)), last)

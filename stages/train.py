@@ -49,7 +49,10 @@ def run(arguments: Namespace) -> None:
     beginning = begin_with(network, start)
     notes += [beginning.note] if beginning.note else []
     notes += [*adaptation_note(profile), *profile_note(loaded.methods[experiment.method], experiment)]
-    choices = {"start": experiment.start, "profile": experiment.profile}
+    choices: dict[str, Any] = {"start": experiment.start, "profile": experiment.profile}
+    for part, handle in network.frozen.items():
+        if handle.source:
+            choices[f"pretrained.{part}"] = {"sha256": handle.source.sha256, "licence": handle.source.licence}
     record = {
         "name": name,
         "method": experiment.method,

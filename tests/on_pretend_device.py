@@ -187,6 +187,28 @@ def restore_clip(name: str, size: tuple[int, int] = (SIDE, SIDE), deep: bool = F
     return len(syncs) / len(found), int(np.abs(found - expected).max())
 
 
+def restore_pretrained(name: str, folder: Path) -> tuple[float, int]:
+    """`restore_clip` for SDATC or STAR with the frozen parts of a tiny pipeline, whose autoencoder runs in tiles."""
+    import tiny_pipelines
+    import tiny_star
+
+    from models.parts.frozen import LAYOUTS, Frozen, Source
+
+    if name == "star":
+        tiny_star.save_parts(folder)
+        network = tiny_star.lively(folder, tile=16, steps=1)
+    else:
+        tiny_pipelines.save_stable_diffusion(folder)
+        network = models.create(name, **tiny_pipelines.SDATC_OPTIONS, tile=16).eval()
+        network.attach({part: Frozen(part, Source(str(folder / part))) for part in LAYOUTS})
+    clip = [picture(t, 0, 4, 8) for t in range(2)]
+    priors = {key: [np.ones((4, 4, 8), np.float32)] * len(clip) for key in network.priors}
+    expected, found, waited = _on_both(
+        lambda device: np.stack(list(restore(network, clip, window=4, overlap=1, device=device, priors=priors))).astype(int)
+    )
+    return waited / len(found), int(np.abs(found - expected).max())
+
+
 def _on_both(work: Callable[[str], Any]) -> tuple[Any, Any, int]:
     """The results of the CPU and of the device, and the syncs of the latter."""
     expected = work("cpu")

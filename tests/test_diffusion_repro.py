@@ -111,6 +111,7 @@ def test_records_say_where_the_frozen_parts_are(project):
     assert not nothing and not [name for name in tensors if name.startswith(("unet.", "vae."))]
     assert record["pretrained"] == {part: start["pretrained"][part] for part in ("unet", "vae")}
     assert record["pretrained"]["unet"]["licence"] == "openrail++" and not record["random"]
+    assert record["params"]["pretrained.vae.sha256"] == start["pretrained"]["vae"]["sha256"]
     assert trained(project, "star")[0]["pretrained"] == trained(project, "svd")[0]["pretrained"]
 
 

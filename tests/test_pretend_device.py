@@ -71,6 +71,14 @@ def test_a_network_restores_on_apples_gpu(call: Call, name: str) -> None:
     assert call("on_apple", "restore_clip", name)[1] <= 1
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("apple", [False, True])
+@pytest.mark.parametrize("name", ["sdatc", "star"])
+def test_frozen_parts_follow_the_frames_to_the_device(call: Call, name: str, apple: bool, tmp_path: Path) -> None:
+    syncs, levels = call(*["on_apple"] * apple, "restore_pretrained", name, tmp_path)
+    assert levels <= 1 and syncs <= FRAME_SYNCS + 1  # STAR embeds its prompts once
+
+
 @pytest.mark.parametrize("name", ["safmn", "smfanet"])
 def test_pooling_to_any_size_and_16_bits_on_apples_gpu(call: Call, name: str) -> None:
     assert call("on_apple", "restore_clip", name, (19, 29), True)[1] <= 1

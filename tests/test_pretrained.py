@@ -18,6 +18,7 @@ from torch.overrides import TorchFunctionMode
 import models
 from models.parts import frozen
 from models.parts.frozen import Frozen
+from models.parts.star_release import Part
 from models.parts.tiling import InTiles
 from pipelines import digests, networks, params, weights
 from pipelines.errors import VSRError
@@ -260,6 +261,24 @@ def test_the_published_recipe_uses_every_tensor_of_stable_diffusion():
     # All that starts at random is what the paper trains.
     assert {name for name, _ in network.named_children()} == {"dcm", "control", "unet_prompts", "vae_prompts", "stam", "cfw"}
     assert sum(parameter.numel() for parameter in network.parameters()) == pytest.approx(135.1e6, rel=0.02)
+
+
+def test_every_tensor_of_the_published_text_encoder_is_used():
+    """SDATC and STAR share it. The names are those of Stable Diffusion 2.1's file."""
+    layer = {f"self_attn.{name}_proj": (1024, 1024) for name in ("q", "k", "v", "out")}
+    layer |= {"layer_norm1": (1024,), "layer_norm2": (1024,), "mlp.fc1": (4096, 1024), "mlp.fc2": (1024, 4096)}
+    layers = {f"encoder.layers.{index}.{name}": shape for index in range(23) for name, shape in layer.items()}
+    stored = {"embeddings.token_embedding.weight": (49408, 1024), "embeddings.position_embedding.weight": (77, 1024)}
+    for name, shape in (layers | {"final_layer_norm": (1024,)}).items():
+        stored |= {f"{name}.weight": shape, f"{name}.bias": shape[:1]}
+    stored = {f"text_model.{name}": shape for name, shape in (stored | {"embeddings.position_ids": (1, 77)}).items()}
+    tokens = torch.zeros(1, 77, dtype=torch.long, device="meta")
+    encoder = Part("text_encoder").module(tokens)
+    wanted = encoder.state_dict()
+    assert frozen.current_names(stored, wanted) == {name: tuple(value.shape) for name, value in wanted.items()}
+    with Used() as used:
+        assert encoder(tokens).last_hidden_state.shape == (1, 77, 1024)
+    assert all(id(parameter) in used.seen for parameter in encoder.parameters())
 
 
 def test_names_of_older_files_are_understood():

@@ -85,7 +85,7 @@ def save(network: Network, path: Path | str) -> None:
     """
     path = Path(path)
     path.parent.mkdir(parents=True, exist_ok=True)
-    sources = {name: asdict(part.source) for name, part in network.frozen.items() if part.source}
+    sources = {name: asdict(source) for name, source in network.frozen_sources.items()}
     version = {"version": VERSION, "frozen": sources} if sources else {"version": 2}
     identity = json.dumps({"network": network.name, "options": network.options, **version}, sort_keys=True)
     state = {key: value.detach().cpu().contiguous() for key, value in network.state_dict().items()}

@@ -50,9 +50,8 @@ def run(arguments: Namespace) -> None:
     notes += [beginning.note] if beginning.note else []
     notes += [*adaptation_note(profile), *profile_note(loaded.methods[experiment.method], experiment)]
     choices: dict[str, Any] = {"start": experiment.start, "profile": experiment.profile}
-    for part, handle in network.frozen.items():
-        if handle.source:
-            choices[f"pretrained.{part}"] = {"sha256": handle.source.sha256, "licence": handle.source.licence}
+    for part, source in network.frozen_sources.items():
+        choices[f"pretrained.{part}"] = {"sha256": source.sha256, "licence": source.licence}
     record = {
         "name": name,
         "method": experiment.method,

@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 
 from torch import Tensor, nn
 
-from models.parts.frozen import Frozen
+from models.parts.frozen import Frozen, Source
 from models.parts.weights import Published
 
 
@@ -93,6 +93,11 @@ class Network(nn.Module):
     def needs_weights(self) -> bool:
         """Whether the network has parameters, and so needs trained weights."""
         return any(True for _ in self.parameters())
+
+    @property
+    def frozen_sources(self) -> dict[str, Source]:
+        """Where its frozen parts are, by name; without those that no start has supplied."""
+        return {name: part.source for name, part in self.frozen.items() if part.source}
 
     def learn(self, clip: Tensor, **keywords: Any) -> dict[str, Tensor]:
         """The forward pass in training.

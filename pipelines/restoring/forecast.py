@@ -131,7 +131,7 @@ def _totals(network: Network, job: Job) -> tuple[float, int]:
 
 
 def _downloads(network: Network, sizes: Mapping[str, int]) -> str:
-    sources = {name: part.source for name, part in network.frozen.items() if part.source}
+    sources = network.frozen_sources
     missing = {name: source for name, source in sources.items() if pretrained.needs_download(name, source)}
     if not missing:
         return f"{network.name} downloads nothing: its {_listed(sources)} can be read from disk."

@@ -30,7 +30,8 @@ from pipelines.training.learners import Learner
 from pipelines.training.microbatches import Feeder, TooLarge, divide, is_out_of_memory
 from pipelines.training.state import State
 
-_AUTOCAST: dict[Precision, torch.dtype] = {"bfloat16": torch.bfloat16, "float16": torch.float16}
+AUTOCAST: dict[Precision, torch.dtype] = {"bfloat16": torch.bfloat16, "float16": torch.float16}
+"""The types of the precisions that run under autocast."""
 _VALIDATION_TIMEOUT = timedelta(days=7)
 """How long a rank waits for the others at the end of a validation."""
 
@@ -110,7 +111,7 @@ def fit(
         resume: the state of an earlier call with the same task and schedule.
         on_log: called on every rank after each step with the metrics of `Learner.update`. Those of all but the first learner are
             prefixed with its name and `/`. `waiting` is the share of the step's time, from 0 to 1, that the loop waited for its batch.
-            On a GPU, `gpu_memory` is the most that the tensors of this rank have taken of it so far, in GB.
+            On a GPU, `gpu_memory` is the peak memory of the tensors of this rank, in GB.
         on_validate: called on rank 0 before the first step and every `schedule.validate_every` steps. Pass it on all ranks or on
             none, because they share the work.
         on_checkpoint: called on every rank at the same steps as `on_validate`, except before the first. The state holds
@@ -190,7 +191,7 @@ class _Updates:
         # Losses are means over a micro-batch, and DistributedDataParallel averages the gradients of the ranks.
         self._weights = [size * world / schedule.batch for size in sizes]
         self._losses: dict[str, nn.Module] = {}
-        dtype = _AUTOCAST.get(schedule.precision)
+        dtype = AUTOCAST.get(schedule.precision)
         self._autocast = partial(torch.autocast, device.type, dtype, enabled=dtype is not None)
 
     def run(self, step: int, batches: Iterable[Batch]) -> Metrics:

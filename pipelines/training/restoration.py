@@ -21,14 +21,13 @@ from pipelines.training import groups, objective
 from pipelines.training.crops import CPU, Batch
 from pipelines.training.latents import LATENTS
 from pipelines.training.learners import Learner
+from pipelines.training.loop import AUTOCAST
 from pipelines.training.losses import deceive, discriminate
 from pipelines.training.objective import RESTORED
 from pipelines.training.recompute import recompute
 from pipelines.training.sources import SHARPENED, Source, View, mirrored
 
 DISCRIMINATOR = "discriminator"
-
-_REDUCED = {"bfloat16": torch.bfloat16, "float16": torch.float16}
 
 
 class Restoration:
@@ -51,7 +50,7 @@ class Restoration:
         self.network, self.training, self._source = network, training, source
         self.learners = [Learner("restorer", network, training, groups.groups(network, training))]
         self.views = source.views
-        parts = {name: part.source.sha256 for name, part in network.frozen.items() if part.source}
+        parts = {name: source.sha256 for name, source in network.frozen_sources.items()}
         self.frozen = objective.backbones(training.losses) | parts
         self._terms = objective.terms(training.losses, network)
         self._adversarial = training.adversarial
@@ -103,7 +102,7 @@ class Restoration:
         clip = self._source.middle(view, device)
         lr, hr = clip["lr"], clip["hr"]
         # Frozen parts are loaded in the precision of the recipe. A second copy in float32 might not fit.
-        dtype = _REDUCED.get(self.training.precision) if self.network.frozen else None
+        dtype = AUTOCAST.get(self.training.precision) if self.network.frozen else None
         with torch.autocast(device.type, dtype) if dtype else nullcontext():
             restored = self.restored(network, lr, {name: clip[name] for name in self.network.priors}, **self._size(hr))
         restored = restored.float() if dtype else restored

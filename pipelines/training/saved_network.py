@@ -59,7 +59,7 @@ def write(folder: Path, network: Network, record: Record) -> Record:
 
     of_network: Record = {"network": network.name, "priors": list(network.priors)}
     of_network |= {name: getattr(network, name) for name in ("scale", "time_scale", "any_scale")}
-    if sources := {name: asdict(part.source) for name, part in network.frozen.items() if part.source}:
+    if sources := {name: asdict(source) for name, source in network.frozen_sources.items()}:
         of_network["pretrained"] = sources
     with atomic_folder(folder) as building:
         models.save(network, building / WEIGHTS)

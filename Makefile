@@ -61,7 +61,7 @@ demo-all: $(READY)
 test: $(READY)
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
-	$(BIN)/pytest tests/test_memory.py
+	$(BIN)/pytest tests/pipelines/runtime/ray/test_memory.py
 	$(MAKE) --no-print-directory --jobs 2 types tests
 
 types:
@@ -69,10 +69,10 @@ types:
 
 # One thread each, as several tests run at a time.
 tests:
-	OMP_NUM_THREADS=1 $(BIN)/pytest -m 'not long' --numprocesses 3 --dist loadfile --no-loadscope-reorder --ignore tests/test_memory.py
+	OMP_NUM_THREADS=1 $(BIN)/pytest -m 'not long' --numprocesses 3 --dist loadfile --no-loadscope-reorder --ignore tests/pipelines/runtime/ray/test_memory.py
 
 chaos: $(READY)
-	$(BIN)/python tests/chaos.py --faults 50 --minutes 30
+	$(BIN)/python -m tests.support.chaos --faults 50 --minutes 30
 
 bench: $(READY)
 	$(BIN)/python -m benchmarks

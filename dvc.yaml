@@ -36,7 +36,7 @@ plots: # for `dvc plots show` and `dvc plots diff`; the templates are in .dvc/pl
 stages:
   code:
     desc: fingerprints of the code of every stage and network, without comments and docstrings
-    cmd: python -m stages.code
+    cmd: python -m stages.preflight.code
     deps:
       - models
       - networks
@@ -50,7 +50,7 @@ stages:
 
   check:
     desc: weights that cannot be had and networks that cannot be created, named before any training starts
-    cmd: python -m stages.check
+    cmd: python -m stages.preflight.check
     params:
       - baselines
       - corpora
@@ -233,13 +233,13 @@ stages:
     foreach: ${externals}
     do:
       desc: checksums of the results or the program of ${key}
-      cmd: python -m stages.guide_external --method ${key}
+      cmd: python -m stages.externals.guide --method ${key}
       always_changed: true # only some entries have a folder of results; unchanged checksums make nothing stale
       params:
         - externals.${key}
         - tests
       deps:
-        - data/code/stages/guide_external.json
+        - data/code/stages/externals.guide.json
       outs: *guide_outs
 
   train:
@@ -314,7 +314,7 @@ stages:
       corpus: *corpora
       degradation: *degradations
     desc: *restore_desc
-    cmd: python -m stages.restore_external --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}
+    cmd: python -m stages.externals.restore --method ${item.method} --corpus ${item.corpus} --degradation ${item.degradation}
     params:
       - externals.${item.method}
       - tests.corpora.${item.corpus}.split
@@ -322,7 +322,7 @@ stages:
       - data/guides/${item.method}/${item.corpus}/${item.degradation}.json
       - data/hr/${item.corpus}
       - data/lr/${item.corpus}/${item.degradation}
-      - data/code/stages/restore_external.json
+      - data/code/stages/externals.restore.json
     outs: *restore_outs
 
   score:
@@ -388,14 +388,14 @@ stages:
       method: ${externals}
       corpus: *corpora
     desc: *measure_desc
-    cmd: python -m stages.measure_external --method ${item.method} --corpus ${item.corpus}
+    cmd: python -m stages.externals.measure --method ${item.method} --corpus ${item.corpus}
     params:
       - externals.${item.method}
       - tests.corpora.${item.corpus}.split
     deps:
       - data/guides/${item.method}/command.json
       - data/hr/${item.corpus}
-      - data/code/stages/measure_external.json
+      - data/code/stages/externals.measure.json
     outs: *measure_outs
 
   report:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import argparse
 import importlib
 
-from benchmarks import ratios
+from benchmarks.support import ratios
 
 NAMES = (
     "crops",

@@ -16,8 +16,8 @@ from pathlib import Path
 import numpy as np
 import torch
 
-from benchmarks import restoring, timing
-from benchmarks.options import frame_size, named_path
+from benchmarks.support import restoring, timing
+from benchmarks.support.options import frame_size, named_path
 from pipelines.restoring.restore import restore
 from pipelines.restoring.speed import Speed
 

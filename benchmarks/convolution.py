@@ -8,9 +8,9 @@ from functools import partial
 import torch
 from torch import Tensor, nn
 
-from benchmarks.timing import best
+from benchmarks.support.timing import best
+from models.common.threads import limit_threads
 from models.native.convolution import use_native
-from models.parts.threads import limit_threads
 
 CASES = ((3, 16, 16, 32), (3, 64, 64, 64), (3, 64, 64, 256), (3, 128, 128, 64), (7, 32, 64, 64))
 """Side of the kernels, input and output channels, and side of the frame: of the demo, BasicVSR, its upsampler, EDVR-L and SPyNet."""

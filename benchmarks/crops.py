@@ -8,7 +8,7 @@ from pathlib import Path
 import cv2
 import numpy as np
 
-from benchmarks.timing import best, table
+from benchmarks.support.timing import best, table
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 
 HEIGHT, WIDTH, FRAMES, SIDE, CROPS = 576, 720, 64, 256, 200

@@ -8,8 +8,8 @@ from functools import partial
 import torch
 from torch import Tensor
 
-from benchmarks.timing import best
-from models.parts.deform import TAPS, by_gather, by_operator
+from benchmarks.support.timing import best
+from models.common.deform import TAPS, by_gather, by_operator
 
 CASES = ((16, 2, 32), (128, 8, 64), (128, 16, 64))
 """Channels, groups and side, for the demo's EDVR, EDVR-L and BasicVSR++."""

@@ -6,7 +6,7 @@ import numpy as np
 import torch
 from torch.nn.functional import interpolate
 
-from benchmarks.timing import best, table
+from benchmarks.support.timing import best, table
 from pipelines import params
 from pipelines.degradations import recipes
 

@@ -20,13 +20,13 @@ from pathlib import Path
 import torch
 
 import models
-from benchmarks import restoring
-from benchmarks.timing import in_turns
+from benchmarks.support import restoring
+from benchmarks.support.timing import in_turns
 from pipelines.clips import footage
 from pipelines.clips.levels import to_tensor
-from pipelines.errors import VSRError
 from pipelines.restoring.restore import Runner, windows
 from pipelines.restoring.speed import PLAIN, accelerate
+from pipelines.support.errors import VSRError
 
 
 def main(video: Path, weights: Path | None, method: str) -> None:

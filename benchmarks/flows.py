@@ -15,16 +15,16 @@ from pathlib import Path
 import numpy as np
 import torch
 
-from models.parts.resize import imresize
-from models.parts.warp import flow_warp
+from models.common.resize import imresize
+from models.common.warp import flow_warp
 from pipelines import params, weights
 from pipelines.clips import parallax
 from pipelines.clips.images import read_picture
 from pipelines.clips.readers import frame_files
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
-from pipelines.errors import VSRError
 from pipelines.metrics import luma
 from pipelines.priors import flows
+from pipelines.support.errors import VSRError
 
 FRAMES = 3
 SCALE = 4

@@ -17,11 +17,12 @@ import torch
 from torch import Tensor
 
 import models
-from benchmarks import acceleration, official, restoring, timing, upsamplers
-from benchmarks.options import frame_size, named_path
+from benchmarks import acceleration, official, upsamplers
+from benchmarks.support import restoring, timing
+from benchmarks.support.options import frame_size, named_path
 from pipelines.clips.levels import to_tensor
-from pipelines.errors import VSRError
 from pipelines.restoring.speed import Speed
+from pipelines.support.errors import VSRError
 
 CLIPS = ("basicvsr", "iconvsr", "basicvsr_plusplus", "edvr_m")
 """Networks that see the whole clip or a window of it."""

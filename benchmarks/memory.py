@@ -21,7 +21,7 @@ from typing import Any
 
 import numpy as np
 
-from benchmarks.options import frame_size
+from benchmarks.support.options import frame_size
 
 NETWORK = "basicvsr_plusplus"
 THREADS = 2
@@ -78,7 +78,7 @@ def main(
 
 def _compared(ours: Path, theirs: Path, lr: tuple[int, int]) -> str:
     """The PSNR between two clips over all pixels, and the maximum difference in levels."""
-    from benchmarks.restoring import difference
+    from benchmarks.support.restoring import difference
 
     shape = (-1, SCALE * lr[0], SCALE * lr[1], 3)
     pairs = zip(*(np.memmap(path, np.uint8, "r").reshape(shape) for path in (ours, theirs)), strict=True)
@@ -98,7 +98,7 @@ def _run(job: dict[str, Any]) -> None:
     import torch
 
     import models
-    from benchmarks import restoring
+    from benchmarks.support import restoring
     from pipelines.restoring.restore import restore
     from pipelines.restoring.speed import PLAIN, Speed
 

@@ -3,7 +3,7 @@
 `python -m benchmarks.official PATH [--lr 64x80] [--frames 5] [--threads 1] [--weights basicvsr=FILE …]`
 
 PATH is the folder of an unpacked source package of BasicSR (basicsr-1.4.2, Apache-2.0). Networks without a file have random parameters with a
-residual of some levels. BasicSR runs in another process, with the default treatment of memory that `pipelines.computing` changes.
+residual of some levels. BasicSR runs in another process, with the default treatment of memory that `pipelines.support.computing` changes.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from benchmarks import restoring
-from benchmarks.options import frame_size, named_path
-from benchmarks.timing import best
+from benchmarks.support import restoring
+from benchmarks.support.options import frame_size, named_path
+from benchmarks.support.timing import best
 from pipelines.clips.levels import to_frame, to_tensor
-from pipelines.computing import keep_freed_memory
-from pipelines.errors import VSRError
 from pipelines.restoring.speed import PLAIN, Speed, accelerate, running
+from pipelines.support.computing import keep_freed_memory
+from pipelines.support.errors import VSRError
 
 NETWORKS: dict[str, tuple[str, str, dict[str, object]]] = {
     "edvr_m": ("edvr_arch", "EDVR", {"num_feat": 64, "num_reconstruct_block": 10}),

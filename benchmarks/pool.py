@@ -10,9 +10,9 @@ from unittest.mock import patch
 
 import ray
 
-from benchmarks.timing import table
-from pipelines.runtime import pool
-from pipelines.runtime.cluster import connect
+from benchmarks.support.timing import table
+from pipelines.runtime.ray import pool
+from pipelines.runtime.ray.cluster import connect
 
 CLIPS = 1000
 

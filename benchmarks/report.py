@@ -11,8 +11,8 @@ from pathlib import Path
 
 from pipelines import params, results
 from pipelines.params import Suite
-from pipelines.report import page
-from pipelines.report.versions import versions
+from pipelines.report.render import page
+from pipelines.report.render.versions import versions
 from pipelines.results import MEASURED
 
 METHODS, DEGRADATIONS = 30, 10

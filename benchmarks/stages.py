@@ -23,7 +23,7 @@ stages:
 """
 COMMANDS = {
     "dvc repro": ["-m", "dvc", "repro"],
-    "vsr repro": ["-c", "from pathlib import Path; from pipelines.runtime.repro import repro; assert repro(Path(), 2)"],
+    "vsr repro": ["-c", "from pathlib import Path; from pipelines.runtime.dvc.repro import repro; assert repro(Path(), 2)"],
 }
 
 

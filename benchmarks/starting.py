@@ -13,7 +13,7 @@ import ray.train.torch
 from ray.train import RunConfig, ScalingConfig
 from ray.train.torch import TorchTrainer
 
-from benchmarks.timing import table
+from benchmarks.support.timing import table
 from pipelines.runtime.shortcuts.fork_server import forked_workers
 from pipelines.runtime.shortcuts.local_ray import local_ray
 

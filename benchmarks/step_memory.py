@@ -18,10 +18,10 @@ from torch.profiler import ProfilerActivity, profile
 
 from models import Network
 from pipelines import networks, params
-from pipelines.errors import VSRError
 from pipelines.priors import kinds
+from pipelines.support.errors import VSRError
 from pipelines.training import loop
-from pipelines.training.crops import Batch
+from pipelines.training.batches.crops import Batch
 from pipelines.training.memory import Memory, estimate
 from pipelines.training.restoration import Restoration
 

@@ -16,7 +16,7 @@ import torch
 from torch import Tensor
 
 import models
-from benchmarks.options import frame_size
+from benchmarks.support.options import frame_size
 from models.heads import dcgu
 from pipelines.restoring.speed import PLAIN, accelerate
 

@@ -19,8 +19,8 @@ import numpy as np
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.degradations import recipes
 from pipelines.params import X264, Bicubic
-from pipelines.runtime import store_builder
-from pipelines.runtime.cluster import connect
+from pipelines.runtime.ray import store_builder
+from pipelines.runtime.ray.cluster import connect
 
 CLIPS, FRAMES, HEIGHT, WIDTH = 8, 300, 720, 1280
 BICUBIC = Bicubic(op="bicubic", scale=4)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import torch
 
 from models.checkpoints import load, save
-from models.parts.registry import Network, create, names
+from models.common.registry import Network, create, names
 
 # By default, cuDNN convolutions round float32 inputs to TF32, which has a 10-bit mantissa.
 torch.backends.cudnn.allow_tf32 = False

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from torch import Tensor, nn
 
-from models.parts.base import add_base, optional_base_upsampler
-from models.parts.blocks import residual_blocks
-from models.parts.framewise import FramewiseNetwork
-from models.parts.registry import check_positive, register
+from models.backbones.framewise import FramewiseNetwork
+from models.common.base import add_base, optional_base_upsampler
+from models.common.blocks import residual_blocks
+from models.common.registry import check_positive, register
 
 
 @register("ada_ssr")

@@ -11,10 +11,10 @@ from __future__ import annotations
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from models.parts.blocks import leaky_relu
-from models.parts.interpolation import interpolate_frames, interpolation_lookahead
-from models.parts.profiles import ProfileBlock, ReplicatedConv2d, along_slices
-from models.parts.registry import Network, check_positive, register, unknown_name
+from models.backbones.profiles import ProfileBlock, ReplicatedConv2d, along_slices
+from models.common.blocks import leaky_relu
+from models.common.interpolation import interpolate_frames, interpolation_lookahead
+from models.common.registry import Network, check_positive, register, unknown_name
 
 MODULES = ("conv3d", "profile2d")
 

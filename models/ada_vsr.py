@@ -10,7 +10,7 @@ from torch import Tensor, nn
 
 from models.ada_ssr import AdaSSR
 from models.ada_tsr import AdaTSR
-from models.parts.registry import Network, check_positive, create, register
+from models.common.registry import Network, check_positive, create, register
 
 
 @register("ada_vsr")

@@ -11,11 +11,11 @@ from typing import Any
 
 from torch import Tensor
 
-from models.parts.basicvsr import BasicVSRFeatures, feature_options
-from models.parts.blocks import upsampler_options
-from models.parts.recurrent import RecurrentNetwork
-from models.parts.registry import register
-from models.parts.weights import basicsr, measured, openmmlab
+from models.backbones.basicvsr import BasicVSRFeatures, feature_options
+from models.backbones.recurrent import RecurrentNetwork
+from models.common.blocks import upsampler_options
+from models.common.registry import register
+from models.common.weights import basicsr, measured, openmmlab
 
 SOURCE = "mmagic, configs/basicvsr/README.md"
 

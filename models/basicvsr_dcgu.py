@@ -5,11 +5,11 @@ Source: Huang et al., "Arbitrary-Scale Video Super-Resolution Guided by Dynamic 
 
 from __future__ import annotations
 
+from models.backbones.any_scale import AnyScaleNetwork
+from models.backbones.basicvsr import BasicVSRFeatures
+from models.common.registry import register
 from models.heads.dcgu import DCGU
 from models.heads.dcgu_version1 import DCGUVersion1
-from models.parts.any_scale import AnyScaleNetwork
-from models.parts.basicvsr import BasicVSRFeatures
-from models.parts.registry import register
 
 
 @register("basicvsr_dcgu")

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from models.common.registry import register
 from models.heads.liif import LIIF
 from models.heads.on_backbones import OnBasicVSR
-from models.parts.registry import register
 
 
 @register("basicvsr_liif")

@@ -5,10 +5,10 @@ Source: Lee and Jin, "Local Texture Estimator for Implicit Representation Functi
 
 from __future__ import annotations
 
+from models.backbones.any_scale import AnyScaleNetwork
+from models.backbones.basicvsr import BasicVSRFeatures
+from models.common.registry import register
 from models.heads.lte import LTE
-from models.parts.any_scale import AnyScaleNetwork
-from models.parts.basicvsr import BasicVSRFeatures
-from models.parts.registry import register
 
 
 @register("basicvsr_lte")

@@ -12,12 +12,12 @@ from typing import Any
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from models.parts.basicvsr_plusplus import BasicVSRPlusPlusFeatures, feature_options
-from models.parts.blocks import LEAK, ConvResidualBlocks, check_scale, count_blocks, upsampler_options
-from models.parts.priors import FLOW_CHANNELS, check_prior
-from models.parts.recurrent import RecurrentNetwork
-from models.parts.registry import register
-from models.parts.weights import measured, openmmlab
+from models.backbones.basicvsr_plusplus import BasicVSRPlusPlusFeatures, feature_options
+from models.backbones.recurrent import RecurrentNetwork
+from models.common.blocks import LEAK, ConvResidualBlocks, check_scale, count_blocks, upsampler_options
+from models.common.priors import FLOW_CHANNELS, check_prior
+from models.common.registry import register
+from models.common.weights import measured, openmmlab
 
 SOURCE = "mmagic, configs/basicvsr_pp/README.md"
 

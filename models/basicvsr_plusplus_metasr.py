@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from models.common.registry import register
 from models.heads.metasr import MetaSR
 from models.heads.on_backbones import OnBasicVSRPlusPlus
-from models.parts.registry import register
 
 
 @register("basicvsr_plusplus_metasr")

@@ -6,8 +6,8 @@ import math
 
 from torch import Tensor
 
-from models.parts.registry import Network, register
-from models.parts.resize import imresize_to
+from models.common.registry import Network, register
+from models.common.resize import imresize_to
 
 
 @register("bicubic")

@@ -8,9 +8,9 @@ from typing import Any
 from torch import Tensor
 
 from models.bicubic import Bicubic
-from models.parts.interpolation import interpolate_along_flow, interpolate_frames
-from models.parts.priors import FLOW_CHANNELS, check_prior
-from models.parts.registry import Network, create, register, unknown_name
+from models.common.interpolation import interpolate_along_flow, interpolate_frames
+from models.common.priors import FLOW_CHANNELS, check_prior
+from models.common.registry import Network, create, register, unknown_name
 
 INTERPOLATIONS = {"linear": 1, "cubic": 2, "flow": 1}
 """Number of future frames that an interpolated frame depends on, by method."""
@@ -48,7 +48,7 @@ class Cascade(Network):
 
     def forward(self, clip: Tensor, *, flow: Tensor | None = None) -> Tensor:
         """Restore a clip: (N, T, 3, h, w) RGB in [0, 1], with T at least 2, to (N, 2T - 1, 3, sh, sw), not clamped. `flow` is
-        the prior, see `models.parts.priors`.
+        the prior, see `models.common.priors`.
 
         Raises:
             ValueError: the clip has a single frame, or the flow is missing or does not match it.

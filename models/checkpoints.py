@@ -21,9 +21,9 @@ import safetensors.torch
 import torch
 from torch import Tensor
 
-from models.parts import formats, inert
-from models.parts.frozen import Source
-from models.parts.registry import Network, create, names, network_class, unknown_name, weights
+from models.common import formats, inert
+from models.common.frozen import Source
+from models.common.registry import Network, create, names, network_class, unknown_name, weights
 
 METADATA = "vsr"
 """The only metadata key. The order of several keys in the file would differ from run to run."""
@@ -175,7 +175,7 @@ def _identity(stored: Mapping[str, Any], path: Path) -> tuple[str, dict[str, Any
     """The name and options of the network in a file of this project, from its metadata."""
     version = stored.get("version")
     if version is not None and version not in range(1, VERSION + 1):
-        # The sentence of `pipelines.errors.check_version`, which this package cannot import.
+        # The sentence of `pipelines.support.errors.check_version`, which this package cannot import.
         raise ValueError(
             f"the network {path} has format version {version!r}, and this vsr reads up to version {VERSION}: upgrade vsr."
         )

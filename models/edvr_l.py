@@ -1,4 +1,4 @@
-"""EDVR-L: restores the centre frame of a window after deformable alignment. See `models.parts.edvr`."""
+"""EDVR-L: restores the centre frame of a window after deformable alignment. See `models.backbones.edvr`."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from typing import Any
 
 from torch import Tensor
 
-from models.parts import edvr
-from models.parts.registry import register
-from models.parts.weights import basicsr, measured, openmmlab
+from models.backbones import edvr
+from models.common.registry import register
+from models.common.weights import basicsr, measured, openmmlab
 
 SOURCE = "mmagic, configs/edvr/README.md"
 
@@ -51,7 +51,7 @@ WEIGHTS = {
 
 @register("edvr_l")
 class EDVRL(edvr.EDVR):
-    """`models.parts.edvr.EDVR` with the width and depth of EDVR-L."""
+    """`models.backbones.edvr.EDVR` with the width and depth of EDVR-L."""
 
     __init__ = partialmethod(edvr.EDVR.__init__, channels=128, reconstruction_blocks=40)
 

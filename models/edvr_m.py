@@ -1,4 +1,4 @@
-"""EDVR-M: restores the centre frame of a window after deformable alignment. See `models.parts.edvr`."""
+"""EDVR-M: restores the centre frame of a window after deformable alignment. See `models.backbones.edvr`."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from typing import Any
 
 from torch import Tensor
 
-from models.parts import edvr
-from models.parts.registry import register
-from models.parts.weights import basicsr, measured, openmmlab
+from models.backbones import edvr
+from models.common.registry import register
+from models.common.weights import basicsr, measured, openmmlab
 
 SOURCE = "mmagic, configs/edvr/README.md"
 
@@ -50,7 +50,7 @@ WEIGHTS = {
 
 @register("edvr_m")
 class EDVRM(edvr.EDVR):
-    """`models.parts.edvr.EDVR` with its default width and depth."""
+    """`models.backbones.edvr.EDVR` with its default width and depth."""
 
     @staticmethod
     def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:

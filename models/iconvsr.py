@@ -12,14 +12,14 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from models.parts.blocks import ConvResidualBlocks, concatenate, count_blocks, pad_to_multiple
-from models.parts.edvr import MULTIPLE, EDVRFeatures, feature_options
-from models.parts.priors import FLOW_CHANNELS, check_prior, pad_flow
-from models.parts.recurrent import RecurrentNetwork
-from models.parts.registry import check_positive, register
-from models.parts.threads import run_both
-from models.parts.warp import flow_warp
-from models.parts.weights import measured, openmmlab
+from models.backbones.edvr import MULTIPLE, EDVRFeatures, feature_options
+from models.backbones.recurrent import RecurrentNetwork
+from models.common.blocks import ConvResidualBlocks, concatenate, count_blocks, pad_to_multiple
+from models.common.priors import FLOW_CHANNELS, check_prior, pad_flow
+from models.common.registry import check_positive, register
+from models.common.threads import run_both
+from models.common.warp import flow_warp
+from models.common.weights import measured, openmmlab
 
 SOURCE = "mmagic, configs/iconvsr/README.md"
 

@@ -13,8 +13,8 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from models.parts.framewise import FramewiseNetwork
-from models.parts.registry import register
+from models.backbones.framewise import FramewiseNetwork
+from models.common.registry import register
 
 INSTALL = "networks of single images need spandrel, which is not installed: `pip install 'vsr[image]'`."
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from models.parts.frozen import LAYOUTS, Frozen
-from models.parts.registry import Network, register, unknown_name
+from models.common.frozen import LAYOUTS, Frozen
+from models.common.registry import Network, register, unknown_name
 
 
 @register("pipeline")
 class Pipeline(Network):
-    """Has no parameters of its own, only handles to frozen parts, see `models.parts.frozen`.
+    """Has no parameters of its own, only handles to frozen parts, see `models.common.frozen`.
 
     Args:
         parts: the parts to take from the pipeline; by default all that it has.

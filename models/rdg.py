@@ -1,4 +1,4 @@
-"""RDG: online super-resolution guided by G-buffers. See `models.parts.rdg`."""
+"""RDG: online super-resolution guided by G-buffers. See `models.backbones.rdg`."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from typing import Any
 
 from torch import Tensor
 
-from models.parts import rdg
-from models.parts.registry import register
+from models.backbones import rdg
+from models.common.registry import register
 
 
 @register("rdg")
 class RDG(rdg.RDG):
-    """`models.parts.rdg.RDG` with the width of RDG."""
+    """`models.backbones.rdg.RDG` with the width of RDG."""
 
     @staticmethod
     def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:

@@ -1,4 +1,4 @@
-"""RDG-s: the small variant of RDG, online super-resolution guided by G-buffers. See `models.parts.rdg`."""
+"""RDG-s: the small variant of RDG, online super-resolution guided by G-buffers. See `models.backbones.rdg`."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from typing import Any
 
 from torch import Tensor
 
-from models.parts import rdg
-from models.parts.registry import register
-from models.parts.weights import Published, measured
+from models.backbones import rdg
+from models.common.registry import register
+from models.common.weights import Published, measured
 
 WEIGHTS = {
     "rdg_s_rdg": Published(
@@ -27,7 +27,7 @@ WEIGHTS = {
 
 @register("rdg_s")
 class RDGS(rdg.RDG):
-    """`models.parts.rdg.RDG` with the width of RDG-s."""
+    """`models.backbones.rdg.RDG` with the width of RDG-s."""
 
     __init__ = partialmethod(rdg.RDG.__init__, channels=rdg.SMALL)
 

@@ -12,11 +12,11 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from models.backbones.cleaning import Cleaning
 from models.basicvsr import BasicVSR
-from models.parts.blocks import count_blocks, run_in_batches
-from models.parts.cleaning import Cleaning
-from models.parts.registry import check_positive, register
-from models.parts.weights import openmmlab
+from models.common.blocks import count_blocks, run_in_batches
+from models.common.registry import check_positive, register
+from models.common.weights import openmmlab
 from models.unet_discriminator import UNetDiscriminator
 
 PASSES = 3

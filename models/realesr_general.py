@@ -1,4 +1,4 @@
-"""Compact Real-ESRGAN network for general footage, with 32 layers. See `models.parts.srvgg`."""
+"""Compact Real-ESRGAN network for general footage, with 32 layers. See `models.backbones.srvgg`."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from typing import Any
 
 from torch import Tensor
 
-from models.parts.registry import register
-from models.parts.srvgg import CompactNetwork, published_options
-from models.parts.weights import Published
+from models.backbones.srvgg import CompactNetwork, published_options
+from models.common.registry import register
+from models.common.weights import Published
 from models.unet_discriminator import UNetDiscriminator
 
 LAYERS = 32

@@ -13,12 +13,12 @@ from typing import Any
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from models.parts.base import add_base, optional_base_upsampler
-from models.parts.blocks import pad_to_multiple, run_in_batches
-from models.parts.framewise import FramewiseNetwork
-from models.parts.registry import check_positive, register
-from models.parts.rrdb import ResidualInResidual, leaky
-from models.parts.weights import Published
+from models.backbones.framewise import FramewiseNetwork
+from models.backbones.rrdb import ResidualInResidual, leaky
+from models.common.base import add_base, optional_base_upsampler
+from models.common.blocks import pad_to_multiple, run_in_batches
+from models.common.registry import check_positive, register
+from models.common.weights import Published
 from models.unet_discriminator import UNetDiscriminator
 
 UNSHUFFLE = {4: 1, 2: 2, 1: 4}

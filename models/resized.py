@@ -7,10 +7,10 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from models.parts.framewise import FramewiseNetwork
-from models.parts.online import OnlineNetwork
-from models.parts.registry import Network, create, register
-from models.parts.resize import imresize_to
+from models.backbones.framewise import FramewiseNetwork
+from models.backbones.online import OnlineNetwork
+from models.common.registry import Network, create, register
+from models.common.resize import imresize_to
 
 
 @register("resized")

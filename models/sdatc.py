@@ -16,23 +16,24 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.autoencoder import Autoencoder
-from models.parts import chunks, latent, noise, stable_diffusion
-from models.parts.blocks import pad_to_multiple
-from models.parts.colour import adain
-from models.parts.control import ControlEncoder
-from models.parts.frozen import Frozen
-from models.parts.latent import Run, check_widths, denoiser, predict_noise
-from models.parts.motion import MotionError, resize_flow
-from models.parts.pretrained_vae import PretrainedAutoencoder
-from models.parts.priors import FLOW_CHANNELS, check_prior, pad_flow
-from models.parts.prompts import CompressionPrompts
-from models.parts.refining import FeatureWarping, SpatioTemporalAttention
-from models.parts.registry import Network, check_booleans, check_positive, register, unknown_name
-from models.parts.repeats import alike
-from models.parts.resize import imresize_to
-from models.parts.swin import DistortionControl
-from models.parts.tiling import InTiles
-from models.parts.zero_init import zero_init
+from models.common.blocks import pad_to_multiple
+from models.common.frozen import Frozen
+from models.common.priors import FLOW_CHANNELS, check_prior, pad_flow
+from models.common.registry import Network, check_booleans, check_positive, register, unknown_name
+from models.common.repeats import alike
+from models.common.resize import imresize_to
+from models.common.zero_init import zero_init
+from models.diffusion import chunks, latent, noise
+from models.diffusion.colour import adain
+from models.diffusion.control import ControlEncoder
+from models.diffusion.latent import Run, check_widths, denoiser, predict_noise
+from models.diffusion.sdatc import stable_diffusion
+from models.diffusion.sdatc.motion import MotionError, resize_flow
+from models.diffusion.sdatc.pretrained_vae import PretrainedAutoencoder
+from models.diffusion.sdatc.prompts import CompressionPrompts
+from models.diffusion.sdatc.refining import FeatureWarping, SpatioTemporalAttention
+from models.diffusion.sdatc.swin import DistortionControl
+from models.diffusion.tiling import InTiles
 
 STAGES = ("denoiser", "decoder")
 PREDICTIONS = ("noise", "velocity", "residual")
@@ -226,7 +227,7 @@ class SDATC(Network):
 
         Args:
             clip: (N, T, 3, H, W) RGB in [0, 1].
-            flow: (N, T, 4, H, W), see `models.parts.priors`.
+            flow: (N, T, 4, H, W), see `models.common.priors`.
 
         Returns:
             (N, T, 3, 4H, 4W), clamped to [0, 1].

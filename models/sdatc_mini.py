@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from models.parts.registry import register
+from models.common.registry import register
 from models.sdatc import MODULES, SDATC
 
 

@@ -13,9 +13,9 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from models.parts.blocks import ResidualBlockNoBN, leaky_relu
-from models.parts.priors import MASK_CHANNELS
-from models.parts.zero_init import zero_init
+from models.common.blocks import ResidualBlockNoBN, leaky_relu
+from models.common.priors import MASK_CHANNELS
+from models.common.zero_init import zero_init
 
 REDUCTION = 16
 """Reduction of the channel attention: feature channels over bottleneck channels."""

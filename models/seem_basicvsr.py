@@ -11,11 +11,11 @@ from functools import partial
 from torch import Tensor
 
 from models import seem
-from models.parts.basicvsr import BasicVSRFeatures
-from models.parts.blocks import run_in_batches
-from models.parts.priors import MASK_CHANNELS, check_prior
-from models.parts.recurrent import RecurrentNetwork
-from models.parts.registry import check_booleans, register, unknown_name
+from models.backbones.basicvsr import BasicVSRFeatures
+from models.backbones.recurrent import RecurrentNetwork
+from models.common.blocks import run_in_batches
+from models.common.priors import MASK_CHANNELS, check_prior
+from models.common.registry import check_booleans, register, unknown_name
 
 BRANCHES = {"both": ("backward", "forward"), "forward": ("forward",), "backward": ("backward",)}
 """The propagation directions that have SEEM, by the value of the option `branches`."""
@@ -90,7 +90,7 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
         return self.restore(features, clip, kept)
 
     def guided_step(self, representation: Tensor, direction: str, t: int, inputs: Tensor) -> tuple[Tensor, Tensor]:
-        """The propagation step with SEEM (Eq. 13 and 14), see `models.parts.basicvsr.Step`. `representation` is
+        """The propagation step with SEEM (Eq. 13 and 14), see `models.backbones.basicvsr.Step`. `representation` is
         (N, T, channels, H, W)."""
         if direction not in self.directions:
             return self.step(direction, t, inputs)

@@ -11,15 +11,15 @@ import torch
 from torch import Tensor
 
 from models import seem
-from models.parts.blocks import pad_to_multiple
-from models.parts.edvr import EDVR, MULTIPLE
-from models.parts.priors import MASK_CHANNELS, check_prior
-from models.parts.registry import register
+from models.backbones.edvr import EDVR, MULTIPLE
+from models.common.blocks import pad_to_multiple
+from models.common.priors import MASK_CHANNELS, check_prior
+from models.common.registry import register
 
 
 @register("seem_edvr")
 class SEEMEDVR(EDVR):
-    """`models.parts.edvr.EDVR`, by default EDVR-M, with SEEM at three places.
+    """`models.backbones.edvr.EDVR`, by default EDVR-M, with SEEM at three places.
 
     EDVR's parameters keep their names; the additional ones start with `seem.`. All three places use the representation of the
     centre frame. The refined reference predicts the offsets of the alignment. The paper does not say at which resolution it is

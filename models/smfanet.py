@@ -13,10 +13,10 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from models.parts.framewise import FeatureNetwork, feature_options
-from models.parts.pooling import adaptive_max_pool
-from models.parts.registry import check_positive, register
-from models.parts.weights import Published
+from models.backbones.framewise import FeatureNetwork, feature_options
+from models.common.pooling import adaptive_max_pool
+from models.common.registry import check_positive, register
+from models.common.weights import Published
 
 AREA = 8
 """Side of the max-pooling areas, in pixels."""

@@ -14,10 +14,10 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from models.parts.blocks import full_precision
-from models.parts.registry import Network, register
-from models.parts.warp import flow_warp
-from models.parts.weights import Published, openmmlab
+from models.common.blocks import full_precision
+from models.common.registry import Network, register
+from models.common.warp import flow_warp
+from models.common.weights import Published, openmmlab
 
 LEVELS = 6
 WIDTHS = (8, 32, 64, 32, 16, 2)

@@ -16,19 +16,20 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from models.parts import chunks, guided_sampling, noise, star_release
-from models.parts import frequency as loss
-from models.parts import liem as gates
-from models.parts.base import bilinear
-from models.parts.colour import adain
-from models.parts.frozen import Frozen
-from models.parts.latent import check_widths
-from models.parts.prompted import Prompted
-from models.parts.registry import Network, check_positive, register, unknown_name
-from models.parts.repeats import alike
-from models.parts.temporal_vae import GROUP, TemporalAutoencoder
-from models.parts.text import embed
-from models.parts.video_unet import ControlledVideoUNet, UNetConfig
+from models.common.base import bilinear
+from models.common.frozen import Frozen
+from models.common.registry import Network, check_positive, register, unknown_name
+from models.common.repeats import alike
+from models.diffusion import chunks, noise
+from models.diffusion.colour import adain
+from models.diffusion.latent import check_widths
+from models.diffusion.prompted import Prompted
+from models.diffusion.star import frequency as loss
+from models.diffusion.star import guided_sampling, star_release
+from models.diffusion.star import liem as gates
+from models.diffusion.star.temporal_vae import GROUP, TemporalAutoencoder
+from models.diffusion.star.text import embed
+from models.diffusion.star.video_unet import ControlledVideoUNet, UNetConfig
 
 LEARNS = ("all", "control")
 

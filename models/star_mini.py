@@ -13,16 +13,16 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from models.autoencoder import Autoencoder
-from models.parts import chunks, noise
-from models.parts import frequency as loss
-from models.parts import liem as gates
-from models.parts.base import bilinear
-from models.parts.blocks import pad_to_multiple
-from models.parts.colour import adain
-from models.parts.latent import check_widths
-from models.parts.registry import Network, check_positive, register, unknown_name
-from models.parts.resize import imresize_to
-from models.parts.video_unet import ControlledVideoUNet, UNetConfig
+from models.common.base import bilinear
+from models.common.blocks import pad_to_multiple
+from models.common.registry import Network, check_positive, register, unknown_name
+from models.common.resize import imresize_to
+from models.diffusion import chunks, noise
+from models.diffusion.colour import adain
+from models.diffusion.latent import check_widths
+from models.diffusion.star import frequency as loss
+from models.diffusion.star import liem as gates
+from models.diffusion.star.video_unet import ControlledVideoUNet, UNetConfig
 
 PREDICTIONS = ("velocity", "residual")
 

@@ -11,11 +11,11 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from models.parts.base import optional_base_upsampler
-from models.parts.blocks import SubPixelNetwork, leaky_relu, residual_blocks, run_in_batches
-from models.parts.interpolation import interpolate_frames, interpolation_lookahead
-from models.parts.profiles import ProfileBlock, ReplicatedConv2d, along_slices
-from models.parts.registry import check_positive, register
+from models.backbones.profiles import ProfileBlock, ReplicatedConv2d, along_slices
+from models.common.base import optional_base_upsampler
+from models.common.blocks import SubPixelNetwork, leaky_relu, residual_blocks, run_in_batches
+from models.common.interpolation import interpolate_frames, interpolation_lookahead
+from models.common.registry import check_positive, register
 
 
 @register("temporal_profile")

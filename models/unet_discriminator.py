@@ -11,7 +11,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.nn.utils.parametrizations import spectral_norm
 
-from models.parts.registry import Network, check_positive, register
+from models.common.registry import Network, check_positive, register
 
 LEAK = 0.2
 

@@ -10,11 +10,11 @@ from __future__ import annotations
 import torch
 from torch import Tensor, nn
 
-from models.parts.base import add_base, optional_base_upsampler
-from models.parts.blocks import SubPixelNetwork, leaky_relu, pad_to_multiple, residual_blocks, run_in_batches
-from models.parts.edvr import MULTIPLE, PyramidAlignment
-from models.parts.interpolation import interleave, interpolate_frames
-from models.parts.registry import check_positive, register
+from models.backbones.edvr import MULTIPLE, PyramidAlignment
+from models.common.base import add_base, optional_base_upsampler
+from models.common.blocks import SubPixelNetwork, leaky_relu, pad_to_multiple, residual_blocks, run_in_batches
+from models.common.interpolation import interleave, interpolate_frames
+from models.common.registry import check_positive, register
 
 
 @register("zooming_slowmo")

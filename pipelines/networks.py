@@ -11,9 +11,9 @@ from torch import nn
 
 import models
 from models import Network
-from models.parts import frozen
-from pipelines import files
-from pipelines.errors import VSRError
+from models.common import frozen
+from pipelines.support import files
+from pipelines.support.errors import VSRError
 
 
 def _locate(part: str, source: frozen.Source, whole: bool) -> Path:

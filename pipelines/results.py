@@ -24,8 +24,8 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 from pydantic import BaseModel, ConfigDict, FiniteFloat, ValidationError, model_validator
 
-from pipelines.atomic import atomic_folder, file_name
-from pipelines.errors import VSRError, check_version
+from pipelines.support.atomic import atomic_folder, file_name
+from pipelines.support.errors import VSRError, check_version
 
 if TYPE_CHECKING:
     import pandas as pd

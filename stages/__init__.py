@@ -22,6 +22,6 @@ if importlib.util.find_spec("cv2") is None:
     os.execv(_python, [str(_python), *sys.orig_argv[1:]])
 
 if sys.argv[0] == "-m":  # Python is about to import the stage: report errors of its imports as a stage does
-    from pipelines.faults import set_hooks
+    from pipelines.support.exits import set_hooks
 
     set_hooks()

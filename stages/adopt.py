@@ -5,8 +5,8 @@ from __future__ import annotations
 from argparse import Namespace
 
 from pipelines import networks, params, weights
-from pipelines.errors import VSRError
-from pipelines.runtime.lineage import verify
+from pipelines.runtime.dvc.lineage import verify
+from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
 from stages.common import begin, data, end, main
 

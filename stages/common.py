@@ -7,10 +7,11 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from pipelines import checkout, params
-from pipelines.errors import VSRError
-from pipelines.faults import translate_errors
-from pipelines.runtime import lineage
+from pipelines import params
+from pipelines.runtime.dvc import lineage
+from pipelines.support import checkout
+from pipelines.support.errors import VSRError
+from pipelines.support.exits import translate_errors
 from stages import STARTED
 
 ROOT = params.ROOT

@@ -8,9 +8,9 @@ from functools import partial
 from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.degradations import recipes
-from pipelines.runtime import store_builder
-from pipelines.runtime.cluster import connect
-from pipelines.runtime.lineage import verify
+from pipelines.runtime.dvc.lineage import verify
+from pipelines.runtime.ray import store_builder
+from pipelines.runtime.ray.cluster import connect
 from stages.common import begin, data, end, main
 
 

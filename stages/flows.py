@@ -8,11 +8,11 @@ from functools import partial
 from pipelines import params, weights
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.priors import flows, picture
-from pipelines.runtime import store_builder
-from pipelines.runtime.cluster import connect, place
-from pipelines.runtime.lineage import verify
+from pipelines.runtime.dvc.lineage import verify
+from pipelines.runtime.ray import store_builder
+from pipelines.runtime.ray.cluster import connect, place
+from pipelines.runtime.tracking.priors import tracked
 from stages.common import begin, data, end, main, prior_store
-from stages.priors import tracked
 
 COLUMNS = {"flow_forward", "flow_backward", "occlusion_forward", "occlusion_backward"}
 

@@ -9,7 +9,7 @@ from pipelines import params
 from pipelines.clips import readers
 from pipelines.clips.ingest import Ingest
 from pipelines.clips.store import assemble
-from pipelines.runtime.lineage import verify
+from pipelines.runtime.dvc.lineage import verify
 from stages.common import ROOT, begin, data, end, main
 
 
@@ -20,8 +20,8 @@ def run(arguments: Namespace) -> None:
     clips = readers.list_given(params.entry("corpus", loaded.corpora, name), ROOT)
     out = data("lr", name, params.GIVEN)
     if clips:
-        from pipelines.runtime import store_builder  # Ray takes seconds to import
-        from pipelines.runtime.cluster import connect
+        from pipelines.runtime.ray import store_builder  # Ray takes seconds to import
+        from pipelines.runtime.ray.cluster import connect
 
         jobs = {clip.name: clip for clip in clips}
         with connect():

@@ -8,9 +8,9 @@ from argparse import Namespace
 from pathlib import Path
 
 from pipelines import params
-from pipelines.atomic import atomic_folder
 from pipelines.params.corpora import PROMPTED
 from pipelines.params.references import NO_PRIOR
+from pipelines.support.atomic import atomic_folder
 from stages.common import ROOT, begin, data, end, main, prior_store
 
 MANIFEST = "manifest.parquet"

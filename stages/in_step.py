@@ -5,9 +5,9 @@ from __future__ import annotations
 import shutil
 from argparse import Namespace
 
-from pipelines.atomic import atomic_folder
 from pipelines.params.references import IN_STEP
-from pipelines.runtime import fingerprints
+from pipelines.runtime.dependencies import fingerprints
+from pipelines.support.atomic import atomic_folder
 from stages.common import ROOT, begin, data, end, main
 
 

@@ -10,9 +10,9 @@ from pipelines import params
 from pipelines.clips import gbuffers, parallax, readers
 from pipelines.clips.ingest import Ingest
 from pipelines.clips.store import Store
-from pipelines.runtime import store_builder
-from pipelines.runtime.cluster import connect
-from pipelines.runtime.lineage import verify
+from pipelines.runtime.dvc.lineage import verify
+from pipelines.runtime.ray import store_builder
+from pipelines.runtime.ray.cluster import connect
 from stages.common import ROOT, begin, data, end, main, prior_store
 
 

@@ -7,8 +7,8 @@ import shutil
 from argparse import Namespace
 
 from pipelines import params
-from pipelines.atomic import atomic_folder
-from pipelines.runtime.lineage import verify
+from pipelines.runtime.dvc.lineage import verify
+from pipelines.support.atomic import atomic_folder
 from pipelines.training import saved_network
 from stages.common import begin, data, end, main
 

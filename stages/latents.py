@@ -8,13 +8,13 @@ from argparse import Namespace
 from functools import partial
 
 from pipelines import networks, params
-from pipelines.atomic import atomic_folder
 from pipelines.clips.store import Store
-from pipelines.runtime import store_builder
-from pipelines.runtime.cluster import connect, place
-from pipelines.runtime.lineage import verify
+from pipelines.runtime.dvc.lineage import verify
+from pipelines.runtime.ray import store_builder
+from pipelines.runtime.ray.cluster import connect, place
+from pipelines.support.atomic import atomic_folder
 from pipelines.training import saved_network
-from pipelines.training.latents import LATENTS, Sampler, two_stages
+from pipelines.training.batches.latents import LATENTS, Sampler, two_stages
 from stages.common import begin, data, end, main, prior_store
 
 

@@ -8,11 +8,11 @@ from pathlib import Path
 
 from pipelines import params, results
 from pipelines.clips.store import Store
-from pipelines.computing import all_threads, prepare_process
 from pipelines.results import MEASURED, Cost, Timing
-from pipelines.runtime.cluster import on_gpu
-from pipelines.runtime.gpus import device_here
-from pipelines.runtime.lineage import verify
+from pipelines.runtime.dvc.lineage import verify
+from pipelines.runtime.ray.cluster import on_gpu
+from pipelines.runtime.ray.gpus import device_here
+from pipelines.support.computing import all_threads, prepare_process
 from pipelines.training import saved_network
 from stages.common import ROOT, begin, data, end, main
 
@@ -31,7 +31,7 @@ def run(arguments: Namespace) -> None:
         f"measure {name} {corpus}: {timing.seconds_per_frame:.3g} s per frame, {timing.throughput:.3g} frames per second from disk "
         f"to disk, {timing.delay:.3g} s delay ({timing.place})"
     )
-    from stages import tracked  # MLflow takes seconds to import
+    from pipelines.runtime.tracking import tracked  # MLflow takes seconds to import
 
     tracked.measurement(stage, record, corpus, counted, timing, loaded)
     end(stage)

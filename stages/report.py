@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from argparse import Namespace
 
-from pipelines.report import answer, page, verdicts
+from pipelines.report.analysis import answer
+from pipelines.report.papers import verdicts
+from pipelines.report.render import page
 from pipelines.runtime import tracking
-from pipelines.runtime.lineage import verify_outputs
-from stages import tracked
+from pipelines.runtime.dvc.lineage import verify_outputs
+from pipelines.runtime.tracking import tracked
 from stages.common import ROOT, begin, end, main
 
 

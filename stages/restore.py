@@ -10,7 +10,7 @@ from pipelines import params
 from pipelines.clips import fit
 from pipelines.clips.store import Store, assemble
 from pipelines.results import Restored
-from pipelines.runtime.lineage import Stage, verify
+from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.training import saved_network
 from stages.common import ROOT, begin, data, end, main
 
@@ -62,10 +62,10 @@ def run(arguments: Namespace) -> None:
 
 def _announce(method: str, passes: params.Passes, lr: Store, clips: list[str]) -> None:
     """Say what a method with frozen parts needs, and how long one worker would take for all clips."""
-    from models.parts.threads import limit_threads
+    from models.common.threads import limit_threads
     from pipelines.restoring import forecast
-    from pipelines.runtime.cluster import on_gpu
-    from pipelines.runtime.gpus import device_here
+    from pipelines.runtime.ray.cluster import on_gpu
+    from pipelines.runtime.ray.gpus import device_here
 
     sizes = [(clip.frames, fit.size(clip)) for clip in map(lr.clip, clips)]
     job = forecast.Job(sizes, passes.window, passes.overlap, passes.mirrored)
@@ -93,8 +93,8 @@ def _restore(
     from functools import partial
 
     from pipelines.restoring.clips import Restore
-    from pipelines.runtime import devices_used, store_builder
-    from pipelines.runtime.cluster import connect, place
+    from pipelines.runtime.ray import devices_used, store_builder
+    from pipelines.runtime.ray.cluster import connect, place
 
     with connect():
         device, share = place(stage.work, network=saved_network.has_weights(data("trained", about.method)))

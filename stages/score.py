@@ -8,7 +8,6 @@ from collections.abc import Mapping, Sequence
 from pipelines import metrics, params, results
 from pipelines.clips import fit, video
 from pipelines.clips.store import Store
-from pipelines.errors import VSRError
 from pipelines.evaluation import protocols
 from pipelines.evaluation.clips import ClipResult, Score, combine
 from pipelines.evaluation.incomplete import ScoreIncomplete, is_incomplete
@@ -16,8 +15,9 @@ from pipelines.evaluation.pictures import pictured
 from pipelines.evaluation.score import available, metrics_by_protocol
 from pipelines.metrics import consistency
 from pipelines.results import Restored, Result
-from pipelines.runtime import devices_used
-from pipelines.runtime.lineage import Stage, verify
+from pipelines.runtime.dvc.lineage import Stage, verify
+from pipelines.runtime.ray import devices_used
+from pipelines.support.errors import VSRError
 from stages.common import ROOT, begin, data, end, main
 
 
@@ -60,7 +60,7 @@ def run(arguments: Namespace) -> None:
     for metric, reason in skipped.items():
         print(f"{label}: skipped {metric}, {reason}")
     print(f"{label}: {_shown(found.lead.metrics)} ({found.lead_protocol}, {len(clips)} clips)")
-    from stages import tracked  # MLflow takes seconds to import
+    from pipelines.runtime.tracking import tracked  # MLflow takes seconds to import
 
     tracked.scores(stage, found, out, loaded)
     end(stage)
@@ -90,9 +90,9 @@ def _score(
     """Score the clips in parallel, except those whose scores are already in the work folder."""
     from functools import partial
 
-    from pipelines.runtime import pool
-    from pipelines.runtime.cluster import connect, place
-    from pipelines.runtime.saved_results import SavedResults
+    from pipelines.runtime.ray import pool
+    from pipelines.runtime.ray.cluster import connect, place
+    from pipelines.runtime.ray.saved_results import SavedResults
 
     video.check_encoder("libx264")  # for the sample videos
     kept: SavedResults[ClipResult] = SavedResults(stage.work / "scored", lambda one: one.frames)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from argparse import Namespace
 
-from pipelines.atomic import atomic_folder
 from pipelines.params.references import NO_PRIOR, SCRATCH
+from pipelines.support.atomic import atomic_folder
 from stages.common import begin, data, end, main
 
 

@@ -7,18 +7,18 @@ from argparse import Namespace
 from collections.abc import Callable
 from functools import partial
 
-from models.parts.frozen import Frozen
+from models.common.frozen import Frozen
 from pipelines import networks, params, weights
-from pipelines.errors import VSRError
 from pipelines.params.methods import PIPELINE
-from pipelines.runtime.lineage import verify
+from pipelines.runtime.dvc.lineage import verify
+from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
 from pipelines.training.autoencoding import AUTOENCODER, autoencoding_task
 from pipelines.training.flow import flow_task
 from pipelines.training.loop import Task
 from pipelines.weights import pretrained
 from stages.common import begin, data, end, main
-from stages.training import train
+from stages.ray_train import train
 
 
 def run(arguments: Namespace) -> None:

@@ -10,22 +10,22 @@ from pathlib import Path
 from typing import Any
 
 from models import Network
-from models.parts.prompted import Prompted
+from models.diffusion.prompted import Prompted
 from pipelines import networks, params
-from pipelines.errors import VSRError
 from pipelines.params import Experiment, Profile, Training
 from pipelines.params.methods import published_profile
 from pipelines.params.references import IN_STEP, NO_PRIOR
 from pipelines.restoring.prompting import tell
-from pipelines.runtime.lineage import Stage, verify
+from pipelines.runtime.dvc.lineage import Stage, verify
+from pipelines.runtime.tracking.priors import learnt_with
+from pipelines.support.errors import VSRError
 from pipelines.training import objective, saved_network
 from pipelines.training.checking import check_discriminator
 from pipelines.training.loop import Task
 from pipelines.training.starting import begin_with
 from pipelines.training.tasks import restoration_task
 from stages.common import begin, data, end, main, prior_store
-from stages.priors import learnt_with
-from stages.training import train
+from stages.ray_train import train
 
 
 def run(arguments: Namespace) -> None:

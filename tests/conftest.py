@@ -12,19 +12,20 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import moving
 import pytest
 
 from pipelines.clips.store import Store
-from pipelines.computing import prepare_process
+from pipelines.support.computing import prepare_process
+from tests.support import moving
 
 if TYPE_CHECKING:  # importing torch takes seconds
-    from front_door import Vsr
     from moto.server import ThreadedMotoServer
+
+    from tests.support.front_door import Vsr
 
 REPOSITORY = Path(__file__).resolve().parent.parent
 # Ray's workers and the commands that tests start import this checkout and the tests' own helpers.
-os.environ["PYTHONPATH"] = os.pathsep.join([str(REPOSITORY), str(REPOSITORY / "tests"), os.environ.get("PYTHONPATH", "")])
+os.environ["PYTHONPATH"] = os.pathsep.join([str(REPOSITORY), os.environ.get("PYTHONPATH", "")])
 os.environ["DVC_NO_ANALYTICS"] = "1"  # each command in a repository of a test would start a process that reports it
 os.environ["VSR_OFFLINE"] = "1"  # no test asks a publisher, except those that lift this
 
@@ -136,9 +137,8 @@ def full_flow_network(narrow_flow_network: tuple[int, ...], monkeypatch: pytest.
 @pytest.fixture
 def vsr(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Iterator[Vsr]:
     """Runs the command in this process, as `main` is all that its script calls."""
-    from front_door import Done
-
     from pipelines import cli
+    from tests.support.front_door import Done
 
     handler = signal.getsignal(signal.SIGTERM)
 
@@ -196,7 +196,7 @@ def cluster() -> Iterator[None]:
     """Ray on two cores of this machine."""
     import ray
 
-    from pipelines.runtime.cluster import connect
+    from pipelines.runtime.ray.cluster import connect
 
     if ray.is_initialized():
         yield
@@ -210,7 +210,7 @@ def cluster() -> Iterator[None]:
 @pytest.fixture(scope="session")
 def recording(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A short film, see `films.record`."""
-    from films import record
+    from tests.support.films import record
 
     path = tmp_path_factory.mktemp("recording") / "recording.mp4"
     record(path)

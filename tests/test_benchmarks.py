@@ -6,7 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from benchmarks import ratios, timing, upsamplers
+from benchmarks import upsamplers
+from benchmarks.support import ratios, timing
 
 
 def test_the_upsamplers_run() -> None:

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import ast
+import importlib
+import subprocess
+import sys
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
-from pipelines.runtime.imports import file_of, imported
+from pipelines import moved
+from pipelines.runtime.dependencies.imports import file_of, follow, imported
 
 ROOT = Path(__file__).resolve().parent.parent
 
 LAYERS = (
-    {"pipelines.errors", "models"},
-    {"pipelines.atomic", "pipelines.checkout", "pipelines.faults", "pipelines.files", "pipelines.computing"},
-    {"pipelines.digests", "pipelines.downloading", "pipelines.spreadsheets"},
+    {"pipelines.moved", "pipelines.support", "models"},
     {"pipelines.params"},
     {"pipelines.weights"},
     {"pipelines.clips", "pipelines.networks", "pipelines.results", "pipelines.workspace"},
@@ -70,3 +73,23 @@ def test_only_the_runtime_imports_ray_mlflow_and_dvc() -> None:
             names += [node.module or ""] if isinstance(node, ast.ImportFrom) and not node.level else []
             found |= {package(module) for name in names if name.partition(".")[0] in RUNTIME}
     assert found == {"pipelines.runtime"}
+
+
+def test_no_folder_has_more_than_twenty_files() -> None:
+    files = [file for top in ("models", "pipelines", "stages", "tests", "benchmarks") for file in (ROOT / top).rglob("*.py")]
+    counts = Counter(file.parent.relative_to(ROOT).as_posix() for file in files)
+    assert {folder for folder, count in counts.items() if count > 20} == {"models"}  # one entry file per method
+
+
+def test_former_names_give_the_same_modules_and_are_not_used_here() -> None:
+    assert [former for former, name in moved.MOVED.items() if file_of(former, ROOT) or not file_of(name, ROOT)] == []
+    assert [module for module, file in modules() if any(moved.current(name) != name for name in imported(module, file))] == []
+    for former in ("models.parts.registry", "pipelines.faults", "pipelines.clips.layouts.reds"):
+        module = importlib.import_module(former)
+        assert module is sys.modules[moved.current(former)] and module.__spec__.name == moved.current(former)
+
+
+def test_a_network_that_uses_former_names_runs_and_depends_on_the_moved_files(tmp_path: Path) -> None:
+    (tmp_path / "mine.py").write_text("from models.parts import warp\nfrom models.parts.blocks import LeakyConv2d\n")
+    assert {"models.common.warp", "models.common.blocks"} <= follow("models.mine", ROOT, own=tmp_path).keys()
+    subprocess.run([sys.executable, tmp_path / "mine.py"], check=True)  # in a process that has not imported `pipelines`

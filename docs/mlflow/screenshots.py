@@ -25,9 +25,9 @@ from mlflow import MlflowClient
 from PIL import Image
 from playwright.sync_api import Page, Route, sync_playwright
 
-from pipelines.errors import VSRError
 from pipelines.runtime import tracking
-from stages.tracked import EVALUATIONS, METHODS, MODEL, of_suite
+from pipelines.runtime.tracking.tracked import EVALUATIONS, METHODS, MODEL, of_suite
+from pipelines.support.errors import VSRError
 
 OUT = Path(__file__).parent
 SUITE = "robustness"

@@ -1,1 +1,1 @@
-"""Upsampling heads for arbitrary scales, see `models.parts.any_scale.Head`."""
+"""Upsampling heads for arbitrary scales, see `models.backbones.any_scale.Head`."""

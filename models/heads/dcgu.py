@@ -17,6 +17,12 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.utils.checkpoint import checkpoint
 
+from models.backbones.any_scale import Head, Size
+from models.common.blocks import LeakyConv2d, full_precision, leaky_relu
+from models.common.registry import check_booleans, check_positive, unknown_name
+from models.common.resize import imresize_to
+from models.common.warp import flow_warp
+from models.heads.coordinates import Axis, axis
 from models.heads.deformable import DeformableSampling
 from models.heads.metasr import MetaSR
 from models.heads.mlp import MLP
@@ -34,12 +40,6 @@ from models.heads.patches import (
 )
 from models.heads.search import EMBEDDING, PatchSearch
 from models.heads.spatial_filter import SpatialFilter
-from models.parts.any_scale import Head, Size
-from models.parts.blocks import LeakyConv2d, full_precision, leaky_relu
-from models.parts.coordinates import Axis, axis
-from models.parts.registry import check_booleans, check_positive, unknown_name
-from models.parts.resize import imresize_to
-from models.parts.warp import flow_warp
 
 CONTEXTS = ("confidence", "bicubic", "metasr")
 POINTS = ("searched", "square", "deformable")

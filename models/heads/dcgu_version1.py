@@ -14,15 +14,15 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.utils.checkpoint import checkpoint
 
+from models.backbones.any_scale import Head, Size
+from models.common.blocks import full_precision, leaky_relu
+from models.common.registry import check_booleans, check_positive, unknown_name
+from models.common.resize import imresize_to
+from models.common.warp import flow_warp
+from models.heads.coordinates import axis
 from models.heads.mlp import MLP
 from models.heads.patches import extract_patches, pad_reflect
 from models.heads.search import CHUNK, EMBEDDING, HASHES, PatchSearch, lsh
-from models.parts.any_scale import Head, Size
-from models.parts.blocks import full_precision, leaky_relu
-from models.parts.coordinates import axis
-from models.parts.registry import check_booleans, check_positive, unknown_name
-from models.parts.resize import imresize_to
-from models.parts.warp import flow_warp
 
 CONTEXTS = ("confidence", "bicubic")
 SHARPNESS = 16.0

@@ -5,8 +5,8 @@ from __future__ import annotations
 import torch
 from torch import Tensor
 
-from models.parts.any_scale import Head, Size
-from models.parts.coordinates import neighbours, queries_per_chunk
+from models.backbones.any_scale import Head, Size
+from models.heads.coordinates import neighbours, queries_per_chunk
 
 
 class LocalEnsemble(Head):

@@ -9,10 +9,10 @@ from __future__ import annotations
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from models.common.blocks import full_precision
+from models.common.registry import check_positive
 from models.heads.implicit import LocalEnsemble
 from models.heads.mlp import MLP
-from models.parts.blocks import full_precision
-from models.parts.registry import check_positive
 
 
 class LIIF(LocalEnsemble):

@@ -11,10 +11,10 @@ import math
 import torch
 from torch import Tensor, nn
 
+from models.common.blocks import full_precision
+from models.common.registry import check_booleans, check_positive
 from models.heads.implicit import LocalEnsemble
 from models.heads.mlp import MLP
-from models.parts.blocks import full_precision
-from models.parts.registry import check_booleans, check_positive
 
 MAX_TRAINED_SCALE = 4
 """Largest scale in the authors' training."""

@@ -14,11 +14,11 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from models.backbones.any_scale import Head, Size
+from models.common.blocks import full_precision
+from models.common.registry import check_positive
+from models.heads.coordinates import Axis, axis, queries_per_chunk
 from models.heads.mlp import MLP
-from models.parts.any_scale import Head, Size
-from models.parts.blocks import full_precision
-from models.parts.coordinates import Axis, axis, queries_per_chunk
-from models.parts.registry import check_positive
 
 
 class MetaSR(Head):

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from models.parts.any_scale import AnyScaleNetwork, Head
-from models.parts.basicvsr import BasicVSRFeatures
-from models.parts.basicvsr_plusplus import BasicVSRPlusPlusFeatures
+from models.backbones.any_scale import AnyScaleNetwork, Head
+from models.backbones.basicvsr import BasicVSRFeatures
+from models.backbones.basicvsr_plusplus import BasicVSRPlusPlusFeatures
 
 
 class OnBasicVSR(BasicVSRFeatures, AnyScaleNetwork):

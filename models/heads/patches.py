@@ -7,7 +7,7 @@ from typing import NamedTuple
 import torch
 from torch import Tensor
 
-from models.parts.coordinates import Axis
+from models.heads.coordinates import Axis
 
 
 class AxisGroup(NamedTuple):

@@ -8,10 +8,10 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from models.common.blocks import LEAK, LeakyConv2d, ResidualBlockNoBN
 from models.native.code import Array, Code, Index, Value, Variable
 from models.native.routine import LANES, Routine, channels_last, supported, workspace
 from models.native.winograd import TILE, convolve
-from models.parts.blocks import LEAK, LeakyConv2d, ResidualBlockNoBN
 
 MIN_PIXELS, KERNELS_PER_PIXEL = 16 * 16, 64
 """Limits of the frames that repay the transform of the kernels, of which there are input channels times output channels."""

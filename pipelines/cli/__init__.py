@@ -8,7 +8,7 @@ from __future__ import annotations
 import io
 import sys
 
-from pipelines.faults import translate_errors
+from pipelines.support.exits import translate_errors
 
 
 def main() -> None:
@@ -20,7 +20,7 @@ def main() -> None:
 
 
 def _run() -> None:
-    from pipelines import checkout
+    from pipelines.support import checkout
 
     if sys.argv[1:2] not in (["doctor"], ["migrate"]):  # `doctor` reports it with its other checks, and `migrate` is a remedy
         checkout.check()

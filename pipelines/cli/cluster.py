@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from pipelines.cli.workspace import with_studies
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 Address = Annotated[
     str | None,

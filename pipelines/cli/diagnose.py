@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from pipelines.computing import prepare_process
-from pipelines.errors import VSRError
+from pipelines.support.computing import prepare_process
+from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
     from pipelines.clips.footage import Footage
@@ -70,7 +70,7 @@ def _add_recipe(name: str, found: list[Diagnosis], scale: int) -> str:
     from pipelines import params, results
     from pipelines.diagnosis import recipe
     from pipelines.diagnosis.candidates import candidates
-    from pipelines.report import pick as picking
+    from pipelines.report.analysis import pick as picking
 
     root, known = params.workspace(), params.load()
     cells, ranked = results.load(root / "results"), []
@@ -110,7 +110,7 @@ def _opened(clips: list[Path]) -> dict[str, Footage]:
 def _diagnosed(opened: dict[str, Footage]) -> dict[str, Diagnosis]:
     """Diagnose clips, by name."""
     from pipelines.diagnosis.diagnose import diagnose as look
-    from pipelines.runtime.progress import Progress
+    from pipelines.support.progress import Progress
 
     found = {}
     with Progress("diagnose", len(opened), sum(clip.count for clip in opened.values())) as progress:
@@ -144,7 +144,7 @@ def pick(
     """Pick the best method for a clip from existing results, on the tested degradation that is nearest to the clip's."""
     prepare_process()
     from pipelines import params, results
-    from pipelines.report import pick as picking
+    from pipelines.report.analysis import pick as picking
 
     _check_picture(picture)
     chosen = params.load()

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from pipelines.computing import prepare_process
-from pipelines.errors import VSRError
+from pipelines.support.computing import prepare_process
+from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
     from pipelines.clips.finding import Side
@@ -47,7 +47,7 @@ def degrade(
     from pipelines import params
     from pipelines.clips import footage
     from pipelines.degradations import recipes
-    from pipelines.runtime.progress import Progress
+    from pipelines.support.progress import Progress
 
     steps = params.entry("recipe", params.load().recipes, recipe)
     recipes.check(steps)
@@ -83,7 +83,7 @@ def export(
     """Write the clips of a store as folders of PNG frames or as videos."""
     from pipelines.clips.export import export as write
     from pipelines.clips.store import Store
-    from pipelines.runtime.progress import Progress
+    from pipelines.support.progress import Progress
 
     opened = Store(store)
     names = list(dict.fromkeys(clip or opened.clips))
@@ -120,7 +120,7 @@ def check_name(destination: Path) -> None:
 def each_clip(clips: Mapping[str, Any], destination: Path, work: Callable[[Any, Any], None], frames: int | None = None) -> None:
     """Call `work` for every clip, which will write `frames` in total, if that is known. If some fail, the others still finish, and one error
     lists the failures."""
-    from pipelines.runtime.progress import Progress
+    from pipelines.support.progress import Progress
 
     new = not destination.exists()
     failures = {}

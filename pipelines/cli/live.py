@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, get_args
 import typer
 
 from pipelines.cli import diffusion
-from pipelines.errors import VSRError, unknown
+from pipelines.support.errors import VSRError, unknown
 
 if TYPE_CHECKING:
     from pipelines.restoring.sizes import Wanted

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 
 def migrate(dry: Annotated[bool, typer.Option("--dry", help="Only print what would change.")] = False) -> None:

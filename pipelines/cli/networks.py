@@ -9,7 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 Scale = Annotated[
     float | None, typer.Option(min=1, help="Scale factor for networks that support any scale, e.g. 2.5; 4 by default.")

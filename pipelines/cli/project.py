@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from pipelines.cli.workspace import with_studies
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
     from pipelines.params import Params
@@ -57,9 +57,9 @@ def repro(
     """Run all outdated stages, like `dvc repro` but in parallel on one Ray cluster, and print the best methods."""
     from pipelines import params, results
     from pipelines.evaluation import protocols
+    from pipelines.runtime.dvc.repro import REPORT
+    from pipelines.runtime.dvc.repro import repro as reproduce
     from pipelines.runtime.migration import lockfile
-    from pipelines.runtime.repro import REPORT
-    from pipelines.runtime.repro import repro as reproduce
     from pipelines.workspace.creating import ensure_repository
 
     root = params.workspace()
@@ -102,7 +102,7 @@ def report(
     from rich.console import Console
 
     from pipelines import params, results
-    from pipelines.report import formats, page
+    from pipelines.report.render import formats, page
 
     root, loaded = params.workspace(), params.load()
     if latex is not None:
@@ -116,7 +116,8 @@ def report(
 
 def _print_latex(loaded: Params, root: Path, suite: str) -> None:
     from pipelines import params, results
-    from pipelines.report import latex, tables
+    from pipelines.report.analysis import tables
+    from pipelines.report.render import latex
 
     params.entry("suite", loaded.suites, suite)
     table = tables.suite(loaded, suite, results.load(root / "results"))
@@ -129,7 +130,7 @@ def _show_answers(loaded: Params, cells: list[Cell], root: Path) -> None:
     """Print the verdicts on published figures, the best methods and the path of the report."""
     from rich.console import Console
 
-    from pipelines.report import formats
+    from pipelines.report.render import formats
 
     formats.show_verdicts(loaded, cells, Console())
     formats.show_answers(loaded, cells, Console())
@@ -193,7 +194,7 @@ def doctor(
 def clean() -> None:
     """Remove work folders of interrupted runs that cannot be resumed, because their inputs have changed."""
     from pipelines import params
-    from pipelines.runtime import cleaning, workspace_lock
+    from pipelines.runtime.dvc import cleaning, workspace_lock
 
     root = params.workspace()
     params.load()  # gives better error messages than DVC
@@ -208,7 +209,7 @@ def clean() -> None:
 def sources() -> None:
     """Refresh the fingerprints of the code (data/code), as `dvc repro` and `vsr repro` do first; for `dvc status` and `dvc repro -s`."""
     from pipelines import params
-    from pipelines.runtime import fingerprints
+    from pipelines.runtime.dependencies import fingerprints
 
     changed = [path.stem for path in fingerprints.write(params.workspace())]
     print(f"Updated the fingerprints of {', '.join(changed)}." if changed else "All fingerprints are up to date.")

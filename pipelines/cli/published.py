@@ -9,7 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 
 def fetch(
@@ -19,9 +19,10 @@ def fetch(
     to: Annotated[Path | None, typer.Option(metavar="DIR", help="Download to this folder, not to ~/.cache/vsr/datasets.")] = None,
 ) -> None:
     """Download, unpack and check published data sets, unless VSR_DATA has them, and link them into the workspace."""
-    from pipelines import checkout, params
+    from pipelines import params
     from pipelines.datasets import fetching, finding
     from pipelines.datasets.registry import DATASETS
+    from pipelines.support import checkout
     from pipelines.workspace import editing
 
     chosen = {name.lower(): params.entry("data set", DATASETS, name.lower()) for name in names or DATASETS}
@@ -74,8 +75,8 @@ def _facts(name: str) -> dict[str, Any]:
 
     from pipelines import networks
     from pipelines import weights as registered
-    from pipelines.digests import files_below
-    from pipelines.report.figures import of_weights
+    from pipelines.report.papers.figures import of_weights
+    from pipelines.support.digests import files_below
 
     known, parameters = registered.find(name), None
     try:
@@ -99,7 +100,7 @@ def _facts(name: str) -> dict[str, Any]:
 
 
 def _lines(facts: dict[str, Any]) -> list[str]:
-    from pipelines.downloading import format_size
+    from pipelines.support.downloading import format_size
 
     count, stored = facts["parameters"], facts["bytes"]
     size = format_size(stored) if stored else count and f"about {format_size(4 * count)}"

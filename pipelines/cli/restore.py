@@ -13,8 +13,8 @@ import typer
 
 from pipelines.cli import diffusion, live, networks, resuming
 from pipelines.cli.footage import Exclude, Range, Raw, check_apart, check_name, each_clip, reading
-from pipelines.computing import free_memory, importing_torch, limit_memory, prepare_process
-from pipelines.errors import VSRError, unknown
+from pipelines.support.computing import free_memory, importing_torch, limit_memory, prepare_process
+from pipelines.support.errors import VSRError, unknown
 
 if TYPE_CHECKING:
     from pipelines.restoring.sizes import Sizes

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from pipelines.atomic import write
+from pipelines.support.atomic import write
 
 MARK = ".unfinished"
 """A hidden file in DST until all clips of a folder are restored: what each is made from (`made_from`), how finished ones compare with

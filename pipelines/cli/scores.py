@@ -11,7 +11,7 @@ import typer
 
 from pipelines.cli.footage import Exclude, Range, Raw, reading
 from pipelines.cli.metrics import print_metrics
-from pipelines.errors import VSRError, unknown
+from pipelines.support.errors import VSRError, unknown
 
 if TYPE_CHECKING:
     from pipelines.evaluation.score import ClipScore
@@ -60,7 +60,7 @@ def score(
     from pipelines.clips import footage, video
     from pipelines.evaluation import pairing
     from pipelines.evaluation.footage import score_alone, score_pair
-    from pipelines.runtime.progress import Progress
+    from pipelines.support.progress import Progress
 
     if pair not in (None, *get_args(pairing.By)):
         raise unknown("--pair", str(pair), get_args(pairing.By))
@@ -126,7 +126,7 @@ def _report(
     Raises:
         VSRError: there are failures.
     """
-    from pipelines.clips.layouts.clips import listed
+    from pipelines.clips.corpora.clips import listed
     from pipelines.evaluation.score import summarise
 
     said = [f"{listed(clips, 3)}: {note}." if clips else f"{note}." for note, clips in notes.items()]
@@ -171,8 +171,8 @@ def compare(
     from rich.console import Console
 
     from pipelines import params, results
-    from pipelines.report import answer, statistics
-    from pipelines.report import compare as comparing
+    from pipelines.report.analysis import answer, statistics
+    from pipelines.report.analysis import compare as comparing
 
     if as_json and as_csv:
         raise VSRError("--json and --csv exclude each other: choose one.")

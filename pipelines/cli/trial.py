@@ -23,10 +23,10 @@ from pipelines.diagnosis.diagnose import Diagnosis
 from pipelines.diagnosis.look import eight
 from pipelines.diagnosis.picture import save
 from pipelines.diagnosis.recipe import steps
-from pipelines.errors import VSRError
 from pipelines.metrics import luma, psnr
 from pipelines.restoring.restore import restore
-from pipelines.runtime.progress import Progress
+from pipelines.support.errors import VSRError
+from pipelines.support.progress import Progress
 from pipelines.training.saved_network import WEIGHTS
 
 FRAMES = 15

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from pipelines.errors import VSRError, unknown
+from pipelines.support.errors import VSRError, unknown
 
 if TYPE_CHECKING:
     from pipelines.params import Params
@@ -76,7 +76,7 @@ def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ())
         VSRError: a name belongs to a study that needs footage, or as `studies.add`.
     """
     from pipelines import params
-    from pipelines.runtime.plan import keys
+    from pipelines.runtime.dvc.plan import keys
     from pipelines.workspace import studies
 
     loaded = params.load()
@@ -100,7 +100,7 @@ def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ())
 
 
 def _add(root: Path, names: Sequence[str]) -> None:
-    from pipelines.runtime import workspace_lock
+    from pipelines.runtime.dvc import workspace_lock
     from pipelines.workspace import studies
 
     with workspace_lock.hold(root, "vsr add"):  # stages that run would discard their outputs
@@ -117,7 +117,7 @@ def _named(names: Sequence[str]) -> str:
 
 def _loaded(merged: Merged) -> Params:
     """The text of a params.yaml, checked with the shipped recipes."""
-    from pipelines import checkout
+    from pipelines.support import checkout
     from pipelines.workspace import editing
 
     return editing.check(checkout.SHIPPED, {Path("params.yaml"): merged.text})

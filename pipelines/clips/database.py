@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from pipelines import files
 from pipelines.clips.images import PICTURES
 from pipelines.clips.places import Entries, Folder, Place, index
-from pipelines.errors import VSRError
+from pipelines.support import files
+from pipelines.support.errors import VSRError
 
 DATA = "data.mdb"
 

@@ -10,11 +10,11 @@ from fractions import Fraction
 import numpy as np
 
 from pipelines.clips import video
+from pipelines.clips.corpora.clips import frame_numbers
 from pipelines.clips.footage import Footage
 from pipelines.clips.images import to_uint8
-from pipelines.clips.layouts.clips import frame_numbers
 from pipelines.clips.video import fields
-from pipelines.errors import VSRError, unknown
+from pipelines.support.errors import VSRError, unknown
 
 FIELDS = ("auto", "tff", "bff", "telecine")
 

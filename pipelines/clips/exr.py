@@ -13,7 +13,7 @@ from itertools import groupby
 import numpy as np
 import OpenEXR
 
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 MAX_BYTES = 2**31
 """Maximum decoded size of a file; 60 channels of 3840x2160 fit."""

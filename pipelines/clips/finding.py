@@ -16,10 +16,10 @@ from pathlib import Path, PurePosixPath
 from typing import Literal
 
 from pipelines.clips import database, limits, video
+from pipelines.clips.corpora.clips import frame_names, is_sequence, listed
 from pipelines.clips.images import PICTURES
-from pipelines.clips.layouts.clips import frame_names, is_sequence, listed
 from pipelines.clips.places import Bucket, Entries, Folder, Place, natural
-from pipelines.errors import VSRError, unknown
+from pipelines.support.errors import VSRError, unknown
 
 log = logging.getLogger(__name__)
 

@@ -10,8 +10,8 @@ from __future__ import annotations
 import numpy as np
 
 from pipelines.clips.store import Clip, Store
-from pipelines.errors import VSRError
 from pipelines.params import GIVEN
+from pipelines.support.errors import VSRError
 
 Size = tuple[int, int]
 """(height, width) in pixels."""

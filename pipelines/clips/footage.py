@@ -13,17 +13,17 @@ from typing import Any, Literal
 
 import numpy as np
 
-from pipelines.atomic import atomic_folder
 from pipelines.clips import database, finding, video
+from pipelines.clips.corpora import own
+from pipelines.clips.corpora.clips import FRAMES_FPS, Frames
 from pipelines.clips.images import PICTURES, check_writable, decode_picture, write_image, write_png
-from pipelines.clips.layouts import own
-from pipelines.clips.layouts.clips import FRAMES_FPS, Frames
 from pipelines.clips.places import Folder, Place
 from pipelines.clips.read_ahead import read_ahead
 from pipelines.clips.transparency import Alpha, grey_alpha
 from pipelines.clips.video.fields import Fields
 from pipelines.clips.video.frames import subsampling
-from pipelines.errors import VSRError
+from pipelines.support.atomic import atomic_folder
+from pipelines.support.errors import VSRError
 
 log = logging.getLogger(__name__)
 

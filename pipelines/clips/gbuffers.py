@@ -30,7 +30,7 @@ from collections.abc import Mapping, Sequence
 import numpy as np
 
 from pipelines.clips import exr
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 READABLE = frozenset({".exr", ".npz"})
 

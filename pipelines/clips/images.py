@@ -25,7 +25,7 @@ from PIL import Image, ImageOps, UnidentifiedImageError
 
 from pipelines.clips import exr, limits
 from pipelines.clips.transparency import Alpha
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 EXR = ".exr"
 PICTURES = frozenset({".png", ".jpg", ".jpeg", ".tif", ".tiff", ".webp", ".bmp", EXR})

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from pipelines.clips.layouts.clips import SourceClip
+from pipelines.clips.corpora.clips import SourceClip
 from pipelines.clips.readers import open_clip
 from pipelines.clips.store import ClipAttributes, Frame
 from pipelines.clips.streaming import batches

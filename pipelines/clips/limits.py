@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from dataclasses import dataclass
 
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 
 @dataclass(frozen=True)

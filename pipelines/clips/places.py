@@ -19,8 +19,8 @@ from functools import lru_cache
 from pathlib import Path, PurePosixPath
 from typing import Any, TypeVar
 
-from pipelines import files
-from pipelines.errors import VSRError
+from pipelines.support import files
+from pipelines.support.errors import VSRError
 
 T = TypeVar("T")
 U = TypeVar("U")

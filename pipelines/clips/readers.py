@@ -11,13 +11,13 @@ from typing import Any
 
 from pipelines import params
 from pipelines.clips import parallax, places, video
+from pipelines.clips.corpora import own, pairs, reds, testsets, vimeo90k
+from pipelines.clips.corpora.clips import FRAMES_FPS as FRAMES_FPS
+from pipelines.clips.corpora.clips import LrRender, SourceClip, Video, check_first_frames
 from pipelines.clips.images import Header, picture_header
-from pipelines.clips.layouts import own, pairs, reds, testsets, vimeo90k
-from pipelines.clips.layouts.clips import FRAMES_FPS as FRAMES_FPS
-from pipelines.clips.layouts.clips import LrRender, SourceClip, Video, check_first_frames
 from pipelines.clips.places import Folder
 from pipelines.clips.store import Frame
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 log = logging.getLogger(__name__)
 

@@ -34,9 +34,9 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from pipelines import files
-from pipelines.atomic import atomic_folder, file_name, write
-from pipelines.errors import VSRError, check_version, unknown
+from pipelines.support import files
+from pipelines.support.atomic import atomic_folder, file_name, write
+from pipelines.support.errors import VSRError, check_version, unknown
 
 MANIFEST = "manifest.parquet"
 VERSION = 1
@@ -232,7 +232,7 @@ def assemble(folder: Path, names: Sequence[str], out: Path, about: Mapping[str, 
 class Store:
     """Reads a clip store.
 
-    A store can be pickled and sent to other processes and nodes; each process maps the files itself, see `pipelines.files`.
+    A store can be pickled and sent to other processes and nodes; each process maps the files itself, see `pipelines.support.files`.
 
     Args:
         path: the store's folder.

@@ -14,8 +14,8 @@ from collections.abc import Callable
 from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import IO
 
-from pipelines.downloading import check_room, format_size
-from pipelines.errors import VSRError
+from pipelines.support.downloading import check_room, format_size
+from pipelines.support.errors import VSRError
 
 LIMIT, MAX_GB = "VSR_MAX_UNPACKED_GB", 200
 """The variable that limits the unpacked size of an archive, and its default. Vimeo-90K, the largest data set, has 82 GB."""

@@ -9,12 +9,12 @@ from pathlib import Path
 
 from rich.console import Console
 
-from pipelines import digests, downloading
-from pipelines.atomic import temporary_path
 from pipelines.clips import readers
 from pipelines.datasets import archives, finding
 from pipelines.datasets.registry import Archive, Dataset
-from pipelines.errors import VSRError
+from pipelines.support import digests, downloading
+from pipelines.support.atomic import temporary_path
+from pipelines.support.errors import VSRError
 
 
 def check(dataset: Dataset, folder: Path) -> None:

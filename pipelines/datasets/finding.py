@@ -8,10 +8,10 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from pipelines import downloading
 from pipelines.datasets.registry import DATASETS, LINKS, Dataset
-from pipelines.errors import VSRError
 from pipelines.params import Params
+from pipelines.support import downloading
+from pipelines.support.errors import VSRError
 
 VARIABLE = "VSR_DATA"
 """The folders to search for data sets before the cache, separated by colons."""

@@ -18,7 +18,7 @@ import numpy as np
 from pipelines import params
 from pipelines.degradations import filtering
 from pipelines.degradations.resize import lr_size, reduced_size
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 Entry = dict[str, Any]
 Size = tuple[int, int]

@@ -14,7 +14,7 @@ import torch
 from torch import Tensor
 
 from pipelines.degradations.kernels import gaussian, gaussian_1d
-from pipelines.errors import VSRError, unknown
+from pipelines.support.errors import VSRError, unknown
 
 Border = Literal["reflect", "replicate"]
 """Padding beyond the frame: `reflect` mirrors it without repeating the edge pixel, `replicate` repeats the edge pixel."""

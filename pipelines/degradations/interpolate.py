@@ -6,7 +6,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional
 
-from pipelines.errors import unknown
+from pipelines.support.errors import unknown
 
 MODES = "area", "bilinear", "bicubic"
 

@@ -13,8 +13,8 @@ from typing import get_args
 import torch
 from torch import Tensor
 
-from pipelines.errors import VSRError, unknown
 from pipelines.params.degradations import Kernel
+from pipelines.support.errors import VSRError, unknown
 
 
 def gaussian_1d(size: int, sigma: float) -> Tensor:

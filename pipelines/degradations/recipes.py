@@ -28,7 +28,7 @@ from pipelines.degradations import codec
 from pipelines.degradations.apply import apply_entries
 from pipelines.degradations.draw import CODECS, crop_size, draw, entry_of_frame, rng
 from pipelines.degradations.resize import lr_size
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 DrawnRecipe = dict[str, Any]
 """Everything that a recipe does to one clip, as `draw` returns it."""

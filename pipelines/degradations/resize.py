@@ -1,6 +1,6 @@
 """Bicubic downsampling with antialiasing, as MATLAB's `imresize` does it.
 
-`models/parts/resize.py` has the kernel, its widening and the mirrored borders. For scales that are a power of two, the weights
+`models/common/resize.py` has the kernel, its widening and the mirrored borders. For scales that are a power of two, the weights
 are dyadic fractions: all sums are exact in float64, and even ties round as in exact arithmetic.
 """
 
@@ -11,8 +11,8 @@ import math
 import torch
 from torch import Tensor
 
-from models.parts.resize import resize_columns, resize_rows
-from pipelines.errors import VSRError
+from models.common.resize import resize_columns, resize_rows
+from pipelines.support.errors import VSRError
 
 
 def lr_size(size: tuple[int, int], scale: tuple[float, float]) -> tuple[int, int]:

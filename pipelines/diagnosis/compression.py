@@ -1,6 +1,6 @@
 """The strength of any compression on one scale: the CRF at which x264 loses as much luma PSNR.
 
-The scales are straight lines, fitted on real clips by `benchmarks/compression.py` (docs/compression.md).
+The scales are straight lines, fitted on real clips by `benchmarks/quality/compression.py` (docs/compression.md).
 """
 
 from __future__ import annotations

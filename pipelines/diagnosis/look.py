@@ -9,8 +9,8 @@ import numpy as np
 
 from pipelines.clips.images import to_uint8
 from pipelines.diagnosis.spectra import luma
-from pipelines.errors import VSRError
 from pipelines.restoring.scenes import signature
+from pipelines.support.errors import VSRError
 
 KEPT = 6
 """Number of whole frames to keep, evenly spaced over the clip."""

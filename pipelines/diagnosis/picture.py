@@ -10,12 +10,12 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
-from pipelines.atomic import temporary_path
 from pipelines.diagnosis import noise
 from pipelines.diagnosis.diagnose import Diagnosis
 from pipelines.diagnosis.estimate import Estimate
 from pipelines.diagnosis.spectra import luma
 from pipelines.diagnosis.words import rows
+from pipelines.support.atomic import temporary_path
 
 REACH = 6
 """Half-width of the kernel plot, in pixels of the clip."""

@@ -17,7 +17,7 @@ from pipelines.diagnosis.candidates import Candidates
 from pipelines.diagnosis.diagnose import Diagnosis
 from pipelines.diagnosis.halos import SHARPENED
 from pipelines.diagnosis.words import ENLARGED
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 from pipelines.workspace import editing
 
 VISIBLE = 1.0

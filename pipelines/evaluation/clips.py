@@ -11,7 +11,6 @@ import numpy as np
 from pipelines.clips import fit
 from pipelines.clips.images import encode_png
 from pipelines.clips.store import Store
-from pipelines.errors import VSRError, unknown
 from pipelines.evaluation import protocols as registry
 from pipelines.evaluation.pictures import HALLUCINATION_MAP, ClipPictures
 from pipelines.evaluation.profiles import most_active_row
@@ -20,6 +19,7 @@ from pipelines.evaluation.redegrade import hallucination_map, redegrade
 from pipelines.evaluation.score import ClipScore, Scorer, frame_pairs, metrics_by_protocol, score_clip, summarise
 from pipelines.metrics import get as registered
 from pipelines.results import VIDEO, Restored, Result, Scores
+from pipelines.support.errors import VSRError, unknown
 
 
 @dataclass(frozen=True)

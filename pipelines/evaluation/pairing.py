@@ -11,10 +11,10 @@ from typing import Literal
 import numpy as np
 
 from pipelines.clips import fit
+from pipelines.clips.corpora.clips import frame_numbers, listed
 from pipelines.clips.footage import Footage
 from pipelines.clips.images import to_uint8
-from pipelines.clips.layouts.clips import frame_numbers, listed
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 By = Literal["number", "position"]
 

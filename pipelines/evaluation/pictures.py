@@ -78,7 +78,7 @@ class ClipPictures:
 def _upsampled(lr: np.ndarray, size: tuple[int, ...]) -> np.ndarray:
     """An LR frame enlarged by bicubic interpolation, (H, W, 3) uint8."""
     # Importing torch takes seconds, and only the workers need it.
-    from models.parts.resize import imresize_to
+    from models.common.resize import imresize_to
     from pipelines.clips.levels import to_frame, to_tensor
 
     height, width = size

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import numpy as np
 
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 
 def most_active_row(frames: Iterable[np.ndarray]) -> int:

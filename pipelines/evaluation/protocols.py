@@ -14,9 +14,9 @@ from typing import Any, Literal, get_args
 import numpy as np
 
 from pipelines import metrics
-from pipelines.errors import VSRError, unknown
 from pipelines.metrics import luma
 from pipelines.params import Params, Unpaired
+from pipelines.support.errors import VSRError, unknown
 
 Motion = Literal["slow", "medium", "fast"]
 MOTIONS: tuple[Motion, ...] = get_args(Motion)

@@ -16,11 +16,11 @@ from typing import Protocol as TypingProtocol
 import numpy as np
 
 from pipelines import metrics as registry
-from pipelines.errors import VSRError
 from pipelines.evaluation.protocols import Protocol
 from pipelines.metrics import Metric
 from pipelines.metrics.framewise import Framewise
 from pipelines.results import WHOLE_CLIP, ClipScores, FrameValue, Scores
+from pipelines.support.errors import VSRError
 
 
 @runtime_checkable

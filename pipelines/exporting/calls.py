@@ -10,7 +10,7 @@ import torch
 from torch import Tensor, nn
 
 from models import Network
-from models.parts.online import OnlineNetwork
+from models.backbones.online import OnlineNetwork
 from pipelines.priors import kinds
 
 Size = tuple[int, int]

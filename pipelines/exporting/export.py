@@ -21,8 +21,8 @@ import torch
 from torch import Tensor
 
 from models import Network
-from pipelines.errors import VSRError
 from pipelines.exporting.calls import Call, Size, call, random_clip, rendered_clip
+from pipelines.support.errors import VSRError
 
 OPSET = 20
 """DeformConv needs opset 19, the current form of GridSample opset 20."""

@@ -14,7 +14,7 @@ import torch
 import torchvision.ops  # noqa: F401 - registers the operators
 from onnxscript import opset20 as op
 
-from models.parts.resize import weight_matrix
+from models.common.resize import weight_matrix
 
 
 def deform_conv2d(
@@ -49,7 +49,7 @@ def deform_conv2d(
 
 
 def imresize(x: Any, scales: Sequence[float], size: Sequence[int]) -> Any:
-    """`models.parts.resize.imresize` as a product of three matrices: row weights, image, column weights."""
+    """`models.common.resize.imresize` as a product of three matrices: row weights, image, column weights."""
     height, width = (int(side) for side in x.shape[-2:])
     rows, columns = weight_matrix(height, scales[0], size[0]), weight_matrix(width, scales[1], size[1]).T
     return op.MatMul(op.MatMul(_constant(rows.astype(np.float32)), x), _constant(columns.astype(np.float32)))

@@ -19,10 +19,10 @@ from pipelines.clips import footage, video
 from pipelines.clips.fit import Size
 from pipelines.clips.footage import Footage
 from pipelines.clips.images import PICTURES, write_png
-from pipelines.digests import files_below
-from pipelines.errors import VSRError
 from pipelines.external.fitting import READING
 from pipelines.params import External
+from pipelines.support.digests import files_below
+from pipelines.support.errors import VSRError
 
 TIMEOUT = 3600.0
 """Seconds that a clip may take by default."""

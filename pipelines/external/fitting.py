@@ -10,8 +10,8 @@ import numpy as np
 
 from pipelines.clips.fit import Size
 from pipelines.clips.footage import Footage, Reading
-from pipelines.errors import VSRError
 from pipelines.params import External
+from pipelines.support.errors import VSRError
 
 READING = Reading(deep=True, alpha="drop")
 """Tools write 10-bit videos and opaque RGBA frames."""
@@ -102,7 +102,7 @@ def notes(fits: Sequence[Fit], external: External) -> list[str]:
 
 
 def _resized(frame: np.ndarray, size: Size) -> np.ndarray:
-    from models.parts.resize import imresize_to  # importing torch takes seconds
+    from models.common.resize import imresize_to  # importing torch takes seconds
     from pipelines.clips.levels import to_frame, to_tensor
 
     return to_frame(imresize_to(to_tensor(frame), size))

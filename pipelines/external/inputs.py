@@ -8,9 +8,9 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from pipelines import digests
-from pipelines.atomic import atomic_folder
 from pipelines.params import External, Params
+from pipelines.support import digests
+from pipelines.support.atomic import atomic_folder
 
 GUIDES = Path("data/guides")
 COMMAND = "command.json"

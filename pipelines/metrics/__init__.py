@@ -10,10 +10,10 @@ from itertools import chain
 
 from pipelines import weights
 from pipelines.clips import video
-from pipelines.errors import VSRError, unknown
 from pipelines.metrics import consistency, fidelity, iqa, niqe, perceptual, temporal
 from pipelines.metrics.fidelity import PEAK, PSNR_CAP, luma, ms_ssim, psnr, ssim
 from pipelines.metrics.metric import Measure, Metric
+from pipelines.support.errors import VSRError, unknown
 
 __all__ = ["METRICS", "PEAK", "PSNR_CAP", "Measure", "Metric", "get", "luma", "ms_ssim", "psnr", "ssim", "unavailable"]
 

@@ -14,9 +14,9 @@ from collections.abc import Callable
 
 import numpy as np
 
-from pipelines.errors import VSRError
 from pipelines.metrics.framewise import Framewise
 from pipelines.metrics.metric import Metric
+from pipelines.support.errors import VSRError
 
 LICENCE = "non-commercial use only: PolyForm-Noncommercial-1.0.0 and the NTU S-Lab License 1.0 (pyiqa)"
 

@@ -29,9 +29,9 @@ import cv2
 import numpy as np
 
 from pipelines import weights
-from pipelines.errors import VSRError
 from pipelines.metrics.framewise import Framewise
 from pipelines.metrics.metric import Metric
+from pipelines.support.errors import VSRError
 
 BLOCK = 96
 NEIGHBOURS = ((0, 1), (1, 0), (1, 1), (1, -1))
@@ -155,7 +155,7 @@ def _normalise(plane: np.ndarray, window: np.ndarray) -> np.ndarray:
 def _half_size(plane: np.ndarray) -> np.ndarray:
     import torch
 
-    from models.parts.resize import imresize
+    from models.common.resize import imresize
 
     return imresize(torch.from_numpy(np.ascontiguousarray(plane)), 0.5).numpy()
 

@@ -18,9 +18,9 @@ from typing import TYPE_CHECKING, Any, Literal
 import numpy as np
 
 from pipelines import weights
-from pipelines.errors import VSRError
 from pipelines.metrics.framewise import Framewise
 from pipelines.metrics.metric import Measure, Metric
+from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
     from torch import Tensor

@@ -24,9 +24,9 @@ import numpy as np
 
 from pipelines import params, weights
 from pipelines.clips import video
-from pipelines.errors import VSRError
 from pipelines.metrics.fidelity import PEAK
 from pipelines.metrics.metric import Measure, Metric
+from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
     from pipelines.priors.flows import Model
@@ -62,7 +62,7 @@ def warping_error(frame: np.ndarray, following: np.ndarray, flow: np.ndarray, oc
     # Imported here, because commands that only list metrics should not load torch.
     import torch
 
-    from models.parts.warp import flow_warp
+    from models.common.warp import flow_warp
 
     visible = ~occluded
     if not visible.any():

@@ -12,8 +12,6 @@ from typing import Any, TypeVar
 
 from pydantic import ValidationError
 
-from pipelines import checkout
-from pipelines.errors import VSRError, unknown
 from pipelines.params import faults, reading, references
 from pipelines.params.base import Name, Names, Split, Strict
 from pipelines.params.corpora import (
@@ -89,6 +87,8 @@ from pipelines.params.methods import (
 )
 from pipelines.params.priors import Dis, Felzenszwalb, FlowModel, FramesPrior, MaskModel, Prior, Raft, Sam
 from pipelines.params.splits import splits
+from pipelines.support import checkout
+from pipelines.support.errors import VSRError, unknown
 
 T = TypeVar("T")
 

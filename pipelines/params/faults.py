@@ -8,7 +8,7 @@ from typing import Any
 from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 
-from pipelines.errors import unknown
+from pipelines.support.errors import unknown
 
 Schema = dict[str, Any]
 

@@ -10,7 +10,7 @@ from pydantic import AfterValidator, Field, PositiveFloat, PositiveInt
 from pipelines.params.base import Name, Strict
 
 Masks = Annotated[int, Field(ge=1, le=64)]
-"""Maximum number of masks per frame. Networks have 64 channels for them, see `MASK_CHANNELS` in `models.parts.priors`."""
+"""Maximum number of masks per frame. Networks have 64 channels for them, see `MASK_CHANNELS` in `models.common.priors`."""
 
 
 class Sam(Strict):

@@ -10,7 +10,7 @@ from typing import Any
 
 import yaml
 
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 LIMIT, MAX_VALUES = "VSR_MAX_YAML_VALUES", 1_000_000
 """The variable that limits the values of a file with its aliases written out, and its default. The shipped recipes have a thirtieth."""

@@ -6,10 +6,10 @@ from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from pipelines.errors import VSRError, unknown
 from pipelines.params.corpora import GIVEN, RENDERED, Footage, Pairs, Parallax, Unpaired
 from pipelines.params.degradations import Bicubic, Range
 from pipelines.params.priors import FlowModel, FramesPrior, MaskModel
+from pipelines.support.errors import VSRError, unknown
 
 if TYPE_CHECKING:
     from pipelines.params import Params

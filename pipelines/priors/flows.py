@@ -23,13 +23,13 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from models.parts import dis
-from models.parts.resize import imresize
-from models.parts.warp import flow_warp
+from models.common import dis
+from models.common.resize import imresize
+from models.common.warp import flow_warp
 from pipelines import params, weights
 from pipelines.clips.store import Clip, ClipAttributes, Frame, Store
 from pipelines.clips.streaming import batches
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 Model = params.Raft | params.Dis
 

@@ -13,9 +13,9 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from models.parts.priors import FLOW_CHANNELS, MASK_CHANNELS
+from models.common.priors import FLOW_CHANNELS, MASK_CHANNELS
 from pipelines.clips.store import Frame, Store
-from pipelines.errors import VSRError, unknown
+from pipelines.support.errors import VSRError, unknown
 
 WHOLE = slice(None)
 

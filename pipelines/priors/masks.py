@@ -21,7 +21,7 @@ from torch import Tensor
 from pipelines import params, weights
 from pipelines.clips.store import ClipAttributes, Frame, Store
 from pipelines.clips.streaming import batches
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 Model = params.Sam | params.Felzenszwalb
 

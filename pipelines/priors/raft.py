@@ -14,7 +14,7 @@ from torchvision.models import optical_flow
 from torchvision.models.optical_flow.raft import CorrBlock
 
 from pipelines import params, weights
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 
 class Correlation(CorrBlock):

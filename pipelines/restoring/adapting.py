@@ -18,9 +18,9 @@ from torch.nn import functional as F
 from models import Network
 from pipelines.clips.levels import to_tensor
 from pipelines.degradations import recipes
-from pipelines.errors import VSRError
 from pipelines.params import Adaptation
 from pipelines.restoring import kernel
+from pipelines.support.errors import VSRError
 
 OPTIMISERS = {"adam": torch.optim.Adam, "sgd": torch.optim.SGD}
 

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from pipelines.clips.store import ClipAttributes, Frame, Store
 from pipelines.clips.streaming import batches
-from pipelines.errors import VSRError, unknown
 from pipelines.params import Adaptation, Passes
+from pipelines.support.errors import VSRError, unknown
 
 if TYPE_CHECKING:  # importing torch takes seconds
     from models import Network

@@ -8,8 +8,8 @@ from contextlib import contextmanager
 
 from torch import nn
 
-from models.parts.any_scale import Head
-from pipelines.errors import VSRError
+from models.backbones.any_scale import Head
+from pipelines.support.errors import VSRError
 
 RECOMPILE_LIMIT = 64
 """Number of input shapes that a module is compiled for before it falls back to eager execution."""

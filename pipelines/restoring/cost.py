@@ -13,10 +13,10 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils.flop_counter import FlopCounterMode
 
 from models import Network
-from models.parts.deform import ModulatedDeformConv
-from models.parts.repeats import abridged
-from pipelines.errors import VSRError
+from models.common.deform import ModulatedDeformConv
+from models.common.repeats import abridged
 from pipelines.priors import kinds
+from pipelines.support.errors import VSRError
 
 aten = torch.ops.aten
 

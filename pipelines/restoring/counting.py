@@ -17,9 +17,9 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils.flop_counter import flop_registry
 
 from models import Network
-from models.parts.repeats import abridged
-from pipelines.errors import VSRError
+from models.common.repeats import abridged
 from pipelines.priors import kinds
+from pipelines.support.errors import VSRError
 
 
 class Work(NamedTuple):

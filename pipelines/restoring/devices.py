@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 import torch
 
-from pipelines.errors import VSRError, unknown
+from pipelines.support.errors import VSRError, unknown
 
 DEVICES = ("cpu", "cuda", "mps")
 

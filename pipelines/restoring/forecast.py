@@ -18,15 +18,16 @@ from torch.nn import functional as F
 
 from models import Network
 from models.checkpoints import METADATA
-from models.parts import chunks
-from models.parts.frozen import LAYOUTS, Source
-from pipelines import files, networks
-from pipelines.computing import free_memory
-from pipelines.errors import VSRError
+from models.common.frozen import LAYOUTS, Source
+from models.diffusion import chunks
+from pipelines import networks
 from pipelines.restoring.counting import work
 from pipelines.restoring.restore import TILE_OVERLAP, check_passes, windows
 from pipelines.restoring.speed import PLAIN, Speed, running
 from pipelines.restoring.tiles import Size, tiles
+from pipelines.support import files
+from pipelines.support.computing import free_memory
+from pipelines.support.errors import VSRError
 from pipelines.weights import pretrained
 
 TRIAL_SECONDS = 0.3

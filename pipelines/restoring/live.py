@@ -9,10 +9,10 @@ import numpy as np
 import torch
 
 from models import Network
-from pipelines.errors import VSRError
 from pipelines.restoring.restore import check_inputs, check_passes, checked, inner_overlap, restore_passes, runner, windows
 from pipelines.restoring.speed import PLAIN, Speed, accelerate
 from pipelines.restoring.tiles import Size
+from pipelines.support.errors import VSRError
 
 
 @dataclass(frozen=True)

@@ -20,7 +20,7 @@ import torch
 from torch import Tensor
 
 from models import Network
-from models.parts.resize import imresize_to
+from models.common.resize import imresize_to
 from pipelines import networks
 from pipelines.clips import fit
 from pipelines.clips.levels import to_frame, to_tensor

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from models import Network
-from models.parts.prompted import Prompted
-from pipelines.errors import VSRError
+from models.diffusion.prompted import Prompted
+from pipelines.support.errors import VSRError
 
 
 def tell(network: Network, prompt: str | None, where: str = "--prompt") -> None:

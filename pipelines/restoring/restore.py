@@ -27,13 +27,13 @@ import torch
 from torch import Tensor
 
 from models import Network
-from models.parts.online import OnlineNetwork, State
-from models.parts.shared_flow import SharedFlow
+from models.backbones.online import OnlineNetwork, State
+from models.backbones.shared_flow import SharedFlow
 from pipelines.clips.levels import to_frame, to_tensor
-from pipelines.errors import VSRError
 from pipelines.priors import kinds
 from pipelines.restoring.speed import PLAIN, Speed, accelerate, running
 from pipelines.restoring.tiles import Size, tiles
+from pipelines.support.errors import VSRError
 
 TILE_OVERLAP = 16
 

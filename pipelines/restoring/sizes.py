@@ -10,11 +10,11 @@ from dataclasses import dataclass
 import numpy as np
 
 from models import Network
-from models.parts.resize import imresize_to
+from models.common.resize import imresize_to
 from pipelines.clips import limits
 from pipelines.clips.levels import to_frame, to_tensor
-from pipelines.errors import VSRError
 from pipelines.restoring.tiles import Size
+from pipelines.support.errors import VSRError
 
 
 @dataclass(frozen=True)

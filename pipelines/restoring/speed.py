@@ -12,13 +12,13 @@ import torch
 from torch import Tensor
 
 from models import Network
+from models.backbones.online import OnlineNetwork, State, Step
 from models.native import filtering, routine, sampling, winograd
 from models.native.convolution import use_native
-from models.parts.online import OnlineNetwork, State, Step
 from pipelines import networks
-from pipelines.errors import VSRError, unknown
 from pipelines.restoring.compiling import RECOMPILE_LIMIT, compile_parts, compiler_errors
 from pipelines.restoring.devices import apple_errors
+from pipelines.support.errors import VSRError, unknown
 
 Precision = Literal["float32", "tf32", "bfloat16"]
 

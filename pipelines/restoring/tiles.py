@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import pairwise
 
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 Size = tuple[int, int]
 

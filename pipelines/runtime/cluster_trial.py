@@ -22,14 +22,14 @@ from torch.nn import functional as F
 
 import models
 from pipelines import params
-from pipelines.errors import VSRError
 from pipelines.monitoring import Images, Metrics
 from pipelines.params import Optimiser, Schedule
 from pipelines.restoring.restore import restore
-from pipelines.runtime import dvc_remote, gpus, trainer
-from pipelines.runtime.cluster import connect, positive_integer
 from pipelines.runtime.doctor import Check
-from pipelines.training.crops import Batch, to_device
+from pipelines.runtime.ray import dvc_remote, gpus, trainer
+from pipelines.runtime.ray.cluster import connect, positive_integer
+from pipelines.support.errors import VSRError
+from pipelines.training.batches.crops import Batch, to_device
 from pipelines.training.learners import Learner
 from pipelines.training.loop import mean_over_ranks
 

@@ -13,8 +13,9 @@ from importlib import metadata
 
 import psutil
 
-from pipelines import checkout, params
-from pipelines.errors import VSRError
+from pipelines import params
+from pipelines.support import checkout
+from pipelines.support.errors import VSRError
 
 _OLDEST_DRIVER = {"12": 525, "13": 580}
 """The oldest driver of NVIDIA for each major version of CUDA."""
@@ -162,7 +163,7 @@ def _ray() -> str:
     address = os.environ.get("RAY_ADDRESS")
     if not address:
         return "a local cluster for each stage"
-    from pipelines.runtime import cluster
+    from pipelines.runtime.ray import cluster
 
     cluster.preflight()
     return f"the cluster at RAY_ADDRESS={address}"

@@ -28,11 +28,11 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pipelines import checkout
-from pipelines.atomic import write
-from pipelines.errors import VSRError
 from pipelines.runtime import job
-from pipelines.runtime.imports import PACKAGES
+from pipelines.runtime.dependencies.imports import PACKAGES
+from pipelines.support import checkout
+from pipelines.support.atomic import write
+from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
     from ray.job_submission import JobDetails, JobSubmissionClient

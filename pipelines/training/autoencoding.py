@@ -20,11 +20,11 @@ from models.autoencoder import Autoencoder
 from pipelines import networks
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.clips.store import Clip, Store
-from pipelines.errors import VSRError
 from pipelines.monitoring import Images, Metrics, validation
 from pipelines.params import Schedule
-from pipelines.training.crops import CPU, Batch, HRCrops, Window
-from pipelines.training.feeding import send
+from pipelines.support.errors import VSRError
+from pipelines.training.batches.crops import CPU, Batch, HRCrops, Window
+from pipelines.training.batches.feeding import send
 from pipelines.training.learners import Learner
 from pipelines.training.losses import fft
 

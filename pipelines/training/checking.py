@@ -6,9 +6,9 @@ import torch
 
 from models import Network
 from pipelines import networks
-from pipelines.errors import VSRError
 from pipelines.params import Params, Training, splits
 from pipelines.params.references import NO_PRIOR
+from pipelines.support.errors import VSRError
 from pipelines.training import objective
 
 

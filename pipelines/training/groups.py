@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from torch import nn
 
-from pipelines.errors import VSRError, unknown
 from pipelines.params import Training
+from pipelines.support.errors import VSRError, unknown
 from pipelines.training.learners import Group
 
 

@@ -10,15 +10,15 @@ import torch
 from torch import nn
 
 from models import Network
-from models.parts.blocks import LEAK, ResidualBlockNoBN
-from models.parts.cleaning import Cleaning
-from models.parts.dap import IMDB
-from models.parts.deform import GuidedDeformConv, ModulatedDeformConv
-from models.parts.edvr import TSAFusion
-from models.parts.rdg import DecodeLayer, EncodeLayer
-from models.parts.rrdb import ResidualInResidual
+from models.backbones.cleaning import Cleaning
+from models.backbones.dap import IMDB
+from models.backbones.edvr import TSAFusion
+from models.backbones.rdg import DecodeLayer, EncodeLayer
+from models.backbones.rrdb import ResidualInResidual
+from models.common.blocks import LEAK, ResidualBlockNoBN
+from models.common.deform import GuidedDeformConv, ModulatedDeformConv
 from models.spynet import SPyNet
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 _LAST_FACTOR = 0.1
 """Factor on the last weights of a flow network, so that the initial flow is near zero and gradients still pass."""

@@ -10,12 +10,12 @@ import torch
 from torch import Tensor, distributed, nn
 from torch.optim.swa_utils import get_ema_multi_avg_fn
 
+from models.common.deform import GuidedDeformConv
 from models.native.convolution import use_native
-from models.parts.deform import GuidedDeformConv
-from pipelines.errors import VSRError
 from pipelines.monitoring import Metrics
 from pipelines.networks import set_layout
 from pipelines.params import Learning, Schedule
+from pipelines.support.errors import VSRError
 from pipelines.training.schedules import rate
 
 

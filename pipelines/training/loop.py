@@ -19,15 +19,15 @@ import torch
 from torch import Tensor, distributed, nn
 from torch.nn.parallel import DistributedDataParallel
 
-from pipelines.errors import VSRError
 from pipelines.monitoring import Images, Metrics
 from pipelines.params import Precision, Schedule
 from pipelines.restoring.compiling import compiler_errors
 from pipelines.restoring.speed import tensor_float
-from pipelines.training.crops import Batch
-from pipelines.training.feeding import gpu_module
+from pipelines.support.errors import VSRError
+from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.feeding import gpu_module
+from pipelines.training.batches.microbatches import Feeder, TooLarge, divide, is_out_of_memory
 from pipelines.training.learners import Learner
-from pipelines.training.microbatches import Feeder, TooLarge, divide, is_out_of_memory
 from pipelines.training.state import State
 
 AUTOCAST: dict[Precision, torch.dtype] = {"bfloat16": torch.bfloat16, "float16": torch.float16}

@@ -10,7 +10,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from pipelines.errors import VSRError, unknown
+from pipelines.support.errors import VSRError, unknown
 
 Form = Literal["vanilla", "lsgan", "hinge"]
 

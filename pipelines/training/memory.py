@@ -24,12 +24,12 @@ from pipelines.params import Training
 from pipelines.priors import kinds
 from pipelines.training import losses, objective
 from pipelines.training.allocations import Allocations
-from pipelines.training.crops import Batch
-from pipelines.training.latents import LATENTS, TwoStages
+from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.latents import LATENTS, TwoStages
+from pipelines.training.batches.samplers import SHARPENED, View
 from pipelines.training.learners import Learner
 from pipelines.training.meta import MetaTransfer
 from pipelines.training.restoration import Restoration
-from pipelines.training.sources import SHARPENED, View
 
 RESERVE = 3e9
 """Bytes of a GPU that are left for what is not counted. It is an allowance, not a measurement."""

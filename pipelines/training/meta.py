@@ -13,14 +13,14 @@ from torch.func import functional_call
 from torch.nn import functional as F
 
 from models import Network
-from models.parts.blocks import full_precision
+from models.common.blocks import full_precision
 from pipelines.degradations.draw import hr_frames_needed
-from pipelines.errors import VSRError
 from pipelines.params import Training
-from pipelines.training.crops import Batch
+from pipelines.support.errors import VSRError
+from pipelines.training.batches.crops import Batch
+from pipelines.training.batches.samplers import Source
 from pipelines.training.objective import RESTORED
 from pipelines.training.restoration import Restoration
-from pipelines.training.sources import Source
 
 Weights = dict[str, Tensor]
 

@@ -10,7 +10,7 @@ from torch.nn import functional as F
 
 from models import Network
 from pipelines import params, weights
-from pipelines.errors import VSRError, unknown
+from pipelines.support.errors import VSRError, unknown
 from pipelines.training import losses
 
 RESTORED = "restored"

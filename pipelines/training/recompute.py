@@ -14,10 +14,10 @@ from torch import nn
 from torch.utils.checkpoint import checkpoint
 
 from models import Network
-from models.parts.any_scale import Head
-from models.parts.blocks import ResidualBlockNoBN, SubPixelNetwork
-from models.parts.deform import SecondOrderDeformAlignment
-from models.parts.edvr import PCDAlignment
+from models.backbones.any_scale import Head
+from models.backbones.edvr import PCDAlignment
+from models.common.blocks import ResidualBlockNoBN, SubPixelNetwork
+from models.common.deform import SecondOrderDeformAlignment
 
 _KINDS = (SecondOrderDeformAlignment, PCDAlignment, Head)
 

@@ -11,21 +11,21 @@ import torch
 from torch import Tensor, nn
 
 from models import Network
-from models.parts.interpolation import interpolate_frames
+from models.common.interpolation import interpolate_frames
 from pipelines import networks
-from pipelines.errors import VSRError
 from pipelines.monitoring import Images, Metrics, validation
 from pipelines.params import Training
 from pipelines.restoring.compiling import compile_parts
+from pipelines.support.errors import VSRError
 from pipelines.training import groups, objective
-from pipelines.training.crops import CPU, Batch
-from pipelines.training.latents import LATENTS
+from pipelines.training.batches.crops import CPU, Batch
+from pipelines.training.batches.latents import LATENTS
+from pipelines.training.batches.samplers import SHARPENED, Source, View, mirrored
 from pipelines.training.learners import Learner
 from pipelines.training.loop import AUTOCAST
 from pipelines.training.losses import deceive, discriminate
 from pipelines.training.objective import RESTORED
 from pipelines.training.recompute import recompute
-from pipelines.training.sources import SHARPENED, Source, View, mirrored
 
 DISCRIMINATOR = "discriminator"
 

@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 from safetensors import safe_open
 
-from pipelines import files, params
-from pipelines.atomic import atomic_folder
-from pipelines.errors import VSRError, check_version
+from pipelines import params
+from pipelines.support import files
+from pipelines.support.atomic import atomic_folder
+from pipelines.support.errors import VSRError, check_version
 
 if TYPE_CHECKING:  # importing torch takes seconds, and reading a record does not need it
     from models import Network

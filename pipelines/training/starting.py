@@ -10,10 +10,10 @@ import torch
 from torch import Tensor, nn
 
 from models import Network
-from models.parts.frozen import Frozen
+from models.common.frozen import Frozen
 from pipelines import networks
-from pipelines.errors import VSRError
 from pipelines.params.methods import PIPELINE
+from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
 
 State = dict[str, Tensor]

@@ -11,7 +11,7 @@ from typing import Any, BinaryIO
 import torch
 from torch import Tensor
 
-from pipelines.errors import VSRError, check_version
+from pipelines.support.errors import VSRError, check_version
 
 VERSION = 2
 """Of the format of a state's file, which states it as `version`."""

@@ -11,14 +11,14 @@ import torch
 from models import Network
 from pipelines import networks
 from pipelines.clips.store import Store
-from pipelines.errors import VSRError
 from pipelines.params import Training
+from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
+from pipelines.training.batches.latents import LATENTS, WithLatents
+from pipelines.training.batches.samplers import source
 from pipelines.training.initial import initialise_near_base
-from pipelines.training.latents import LATENTS, WithLatents
 from pipelines.training.meta import MetaTransfer
 from pipelines.training.restoration import Restoration
-from pipelines.training.sources import source
 from pipelines.training.starting import begin_with
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 from pipelines.weights.files import Missing, resolve
 
 PREFERRED = {

@@ -6,10 +6,10 @@ import os
 import tempfile
 from pathlib import Path
 
-from pipelines.digests import sha256 as digest
-from pipelines.downloading import Unreachable as Unreachable
-from pipelines.downloading import fetch
-from pipelines.errors import VSRError
+from pipelines.support.digests import sha256 as digest
+from pipelines.support.downloading import Unreachable as Unreachable
+from pipelines.support.downloading import fetch
+from pipelines.support.errors import VSRError
 
 
 def download(name: str, url: str, target: Path, sha256: str) -> None:

@@ -6,9 +6,10 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from pipelines import digests, downloading, files, params
-from pipelines.errors import VSRError
+from pipelines import params
 from pipelines.params.base import is_path
+from pipelines.support import digests, downloading, files
+from pipelines.support.errors import VSRError
 from pipelines.weights.download import Unreachable, download
 from pipelines.weights.registry import COPIES, REGISTRY, Weights, find, recognise
 

@@ -14,11 +14,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from models.parts import frozen
-from models.parts.frozen import LAYOUTS, Source
-from pipelines import digests, downloading, files, params
-from pipelines.errors import VSRError
+from models.common import frozen
+from models.common.frozen import LAYOUTS, Source
+from pipelines import params
 from pipelines.params.base import HUB_NAME
+from pipelines.support import digests, downloading, files
+from pipelines.support.errors import VSRError
 from pipelines.weights.files import VARIABLE, Missing, folders
 
 INDEX, CARD = "model_index.json", "README.md"
@@ -182,7 +183,7 @@ def checksum(sources: dict[str, Source]) -> str:
 
 
 def locate(part: str, source: Source, whole: bool) -> Path:
-    """The verified folder of a part on this machine, see `models.parts.frozen.Locate`. Downloads it if necessary.
+    """The verified folder of a part on this machine, see `models.common.frozen.Locate`. Downloads it if necessary.
 
     Raises:
         VSRError: it lacks a file, is not the one of the source's checksum, or cannot be downloaded.

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from pipelines import params
-from pipelines.errors import VSRError
 from pipelines.params.base import is_path
+from pipelines.support.errors import VSRError
 from pipelines.weights.files import digest, resolve
 
 _TYPES = {"sam": ("sam",), "sam2": ("sam2", "sam2_video")}

@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pipelines.errors import unknown
+from pipelines.support.errors import unknown
 
 if TYPE_CHECKING:  # importing torch takes seconds, and most names do not need it
-    from models.parts.weights import Published
+    from models.common.weights import Published
 
 
 @dataclass(frozen=True)
@@ -27,7 +27,7 @@ class Weights:
     ports: Mapping[str, str] = field(default_factory=dict)
     """Other files with the same weights that this project can load, with their sha256. They are used if present, but never downloaded."""
     trained_on: str | None = None
-    """Only for networks, as are the fields below; see `models.parts.weights.Published`."""
+    """Only for networks, as are the fields below; see `models.common.weights.Published`."""
     differs: str | None = None
     network: str | None = None
     options: Mapping[str, Any] = field(default_factory=dict)
@@ -139,7 +139,7 @@ def published(name: str) -> Weights | None:
     if name in REGISTRY:
         return REGISTRY[name]
     import models
-    from models.parts import registry
+    from models.common import registry
 
     network = max((network for network in models.names() if name.startswith(f"{network}_")), key=len, default=None)
     found = registry.weights(network).get(name) if network else None
@@ -171,6 +171,6 @@ def find(name: str) -> Weights:
 def network_weights() -> dict[str, Published]:
     """The published weights of all networks by name. Imports all networks."""
     import models
-    from models.parts import registry
+    from models.common import registry
 
     return {name: known for network in models.names() for name, known in registry.weights(network).items()}

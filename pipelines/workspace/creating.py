@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from contextlib import ExitStack
 from pathlib import Path
 
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 from pipelines.workspace import studies, templates
 
 _IGNORES = (Path(".gitignore"), Path(".dvcignore"))

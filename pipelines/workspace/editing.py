@@ -16,8 +16,8 @@ from typing import Any
 import yaml
 
 from pipelines import params
-from pipelines.atomic import temporary_path
-from pipelines.errors import VSRError
+from pipelines.support.atomic import temporary_path
+from pipelines.support.errors import VSRError
 
 Keys = Sequence[str]
 """The keys that lead to a value; none for the whole file."""

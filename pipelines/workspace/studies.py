@@ -10,8 +10,9 @@ from typing import Any
 
 import yaml
 
-from pipelines import checkout, params
-from pipelines.errors import VSRError
+from pipelines import params
+from pipelines.support import checkout
+from pipelines.support.errors import VSRError
 from pipelines.workspace import editing
 
 STARTER = "starter"

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pipelines import checkout, params
+from pipelines import params
+from pipelines.support import checkout
 
 _CODE_IN_CHECKOUT = "    deps:\n      - models\n      - networks\n      - pipelines\n      - stages\n"
 _CODE_INSTALLED = (

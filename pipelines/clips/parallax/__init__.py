@@ -19,8 +19,8 @@ from pipelines.clips.parallax.layouts import LAYOUTS, Set
 from pipelines.clips.parallax.paths import PATHS
 from pipelines.clips.parallax.scene import Scene
 from pipelines.clips.parallax.truth import gbuffer
-from pipelines.errors import VSRError, unknown
 from pipelines.params import Parallax, Split
+from pipelines.support.errors import VSRError, unknown
 
 FPS = 25.0
 

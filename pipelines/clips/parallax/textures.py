@@ -14,8 +14,8 @@ import numpy as np
 from PIL import Image
 
 from pipelines.clips.parallax.patterns import PATTERNS, installed
-from pipelines.errors import VSRError
 from pipelines.params import Split
+from pipelines.support.errors import VSRError
 
 PICTURES: dict[Split, tuple[str, ...]] = {
     "train": ("astronaut.png", "coffee.png", "motorcycle_left.png", "rocket.jpg", "ihc.png", "page.png"),

@@ -19,7 +19,7 @@ from pipelines.clips.video.frames import SCALE_MATRICES, SWSCALE, raw_format
 from pipelines.clips.video.probing import HD, VideoInfo, probe
 from pipelines.clips.video.process import damaged
 from pipelines.clips.video.reader import VideoReader, rotated
-from pipelines.errors import VSRError, unknown
+from pipelines.support.errors import VSRError, unknown
 
 _CENTRED = frozenset({"flv", "h261", "h263", "mjpeg", "mpeg1video", "theora", "vp3"})
 """Codecs whose chroma samples lie in the middle of the pixels that share them; those of all others lie above the left ones."""

@@ -16,7 +16,7 @@ from pipelines.clips.video.decoding import matrix_of
 from pipelines.clips.video.frames import SCALE_MATRICES, SWSCALE, check_size, checked_frames, raw_format, raw_input
 from pipelines.clips.video.probing import HdrMetadata, VideoInfo
 from pipelines.clips.video.process import Sink, arguments_of, check_encoder, start_feeding, url
-from pipelines.errors import VSRError, unknown
+from pipelines.support.errors import VSRError, unknown
 
 
 @dataclass(frozen=True)

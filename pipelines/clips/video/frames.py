@@ -16,7 +16,7 @@ import ffmpeg
 import numpy as np
 
 from pipelines.clips.video.process import arguments_of, damaged, first_fault, start
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 PixelFormat = Literal["yuv420p", "yuv422p", "yuv444p"]
 

@@ -22,7 +22,7 @@ from pipelines.clips.video.frames import rational
 from pipelines.clips.video.process import damaged
 from pipelines.clips.video.raw import Raw
 from pipelines.clips.video.reader import Extras, Sound, VideoReader, packet_times, side_data
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 # Code points of ITU-T H.273 | ISO/IEC 23091-2, tables 2 to 4, by ffmpeg's names; 2 is "unspecified".
 PRIMARIES = {1: "bt709", 4: "bt470m", 5: "bt470bg", 6: "smpte170m", 7: "smpte240m", 8: "film", 9: "bt2020", 10: "smpte428",

@@ -19,7 +19,7 @@ from typing import IO, Any, Literal, cast
 import imageio_ffmpeg
 import numpy as np
 
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 Encoder = Literal["libx264", "mpeg4"]
 """ffmpeg's names of the encoders for degradations: x264 (H.264), and its own MPEG-4 part 2."""

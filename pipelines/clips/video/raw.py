@@ -10,7 +10,7 @@ from pathlib import Path
 import av
 
 from pipelines.clips import limits
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 SUFFIX = ".yuv"
 

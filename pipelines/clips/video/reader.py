@@ -20,7 +20,7 @@ from av.stream import Discard
 from pipelines.clips import limits
 from pipelines.clips.video.process import damaged, url, without_tags
 from pipelines.clips.video.raw import Raw, is_raw, named
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 _BROADCAST = {"mpegts", "mpeg"}
 """Containers of recordings, which may begin and end anywhere."""

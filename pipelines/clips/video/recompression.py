@@ -25,7 +25,7 @@ from pipelines.clips.video.frames import (
 )
 from pipelines.clips.video.process import Encoder, arguments_of, check_encoder, feed, find_binary, version
 from pipelines.clips.video.reader import packet_sizes
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 
 @contextlib.contextmanager

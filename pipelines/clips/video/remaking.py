@@ -30,7 +30,7 @@ from pipelines.clips.video.keeping import KeptFrames
 from pipelines.clips.video.planning import MOV, MP4, Plan
 from pipelines.clips.video.probing import VideoInfo, probe
 from pipelines.clips.video.process import Sink, capture, check_log, find_binary, url
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 PART = 120
 """Frames per part."""

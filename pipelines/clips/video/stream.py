@@ -20,7 +20,7 @@ import numpy as np
 from pipelines.clips import limits
 from pipelines.clips.video.frames import SWSCALE, raw_input
 from pipelines.clips.video.process import SINGLE_THREAD, Converter, arguments_of
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 Matrix = Literal["bt601", "bt709"]
 MAGIC = b"YUV4MPEG2 "

@@ -11,7 +11,7 @@ import ffmpeg
 import numpy as np
 
 from pipelines.clips.video.process import Sink, arguments_of, check_vmaf, find_binary, version
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 VMAF_SMALLEST = 33
 """Minimum side of a frame in pixels. Smaller frames have no pixels left at libvmaf's coarsest VIF scale, an eighth of the size,

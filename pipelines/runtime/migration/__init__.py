@@ -10,7 +10,7 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from pathlib import Path
 
-from pipelines.runtime import workspace_lock
+from pipelines.runtime.dvc import workspace_lock
 from pipelines.runtime.migration import journal, lockfile, plan, relocking, work
 from pipelines.workspace import creating
 

@@ -8,9 +8,9 @@ from dataclasses import asdict
 from itertools import count
 from pathlib import Path
 
-from pipelines import atomic
 from pipelines.runtime.migration.lockfile import LOCK
 from pipelines.runtime.migration.plan import Plan
+from pipelines.support import atomic
 
 _BACKUPS = Path(".vsr/before-migration")
 _PLAN = "plan.json"

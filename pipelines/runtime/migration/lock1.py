@@ -9,7 +9,7 @@ from typing import Any
 
 from pipelines.clips import store
 from pipelines.params import RENDERED, Params
-from pipelines.runtime import fingerprints
+from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.migration import lockfile
 from pipelines.runtime.migration.lockfile import Entries, Entry
 

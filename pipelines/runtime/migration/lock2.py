@@ -5,10 +5,10 @@ from __future__ import annotations
 import hashlib
 from pathlib import Path
 
-from pipelines import checkout
-from pipelines.runtime import fingerprints
+from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.migration import lockfile, params2
 from pipelines.runtime.migration.lockfile import Entries, Entry
+from pipelines.support import checkout
 
 
 def convert(entries: Entries, root: Path) -> Entries:

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from pipelines import atomic
-from pipelines.errors import VSRError
+from pipelines.support import atomic
+from pipelines.support.errors import VSRError
 
 LOCK = Path("dvc.lock")
 LINKS = re.compile(r"(stages|models)/sources/(\w+)")

@@ -11,10 +11,10 @@ from typing import Any
 from ruamel.yaml.comments import CommentedMap
 
 from pipelines import params
-from pipelines.errors import VSRError
 from pipelines.params.references import IN_STEP, NO_PRIOR
 from pipelines.runtime.migration import documents
 from pipelines.runtime.migration.documents import inline, replace
+from pipelines.support.errors import VSRError
 
 PARAMS = Path("params.yaml")
 

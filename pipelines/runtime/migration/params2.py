@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from pipelines.runtime import fingerprints
+from pipelines.runtime.dependencies import fingerprints
 
 PARALLAX = "pipelines/clips/parallax"
 """The `source` of the embedded corpus in versions 1 and 2."""

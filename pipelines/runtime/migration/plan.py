@@ -9,10 +9,11 @@ from typing import Any
 
 import yaml
 
-from pipelines import checkout, params
-from pipelines.errors import VSRError
+from pipelines import params
 from pipelines.runtime.migration import documents, lock1, lockfile, params1, params2, recorded
 from pipelines.runtime.migration.params1 import PARAMS
+from pipelines.support import checkout
+from pipelines.support.errors import VSRError
 from pipelines.workspace import editing, templates
 
 _GRAPH = Path("dvc.yaml")

@@ -10,9 +10,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from pipelines.errors import VSRError
-from pipelines.runtime import fingerprints
+from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.migration import lock1, lock2, lockfile
+from pipelines.support.errors import VSRError
 
 _PLACEHOLDERS = ("scratch", "in_step", "guide")
 """Stages that take no time but that trainings depend on, each of which can depend on those before it."""

@@ -8,10 +8,12 @@ from collections.abc import Iterator
 from itertools import product
 from pathlib import Path
 
-from pipelines.errors import VSRError
-from pipelines.runtime import fingerprints, lineage, tracking
+from pipelines.runtime import tracking
+from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc import lineage
 from pipelines.runtime.migration import lock2, lockfile
 from pipelines.runtime.migration.lockfile import Entries
+from pipelines.support.errors import VSRError
 
 _RELEASED = Path(__file__).with_name("released_code.json")
 """DVC's hashes of the folders of links in version 2 as it was released. They are part of a run key, and `git pull` removes the folders."""

@@ -18,7 +18,7 @@ import sys
 from functools import cache
 from importlib import metadata
 
-from pipelines.errors import VSRError
+from pipelines.support.errors import VSRError
 
 VARIABLE = "VSR_SHORTCUTS"
 

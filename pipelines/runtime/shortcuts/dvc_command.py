@@ -14,7 +14,7 @@ from functools import partialmethod
 from pathlib import Path
 from typing import Any
 
-from pipelines.faults import set_hooks
+from pipelines.support.exits import set_hooks
 
 if __name__ == "__main__":
     set_hooks()  # before the next imports, which take long enough to be interrupted
@@ -24,8 +24,8 @@ from dvc.dvcfile import Lockfile
 from dvc.stage.serialize import to_lockfile
 from dvc.utils.serialize import dumps_yaml, parse_yaml
 
-from pipelines.atomic import write
 from pipelines.runtime.shortcuts.dvc_reading import cached_params
+from pipelines.support.atomic import write
 
 HEADER = "schema: '2.0'\nstages:\n"
 

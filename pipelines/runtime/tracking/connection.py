@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines import params
-from pipelines.errors import VSRError
 from pipelines.runtime.tracking.encoding import redact
+from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:  # importing mlflow takes seconds
     from mlflow import MlflowClient

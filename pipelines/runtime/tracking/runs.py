@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any, Literal
 
 import numpy as np
 
-from pipelines.errors import VSRError
 from pipelines.runtime.tracking.connection import connect, exclusive, experiment_id, translate_errors, uri
 from pipelines.runtime.tracking.encoding import finite, image_key, redact, valid_key
 from pipelines.runtime.tracking.provenance import dataset_inputs, provenance_tags
+from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:  # importing mlflow takes seconds
     from mlflow import MlflowClient

@@ -1,0 +1,1 @@
+"""Measurements of accuracy, which `make bench` does not run."""

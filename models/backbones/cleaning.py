@@ -1,0 +1,23 @@
+"""Image cleaning module of RealBasicVSR, which removes noise and artefacts before super-resolution.
+
+Source: Chan et al., "Investigating Tradeoffs in Real-World Video Super-Resolution", CVPR 2022, Sec. 4.1. Parameter names match
+the published checkpoints.
+"""
+
+from __future__ import annotations
+
+from torch import nn
+
+from models.common.blocks import ConvResidualBlocks
+
+
+class Cleaning(nn.Sequential):
+    """Predicts the residual that cleans frames; keeps the shape (N, 3, h, w).
+
+    Args:
+        channels: width of the features.
+        blocks: residual blocks.
+    """
+
+    def __init__(self, channels: int, blocks: int) -> None:
+        super().__init__(ConvResidualBlocks(3, channels, blocks), nn.Conv2d(channels, 3, 3, padding=1))

@@ -1,0 +1,247 @@
+"""DAP: online super-resolution with a deformable attention pyramid, which aligns the hidden state with the current frame.
+
+Source: Fuoli et al., "Fast Online Video Super-Resolution with Deformable Attention Pyramid", WACV 2023, Sec. 3. The authors
+published no code. Encoder width, levels, samples, blocks and attention heads are chosen so that the operation counts match the
+paper's tables: 64 channels, four levels, four samples, five blocks and one head. Initial sample positions, padding and base are
+free choices.
+"""
+
+from __future__ import annotations
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from models.backbones.online import OnlineNetwork, State
+from models.common.base import add_base, base_upsampler, bilinear
+from models.common.blocks import LEAK, RESIDUAL_GAIN, concatenate, leaky_relu
+from models.common.registry import check_booleans, check_positive
+from models.common.warp import flow_warp
+from models.common.zero_init import zero_init
+
+INITIAL_OFFSETS = ((0, 0), (1, 0), (-1, 0), (0, 1), (0, -1), (1, 1), (-1, -1), (1, -1), (-1, 1))
+"""Initial offsets (right, down) of the samples, in pixels. Samples that start at the same position would learn the same."""
+
+LEAK_IMDB = 0.05
+"""Negative slope of the leaky ReLUs in `IMDB`, as in its authors' code."""
+
+
+class Encoder(nn.Module):
+    """A U-Net that computes a feature pyramid of a frame.
+
+    Args:
+        channels: width of the features.
+        levels: levels of the pyramid, each half the size of the previous one.
+    """
+
+    def __init__(self, channels: int, levels: int) -> None:
+        super().__init__()
+        self.first = nn.Conv2d(3, channels, 3, padding=1)
+        self.blocks = nn.ModuleList(
+            nn.Sequential(*(layer for _ in range(2) for layer in (nn.Conv2d(channels, channels, 3, padding=1), _leaky())))
+            for _ in range(levels)
+        )
+        self.downs = nn.ModuleList(nn.Conv2d(channels, channels, 3, stride=2, padding=1) for _ in range(levels - 1))
+        self.merges = nn.ModuleList(nn.Conv2d(channels, channels, 3, padding=1) for _ in range(levels - 1))
+
+    def forward(self, frame: Tensor) -> list[Tensor]:
+        """(N, 3, H, W) to one tensor (N, channels, ceil(H / 2^l), ceil(W / 2^l)) per level l, the finest first."""
+        x = self.blocks[0](leaky_relu(self.first(frame)))
+        levels = [x]
+        for down, block in zip(self.downs, self.blocks[1:], strict=True):
+            levels.append(block(leaky_relu(down(levels[-1]))))
+        for level in reversed(range(len(levels) - 1)):
+            levels[level] = leaky_relu(self.merges[level](levels[level] + upsample_x2_like(levels[level + 1], levels[level])))
+        return levels
+
+
+class DeformableAttention(nn.Module):
+    """Samples features of the previous frame at given offsets and combines them by attention.
+
+    Without attention there is one sample, which is returned as it is.
+
+    Args:
+        channels: width of queries and keys.
+        values: width of the sampled features.
+        attention: whether samples are weighted by attention.
+    """
+
+    def __init__(self, channels: int, values: int, attention: bool) -> None:
+        super().__init__()
+        if attention:
+            self.q = nn.Conv2d(channels, channels, 1)
+            self.k = nn.Conv2d(channels, channels, 1)
+        self.attention = attention
+        self.v = nn.Conv2d(values, values, 1)
+
+    def forward(self, current: Tensor, previous: Tensor, values: Tensor, offsets: Tensor) -> Tensor:
+        """Align features of the previous frame with the current frame.
+
+        Args:
+            current, previous: (N, channels, H, W), encoder features of both frames.
+            values: (N, values, H, W), the features to align, on the grid of the previous frame.
+            offsets: (N, 2 * samples, H, W), offsets (right, down) of the samples in pixels.
+
+        Returns:
+            (N, values, H, W).
+        """
+        value = self.v(values)
+        if not self.attention:
+            return flow_warp(value, offsets, "border")
+        query = self.q(current).permute(0, 2, 3, 1)
+        scores = (_sample(self.k(previous), offsets) * query[:, None]).sum(-1, keepdim=True) / query.shape[-1] ** 0.5
+        return (_sample(value, offsets) * torch.softmax(scores, dim=1)).sum(1).permute(0, 3, 1, 2)
+
+
+def _sample(features: Tensor, offsets: Tensor) -> Tensor:
+    """Features (N, C, H, W) at offsets (N, 2 * samples, H, W), as (N, samples, H, W, C)."""
+    flows = offsets.unflatten(1, (-1, 2))
+    repeated = features[:, None].expand(-1, flows.shape[1], -1, -1, -1)
+    return flow_warp(repeated.flatten(0, 1), flows.flatten(0, 1), "border").permute(0, 2, 3, 1).unflatten(0, flows.shape[:2])
+
+
+class IMDB(nn.Module):
+    """Information multi-distillation block: a quarter of each layer's output is kept, and the rest is processed further.
+
+    Source: Hui et al., "Lightweight Image Super-Resolution with Information Multi-distillation Network", ACM MM 2019, Fig. 3,
+    without the contrast-aware channel attention.
+
+    Args:
+        channels: width of the input and output, (N, channels, H, W); a multiple of 4.
+    """
+
+    def __init__(self, channels: int) -> None:
+        super().__init__()
+        self.distilled, self.rest = channels // 4, channels - channels // 4
+        self.c1 = nn.Conv2d(channels, channels, 3, padding=1)
+        self.c2 = nn.Conv2d(self.rest, channels, 3, padding=1)
+        self.c3 = nn.Conv2d(self.rest, channels, 3, padding=1)
+        self.c4 = nn.Conv2d(self.rest, self.distilled, 3, padding=1)
+        self.c5 = nn.Conv2d(channels, channels, 1)
+        self.c5.weight.data.mul_(RESIDUAL_GAIN)
+
+    def forward(self, x: Tensor) -> Tensor:
+        distilled, rest = [], x
+        for layer in (self.c1, self.c2, self.c3):
+            part, rest = F.leaky_relu(layer(rest), LEAK_IMDB).split([self.distilled, self.rest], dim=1)
+            distilled.append(part)
+        return x + self.c5(torch.cat([*distilled, self.c4(rest)], dim=1))
+
+
+class DAP(OnlineNetwork):
+    """×4 online super-resolution.
+
+    The recurrent state consists of the previous frame's feature pyramid, which is thus computed only once, and the hidden
+    state. For the first frame, the previous frame is the frame itself and the hidden state is zero.
+
+    Args:
+        channels: width of the hidden state and of the reconstruction, a multiple of 4; 64 or 128 in the paper.
+        encoder_channels: width of the encoder features, from which offsets and attention are computed.
+        levels: levels of the pyramid.
+        samples: samples per pixel.
+        blocks: information multi-distillation blocks.
+        offsets: whether offsets are predicted. Otherwise the samples stay at their initial positions.
+        pyramid: whether offsets are predicted from coarse to fine. Otherwise only the finest level predicts them.
+        attention: whether samples are weighted by attention. Otherwise there is one sample.
+        base: how the LR frames are upsampled before the residual is added: "bilinear" or "bicubic".
+
+    Raises:
+        ValueError: an option has an invalid value, or `pyramid` is set without `offsets`.
+    """
+
+    scale = 4
+    initial_offsets: Tensor
+
+    def __init__(
+        self,
+        channels: int = 64,
+        encoder_channels: int = 64,
+        levels: int = 4,
+        samples: int = 4,
+        blocks: int = 5,
+        offsets: bool = True,
+        pyramid: bool = True,
+        attention: bool = True,
+        base: str = "bilinear",
+    ) -> None:
+        super().__init__()
+        check_positive(
+            self.name, channels=channels, encoder_channels=encoder_channels, levels=levels, samples=samples, blocks=blocks
+        )
+        check_booleans(self.name, offsets=offsets, pyramid=pyramid, attention=attention)
+        if channels % 4:
+            raise ValueError(f"option 'channels' of {self.name} is {channels}: give a multiple of 4.")
+        if samples > len(INITIAL_OFFSETS):
+            raise ValueError(f"option 'samples' of {self.name} is {samples}: give at most {len(INITIAL_OFFSETS)}.")
+        if pyramid and not offsets:
+            raise ValueError(f"option 'pyramid' of {self.name} needs 'offsets': set 'offsets' to true or 'pyramid' to false.")
+        self.channels = channels
+        self.enc = Encoder(encoder_channels, levels)
+        samples = samples if attention else 1
+        initial_offsets = torch.tensor(INITIAL_OFFSETS[:samples]).float().view(1, 2 * samples, 1, 1)
+        self.register_buffer("initial_offsets", initial_offsets, persistent=False)
+        predicting_levels = levels if pyramid else int(offsets)
+        self.off = nn.ModuleList(_offset_predictor(encoder_channels, samples) for _ in range(predicting_levels))
+        self.attn = nn.ModuleList(
+            DeformableAttention(encoder_channels, encoder_channels, attention) for _ in range(predicting_levels - 1)
+        )
+        self.fuse = DeformableAttention(encoder_channels, channels, attention)
+        self.body_in = nn.Conv2d(3 + encoder_channels + channels, channels, 3, padding=1)
+        self.body = nn.Sequential(*(IMDB(channels) for _ in range(blocks)))
+        self.head_h = nn.Conv2d(channels, channels, 3, padding=1)
+        self.head_img = nn.Conv2d(channels, 3 * 4**2, 3, padding=1)
+        self.upsample_base = base_upsampler(self.name, base)
+
+    @property
+    def last(self) -> nn.Module:
+        """The output layer."""
+        return self.head_img
+
+    def step(self, frame: Tensor, state: State | None) -> tuple[Tensor, State]:
+        """See `OnlineNetwork`."""
+        current = self.enc(frame)
+        if state is None:
+            state = (*current, frame.new_zeros(len(frame), self.channels, *frame.shape[-2:]))
+        *previous, hidden = state
+        aligned = self.fuse(current[0], previous[0], hidden, self.predict_offsets(current, previous))
+        x = self.body(F.leaky_relu(self.body_in(concatenate(frame, current[0], aligned)), LEAK))
+        return add_base(F.pixel_shuffle(self.head_img(x), 4), frame, self.upsample_base), (*current, self.head_h(x))
+
+    def predict_offsets(self, current: list[Tensor], previous: list[Tensor]) -> Tensor:
+        """The offsets (right, down) of the samples of every pixel, (N, 2 * samples, H, W).
+
+        Args:
+            current, previous: feature pyramids of both frames.
+        """
+        offsets: Tensor | None = None
+        for level in reversed(range(len(self.off))):
+            reference, aligned = current[level], previous[level]
+            if offsets is not None:
+                offsets = 2 * upsample_x2_like(offsets, reference)
+                aligned = self.attn[level](reference, aligned, aligned, offsets + self.initial_offsets)
+            change = self.off[level](torch.cat([reference, aligned], dim=1))
+            offsets = change if offsets is None else offsets + change
+        if offsets is None:
+            return self.initial_offsets.expand(len(current[0]), -1, *current[0].shape[-2:])
+        return offsets + self.initial_offsets
+
+
+def upsample_x2_like(x: Tensor, like: Tensor) -> Tensor:
+    """Bilinear upsampling ×2 of (N, C, h, w), without the last row or column if `like`, (N, ..., H, W), does not have it."""
+    height, width = x.shape[-2:]
+    return bilinear(x, (2 * height, 2 * width))[..., : like.shape[-2], : like.shape[-1]]
+
+
+def _offset_predictor(channels: int, samples: int) -> nn.Sequential:
+    """Predicts changes of the offsets from two concatenated feature maps; initially zero."""
+    return nn.Sequential(
+        nn.Conv2d(2 * channels, channels, 3, padding=1),
+        _leaky(),
+        nn.Conv2d(channels, channels, 3, padding=1),
+        _leaky(),
+        zero_init(nn.Conv2d(channels, 2 * samples, 3, padding=1)),
+    )
+
+
+def _leaky() -> nn.LeakyReLU:
+    return nn.LeakyReLU(LEAK, inplace=True)

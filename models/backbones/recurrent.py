@@ -1,0 +1,117 @@
+"""Recurrent networks: they propagate features through the whole clip along optical flow."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import torch
+from torch import Tensor, nn
+
+from models.backbones.shared_flow import estimate_once
+from models.common.blocks import SubPixelNetwork, run_in_batches
+from models.common.priors import FLOW_CHANNELS, check_prior
+from models.common.registry import unknown_name
+from models.spynet import SPyNet
+
+FLOWS = ("own", "dis", "given")
+"""Source of the optical flow: the network's own SPyNet, dense inverse search, or a prior."""
+
+
+class RecurrentFeatures(nn.Module):
+    """The recurrent part of a network, up to the features of every frame (BasicVSR, CVPR 2021, Sec. 3).
+
+    A subclass sets `channels`, the width of its features, calls `add_flow` in `__init__` and defines `features`.
+    """
+
+    name: str
+    priors: tuple[str, ...]
+    channels: int
+
+    def add_flow(self, flow: str) -> None:
+        """Set the source of the optical flow: "own" creates a SPyNet, "dis" a `DenseInverseSearch`, "given" adds the prior `flow`.
+
+        Raises:
+            ValueError: `flow` is none of them.
+        """
+        if flow not in FLOWS:
+            raise ValueError(unknown_name(f"value of flow of {self.name}", str(flow), FLOWS))
+        if flow == "own":
+            self.spynet = SPyNet()
+        elif flow == "dis":
+            from models.common.dis import DenseInverseSearch  # here, because importing OpenCV takes time
+
+            self.dis = DenseInverseSearch()
+        else:
+            self.priors = (*self.priors, "flow")
+
+    def features(self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range) -> Iterator[Tensor]:
+        """Propagate features through a clip.
+
+        Args:
+            clip: (N, T, 3, H, W) RGB in [0, 1].
+            to_next, to_previous: flow, as returned by `flows`.
+            kept: indices of the frames whose features are needed.
+
+        Yields:
+            The features of one frame of `kept` after the other, (N, channels, H, W).
+        """
+        raise NotImplementedError
+
+    def flows(self, clip: Tensor, flow: Tensor | None = None) -> tuple[Tensor, Tensor]:
+        """Optical flow between neighbouring frames, in both directions.
+
+        Args:
+            clip: (N, T, 3, H, W).
+            flow: the prior, (N, T, 4, H, W), see `models.common.priors.FLOW_CHANNELS`; only for networks created with `flow="given"`.
+
+        Returns:
+            `to_next` and `to_previous`, (N, T-1, 2, H, W) each, in pixels. `to_next[:, t]` warps frame t+1 to frame t,
+            `to_previous[:, t]` warps frame t to frame t+1.
+
+        Raises:
+            ValueError: the flow is missing or does not match the clip, or the network computes its own.
+        """
+        if "flow" in self.priors:
+            flow = check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS)
+            return flow[:, :-1, :2], flow[:, 1:, 2:]
+        if flow is not None:
+            raise ValueError(f"{self.name} estimates its own flow: omit `flow`, or create the network with flow='given'.")
+        count, frames, _, height, width = clip.shape
+        if frames == 1:
+            empty = clip.new_zeros(count, 0, 2, height, width)
+            return empty, empty
+        return estimate_once(self.dis if hasattr(self, "dis") else self._spynet_flows, clip)
+
+    def _spynet_flows(self, clip: Tensor) -> tuple[Tensor, Tensor]:
+        count, frames, _, height, width = clip.shape
+        earlier, later = clip[:, :-1].flatten(0, 1), clip[:, 1:].flatten(0, 1)
+        flows = run_in_batches(self.spynet, torch.cat([earlier, later]), torch.cat([later, earlier]))
+        to_next, to_previous = flows.view(2, count, frames - 1, 2, height, width)
+        return to_next, to_previous
+
+
+class RecurrentNetwork(RecurrentFeatures, SubPixelNetwork):
+    """Recurrent features, upsampled by pixel shuffle."""
+
+    skips = True
+
+    def forward(self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None) -> Tensor:
+        """Restore a clip.
+
+        Args:
+            clip: (N, T, 3, H, W) RGB in [0, 1].
+            flow: see `flows`.
+            kept: indices of the frames to restore; None for all.
+
+        Returns:
+            (N, T, 3, sH, sW), or the frames `kept` of it, not clamped.
+
+        Raises:
+            ValueError: see `flows`.
+        """
+        kept = kept or range(clip.shape[1])
+        return self.restore(self.features(clip, *self.flows(clip, flow), kept), clip, kept)
+
+    def restore(self, features: Iterator[Tensor], clip: Tensor, kept: range) -> Tensor:
+        """Upsample the features of the frames `kept` and add them to these frames, upsampled."""
+        return torch.stack([self.upsample(x, clip[:, t]) for t, x in zip(kept, features, strict=True)], dim=1)

@@ -1,0 +1,104 @@
+"""Optical flow by dense inverse search (DIS), which needs no training.
+
+Source: Kroeger et al., "Fast Optical Flow using Dense Inverse Search", ECCV 2016, as implemented by OpenCV.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import cv2
+import numpy as np
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from models.common.resize import imresize
+
+PRESETS = {
+    "ultrafast": cv2.DISOPTICAL_FLOW_PRESET_ULTRAFAST,
+    "fast": cv2.DISOPTICAL_FLOW_PRESET_FAST,
+    "medium": cv2.DISOPTICAL_FLOW_PRESET_MEDIUM,
+}
+
+PATCH = 8
+"""Side in pixels of the patches that are searched."""
+
+ENLARGE = 2
+"""Factor by which networks enlarge LR frames for the search."""
+
+LUMA = (0.299, 0.587, 0.114)
+"""Weights of red, green and blue (ITU-R BT.601)."""
+
+
+class DenseInverseSearch(nn.Module):
+    """Flow between LR frames, on the CPU and without gradients. Stands in for a SPyNet where there is no time to train one."""
+
+    def forward(self, clip: Tensor) -> tuple[Tensor, Tensor]:
+        """Flow from every frame of a clip to the next one, and back from there.
+
+        Args:
+            clip: (N, T, 3, H, W) RGB in [0, 1], with T at least 2.
+
+        Returns:
+            (N, T-1, 2, H, W) each, in pixels, (right, down).
+        """
+        if clip.is_meta:  # costs are counted from shapes alone
+            empty = clip.new_empty(len(clip), clip.shape[1] - 1, 2, *clip.shape[-2:])
+            return empty, empty
+        height, width = clip.shape[-2:]
+        red, green, blue = (plane * (255 * weight) for plane, weight in zip(clip.detach().float().unbind(2), LUMA, strict=True))
+        grey = F.pad(red + green + blue, (0, max(0, PATCH - width), 0, max(0, PATCH - height)), mode="replicate")
+        flows = [_search_pairs(_levels(imresize(frames, ENLARGE)), _sparse_flow) for frames in grey]
+        to_next, to_previous = torch.stack(flows, dim=1)[..., :height, :width].to(clip)
+        return to_next, to_previous
+
+
+def search(frames: Tensor, preset: str) -> tuple[Tensor, Tensor]:
+    """Flow from every frame to the next one, and back from there.
+
+    Args:
+        frames: (T, 3, H, W) RGB in [0, 255], at least two of 12x8 pixels; rounded to 8 bits.
+        preset: one of `PRESETS`.
+
+    Returns:
+        (T-1, 2, H, W) each, float32 in pixels, (right, down), on the CPU.
+    """
+
+    def flow(first: Any, second: Any) -> Any:
+        return _create(preset).calc(first, second, None)
+
+    grey = np.stack([cv2.cvtColor(cv2.merge([*_levels(frame)]), cv2.COLOR_RGB2GRAY) for frame in frames])
+    forward, backward = _search_pairs(grey, flow)
+    return forward, backward
+
+
+def _sparse_flow(first: np.ndarray, second: np.ndarray) -> np.ndarray:
+    """The flow of LR frames from enlarged ones, with a quarter of the patches of the preset and about half of its iterations. Networks
+    restore as well with that (docs/performance.md)."""
+    searcher = _create("medium")
+    searcher.setFinestScale(0)
+    searcher.setPatchStride(6)
+    searcher.setGradientDescentIterations(12)
+    searcher.setVariationalRefinementIterations(3)
+    flow = searcher.calc(first, second, None)
+    return cv2.resize(flow, None, fx=1 / ENLARGE, fy=1 / ENLARGE, interpolation=cv2.INTER_AREA) / ENLARGE
+
+
+def _search_pairs(frames: np.ndarray, flow: Callable[[np.ndarray, np.ndarray], np.ndarray]) -> Tensor:
+    """Forward and backward flow, (2, T-1, 2, h, w), of grey frames (T, H, W). The threads share the pairs."""
+    cv2.setNumThreads(1)  # a fixed order of sums gives the same bytes on every machine
+    earlier, later = [*frames[:-1]], [*frames[1:]]
+    with ThreadPoolExecutor(torch.get_num_threads()) as threads:
+        flows = [torch.from_numpy(found).permute(2, 0, 1) for found in threads.map(flow, earlier + later, later + earlier)]
+    return torch.stack(flows).unflatten(0, (2, -1))
+
+
+def _create(preset: str) -> Any:
+    return cv2.DISOpticalFlow.create(PRESETS[preset])
+
+
+def _levels(planes: Tensor) -> np.ndarray:
+    return planes.round().clamp(0, 255).byte().cpu().numpy()

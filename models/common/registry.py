@@ -1,0 +1,248 @@
+"""Registry of networks by name. The file `models/<name>.py` is imported when its network is requested.
+
+The files in the folder that `VSR_NETWORKS` names count as files of `models/`: they are the user's own networks.
+"""
+
+from __future__ import annotations
+
+import difflib
+import functools
+import importlib
+import inspect
+import os
+import re
+import sys
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+from types import MappingProxyType
+from typing import Any, TypeVar
+
+from torch import Tensor, nn
+
+from models.common.frozen import Frozen, Source
+from models.common.weights import Published
+
+
+class Network(nn.Module):
+    """Base class of all registered networks.
+
+    Attributes:
+        name, options: recreate the network by `create(name, **options)`.
+        scale: output size over input size.
+        time_scale: frame rate factor. A clip of T frames becomes `time_scale * (T - 1) + 1` frames: the given ones, restored,
+            and the interpolated ones between them.
+        min_frames: length of the shortest clip that the network accepts.
+        window: None if the network restores all frames of a clip, (N, T, 3, H, W) to (N, T, 3, sH, sW). Otherwise the number of
+            input frames from which it restores the centre frame, (N, 3, sH, sW).
+        period: number of frames after which the computation on a long clip repeats.
+        skips: whether `forward` takes the keyword `kept`, the range of the frames to restore, and saves work on the others.
+        any_scale: whether `forward` takes the keyword `size`, the output size (H, W). Its default is `round(scale * side)`.
+        priors: keywords of the priors that `forward` takes, each (N, T, channels, H, W) on the grid of the clip.
+        lookahead: number of future frames that a restored frame depends on; None for all of them.
+        chunk: number of frames that the network processes jointly in longer clips.
+        needs_truth: whether `learn` takes the keyword `truth`, the HR clip (N, T, 3, sH, sW). Diffusion models do, since they
+            learn to denoise it.
+        recomputes: whether `learn` saves memory by computing activations twice; a recipe with `recompute` sets it.
+        adjustable: options that any parameters work with, so that a profile may change them.
+        restores: False for networks that are only parts of others and do not map clips to clips.
+        discriminator: class of the discriminator for adversarial training. The network's own file imports it, so that DVC
+            tracks its code.
+        frozen: the parts of a pretrained pipeline that it uses, by name. They are not among its parameters.
+    """
+
+    name: str
+    options: dict[str, Any]
+    scale: float = 1
+    time_scale: int = 1
+    min_frames: int = 1
+    window: int | None = None
+    period: int = 1
+    skips: bool = False
+    any_scale: bool = False
+    priors: tuple[str, ...] = ()
+    lookahead: int | None = None
+    chunk: int = 1
+    needs_truth: bool = False
+    recomputes: bool = False
+    adjustable: tuple[str, ...] = ()
+    restores: bool = True
+    discriminator: type[Network] | None = None
+    frozen: Mapping[str, Frozen] = MappingProxyType({})
+
+    def output_frames(self, frames: int) -> int:
+        """Number of output frames for a clip of `frames` frames."""
+        return self.time_scale * (frames - 1) + 1
+
+    def check_length(self, clip: Tensor) -> None:
+        """Check that a clip, (N, T, 3, H, W), has at least `min_frames` frames.
+
+        Raises:
+            ValueError: it is shorter.
+        """
+        if clip.shape[1] < self.min_frames:
+            raise ValueError(
+                f"{self.name} restores clips of at least {self.min_frames} frames but got {clip.shape[1]}: give a longer clip."
+            )
+
+    @property
+    def causal(self) -> bool:
+        """Whether a frame depends on no future frame."""
+        return self.lookahead == 0
+
+    @property
+    def needs_weights(self) -> bool:
+        """Whether the network has parameters, and so needs trained weights."""
+        return any(True for _ in self.parameters())
+
+    @property
+    def frozen_sources(self) -> dict[str, Source]:
+        """Where its frozen parts are, by name; without those that no start has supplied."""
+        return {name: part.source for name, part in self.frozen.items() if part.source}
+
+    def learn(self, clip: Tensor, **keywords: Any) -> dict[str, Tensor]:
+        """The forward pass in training.
+
+        Returns:
+            `restored`, the output of `forward` for the same arguments, and whatever else the losses of this network need, by
+            name: further frames, or a loss as a scalar.
+        """
+        return {"restored": self(clip, **keywords)}
+
+    def attach(self, parts: Mapping[str, Frozen]) -> None:
+        """Use these parts of a pretrained pipeline, which a start supplies, for those of the same names in `frozen`.
+
+        Raises:
+            ValueError: a part does not fit the network.
+        """
+        for name in parts.keys() & self.frozen.keys():
+            self.frozen[name].source = parts[name].source
+
+    def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
+        """Map the parameters of a checkpoint to this network's names. A network whose options do not define its layers creates
+        them here first.
+
+        Raises:
+            ValueError: the parameters do not fit this kind of network.
+        """
+        return state
+
+    @staticmethod
+    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+        """Infer the options from the names and shapes of published parameters; None if they belong to another network."""
+        return None
+
+
+_IMPORTED: dict[str, type[Network]] = {}
+
+NetworkClass = TypeVar("NetworkClass", bound=type[Network])
+
+
+def register(name: str) -> Callable[[NetworkClass], NetworkClass]:
+    """Class decorator that makes a network available to `create`. `name` must be the name of its file."""
+
+    def add(network: NetworkClass) -> NetworkClass:
+        network.name = name
+        _IMPORTED[name] = network
+        return network
+
+    return add
+
+
+_FOLDER = Path(__file__).resolve().parent.parent
+
+
+def _folders() -> list[Path]:
+    own = os.environ.get("VSR_NETWORKS")
+    return [_FOLDER, *([Path(own).absolute()] if own else [])]
+
+
+@functools.cache
+def _files(folder: Path) -> frozenset[str]:
+    """The files of a folder that register a network under their own name, found without importing them."""
+    texts = {path.stem: path.read_text(encoding="utf-8", errors="replace") for path in folder.glob("*.py") if path.is_file()}
+    return frozenset(
+        name for name, text in texts.items() if re.search(rf"""^@register\(['"]{re.escape(name)}['"]\)""", text, re.M)
+    )
+
+
+def names() -> list[str]:
+    """The names of all networks, sorted. Imports none of them."""
+    return sorted(set(_IMPORTED).union(*map(_files, _folders())))
+
+
+def network_class(name: str) -> type[Network]:
+    """The class of a network.
+
+    Raises:
+        ValueError: no network has this name.
+    """
+    if name not in _IMPORTED:
+        folder = next((folder for folder in _folders() if (folder / f"{name}.py").is_file()), None)
+        if folder is None:
+            raise ValueError(unknown_name("network", name, names()))
+        if name not in _files(folder):
+            raise ValueError(
+                f'{folder.name}/{name}.py registers no network of this name: write @register("{name}") above its class.'
+            )
+        sys.modules["models"].__path__ = list(map(str, _folders()))
+        importlib.import_module(f"models.{name}")
+    return _IMPORTED[name]
+
+
+def weights(name: str) -> Mapping[str, Published]:
+    """The published parameters of a network: `WEIGHTS` in its file.
+
+    Raises:
+        ValueError: no network has this name.
+    """
+    return getattr(importlib.import_module(network_class(name).__module__), "WEIGHTS", {})
+
+
+def create(name: str, **options: Any) -> Network:
+    """Create a network. Options that are not given keep their published defaults.
+
+    Raises:
+        ValueError: the network or the option does not exist, or the option has an invalid value.
+    """
+    network_type = network_class(name)
+    parameters = inspect.signature(network_type).parameters
+    for option in options:
+        if option not in parameters:
+            raise ValueError(unknown_name(f"option of {name}", option, parameters))
+    network = network_type(**options)
+    all_options = {key: options.get(key, parameter.default) for key, parameter in parameters.items()}
+    # JSON turns tuples into lists, so a loaded network would otherwise have other options.
+    network.options = {key: list(value) if isinstance(value, tuple) else value for key, value in all_options.items()}
+    return network
+
+
+def check_positive(network: str, **options: Any) -> None:
+    """Check that options are positive integers.
+
+    Raises:
+        ValueError: an option is not.
+    """
+    for option, value in options.items():
+        if not isinstance(value, int) or isinstance(value, bool) or value < 1:
+            raise ValueError(f"option {option!r} of {network} is {value!r}: give a positive integer.")
+
+
+def check_booleans(network: str, **options: Any) -> None:
+    """Check that options are booleans.
+
+    Raises:
+        ValueError: an option is not.
+    """
+    for option, value in options.items():
+        if not isinstance(value, bool):
+            raise ValueError(f"option {option!r} of {network} is {value!r}: give true or false.")
+
+
+def unknown_name(kind: str, name: str, valid: Iterable[str]) -> str:
+    """The error message for an unknown name: suggests the closest match, and lists the valid names, or the nearest of many."""
+    choices = sorted(valid)
+    closest = difflib.get_close_matches(name, choices, n=3, cutoff=0.5)
+    hint = f"did you mean {closest[0]!r}? " if closest else ""
+    if closest and len(choices) > 12:
+        choices = [*closest, f"and {len(choices) - len(closest)} others"]
+    return f"unknown {kind} {name!r}: {hint}Known: {', '.join(choices) or 'none'}."

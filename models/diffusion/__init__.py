@@ -1,0 +1,1 @@
+"""Parts of latent diffusion networks. No module here registers a network."""

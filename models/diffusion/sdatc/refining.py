@@ -1,0 +1,109 @@
+"""Modules that SDATC adds to the decoder of the autoencoder: temporal attention and feature warping. Initially they change
+nothing.
+
+Sources: SDATC (arXiv:2502.07381), Sec. III-D; for controllable feature warping, Wang et al., "Exploiting Diffusion Prior for
+Real-World Image Super-Resolution" (StableSR), IJCV 2024.
+"""
+
+from __future__ import annotations
+
+import math
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from models.common.zero_init import zero_init
+
+_SEQUENCES = 2**15
+"""Sequences per call of the attention. Every pixel is one, and CUDA's kernels take at most 65,535."""
+
+
+class TemporalAttention(nn.Module):
+    """Self-attention over the frames at every pixel, after layer normalisation; (N, T, channels, H, W)."""
+
+    def __init__(self, channels: int) -> None:
+        super().__init__()
+        self.heads = math.gcd(channels, 8)
+        self.norm = nn.LayerNorm(channels)
+        self.qkv = nn.Linear(channels, 3 * channels, bias=False)
+        self.proj = nn.Linear(channels, channels)
+
+    def forward(self, x: Tensor) -> Tensor:
+        tokens = self.norm(x.permute(0, 3, 4, 1, 2))
+        query, key, value = self.qkv(tokens).flatten(0, 2).unflatten(-1, (3, self.heads, -1)).permute(2, 0, 3, 1, 4)
+        parts = zip(*(each.split(_SEQUENCES) for each in (query, key, value)), strict=True)
+        attended = torch.cat([F.scaled_dot_product_attention(*part) for part in parts]).transpose(1, 2).reshape(tokens.shape)
+        return self.proj(attended).permute(0, 3, 4, 1, 2)
+
+
+class SpatioTemporalAttention(nn.Module):
+    """Spatio-temporal attention module (STAM), applied after a residual block (Eq. 8 to 10): a temporal convolution and
+    temporal attention, weighted by `alpha` and `beta`, which are initially 0."""
+
+    def __init__(self, channels: int) -> None:
+        super().__init__()
+        self.conv3d = nn.Conv3d(channels, channels, (3, 1, 1), padding=(1, 0, 0))
+        self.tab = TemporalAttention(channels)
+        self.alpha = nn.Parameter(torch.zeros(()))
+        self.beta = nn.Parameter(torch.zeros(()))
+
+    def forward(self, features: Tensor, frames: int) -> Tensor:
+        """Keeps the shape (N * T, channels, H, W). `frames` is T."""
+        clip = features.unflatten(0, (-1, frames))
+        mixed = self.conv3d(clip.transpose(1, 2)).transpose(1, 2)
+        blended = self.alpha * mixed + (1 - self.alpha) * clip
+        return (blended + self.beta * self.tab(blended)).flatten(0, 1)
+
+
+class ResidualBlock(nn.Module):
+    """Two times group normalisation, SiLU and convolution, with a skip connection; (N, inputs, H, W) to (N, outputs, H, W)."""
+
+    def __init__(self, inputs: int, outputs: int, groups: int) -> None:
+        super().__init__()
+        self.layers = nn.Sequential(
+            nn.GroupNorm(math.gcd(inputs, groups), inputs),
+            nn.SiLU(),
+            nn.Conv2d(inputs, outputs, 3, padding=1),
+            nn.GroupNorm(math.gcd(outputs, groups), outputs),
+            nn.SiLU(),
+            nn.Conv2d(outputs, outputs, 3, padding=1),
+        )
+        self.shortcut = nn.Identity() if inputs == outputs else nn.Conv2d(inputs, outputs, 1)
+
+    def forward(self, x: Tensor) -> Tensor:
+        return self.shortcut(x) + self.layers(x)
+
+
+class ResidualDense(nn.Module):
+    """A densely connected block with a skip connection (ESRGAN, ECCVW 2018, Sec. 3.1)."""
+
+    def __init__(self, channels: int, growth: int = 32) -> None:
+        super().__init__()
+        self.convs = nn.ModuleList(nn.Conv2d(channels + index * growth, growth, 3, padding=1) for index in range(4))
+        self.last = nn.Conv2d(channels + 4 * growth, channels, 3, padding=1)
+
+    def forward(self, x: Tensor) -> Tensor:
+        features = x
+        for conv in self.convs:
+            features = torch.cat([features, F.leaky_relu(conv(features), 0.2)], dim=1)
+        return x + 0.2 * self.last(features)
+
+
+class FeatureWarping(nn.Module):
+    """Controllable feature warping (CFW): corrects decoder features by encoder features, with the strength `fidelity` (Eq. 11;
+    StableSR, Eq. 3). The correction is initially zero."""
+
+    def __init__(self, channels: int, groups: int) -> None:
+        super().__init__()
+        self.correct = nn.Sequential(
+            ResidualBlock(2 * channels, channels, groups),
+            ResidualDense(channels),
+            ResidualDense(channels),
+            ResidualBlock(channels, channels, groups),
+            zero_init(nn.Conv2d(channels, channels, 1)),
+        )
+
+    def forward(self, decoded: Tensor, encoded: Tensor, fidelity: float) -> Tensor:
+        """Decoder and encoder features, (N, channels, H, W) each, to the same shape."""
+        return decoded + fidelity * self.correct(torch.cat([encoded, decoded], dim=1))

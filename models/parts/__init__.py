@@ -1,1 +1,0 @@
-"""Building blocks that networks share. No module here registers a network."""

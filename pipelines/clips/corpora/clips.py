@@ -1,0 +1,245 @@
+"""A source clip: its name, its split, and what its frames are read from."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from pipelines import params
+from pipelines.clips import gbuffers
+from pipelines.clips.images import EXR, HEADER_BYTES, PICTURES, PNG_SIGNATURE, Header, decode_picture, read_header
+from pipelines.clips.places import Place, map_concurrently
+from pipelines.clips.store import Frame
+from pipelines.support.errors import VSRError
+
+FRAMES_FPS = 25.0
+"""Frame rate of frame folders without a given rate, as ffmpeg assumes for images."""
+
+_NUMBER = re.compile(r"\d+")
+
+_MAX_HEADERS = 1000
+"""Number of clips whose first frame is checked before any work."""
+
+
+@dataclass(frozen=True)
+class Frames:
+    """The picture files of a clip, in order.
+
+    `size` is the (height, width) that every frame must have; None requires that of the first. `buffers` are the G-buffer files,
+    one per frame, or none.
+    """
+
+    place: Place
+    names: tuple[str, ...]
+    size: tuple[int, int] | None = None
+    buffers: tuple[str, ...] = ()
+
+    def check_first(self) -> None:
+        """Check the header of the first frame.
+
+        Raises:
+            VSRError: it is not a readable picture, or has the wrong size.
+        """
+        found = self.first_size()
+        self._check_size(found, self.names[0], self.size or found)
+
+    def first_size(self) -> tuple[int, int]:
+        """(height, width) of the first frame, from its header.
+
+        Raises:
+            VSRError: it is not a readable picture.
+        """
+        return self._header(self.names[0], deep=False).size
+
+    def headers(self, *, deep: bool = False) -> list[Header]:
+        """The headers of all frames; `deep` accepts more than 8 bits per channel.
+
+        Raises:
+            VSRError: a frame is not a readable picture, or has the wrong size.
+        """
+        headers = [self._header(name, deep) for name in self.names]
+        for name, header in zip(self.names, headers, strict=True):
+            self._check_size(header.size, name, self.size or headers[0].size)
+        return headers
+
+    def _header(self, name: str, deep: bool) -> Header:
+        head = self.place.head(name, HEADER_BYTES)
+        return read_header(head if head.startswith(PNG_SIGNATURE) else self.place.read(name), str(self.place / name), deep=deep)
+
+    def read(self) -> Iterator[Frame]:
+        """Yield the frames: `rgb` (H, W, 3) uint8, and the columns of `gbuffers.read`.
+
+        Raises:
+            VSRError: a file is missing or damaged, or has the wrong size.
+        """
+        size = self.size
+        for index, name in enumerate(self.names):
+            rgb = decode_picture(self.place.read(name), str(self.place / name))
+            size = size or (rgb.shape[0], rgb.shape[1])
+            self._check_size((rgb.shape[0], rgb.shape[1]), name, size)
+            buffers = self._read_buffers(self.buffers[index], size) if self.buffers else {}
+            yield {"rgb": rgb, **buffers}
+
+    def _read_buffers(self, name: str, size: tuple[int, int]) -> Frame:
+        buffers = gbuffers.read(self.place.read(name), str(self.place / name))
+        for array in buffers.values():
+            if array.shape[:2] != size:
+                raise VSRError(
+                    f"{self.place / name} is {array.shape[1]}x{array.shape[0]} but its frame is {size[1]}x{size[0]}: "
+                    "render both at one size."
+                )
+        return buffers
+
+    def _check_size(self, found: tuple[int, int], name: str, size: tuple[int, int]) -> None:
+        if found == size:
+            return
+        is_but = f"{self.place / name} is {found[1]}x{found[0]} but"
+        if self.size:
+            raise VSRError(f"{is_but} the corpus is published with {size[1]}x{size[0]}: unpack it again.")
+        raise VSRError(f"{is_but} {self.names[0]} is {size[1]}x{size[0]}: all frames of a clip must have the same size.")
+
+
+@dataclass(frozen=True)
+class Video:
+    """The video file of a clip."""
+
+    place: Place
+    name: str
+
+
+@dataclass(frozen=True)
+class LrRender:
+    """A clip that the embedded corpus renders at LR size."""
+
+    corpus: params.Parallax
+
+
+@dataclass(frozen=True)
+class SourceClip:
+    """A clip of a corpus before ingest.
+
+    `location` is what its frames are read from, or the corpus that renders them. `source` is its path in the corpus, with `/` on
+    every system. `fps` is in frames per second, None for a video, which has its own. `parameters` are further facts that its
+    layout knows (JSON values).
+    """
+
+    name: str
+    split: params.Split
+    source: str
+    fps: float | None
+    location: Frames | Video | params.Parallax | LrRender
+    parameters: dict[str, Any] = field(default_factory=dict)
+
+
+def check_first_frames(clips: Sequence[SourceClip]) -> None:
+    """Check the first frame of every clip, or of 1,000 evenly spaced clips if there are more.
+
+    All other frames are checked when they are read, because fetching every header from a bucket takes minutes.
+
+    Raises:
+        VSRError: see `Frames.check_first`.
+    """
+    chosen = clips[:: -(-len(clips) // _MAX_HEADERS)] if clips else []
+    map_concurrently(Frames.check_first, [clip.location for clip in chosen if isinstance(clip.location, Frames)])
+
+
+def png_names(files: Sequence[str]) -> tuple[str, ...]:
+    """The PNG files among `files`, in the given order."""
+    return tuple(name for name in files if name.lower().endswith(".png"))
+
+
+def frame_names(files: Sequence[str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Split the pictures among `files` into the frames of a clip and others, both in the given order.
+
+    Frames are a series: names that differ only in their numbers. Beside one, a cover, a thumbnail or a few copies are no frames. EXR
+    files are frames only if there are no other pictures; otherwise they are G-buffers.
+    """
+    pictures = [name for name in files if _suffix(name) in PICTURES and _suffix(name) != EXR]
+    pictures = pictures or [name for name in files if _suffix(name) == EXR]
+    main, *others = _series(pictures) or [[]]
+    rest = [name for series in others for name in series]
+    if len(main) < 2 or not rest:
+        return tuple(pictures), ()
+    only_numbered = _ends_in_number(main[0]) and not any(map(_ends_in_number, rest))
+    continued = any(len(series) > 1 and not _shared_numbers(main, series) for series in others)
+    if only_numbered or (len(main) >= 2 * len(rest) and not continued):
+        return tuple(main), tuple(name for name in pictures if name in rest)
+    return tuple(pictures), ()
+
+
+def is_sequence(names: Sequence[str]) -> bool:
+    """Whether several of these file names differ only in their numbers."""
+    return any(len(series) > 1 for series in _series(names))
+
+
+def frame_numbers(names: Sequence[str]) -> list[int] | None:
+    """The number of every frame: the one that changes from name to name, wherever it stands; the last one of a single name.
+
+    None if the names differ in more than one number.
+    """
+    if len(_series(names)) != 1:
+        return None
+    columns = list(zip(*(map(int, _NUMBER.findall(_stem(name))) for name in names), strict=True))
+    changing = [column for column in columns if len(set(column)) > 1] or columns[-1:]
+    return list(changing[0]) if len(changing) == 1 else None
+
+
+def _series(names: Sequence[str]) -> list[list[str]]:
+    """The names in groups that differ only in their numbers and suffixes, the largest first."""
+    groups: dict[object, list[str]] = {}
+    for name in names:
+        words = tuple(_NUMBER.split(_stem(name)))
+        groups.setdefault(words if len(words) > 1 else name, []).append(name)
+    return sorted(groups.values(), key=lambda series: (len(series), _ends_in_number(series[0])), reverse=True)
+
+
+def _shared_numbers(one: Sequence[str], other: Sequence[str]) -> set[int]:
+    return set(frame_numbers(one) or ()) & set(frame_numbers(other) or ())
+
+
+def _stem(name: str) -> str:
+    return name.rpartition(".")[0]
+
+
+def _suffix(name: str) -> str:
+    return name[len(_stem(name)) :].lower()
+
+
+def _ends_in_number(name: str) -> bool:
+    return _stem(name)[-1:].isdecimal()
+
+
+def listed(names: Sequence[str], most: int = 8) -> str:
+    """The first names and the number of others: `a, b and 9 more`."""
+    more = f" and {len(names) - most} more" if len(names) > most else ""
+    return f"{', '.join(names[:most])}{more}"
+
+
+def numbering_fault(names: Sequence[str]) -> str | None:
+    """What is wrong with the frames of a clip, judged by their file names in natural order; None if nothing is.
+
+    The numbers of a series must increase in equal steps. Time stamps are accepted too: their steps differ by one unit of rounding.
+    """
+    if not names:
+        return "has no frames, PNG or other pictures"
+    main, *others = _series(names)
+    for series in others:
+        if len(_shared_numbers(main, series)) > 1:
+            return f"has two series of frames with the same numbers, such as {main[0]} and {series[0]}"
+    numbers = frame_numbers(names)
+    if numbers is None or len(names) < 2:
+        return None
+    steps = [after - before for before, after in zip(numbers, numbers[1:], strict=False)]
+    step = min(steps)
+    if 0 not in steps and max(steps) - step == 1 and step > 1:  # time stamps, rounded to a unit
+        return None
+    if step > 1 and not _ends_in_number(names[0]):  # time stamps with a unit, such as `33ms`
+        return None
+    for index, distance in enumerate(steps):
+        if distance == 0:
+            return f"has {names[index]} and {names[index + 1]}, the same number"
+        if step and distance != step:
+            return f"lacks frame {numbers[index] + step}, after {names[index]}"
+    return None

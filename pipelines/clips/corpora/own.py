@@ -1,0 +1,159 @@
+"""Your own clips: videos or frame folders at any depth (see `finding`), or a folder of frame folders with G-buffers.
+
+Beside frame folders with G-buffers, the folder `lr` may hold the same clips rendered at LR size, with buffers of that size. The
+large frames then need no buffers.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from pathlib import PurePosixPath
+
+from pipelines import params
+from pipelines.clips import finding, gbuffers, video
+from pipelines.clips.corpora.clips import (
+    FRAMES_FPS,
+    Frames,
+    SourceClip,
+    Video,
+    frame_names,
+    frame_numbers,
+    is_sequence,
+    listed,
+    numbering_fault,
+)
+from pipelines.clips.places import Place
+from pipelines.support.errors import VSRError, unknown
+
+log = logging.getLogger(__name__)
+
+LR = "lr"
+"""The folder of clips that are rendered at LR size."""
+
+SEPARATOR = "_"
+"""Joins the folders in the name of a nested clip, as in `00001_0266`."""
+
+
+def clips(corpus: params.Footage, place: Place) -> list[SourceClip]:
+    """All clips of the corpus.
+
+    Raises:
+        VSRError: the place is missing or has no clips, two clips have the same name, a clip has no frames or a gap in their
+            numbers, a frame lacks its G-buffer, `splits` or `exclude` names an unknown clip, or `fps` is given for videos.
+    """
+    if corpus.kind == "videos" and corpus.fps is not None:
+        raise VSRError(f"fps is given for the videos in {corpus.source}, which have their own rates: remove it from params.yaml.")
+    found: dict[str, tuple[str, Frames | Video]]
+    if corpus.kind == "videos":
+        found = {name: (file, Video(place, file)) for name, file in video_files(place, corpus.exclude).items()}
+    elif corpus.kind == "gbuffers":
+        found = {name: (name, location) for name, location in _hr_frames(corpus, place).items()}
+    else:
+        found = {
+            name or PurePosixPath(str(place)).name: (clip.path or ".", frames(clip.place, list(clip.files or ())))
+            for name, clip in finding.find(place, "frames", "hr", corpus.exclude, SEPARATOR).items()
+        }
+    if not found:
+        raise no_folders(place)
+    for name in corpus.splits:
+        if name not in found and name not in corpus.exclude:
+            raise unknown(f"clip in the splits of {corpus.source}", name, found)
+    fps = None if corpus.kind == "videos" else corpus.fps or FRAMES_FPS
+    return [
+        SourceClip(name, corpus.splits.get(name, corpus.split), path, fps, location) for name, (path, location) in found.items()
+    ]
+
+
+def rendered(corpus: params.Footage, place: Place) -> list[SourceClip]:
+    """The clips that are rendered at LR size; none if the corpus has no folder `lr`.
+
+    Raises:
+        VSRError: the LR and HR folders differ in their clips or numbers of frames, or an LR frame lacks its G-buffer.
+    """
+    if corpus.kind != "gbuffers" or LR not in place.entries().folders:
+        return []
+    hr = _hr_frames(corpus, place)
+    tree = (place / LR).tree()
+    lr = {name: _with_buffers(place / LR / name, files) for name, files in tree.items() if name not in corpus.exclude}
+    for name in hr.keys() | lr.keys():
+        if name not in hr or name not in lr:
+            has, lacks = (place / LR, place) if name in lr else (place, place / LR)
+            raise VSRError(f"{has} has the clip {name!r} and {lacks} has not: render it at both sizes, or exclude it.")
+        if len(hr[name].names) != len(lr[name].names):
+            counts = f"{len(lr[name].names)} frames of the clip {name!r} and {place} has {len(hr[name].names)}"
+            raise VSRError(f"{place / LR} has {counts}: render the same frames at both sizes.")
+    found = []
+    for name, location in lr.items():
+        provenance = {"backend": "rendered", "normals": corpus.normals or "world", "crop": list(hr[name].first_size())}
+        split, fps = corpus.splits.get(name, corpus.split), corpus.fps or FRAMES_FPS
+        found.append(SourceClip(name, split, f"{LR}/{name}", fps, location, provenance))
+    return found
+
+
+def _hr_frames(corpus: params.Footage, place: Place) -> dict[str, Frames]:
+    """The frames of every HR clip of a corpus with G-buffers."""
+    tree = place.tree()
+    for name in corpus.exclude:
+        if name not in tree:
+            raise unknown(f"clip to exclude from {place}", name, tree)
+    has_lr = tree.pop(LR, None) is not None
+
+    def read(name: str, files: list[str]) -> Frames:
+        bare = has_lr and not any(PurePosixPath(file).suffix.lower() in gbuffers.READABLE for file in files)
+        return frames(place / name, files) if bare else _with_buffers(place / name, files)
+
+    return {name: read(name, files) for name, files in tree.items() if name not in corpus.exclude}
+
+
+def video_files(place: Place, exclude: Sequence[str] = ()) -> dict[str, str]:
+    """The paths of the video files below a place, by clip name, in natural order; see `finding.find`.
+
+    Raises:
+        VSRError: the place is missing, has no videos, or has two for one clip name.
+    """
+    found = finding.find(place, "videos", "hr", exclude, SEPARATOR)
+    if not found:
+        raise VSRError(f"{place} has no video files ({', '.join(sorted(video.READABLE))}): give another folder.")
+    return {name: clip.path for name, clip in found.items()}
+
+
+def frames(place: Place, files: list[str], gaps: bool = False) -> Frames:
+    """The frames among the files of a clip. A warning names the pictures that are left out.
+
+    Raises:
+        VSRError: there are no frames, or their numbers have a duplicate, or a gap unless `gaps` are allowed.
+    """
+    names, others = frame_names(files)
+    fault = numbering_fault(names)
+    if fault and not (gaps and fault.startswith("lacks")):
+        raise VSRError(f"{place} {fault}: give each clip a folder with one file per frame, or exclude what does not belong.")
+    if others:
+        log.warning("%s: its frames are %s to %s, and other images are left out: %s.", place, names[0], names[-1], listed(others))
+    if is_sequence(names) and frame_numbers(names) is None:
+        log.warning("%s: its file names have no single frame number; they are read from %s to %s.", place, names[0], names[-1])
+    return Frames(place, names)
+
+
+def no_folders(place: Place) -> VSRError:
+    return VSRError(f"{place} has no folders of frames: give the folder that holds one folder per clip.")
+
+
+def _with_buffers(place: Place, files: list[str]) -> Frames:
+    """The frames among the files of a clip, each with its G-buffer."""
+    clip = frames(place, files)
+    buffers: dict[str, str] = {}
+    for file in files:
+        path = PurePosixPath(file)
+        if path.suffix.lower() not in gbuffers.READABLE:
+            continue
+        if path.stem in buffers:
+            raise VSRError(f"{place} has both {buffers[path.stem]} and {file} for one frame: move one to another folder.")
+        buffers[path.stem] = file
+    stems = [PurePosixPath(name).stem for name in clip.names]
+    for name, stem in zip(clip.names, stems, strict=True):
+        if stem not in buffers:
+            raise VSRError(
+                f"{place / name} has no G-buffer {stem}.exr or {stem}.npz beside it: render it, or use `kind: frames`."
+            )
+    return Frames(place, clip.names, buffers=tuple(buffers[stem] for stem in stems))

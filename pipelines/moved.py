@@ -1,0 +1,128 @@
+"""The former names of modules that have moved. Importing one gives the module at its new place, not a copy of it."""
+
+from __future__ import annotations
+
+import importlib
+import sys
+from collections.abc import Sequence
+from importlib.machinery import ModuleSpec
+from types import ModuleType
+
+MOVED = {
+    "models.parts.any_scale": "models.backbones.any_scale",
+    "models.parts.base": "models.common.base",
+    "models.parts.basicvsr": "models.backbones.basicvsr",
+    "models.parts.basicvsr_plusplus": "models.backbones.basicvsr_plusplus",
+    "models.parts.blocks": "models.common.blocks",
+    "models.parts.chunks": "models.diffusion.chunks",
+    "models.parts.cleaning": "models.backbones.cleaning",
+    "models.parts.colour": "models.diffusion.colour",
+    "models.parts.control": "models.diffusion.control",
+    "models.parts.coordinates": "models.heads.coordinates",
+    "models.parts.dap": "models.backbones.dap",
+    "models.parts.deform": "models.common.deform",
+    "models.parts.dis": "models.common.dis",
+    "models.parts.edvr": "models.backbones.edvr",
+    "models.parts.formats": "models.common.formats",
+    "models.parts.framewise": "models.backbones.framewise",
+    "models.parts.frequency": "models.diffusion.star.frequency",
+    "models.parts.frozen": "models.common.frozen",
+    "models.parts.guided_sampling": "models.diffusion.star.guided_sampling",
+    "models.parts.inert": "models.common.inert",
+    "models.parts.interpolation": "models.common.interpolation",
+    "models.parts.latent": "models.diffusion.latent",
+    "models.parts.liem": "models.diffusion.star.liem",
+    "models.parts.motion": "models.diffusion.sdatc.motion",
+    "models.parts.noise": "models.diffusion.noise",
+    "models.parts.online": "models.backbones.online",
+    "models.parts.pooling": "models.common.pooling",
+    "models.parts.pretrained_vae": "models.diffusion.sdatc.pretrained_vae",
+    "models.parts.priors": "models.common.priors",
+    "models.parts.profiles": "models.backbones.profiles",
+    "models.parts.prompted": "models.diffusion.prompted",
+    "models.parts.prompts": "models.diffusion.sdatc.prompts",
+    "models.parts.rdg": "models.backbones.rdg",
+    "models.parts.recurrent": "models.backbones.recurrent",
+    "models.parts.refining": "models.diffusion.sdatc.refining",
+    "models.parts.registry": "models.common.registry",
+    "models.parts.repeats": "models.common.repeats",
+    "models.parts.resize": "models.common.resize",
+    "models.parts.rrdb": "models.backbones.rrdb",
+    "models.parts.shared_flow": "models.backbones.shared_flow",
+    "models.parts.srvgg": "models.backbones.srvgg",
+    "models.parts.stable_diffusion": "models.diffusion.sdatc.stable_diffusion",
+    "models.parts.star_release": "models.diffusion.star.star_release",
+    "models.parts.swin": "models.diffusion.sdatc.swin",
+    "models.parts.temporal_vae": "models.diffusion.star.temporal_vae",
+    "models.parts.text": "models.diffusion.star.text",
+    "models.parts.threads": "models.common.threads",
+    "models.parts.tiling": "models.diffusion.tiling",
+    "models.parts.video_unet": "models.diffusion.star.video_unet",
+    "models.parts.warp": "models.common.warp",
+    "models.parts.weights": "models.common.weights",
+    "models.parts.zero_init": "models.common.zero_init",
+    "pipelines.atomic": "pipelines.support.atomic",
+    "pipelines.checkout": "pipelines.support.checkout",
+    "pipelines.clips.layouts": "pipelines.clips.corpora",
+    "pipelines.computing": "pipelines.support.computing",
+    "pipelines.digests": "pipelines.support.digests",
+    "pipelines.downloading": "pipelines.support.downloading",
+    "pipelines.errors": "pipelines.support.errors",
+    "pipelines.faults": "pipelines.support.exits",
+    "pipelines.files": "pipelines.support.files",
+    "pipelines.report.answer": "pipelines.report.analysis.answer",
+    "pipelines.report.charts": "pipelines.report.render.charts",
+    "pipelines.report.comparable": "pipelines.report.papers.comparable",
+    "pipelines.report.compare": "pipelines.report.analysis.compare",
+    "pipelines.report.dvc_metrics": "pipelines.report.render.dvc_metrics",
+    "pipelines.report.facts": "pipelines.report.analysis.facts",
+    "pipelines.report.families": "pipelines.report.analysis.families",
+    "pipelines.report.figures": "pipelines.report.papers.figures",
+    "pipelines.report.footage": "pipelines.report.analysis.footage",
+    "pipelines.report.formats": "pipelines.report.render.formats",
+    "pipelines.report.latex": "pipelines.report.render.latex",
+    "pipelines.report.markdown": "pipelines.report.render.markdown",
+    "pipelines.report.overview": "pipelines.report.analysis.overview",
+    "pipelines.report.page": "pipelines.report.render.page",
+    "pipelines.report.pick": "pipelines.report.analysis.pick",
+    "pipelines.report.pictures": "pipelines.report.render.pictures",
+    "pipelines.report.published": "pipelines.report.papers.published",
+    "pipelines.report.sources": "pipelines.report.papers.citations",
+    "pipelines.report.statistics": "pipelines.report.analysis.statistics",
+    "pipelines.report.tables": "pipelines.report.analysis.tables",
+    "pipelines.report.verdicts": "pipelines.report.papers.verdicts",
+    "pipelines.report.versions": "pipelines.report.render.versions",
+    "pipelines.spreadsheets": "pipelines.support.spreadsheets",
+    "pipelines.training.crops": "pipelines.training.batches.crops",
+    "pipelines.training.feeding": "pipelines.training.batches.feeding",
+    "pipelines.training.latents": "pipelines.training.batches.latents",
+    "pipelines.training.microbatches": "pipelines.training.batches.microbatches",
+    "pipelines.training.sources": "pipelines.training.batches.samplers",
+}
+"""The name of a module or package today, by its former name."""
+
+
+def current(name: str) -> str:
+    """A dotted name as it is today, e.g. `pipelines.support.errors.VSRError` for `pipelines.errors.VSRError`."""
+    former = name
+    while former and former not in MOVED:
+        former = former.rpartition(".")[0]
+    return MOVED[former] + name[len(former) :] if former else name
+
+
+class _Importer:
+    """A finder and loader of former names, see `importlib.abc`."""
+
+    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        return None if current(name) == name else ModuleSpec(name, self)  # type: ignore[arg-type]  # importlib.abc is slow to import
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        return None
+
+    def exec_module(self, module: ModuleType) -> None:
+        sys.modules[module.__name__] = importlib.import_module(current(module.__name__))
+
+
+def install() -> None:
+    """Make the former names importable. The finder comes first, or the modules of a moved package would be loaded a second time."""
+    sys.meta_path.insert(0, _Importer())

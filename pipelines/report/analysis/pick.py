@@ -1,0 +1,108 @@
+"""Picks a method for a clip from the results that exist: the best one on the tested degradation nearest to the clip's."""
+
+from __future__ import annotations
+
+import itertools
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from pipelines.diagnosis.diagnose import Diagnosis
+from pipelines.diagnosis.recipe import reduces
+from pipelines.diagnosis.severity import Severity, near
+from pipelines.params import Params
+from pipelines.report.analysis import answer, footage, tables
+from pipelines.report.analysis.statistics import replicates
+from pipelines.results import Cell
+from pipelines.support.errors import VSRError
+
+
+@dataclass(frozen=True)
+class Pick:
+    """The answer on the tested degradation nearest to a clip.
+
+    Attributes:
+        clip: its name.
+        here, there: how strongly the clip and the tested clips are degraded.
+        degradation: the nearest one.
+        distance: between the two, see `Severity.distance`.
+        found: the best method and the next.
+        command: what measures the methods under a recipe of the clip's own.
+    """
+
+    clip: str
+    here: Severity
+    degradation: str
+    there: Severity
+    distance: float
+    found: tuple[answer.Answer, ...]
+    command: str
+
+    def text(self) -> str:
+        lines = [
+            f"{self.clip}: {self.here}.",
+            f"The nearest tested degradation is {self.degradation}: {self.there}.",
+            f"Its distance is {self.distance:.2f}, {near(self.distance)} (1 is twice the blur or noise, or half the bit rate).",
+            answer.sentence(self.found),
+            f"To be sure, run: {self.command}",
+        ]
+        return "\n".join(filter(None, [answer.caveat(self.found), *lines]))
+
+    def as_json(self) -> dict[str, Any]:
+        one = self.found[0]
+        gain, timing = one.best.gain, one.best.cell.timing
+        interval = gain and {"mean": gain.mean, "low": gain.low, "high": gain.high, "over": one.reference}
+        return {
+            "clip": self.clip,
+            "degradation": self.degradation,
+            "away": round(self.distance, 4),
+            "method": one.best.method,
+            one.metric.name: one.best.value,
+            "gain": interval,
+            "next": one.second.method,
+            "not_told_apart": list(one.level),
+            "seconds_per_frame": timing.seconds_per_frame if timing else None,
+            "sure": self.command,
+            "small_networks": bool(answer.caveat(self.found)),
+        }
+
+
+def pick(one: Diagnosis, params: Params, cells: Sequence[Cell], metric: str, clip: str, scale: int) -> Pick:
+    """Pick the method for a clip.
+
+    Args:
+        one: the clip's diagnosis.
+        params: params.yaml, which names the tested degradations.
+        cells: the results.
+        metric: orders the methods.
+        clip: the clip's path, for the command.
+        scale: the factor to restore by.
+
+    Raises:
+        VSRError: the clip's blur cannot be estimated, or no tested degradation of this scale has results of two methods.
+    """
+    here = one.severity
+    if here is None:
+        raise VSRError(
+            f"the blur of {one.name} cannot be estimated ({one.unknown.get('blur', '')}): give a clip with more detail."
+        )
+    options, repeated = [], replicates(params)
+    for pair in tables.tested_pairs(params):
+        if not reduces(params, pair.degradation, scale):
+            continue
+        found = answer.answers([pair], list(params.tested), cells, metric, replicates=repeated)
+        on_pair = [cell for cell in cells if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)]
+        there = footage.reproduced(on_pair, params.recipes[pair.degradation]) if found else None
+        if there:
+            options.append((here.distance(there), pair.degradation, there, tuple(found)))
+    if not options:
+        raise VSRError(
+            f"no tested degradation of scale {scale} has results of two methods by {metric}: run `make benchmark` or `vsr repro`."
+        )
+    # A degradation on which only small networks were compared counts only if there is no other.
+    real = [option for option in options if any(one.cell.weights for one in option[3][0].ranked)]
+    distance, degradation, there, best = min(real or options, key=lambda option: option[:2])
+    name = next(name for number in itertools.count() if (name := f"mine{number or ''}") not in params.recipes)
+    command = f"vsr diagnose {shlex.quote(clip)} --recipe {name} --scale {scale} && vsr repro --suite {name}"
+    return Pick(one.name, here, degradation, there, distance, best, command)

@@ -1,0 +1,64 @@
+"""Suites as LaTeX tables, for the package booktabs."""
+
+from __future__ import annotations
+
+from pipelines.report.analysis.tables import Entry, Heading, Table
+
+_SPECIAL = str.maketrans(
+    {character: f"\\{character}" for character in "&%$#_{}"}
+    | {"\\": r"\textbackslash{}", "~": r"\textasciitilde{}", "^": r"\textasciicircum{}", "`": r"\textasciigrave{}"}
+    | {"<": r"\textless{}", ">": r"\textgreater{}", "|": r"\textbar{}", "[": "{[}", "]": "{]}", "*": "{*}"}
+    | {"×": r"$\times$", "·": r"$\cdot$", "σ": r"$\sigma$", "−": "$-$", "–": "--", "⁻": "$^-$", "³": "$^3$"}
+)
+
+
+def escape(text: str) -> str:
+    """Escape text for LaTeX, on one line."""
+    return " ".join(text.split()).translate(_SPECIAL)
+
+
+def latex(table: Table) -> str:
+    """A suite as a `table` environment, without the methods and pairs that have no values. The best value is bold, the second-best
+    underlined. Rows that were scored on a part of the frames have a dagger."""
+    pairs = [index for index in range(len(table.pairs)) if any(row.places[index].entries for row in table.shown)]
+    span = len(table.metrics)
+    titles = [f"{table.pairs[index].label} ({table.pairs[index].protocol})" for index in pairs]
+    lines = [
+        r"\toprule",
+        _row("", *(rf"\multicolumn{{{span}}}{{c}}{{{escape(title)}}}" for title in titles)),
+        " ".join(rf"\cmidrule(lr){{{2 + span * place}-{1 + span * (place + 1)}}}" for place in range(len(pairs))),
+        _row("Method", *[_heading(metric) for metric in table.metrics] * len(pairs)),
+        r"\midrule",
+    ]
+    for row in table.shown:
+        values = [[_value(entry) for entry in row.places[index].entries] or ["--"] * span for index in pairs]
+        lines.append(_row(escape(row.name) + r"$^\dagger$" * row.partial, *(text for texts in values for text in texts)))
+    dagger = r" $^\dagger$: scored on a part of the frames." * any(row.partial for row in table.shown)
+    return "\n".join(
+        [
+            r"% needs \usepackage{booktabs}",
+            r"\begin{table}",
+            r"  \centering",
+            rf"  \caption{{{escape(table.title.rstrip('.'))}.{dagger}}}",
+            rf"  \label{{tab:{table.key}}}",
+            rf"  \begin{{tabular}}{{l{'c' * span * len(pairs)}}}",
+            *(f"    {line}" for line in (*lines, r"\bottomrule")),
+            r"  \end{tabular}",
+            r"\end{table}",
+            "",
+        ]
+    )
+
+
+def _row(*cells: str) -> str:
+    return " & ".join(cells) + r" \\"
+
+
+def _heading(metric: Heading) -> str:
+    arrow = {True: r" $\uparrow$", False: r" $\downarrow$", None: ""}[metric.higher]
+    return escape(f"{metric.label} ({metric.unit})" if metric.unit else metric.label) + arrow
+
+
+def _value(entry: Entry) -> str:
+    text = escape(entry.text)
+    return {"best": rf"\textbf{{{text}}}", "second": rf"\underline{{{text}}}", "": text}[entry.mark]

@@ -1,0 +1,299 @@
+"""The report: one self-contained page, the same in Markdown (`markdown.py`), and every value as CSV."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import itertools
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from markupsafe import Markup, escape
+
+from pipelines.params import Params
+from pipelines.report.analysis import answer, facts, families, footage, overview, statistics, tables
+from pipelines.report.papers import verdicts
+from pipelines.report.render import charts, dvc_metrics, pictures
+from pipelines.report.render.latex import latex
+from pipelines.report.render.markdown import markdown
+from pipelines.report.render.versions import versions
+from pipelines.results import Cell, load
+from pipelines.support.atomic import atomic_folder
+
+Tested = Sequence[tuple[tables.Pair, Sequence[Cell]]]
+"""Test pairs, each with its applicable results in the order of the methods."""
+
+
+def publish(params: Params, root: Path) -> list[Cell]:
+    """Write `report/` in the repository `root` from its `results/`. The folder appears whole.
+
+    Returns:
+        All results.
+
+    Raises:
+        VSRError: a result is damaged.
+    """
+    cells = load(root / "results")
+    with atomic_folder(root / "report") as out:
+        write(params, cells, out, versions())
+    return cells
+
+
+@dataclass(frozen=True)
+class Titled:
+    """A chart with its title.
+
+    `shows` names the axes. `of` holds the corpus, degradation and metric that the chart belongs to, by which the page filters.
+    `chart` is None where there is too little to draw.
+    """
+
+    title: str
+    shows: str
+    of: dict[str, str]
+    chart: Markup | None
+
+
+@dataclass(frozen=True)
+class Shown:
+    """Everything that the page shows for one test pair."""
+
+    anchor: str
+    pair: tables.Pair
+    missing: str
+    styles: list[charts.Series]
+    album: pictures.Album
+    overviews: list[overview.Overview]
+    tables: list[tables.ClipTable]
+    frames: list[Titled]
+
+
+def write(params: Params, results: Iterable[Cell], out: Path, versions: dict[str, str]) -> None:
+    """Write index.html, report.md, results.csv, `latex/<suite>.tex` and the files for DVC into `out`, from the results that params.yaml names.
+
+    Missing results and results that do not apply are shown as such. Results that params.yaml no longer names are ignored.
+    The same inputs give the same bytes.
+
+    Raises:
+        VSRError: the pictures of a result are damaged, or a suite names an unknown metric.
+    """
+    named = set(itertools.product(params.tested, params.tests.corpora, params.tests.degradations))
+    methods = list(params.tested)
+    cells = [cell for cell in results if (cell.method, cell.corpus, cell.degradation) in named]
+    cells.sort(key=lambda cell: methods.index(cell.method))
+    environment = Environment(
+        loader=FileSystemLoader(Path(__file__).parent),
+        autoescape=True,
+        undefined=StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+        keep_trailing_newline=True,
+    )
+    environment.filters |= {"typeset": _typeset, "breakable": _breakable}
+    script = "".join(environment.get_template(name).render() for name in ("viewer.js.j2", "picker.js.j2"))
+    content = _content(params, methods, cells, versions)
+    page = environment.get_template("page.html.j2").render(
+        content,
+        script=Markup(script),
+        script_digest=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
+    )
+    out.mkdir(parents=True, exist_ok=True)
+    _write(out / "index.html", page)
+    _write(out / "report.md", markdown(content))
+    _write(out / "results.csv", overview.csv(params, tables.tested_pairs(params), methods, cells))
+    for table in filter(lambda table: table.shown, content["suites"]):
+        (out / "latex").mkdir(exist_ok=True)
+        _write(out / "latex" / f"{table.key}.tex", latex(table))
+    dvc_metrics.write(cells, params, out / "dvc")
+
+
+def _content(params: Params, methods: Sequence[str], cells: Sequence[Cell], versions: dict[str, str]) -> dict[str, Any]:
+    """What the page and the Markdown show, by name."""
+    closed_form = {name for name, baseline in params.baselines.items() if not baseline.weights}
+    pairs, styles = tables.tested_pairs(params), charts.series(methods, closed_form)
+    tested = [
+        (pair, [cell for cell in cells if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation) and cell.applicable])
+        for pair in pairs
+    ]
+    found, judged = next(iter(answer.by_metric(params, cells)), []), verdicts.of_results(params, cells)
+    costly, costs = _costly(tested, styles), facts.costs(methods, cells)
+    return {
+        "about": answer.QUESTION,
+        "footage": footage.answers(params, cells),
+        "clip_columns": footage.CLIP_COLUMNS,
+        "distance": footage.DISTANCE,
+        "answers": found,
+        "sentence": answer.sentence(found) if found else "",
+        "caveat": answer.caveat(found),
+        "verdicts": judged,
+        "verdict_count": verdicts.count(judged),
+        "verdict_columns": verdicts.COLUMNS,
+        "tolerance": verdicts.TOLERANCE,
+        "briefly": answer.briefly,
+        "gained": answer.gained,
+        "highlight": _highlight(found, cells),
+        "unrun": answer.missing(params, cells),
+        "choices": _choices(pairs, cells),
+        "suites": [tables.suite(params, key, cells) for key in params.suites],
+        "psnr": tables.heading("psnr"),
+        "room": {
+            "pictures": pictures.PICTURES // 1_000_000,
+            "videos": pictures.VIDEOS // 1_000_000,
+            "filmed": pictures.FILMED,
+            "covered": pictures.COVERED,
+        },
+        "costly": costly,
+        "leading": _leading(found, costly),
+        "perceived": _perceived(tested, styles),
+        "robust": _robust(params, cells, styles),
+        "shown": [
+            _shown(f"pair-{index}", params, pair, on_pair, cells, styles, album)
+            for index, ((pair, on_pair), album) in enumerate(zip(tested, pictures.albums(tested), strict=True))
+        ],
+        "styles": [one for one in styles if any(cell.method == one.method and cell.applicable for cell in cells)],
+        "elsewhere": facts.elsewhere(params, methods, cells),
+        "costs": costs,
+        "real_time": facts.real_time(costs),
+        "priors": facts.priors(params),
+        "starts": facts.starts(params),
+        "trained": facts.trained(params),
+        "recipes": facts.recipes(params),
+        "inputs": facts.inputs(cells),
+        "versions": versions,
+        "human": facts.human,
+        "duration": facts.duration,
+    }
+
+
+def _choices(pairs: Sequence[tables.Pair], cells: Sequence[Cell]) -> list[tuple[str, str, list[str]]]:
+    """The filters of the page: name, label and values of each."""
+    found = [cell for cell in cells if cell.applicable]
+    tested = [pair for pair in pairs if any((cell.corpus, cell.degradation) == (pair.corpus, pair.degradation) for cell in found)]
+    metrics = {metric for cell in found for scores in cell.protocols.values() for metric in scores.metrics}
+    values = {
+        ("corpus", "Footage"): [pair.corpus for pair in tested],
+        ("degradation", "Degradations"): [pair.degradation for pair in tested],
+        ("method", "Methods"): [cell.method for cell in found],
+        ("metric", "Metrics"): [metric.name for metric in tables.headings(metrics)],
+    }
+    return [(kind, label, list(dict.fromkeys(names))) for (kind, label), names in values.items()]
+
+
+def _typeset(text: str) -> Markup:
+    """Text as HTML, with the parts between backticks as code."""
+    return Markup(re.sub("`([^`]+)`", r"<code>\1</code>", str(escape(text))))
+
+
+def _breakable(name: str) -> Markup:
+    """A name that is too long for its cell breaks after an underscore."""
+    return Markup(str(escape(name)).replace("_", "_<wbr/>"))
+
+
+def _highlight(found: Sequence[answer.Answer], cells: Sequence[Cell]) -> pictures.Highlight | None:
+    """Crops of the reference, the runner-up and the best method on the first pair."""
+    if not found:
+        return None
+    first, known = found[0], tables.find(cells)
+    shown = dict.fromkeys((first.reference, first.second.method, first.best.method))
+    keys = [(method, first.pair.corpus, first.pair.degradation) for method in shown]
+    return pictures.highlight(
+        first.pair, [known[key] for key in keys if key in known and first.pair.protocol in known[key].protocols]
+    )
+
+
+def _write(path: Path, text: str) -> None:
+    path.write_text(text, encoding="utf-8", newline="\n")
+
+
+def _drawn(found: Iterable[Titled]) -> list[Titled]:
+    return [one for one in found if one.chart is not None]
+
+
+def _of(pair: tables.Pair) -> dict[str, str]:
+    return {"corpus": pair.corpus, "degradation": pair.degradation}
+
+
+def _costly(tested: Tested, styles: Sequence[charts.Series]) -> list[list[Titled]]:
+    """PSNR against each cost: a list of charts per cost, one chart per test pair."""
+    drawn = [
+        [
+            Titled(
+                pair.label,
+                f"PSNR against {said}",
+                _of(pair),
+                charts.quality_against_cost(pair, found, styles, cost, f"{cost}-{index}"),
+            )
+            for index, (pair, found) in enumerate(tested)
+        ]
+        for cost, said in (("seconds", "latency"), ("delay", "delay"), ("parameters", "parameters"))
+    ]
+    return [some for each in drawn if (some := _drawn(each))]
+
+
+def _perceived(tested: Tested, styles: Sequence[charts.Series]) -> list[Titled]:
+    """Perception against distortion, one chart per test pair."""
+    return _drawn(
+        Titled(
+            pair.label,
+            "PSNR against perceptual quality",
+            _of(pair),
+            charts.perception_against_distortion(pair, found, styles, f"perceived-{index}"),
+        )
+        for index, (pair, found) in enumerate(tested)
+    )
+
+
+def _leading(found: Sequence[answer.Answer], costly: list[list[Titled]]) -> Titled | None:
+    """The chart of quality against the first cost for the first answered pair, removed from `costly`, which is shown further down."""
+    place = next((i for i, each in enumerate(costly[0]) if found and each.of == _of(found[0].pair)), None) if costly else None
+    return None if place is None else costly[0].pop(place)
+
+
+def _robust(params: Params, cells: Sequence[Cell], styles: Sequence[charts.Series]) -> list[Titled]:
+    """The suites' metrics against the setting in which the tested degradations of each family differ."""
+    drawn: list[Titled] = []
+    for corpus, test in params.tests.corpora.items():
+        for family in families.families(params.recipes, params.tests.degradations):
+            metrics = dict.fromkeys(
+                name
+                for _, degradation in family.of
+                for name in tables.shown_metrics(params, tables.Pair(corpus, degradation, test.protocols[0]))
+            )
+            for metric in tables.headings(metrics):
+                chart = charts.robustness(corpus, test.protocols[0], family, metric, cells, styles, f"robust-{len(drawn)}")
+                of = {"corpus": corpus, "metric": metric.name}
+                drawn.append(Titled(corpus, f"{metric.label} against {family.label}", of, chart))
+    return _drawn(drawn)
+
+
+def _shown(
+    anchor: str,
+    params: Params,
+    pair: tables.Pair,
+    found: Sequence[Cell],
+    cells: Sequence[Cell],
+    styles: Sequence[charts.Series],
+    album: pictures.Album,
+) -> Shown:
+    methods = [one.method for one in styles]
+    clips = pictures.few(sorted({clip for cell in found for scores in cell.protocols.values() for clip in scores.clips}))
+    frames = {cell.method: cell.frames() for cell in found}
+    drawn = [
+        Titled(
+            clip, "PSNR over the frames", {}, charts.quality_over_frames(pair, clip, frames, styles, f"{anchor}-frames-{place}")
+        )
+        for place, clip in enumerate(clips)
+    ]
+    return Shown(
+        anchor,
+        pair,
+        tables.missing(params, pair, cells),
+        [one for one in styles if one.method in frames],
+        album,
+        overview.overviews(pair, methods, found, statistics.replicates(params)),
+        tables.clip_tables(pair, methods, found, tables.shown_metrics(params, pair)),
+        _drawn(drawn),
+    )

@@ -1,0 +1,1 @@
+"""The code that each stage and network depends on, and its fingerprints."""

@@ -1,0 +1,125 @@
+"""Fingerprints of code: the files by which DVC sees the code of a stage, in a checkout or installed.
+
+The stage `code` writes one for every stage and every network, and one for the renderer of the embedded corpus. A fingerprint lists the
+source files (`code_deps.py`), each with a hash of its syntax tree, so a comment, a docstring or another layout changes nothing.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+import json
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from pipelines.runtime.dependencies import code_deps, imports
+from pipelines.support import atomic, checkout
+from pipelines.support.errors import VSRError
+
+STAGE = "code"
+"""The stage that writes them."""
+
+FOLDER = Path("data/code")
+NETWORKS, STAGES, PARALLAX = FOLDER / "networks", FOLDER / "stages", FOLDER / "parallax.json"
+
+_ANALYSES = Path(".vsr/syntax.json")
+_LOCK = Path(".vsr/fingerprints.lock")
+
+
+def is_fingerprint(path: Path) -> bool:
+    """Whether a path, relative to the workspace, is that of a fingerprint."""
+    return path == PARALLAX or path.parent in (NETWORKS, STAGES)
+
+
+def of(path: Path, root: Path) -> dict[str, str]:
+    """The fingerprint that belongs at a path in the workspace `root`, of the code as it is now: a hash for every file.
+
+    Raises:
+        FileNotFoundError: there is no such network or stage.
+        VSRError: a file is not valid Python.
+    """
+    own = root / checkout.NETWORKS
+    if path == PARALLAX:
+        files = code_deps.of_parallax(checkout.CODE)
+    elif path.parent == NETWORKS:
+        files = code_deps.of_network(path.stem, checkout.CODE, own)
+    else:
+        files = code_deps.of_stage(path.stem, checkout.CODE)
+    return {
+        file.relative_to(root if file.is_relative_to(own) else checkout.CODE).as_posix(): digest
+        for module, file in files.items()
+        if (digest := imports.analyse(module, file).digest if file.suffix == ".py" else _digest(file))
+    }
+
+
+def edited(paths: Iterable[Path], root: Path) -> list[str]:
+    """The source files that differ from these fingerprints, which `dvc repro --single-item` does not refresh.
+
+    Raises:
+        VSRError: a file is not valid Python.
+    """
+    imports.recall(root / _ANALYSES)
+    files: set[str] = set()
+    for path in paths:
+        before: dict[str, str] = {}
+        with suppress(ValueError):
+            before = json.loads((root / path).read_text())
+        try:
+            files |= {file for file, _ in before.items() ^ of(path, root).items()}
+        except FileNotFoundError:
+            files.add(f"{path.stem}.py")
+    return sorted(files)
+
+
+def write(root: Path) -> list[Path]:
+    """Bring the fingerprints of a workspace up to date, and remove those of deleted networks.
+
+    Returns:
+        Those that changed, relative to the workspace. The others are not touched.
+
+    Raises:
+        VSRError: a file is not valid Python, or one of the user's networks is named like a module of `models`.
+    """
+    imports.recall(root / _ANALYSES)
+    wanted = {path: f"{json.dumps(of(path, root), indent=0)}\n".encode() for path in _paths(root)}
+    (root / _LOCK).parent.mkdir(exist_ok=True)
+    with (root / _LOCK).open("w") as lock:  # `vsr repro --dry` writes them without the lock of the workspace
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        there = {file.relative_to(root): file.read_bytes() for file in (root / FOLDER).rglob("*.json")}
+        changed = sorted({path for path, _ in there.items() ^ wanted.items()})
+        for path in changed:
+            if path in wanted:
+                (root / path).parent.mkdir(parents=True, exist_ok=True)
+                atomic.write(root / path, wanted[path])
+            else:
+                (root / path).unlink()
+        imports.remember(root / _ANALYSES)
+    return changed
+
+
+def _paths(root: Path) -> Iterator[Path]:
+    """The paths of all fingerprints. Every module counts, since to ask which ones are networks would import torch."""
+    own = _modules(root / checkout.NETWORKS)
+    for name in own:
+        if imports.file_of(f"models.{name}", checkout.CODE):
+            raise VSRError(
+                f"{checkout.NETWORKS / name}.py is named like a module of vsr's `models`: give it and its network another name."
+            )
+    yield PARALLAX
+    stages = checkout.CODE / "stages"
+    yield from (STAGES / f"{name}.json" for name in _modules(stages))
+    for package in sorted(file.parent for file in stages.glob("*/__init__.py")):
+        yield from (STAGES / f"{package.name}.{name}.json" for name in _modules(package))
+    yield from (NETWORKS / f"{name}.json" for name in (*_modules(checkout.CODE / "models"), *own))
+
+
+def _modules(folder: Path) -> list[str]:
+    return sorted(
+        file.stem for file in folder.glob("*.py") if file.stem != "__init__" and "." not in file.stem and file.is_file()
+    )
+
+
+def _digest(file: Path) -> str:
+    """The SHA-256 of a data file, whichever line ends git gave it."""
+    return hashlib.sha256(file.read_bytes().replace(b"\r\n", b"\n")).hexdigest()

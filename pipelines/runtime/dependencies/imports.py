@@ -1,0 +1,122 @@
+"""Finds the modules of this project that a module uses, by parsing the sources.
+
+Imports by a computed name, as in `models.create`, are not found: networks have their own fingerprints (`fingerprints.py`).
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from pipelines import moved
+from pipelines.runtime.dependencies import syntax
+from pipelines.runtime.dependencies.syntax import ALL, Syntax
+from pipelines.support import atomic
+from pipelines.support.errors import VSRError
+
+PACKAGES = ("stages", "pipelines", "models")
+
+_ANALYSIS = Path(syntax.__file__).read_bytes()
+_analysed: dict[str, Syntax] = {}
+"""By a hash of the analysis, the module's name and its code, so that no entry can be outdated."""
+_used: set[str] = set()
+
+
+def follow(module: str, root: Path, excluded: Collection[str] = (), own: Path | None = None) -> dict[str, Path]:
+    """A module and all modules of the project that it uses, directly or indirectly, with their packages.
+
+    Of a package that only imports names for others, such as `pipelines.clips.video`, those modules count whose names are used.
+
+    Args:
+        module: its dotted name, e.g. `stages.train`.
+        root: the folder with the packages.
+        excluded: modules and whole packages to leave out, with their imports.
+        own: a folder with further modules of `models`, the user's own networks.
+
+    Returns:
+        The files by module name, sorted.
+
+    Raises:
+        FileNotFoundError: the module does not exist.
+        VSRError: a file is not valid Python.
+    """
+    if file_of(module, root, own) is None:
+        raise FileNotFoundError(f"{root} has no module {module}")
+    found: dict[str, Path] = {}
+    exports: dict[str, dict[str, str]] = {}
+    seen: set[str] = set()
+    queue = [f"{module}.{ALL}"]
+    while queue:
+        for name in with_packages(moved.current(queue.pop())):
+            if name in seen or name.partition(".")[0] not in PACKAGES or name == "models.parts":
+                continue
+            seen.add(name)
+            package, _, last = name.rpartition(".")
+            queue.extend(f"{source}.{ALL}" for alias, source in exports.get(package, {}).items() if last in (alias, ALL))
+            if (file := file_of(name, root, own)) and not within(name, excluded):
+                found[name] = file
+                code = analyse(name, file)
+                if code.exports is None:
+                    queue.extend([*code.imports, *code.uses])
+                else:
+                    exports[name] = code.exports
+    return dict(sorted(found.items()))
+
+
+def file_of(module: str, root: Path, own: Path | None = None) -> Path | None:
+    """The file of a module of this project, None for any other name. See `follow`."""
+    top, *rest = module.split(".")
+    if top not in PACKAGES:
+        return None
+    folders = [f"{root}/{top}", *([str(own)] if own and top == "models" else [])]
+    paths = ["/".join((folder, *rest)) for folder in folders]
+    return next((Path(file) for path in paths for file in (f"{path}.py", f"{path}/__init__.py") if os.path.isfile(file)), None)
+
+
+def with_packages(module: str) -> Iterator[str]:
+    """`a`, `a.b` and `a.b.c` for `a.b.c`: importing a module imports its packages."""
+    parts = module.split(".")
+    return (".".join(parts[:count]) for count in range(1, len(parts) + 1))
+
+
+def within(module: str, packages: Collection[str]) -> bool:
+    """Whether a module, or a package that contains it, is in `packages`."""
+    return any(parent in packages for parent in with_packages(module))
+
+
+def imported(module: str, file: Path) -> frozenset[str]:
+    """The dotted names that a file imports, see `Syntax`."""
+    return frozenset(analyse(module, file).imports)
+
+
+def analyse(module: str, file: Path) -> Syntax:
+    """The syntax of a module's file as it is now.
+
+    Raises:
+        VSRError: it is not valid Python.
+    """
+    code = file.read_bytes()
+    key = hashlib.sha256(b"\0".join((_ANALYSIS, module.encode(), file.name.encode(), code))).hexdigest()
+    if key not in _analysed:
+        try:
+            _analysed[key] = syntax.read(code, module, file.name == "__init__.py")
+        except (SyntaxError, ValueError) as error:
+            raise VSRError(f"{file} is not valid Python ({str(error).replace('<unknown>, ', '')}): correct that line.") from error
+    _used.add(key)
+    return _analysed[key]
+
+
+def recall(path: Path) -> None:
+    """Take over the analyses that `remember` saved, if the file can be read: they only save time."""
+    with suppress(OSError, ValueError, TypeError, AttributeError):
+        _analysed.update({key: Syntax(*fields) for key, fields in json.loads(path.read_text()).items()})
+
+
+def remember(path: Path) -> None:
+    """Save the analyses that this process has used."""
+    path.parent.mkdir(exist_ok=True)
+    atomic.write(path, json.dumps({key: _analysed[key] for key in sorted(_used)}).encode())

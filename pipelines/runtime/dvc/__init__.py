@@ -1,0 +1,1 @@
+"""DVC's stages: their graph, their run keys, and `vsr repro`."""

@@ -1,0 +1,39 @@
+"""Removes work folders that no run can resume."""
+
+from __future__ import annotations
+
+import shutil
+from dataclasses import dataclass
+from pathlib import Path
+
+from pipelines.runtime.dvc import lineage
+
+
+@dataclass(frozen=True)
+class Removed:
+    """A removed work folder: its run key, its stage and its size in bytes."""
+
+    key: str
+    stage: str
+    size: int
+
+
+def clean(root: Path) -> list[Removed]:
+    """Remove the work folders whose run key is outdated, because the inputs of their stage have changed.
+
+    A stage with missing dependencies has no run key yet, so its folders stay. As long as there is such a stage, folders of unknown
+    stages stay too.
+    """
+    work = root / ".vsr" / "work"
+    if not work.is_dir():
+        return []
+    keys, unknown = lineage.run_keys(root)
+    removed = []
+    for folder in sorted(folder for folder in work.iterdir() if folder.is_dir()):
+        stage = lineage.stage_of(folder)
+        if folder.name in keys or (stage in unknown if stage else unknown):
+            continue
+        size = sum(file.lstat().st_size for file in folder.rglob("*"))
+        shutil.rmtree(folder)
+        removed.append(Removed(folder.name, stage or "an unknown stage", size))
+    return removed

@@ -1,0 +1,262 @@
+"""What `vsr repro` shows while stages run: a table that is redrawn on a terminal, otherwise a line now and then.
+
+Stages report progress in the lines that they print (`progress.py`, `monitoring/progress.py`). The display shows the last progress line of
+each running stage, and the last line of all as its result. All other lines are printed as they arrive.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from types import TracebackType
+from typing import TextIO
+
+from rich.console import Console, Group, RenderableType
+from rich.live import Live
+from rich.progress_bar import ProgressBar
+from rich.table import Table
+from rich.text import Text
+
+from pipelines.runtime.dvc.plan import Graph, Times, duration, format_duration
+from pipelines.support.progress import format_clock
+
+SUMMARY_SECONDS = 60.0
+"""Seconds between the summaries of `LineDisplay`."""
+CACHED = " is cached - skipping run"
+"""What DVC prints if it restores the outputs of an earlier run; this time does not count as the stage's."""
+_PROGRESS = re.compile(r"(?:^|: )(?:step )?(\d+)/(\d+)(?: clips,|  loss)")
+_TIME_LEFT = re.compile(r"  (\d+):(\d\d) left$")
+
+
+def progress_of(line: str) -> float | None:
+    """The progress that a line reports, from 0 to 1; None for any other line."""
+    found = _PROGRESS.search(line)
+    return int(found[1]) / max(1, int(found[2])) if found else None
+
+
+@dataclass
+class RunningStage:
+    """A stage that runs. Times are in seconds of one clock.
+
+    Args:
+        began: when it started.
+        progress: from 0 to 1, if known.
+        ends: when it ends by its own estimate.
+        last_line: the last line that it printed.
+    """
+
+    began: float
+    progress: float | None = None
+    ends: float | None = None
+    last_line: str = ""
+
+    def update(self, line: str, now: float) -> None:
+        """Take over what a line reports."""
+        self.last_line = line
+        if (progress := progress_of(line)) is not None:
+            self.progress = progress
+        if left := _TIME_LEFT.search(line):
+            self.ends = now + 60 * int(left[1]) + int(left[2])
+
+    def remaining(self, now: float, expected: float | None) -> float | None:
+        """Seconds left, by the stage's own estimate, else from its progress, else from the expected duration; None if unknown."""
+        elapsed = now - self.began
+        if self.ends is not None:
+            return max(0.0, self.ends - now)
+        if self.progress:
+            return elapsed * (1 - self.progress) / self.progress
+        return None if expected is None else max(0.0, expected - elapsed)
+
+
+class LineDisplay:
+    """Prints a line when a stage starts or ends, and a summary every minute.
+
+    Args:
+        graph: all stages.
+        todo: those that will run.
+        times: of earlier runs; new ones are recorded.
+        jobs: how many stages run at a time.
+        out: standard output by default.
+        clock: returns seconds.
+    """
+
+    def __init__(
+        self,
+        graph: Graph,
+        todo: set[str],
+        times: Times,
+        jobs: int,
+        out: TextIO | None = None,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self._graph, self._times, self._jobs, self._out, self._clock = graph, times, jobs, out, clock
+        self._todo, self._waiting, self._count, self._failed = frozenset(todo), set(todo), len(todo), 0
+        self._expected = times.expected(todo)
+        self._running: dict[str, RunningStage] = {}
+        self._lock = threading.Lock()  # the output of each stage is read by its own thread
+        self._last_summary = clock()
+
+    def __enter__(self) -> LineDisplay:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        pass
+
+    def start(self, stage: str) -> None:
+        """A stage starts."""
+        with self._lock:
+            self._waiting.discard(stage)
+            self._running[stage] = RunningStage(self._clock())
+            self._show_start(stage)
+
+    def line(self, stage: str, line: str) -> None:
+        """A running stage has printed a line."""
+        with self._lock:
+            self._print_last_line(stage)
+            self._running[stage].update(line, self._clock())
+
+    def end(self, stage: str, succeeded: bool) -> None:
+        """A stage has ended."""
+        with self._lock:
+            row = self._running[stage]
+            seconds = self._clock() - row.began
+            if succeeded and CACHED not in row.last_line:
+                self._times.record(stage, seconds)
+                self._expected = self._times.expected(self._todo)  # now also of other stages of its kind
+            if not succeeded:
+                self._print_last_line(stage)
+                self._failed += 1
+            del self._running[stage]
+            self._show_end(stage, succeeded, seconds, row.last_line if succeeded else "")
+
+    def tick(self) -> None:
+        """Refresh the display; call this about once a second."""
+        if self._clock() - self._last_summary >= SUMMARY_SECONDS:
+            with self._lock:
+                self._last_summary = self._clock()
+                rows = [f"{stage} ({_shorten(stage, row.last_line) or 'no output yet'})" for stage, row in self._running.items()]
+                self._print(f"{self._summary()}; running: {', '.join(rows)}")
+
+    def _print_last_line(self, stage: str) -> None:
+        """Print the last line of a stage, unless it only reports progress. It was held back, as it could have been the result."""
+        line = self._running[stage].last_line
+        if line and progress_of(line) is None:
+            self._print(f"[{stage}] {line}")
+
+    def _show_start(self, stage: str) -> None:
+        self._print(f"[{stage}] started")
+
+    def _show_end(self, stage: str, succeeded: bool, seconds: float, result: str) -> None:
+        result = f": {_shorten(stage, result)}" if result else ""
+        outcome = "done" if succeeded else "failed"
+        self._print(f"[{stage}] {outcome} in {format_clock(seconds)} ({self._ended} of {self._count}){result}")
+
+    def _print(self, line: str) -> None:
+        print(line, file=self._out, flush=True)
+
+    @property
+    def _ended(self) -> int:
+        """The number of stages that have ended, including failed ones."""
+        return self._count - len(self._waiting) - len(self._running)
+
+    def _summary(self) -> str:
+        failed = f", {self._failed} failed" if self._failed else ""
+        return f"{self._ended} of {self._count} done{failed}, {len(self._waiting)} waiting{self._time_left()}"
+
+    def _time_left(self) -> str:
+        """The estimated time until all stages have ended."""
+        now = self._clock()
+        running = {stage: row.remaining(now, self._expected.get(stage)) for stage, row in self._running.items()}
+        known = {stage: seconds for stage, seconds in running.items() if seconds is not None}
+        known |= {stage: self._expected[stage] for stage in self._waiting if stage in self._expected}
+        seconds = duration(self._graph, known, self._jobs) if known else 0.0
+        complete = len(known) == len(self._waiting) + len(self._running)
+        if round(seconds) == 0 or (not complete and seconds < 60):  # little is known about the waiting stages
+            return ""
+        return f", {'about' if complete else 'more than'} {format_duration(seconds)} left"
+
+
+class TableDisplay(LineDisplay):
+    """Draws a table of the running stages in place, and prints a line above it for each stage that ends."""
+
+    def __init__(
+        self,
+        graph: Graph,
+        todo: set[str],
+        times: Times,
+        jobs: int,
+        console: Console,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        super().__init__(graph, todo, times, jobs, clock=clock)
+        self._console = console
+        self._live = Live(console=console, auto_refresh=False, transient=True)
+
+    def __enter__(self) -> LineDisplay:
+        self._live.start()
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        self._live.stop()
+
+    def tick(self) -> None:
+        """Redraw the table."""
+        with self._lock:
+            self._live.update(self._table(), refresh=True)
+
+    def _show_start(self, stage: str) -> None:
+        self._live.update(self._table(), refresh=True)
+
+    def _show_end(self, stage: str, succeeded: bool, seconds: float, result: str) -> None:
+        mark = ("✓ ", "green") if succeeded else ("✗ ", "bold red")
+        line = Text.assemble(mark, f"{stage}  ", (format_clock(seconds), "cyan"))
+        room = self._console.width - line.cell_len - 2
+        short = Text(_shorten(stage, result), style="dim")
+        if short.cell_len > room > 20:
+            short.truncate(room, overflow="ellipsis")
+        self._console.print(line.append("  ").append(short) if room > 20 else line, no_wrap=True, overflow="ignore", crop=False)
+        self._live.update(self._table(), refresh=True)
+
+    def _print(self, line: str) -> None:
+        self._console.print(line, markup=False, highlight=False, soft_wrap=True)
+
+    def _table(self) -> Group:
+        now = self._clock()
+        rows: list[RenderableType] = []
+        for stage, row in self._running.items():
+            remaining = row.remaining(now, self._expected.get(stage))
+            times = format_clock(now - row.began) + ("" if remaining is None else f", {format_clock(remaining)} left")
+            gap = self._console.width - len(stage) - len(times)
+            below = Table.grid(padding=(0, 1))
+            below.add_column(width=20)
+            below.add_column(no_wrap=True, overflow="ellipsis")
+            bar = ProgressBar(total=1, completed=row.progress or 0, pulse=row.progress is None, width=20, animation_time=now)
+            below.add_row(bar, Text(_shorten(stage, row.last_line), style="dim"))
+            rows += [Text.assemble((stage, "bold"), " " * max(1, gap), times, no_wrap=True), below]
+        return Group(*rows, Text(self._summary(), style="bold", no_wrap=True, overflow="ellipsis"))
+
+
+def display(graph: Graph, todo: set[str], times: Times, jobs: int) -> LineDisplay:
+    """A table if standard output is a terminal, else lines."""
+    console = Console()
+    plain = not console.is_terminal or console.is_dumb_terminal or not sys.stdout.isatty()
+    return LineDisplay(graph, todo, times, jobs) if plain else TableDisplay(graph, todo, times, jobs, console)
+
+
+_CLIPS = re.compile(r"(\d+/\d+ clips), (\d+) frames, (\d+) s$")
+
+
+def _shorten(stage: str, line: str) -> str:
+    """A line of a stage, without a label that repeats the stage's name and with frames per second instead of seconds."""
+    label, colon, rest = line.partition(": ")
+    parts = re.split(r"[@_-]", stage)
+    text = rest if colon and set(re.split(r"[ _]", label)) <= set(parts) else line
+    progress = _CLIPS.search(text)
+    if progress:
+        clips, frames, seconds = progress[1], int(progress[2]), int(progress[3])
+        return f"{clips}, {frames} frames" + (f", {frames / seconds:.1f} frames/s" if frames and seconds else "")
+    return " ".join(text.split())

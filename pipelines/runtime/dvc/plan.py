@@ -1,0 +1,127 @@
+"""What a reproduction will run and how long it will take, estimated from earlier runs."""
+
+from __future__ import annotations
+
+import json
+import statistics
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from graphlib import TopologicalSorter
+from pathlib import Path
+from types import MappingProxyType
+
+from pipelines.support.atomic import write
+
+Graph = Mapping[str, set[str]]
+"""The stages that each stage depends on."""
+
+MEASURE = "measure"
+"""Prefix of the stages that must run alone on the machine."""
+
+
+def kind(stage: str) -> str:
+    """The kind of a stage, e.g. `restore` for `restore_baseline@bicubic-parallax-bi_x4`."""
+    return stage.partition("@")[0].removesuffix("_baseline").removesuffix("_external")
+
+
+def keys(stage: str) -> list[str]:
+    """The names of params.yaml in the name of a stage, e.g. its method, corpus and degradation; [""] if it has none."""
+    return stage.partition("@")[2].split("-")
+
+
+class Times:
+    """How many seconds each stage took when it last ran, stored in the file `path`.
+
+    They are used only for estimates, so a missing or unreadable file counts as empty. `work` has the amount of work that some stages
+    have now, in any unit; their times are scaled by it.
+    """
+
+    def __init__(self, path: Path, work: Mapping[str, float] = MappingProxyType({})) -> None:
+        self._path, self._work = path, work
+        self._seconds, self._done = _numbers(path), _numbers(path.with_suffix(".work.json"))
+
+    def record(self, stage: str, seconds: float) -> None:
+        """Store how long a stage took."""
+        self._seconds[stage] = round(seconds, 1)
+        self._path.parent.mkdir(exist_ok=True)
+        write(self._path, f"{json.dumps(self._seconds, indent=0, sort_keys=True)}\n".encode())
+        if stage in self._work:
+            self._done[stage] = self._work[stage]
+            write(self._path.with_suffix(".work.json"), json.dumps(self._done).encode())
+
+    def expected(self, stages: Iterable[str]) -> dict[str, float]:
+        """The estimated seconds of each stage: its last time, else the median of its kind. Stages of a kind that has never run are left
+        out."""
+        kinds: dict[str, list[str]] = {}
+        for stage in self._seconds:
+            kinds.setdefault(kind(stage), []).append(stage)
+        medians = {name: statistics.median(self._seconds[stage] for stage in earlier) for name, earlier in kinds.items()}
+
+        def estimate(stage: str) -> float:
+            if stage in self._seconds:
+                return self._scaled(stage, stage)
+            if stage in self._work:
+                return statistics.median(self._scaled(earlier, stage) for earlier in kinds[kind(stage)])
+            return medians[kind(stage)]
+
+        return {stage: estimate(stage) for stage in stages if kind(stage) in kinds}
+
+    def _scaled(self, earlier: str, stage: str) -> float:
+        """The seconds of an earlier stage, for the work of another."""
+        known = stage in self._work and self._done.get(earlier)
+        return self._seconds[earlier] * (self._work[stage] / self._done[earlier] if known else 1)
+
+
+def _numbers(path: Path) -> dict[str, float]:
+    try:
+        return {str(stage): float(value) for stage, value in json.loads(path.read_text()).items()}
+    except (OSError, ValueError, TypeError, AttributeError):
+        return {}
+
+
+def duration(graph: Graph, seconds: Mapping[str, float], jobs: int) -> float:
+    """Estimated seconds to run the stages, `jobs` at a time.
+
+    This is their total time divided by `jobs`, with the `MEASURE` stages counted one after another, but at least the time of the longest
+    chain of dependencies (Graham, "Bounds on Multiprocessing Timing Anomalies", SIAM J. Appl. Math. 17, 1969).
+    """
+    alone = sum(each for stage, each in seconds.items() if stage.startswith(MEASURE))
+    chain: dict[str, float] = {}
+    for stage in TopologicalSorter(graph).static_order():
+        chain[stage] = seconds.get(stage, 0.0) + max((chain[need] for need in graph[stage]), default=0.0)
+    return max(alone + (sum(seconds.values()) - alone) / jobs, max(chain.values(), default=0.0))
+
+
+def format_duration(seconds: float) -> str:
+    """A rounded duration such as `40 s`, `25 min` or `1 h 10 min`."""
+    if seconds < 60:
+        return f"{seconds:.0f} s"
+    minutes = round(seconds / 60)
+    return f"{minutes} min" if minutes < 60 else f"{minutes // 60} h" + (f" {minutes % 60} min" if minutes % 60 else "")
+
+
+def summary(graph: Graph, todo: set[str], times: Times, jobs: int) -> list[str]:
+    """The lines printed before the stages `todo` run: their number by kind, their methods and the estimated time."""
+    counts = Counter(map(kind, sorted(todo)))
+    order = [kind(stage) for stage in TopologicalSorter(graph).static_order()]
+    kinds = [f"{counts[name]} {name}" for name in sorted(counts, key=order.index)]
+    lines = [f"{len(todo)} stage{'s' if len(todo) > 1 else ''} to run: {', '.join(kinds)}."]
+    trained = _methods(todo, ("train",))
+    tested = [name for name in _methods(todo, ("adopt", "restore", "score", MEASURE)) if name not in trained]
+    lines += [f"Methods to train and test: {', '.join(trained)}."] if trained else []
+    lines += [f"Methods to test: {', '.join(tested)}."] if tested else []
+    return [*lines, f"Estimated time: {_estimate(graph, todo, times, jobs)}."]
+
+
+def _methods(todo: set[str], kinds: tuple[str, ...]) -> list[str]:
+    """The methods of the stages of these kinds, from their names: `train@NAME`, `restore@NAME-…`."""
+    return sorted({keys(stage)[0] for stage in todo if kind(stage) in kinds})
+
+
+def _estimate(graph: Graph, todo: set[str], times: Times, jobs: int) -> str:
+    seconds = times.expected(todo)
+    if not seconds:
+        return "unknown, as no such stage has run here yet"
+    missing = len(todo) - len(seconds)
+    estimate = f"{'more than ' if missing else ''}{format_duration(duration(graph, seconds, jobs))}"
+    return estimate + (f" (not counting {missing} without an earlier run)" if missing else "")

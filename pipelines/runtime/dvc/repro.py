@@ -1,0 +1,380 @@
+"""Runs the stages of `dvc repro` in parallel on one Ray cluster.
+
+Each outdated stage runs as `dvc repro --single-item`; if one fails, only the stages that depend on it are skipped. The resulting dvc.lock
+is the one that `dvc repro` writes.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import threading
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from contextlib import closing, contextmanager, nullcontext, suppress
+from functools import partial
+from graphlib import TopologicalSorter
+from itertools import product
+from pathlib import Path
+from typing import NamedTuple
+
+from pipelines import params
+from pipelines.datasets import finding
+from pipelines.external import inputs
+from pipelines.params import Suite
+from pipelines.runtime import shortcuts
+from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc import readiness, workspace_lock
+from pipelines.runtime.dvc.display import LineDisplay, display
+from pipelines.runtime.dvc.plan import MEASURE, Graph, Times, keys, kind, summary
+from pipelines.runtime.dvc.stage_graph import StageGraph
+from pipelines.runtime.shortcuts.fork_server import STAGE_MODULES, TRAINING_MODULES, forked_python, forked_workers, preload
+from pipelines.support import checkout
+from pipelines.support.errors import VSRError, unknown
+from pipelines.workspace import costs
+
+DVC = "pipelines.runtime.shortcuts.dvc_command"
+"""The module that runs as the command `dvc` where shortcuts are on."""
+
+CHECK = "check"
+"""The stage that checks all others."""
+
+TRAIN = "train@"
+"""How the names of stages that train an experiment begin."""
+
+REPORT = "report"
+"""The stage that reports all results."""
+
+TIMES = Path(".vsr/times.json")
+"""File with the duration of each stage's last run."""
+REFRESH_SECONDS = 1.0
+"""Interval at which the display is refreshed."""
+
+_DVC_CHATTER = (
+    "Running stage",
+    "> python",
+    "Generating lock",
+    "Updating lock",
+    "To track",
+    "\tgit add",
+    "To enable",
+    "\tdvc",
+    "Use `dvc",
+)
+_running: set[subprocess.Popen[str]] = set()
+"""Processes of the running stages."""
+_interrupted = threading.Event()
+"""No stage may run any more."""
+
+
+def repro(
+    root: Path,
+    jobs: int,
+    targets: Iterable[str] = (),
+    suites: Sequence[Suite] = (),
+    *,
+    dry: bool = False,
+    pull: bool = False,
+    skip_missing: bool = False,
+) -> bool:
+    """Reproduce outdated stages while holding the lock of the workspace, which `dry` does not need; see `_repro`."""
+    if dry:
+        return _repro(root, jobs, targets, suites, dry, pull, skip_missing, -1)
+    server = nullcontext() if os.environ.get("RAY_ADDRESS") else forked_workers()  # it gets ready while DVC reads the stages
+    with workspace_lock.hold(root, " ".join(["vsr repro", *targets])) as lock, server:
+        preload(STAGE_MODULES)
+        return _repro(root, jobs, targets, suites, dry, pull, skip_missing, lock)
+
+
+def _repro(
+    root: Path, jobs: int, targets: Iterable[str], suites: Sequence[Suite], dry: bool, pull: bool, skip_missing: bool, lock: int
+) -> bool:
+    """Print what is outdated and how long it will take, then reproduce it.
+
+    Args:
+        root: the workspace.
+        jobs: how many stages may run at a time.
+        targets: stages or methods to reproduce with all their dependencies; empty for the whole pipeline. A method stands for the stages
+            that create it and test it on the pairs of its `suites`; the report follows last.
+        suites: tables of the report. A method that is in none of them is tested on every pair.
+        dry: only print.
+        pull: download results that the DVC remote already has.
+        skip_missing: leave out the stages whose footage or weights cannot be had, and all that depend on them.
+        lock: file descriptor of the workspace's lock.
+
+    Returns:
+        Whether all stages succeeded; failed and skipped ones are printed.
+
+    Raises:
+        VSRError: the pipeline cannot be read or has no such target, or a source file is not valid Python.
+    """
+    fingerprints.write(root)
+    loaded = params.load(root / "params.yaml") if (root / params.FILES["methods"]).is_file() else None  # other pipelines run, too
+    if loaded:
+        _refresh_inputs(root, loaded)
+    graph, todo, reported, has_remote, missing = _selected(root, targets, suites, pull, skip_missing)
+    if skip_missing and not pull:
+        missing |= {} if dry else _missing_weights(root, jobs, todo - _outdated(graph, set(missing)))
+        for reason in dict.fromkeys(missing.values()):
+            print(f"missing: {reason}.")
+        reported |= bool(missing) and REPORT in todo
+        todo -= _outdated(graph, set(missing)) | ({CHECK} if missing else set())
+    if not todo and not reported:
+        print("Everything is up to date.")
+        return True
+    everything, times = todo | ({REPORT} if reported else set()), Times(root / TIMES, costs.pixels(loaded) if loaded else {})
+    print(*summary(graph, everything, times, jobs), sep="\n", flush=True)
+    if again := sorted(
+        keys(stage)[0] for stage in todo if stage.startswith(TRAIN) and (root / "data/trained" / keys(stage)[0]).is_dir()
+    ):
+        print(f"Trained anew from the first step, if what they depend on has changed: {', '.join(again)}.", flush=True)
+    if dry:
+        return True
+    from pipelines.runtime.ray.cluster import preflight
+
+    preflight()
+    if not pull and not skip_missing and not _are_ready(root, jobs, todo):  # results from the remote need no weights
+        return False
+    if not pull and has_remote:
+        print("A DVC remote is configured: `vsr repro --pull` downloads the results that it already has.")
+    with nullcontext() if os.environ.get("RAY_ADDRESS") else _cluster(todo), display(graph, everything, times, jobs) as shown:
+        reproduce = partial(_reproduce, root, _environment(jobs), pull, lock, shown)
+        failed, skipped = _run(graph, todo, jobs, reproduce, shown)
+        if reported:
+            failed |= _run(graph, {REPORT}, 1, reproduce, shown)[0]
+    for stage in sorted(failed):
+        print(f"failed: {stage}")
+    for stage in sorted(skipped):
+        print(f"skipped, as it depends on a failed stage: {stage}")
+    return not failed
+
+
+def _refresh_inputs(root: Path, loaded: params.Params) -> None:
+    """Link the data sets of this machine, and record what external methods depend on, so that DVC sees both."""
+    finding.link_all(root, loaded)
+    for name in loaded.externals:
+        inputs.record(loaded, name, root)
+
+
+def _missing_weights(root: Path, jobs: int, stages: Iterable[str]) -> dict[str, str]:
+    """Check as `_are_ready`; returns the stages whose weights cannot be had, each with the reason.
+
+    Raises:
+        VSRError: something else is wrong.
+    """
+    command = _readiness(root, stages, readiness.MISSING)
+    if not command:
+        return {}
+    done = subprocess.run(command, cwd=root, env=_environment(jobs), stdout=subprocess.PIPE, text=True)
+    if done.returncode:
+        raise VSRError("nothing was run: correct the errors above.")
+    return dict(json.loads(done.stdout.splitlines()[-1]))
+
+
+def _are_ready(root: Path, jobs: int, stages: Iterable[str]) -> bool:
+    """Check the networks and weights of stages, and print what is wrong."""
+    command = _readiness(root, stages)
+    return not command or not subprocess.run(command, cwd=root, env=_environment(jobs)).returncode
+
+
+def _readiness(root: Path, stages: Iterable[str], *options: str) -> list[str]:
+    """The command that checks stages; empty if none of them has anything to check."""
+    checked = sorted(stage for stage in stages if kind(stage) in readiness.KINDS)
+    return [*checkout.python(root).split(), readiness.__name__, *options, *checked] if checked else []
+
+
+@contextmanager
+def _cluster(stages: Iterable[str]) -> Iterator[None]:
+    """A local cluster for all stages."""
+    from pipelines.runtime.ray.cluster import connect
+
+    if any(stage.startswith(("start@", TRAIN, MEASURE)) for stage in stages):
+        preload(TRAINING_MODULES)
+    with connect():
+        yield
+
+
+class _Selection(NamedTuple):
+    """The graph, the stages to run, whether the report follows them, whether there is a DVC remote, and the stages whose
+    footage is missing, with the reason."""
+
+    graph: Graph
+    todo: set[str]
+    reported: bool
+    has_remote: bool
+    missing: dict[str, str]
+
+
+def _selected(root: Path, targets: Iterable[str], suites: Sequence[Suite], pull: bool, skip_missing: bool = False) -> _Selection:
+    """Find the stages to run for the targets. DVC's objects, which take much memory, are released afterwards."""
+    with closing(StageGraph(root)) as stages:
+        graph = stages.needs
+        methods = _methods(graph, suites)
+        wanted = _upstream(graph, methods, targets) if targets else set(graph)
+        changed = stages.changed(wanted | ({REPORT} & graph.keys()))
+        # The fingerprints are already refreshed, so the stages that an edit affects are among the changed ones themselves.
+        todo = wanted & (changed | _outdated(graph, changed - {fingerprints.STAGE}))
+        if pull:
+            todo.discard(CHECK)
+        if not pull and not skip_missing:  # results from the remote do not need the footage that they were made of
+            stages.check_inputs(todo)
+        # The report depends on all results, so no method depends on it.
+        reported = bool(todo or REPORT in changed) and REPORT not in todo and any(target in methods for target in targets)
+        return _Selection(graph, todo, reported, stages.has_remote, stages.missing_inputs(todo) if skip_missing else {})
+
+
+def _outdated(graph: Graph, changed: set[str]) -> set[str]:
+    """The changed stages and all that depend on them."""
+    outdated = set(changed)
+    while dependents := {stage for stage, needs in graph.items() if needs & outdated} - outdated:
+        outdated |= dependents
+    return outdated
+
+
+def _methods(graph: Graph, suites: Sequence[Suite]) -> dict[str, list[str]]:
+    """The stages of each method, from their names: `train…@NAME`, `adopt@NAME`, `restore…@NAME-…` and so on."""
+    listed = {method for suite in suites for method in suite.methods}
+    cells = {cell for suite in suites for cell in product(suite.methods, suite.corpora, suite.degradations)}
+    wanted = cells | {cell[:2] for cell in cells}  # of a stage of a pair, and of a measurement on a corpus
+    methods: dict[str, list[str]] = {}
+    for stage in graph:
+        group, (method, *pair) = kind(stage), keys(stage)
+        tests = group.startswith(("restore", "score", "measure"))
+        if group.startswith(("train", "adopt")) or (tests and (method not in listed or (method, *pair) in wanted)):
+            methods.setdefault(method, []).append(stage)
+    return methods
+
+
+def _upstream(graph: Graph, methods: Mapping[str, list[str]], targets: Iterable[str]) -> set[str]:
+    """The stages of the targets with all their dependencies."""
+    found: set[str] = set()
+    queue = [stage for target in targets for stage in _stages_of(graph, methods, target)]
+    while queue:
+        stage = queue.pop()
+        if stage not in found:
+            found.add(stage)
+            queue.extend(graph[stage])
+    return found
+
+
+def _stages_of(graph: Graph, methods: Mapping[str, list[str]], target: str) -> list[str]:
+    """The stages of a target: a method, a stage, or a group such as `train`."""
+    if target in methods:
+        return methods[target]
+    stages = [stage for stage in graph if stage == target or stage.startswith(target + "@")]
+    if not stages:
+        raise unknown("stage or method", target, [*graph, *methods])
+    return stages
+
+
+def _run(
+    graph: Graph, todo: set[str], jobs: int, reproduce: Callable[[str], int], shown: LineDisplay
+) -> tuple[set[str], set[str]]:
+    """Run the stages `todo` with `reproduce`, which returns the exit status; returns the failed ones and the skipped ones."""
+    waiting, unfinished = set(todo), set(todo)
+    running: dict[Future[int], str] = {}
+    failed: set[str] = set()
+    order = [stage for stage in _order(graph) if stage in todo]
+    with ThreadPoolExecutor(jobs) as threads, _forwarded_interrupt():
+        while True:
+            ready = [stage for stage in order if stage in waiting and not graph[stage] & unfinished]
+            for stage in _startable(ready, list(running.values()), jobs):
+                waiting.discard(stage)
+                shown.start(stage)
+                running[threads.submit(reproduce, stage)] = stage
+            if not running:
+                return failed, waiting
+            for future in wait(running, timeout=REFRESH_SECONDS, return_when=FIRST_COMPLETED).done:
+                stage = running.pop(future)
+                if future.result():
+                    failed.add(stage)
+                else:
+                    unfinished.discard(stage)
+                shown.end(stage, succeeded=stage not in failed)
+            shown.tick()
+
+
+def _startable(ready: Sequence[str], running: Sequence[str], jobs: int) -> list[str]:
+    """The ready stages that can start beside the running ones. Measurements run alone."""
+    others = [stage for stage in ready if not stage.startswith(MEASURE)]
+    if running and running[0].startswith(MEASURE):
+        return []
+    return others[: jobs - len(running)] if others or running else list(ready[:1])
+
+
+def _order(graph: Graph) -> list[str]:
+    """The stages with the longest chain of dependents first."""
+    chain = dict.fromkeys(graph, 1)
+    for stage in reversed([*TopologicalSorter(graph).static_order()]):
+        for need in graph[stage]:
+            chain[need] = max(chain[need], 1 + chain[stage])
+    return sorted(graph, key=lambda stage: (-chain[stage], stage))
+
+
+@contextmanager
+def _forwarded_interrupt() -> Iterator[None]:
+    """Interrupt the running stages if the block is interrupted."""
+    _interrupted.clear()
+    try:
+        yield
+    except BaseException:
+        _interrupted.set()
+        for process in list(_running):
+            _interrupt(process)
+        raise
+
+
+def _interrupt(process: subprocess.Popen[str]) -> None:
+    with suppress(ProcessLookupError):
+        os.killpg(process.pid, signal.SIGINT)
+
+
+def _reproduce(root: Path, environment: Mapping[str, str], pull: bool, lock: int, shown: LineDisplay, stage: str) -> int:
+    """Run one stage and return its exit status."""
+    # By default, DVC gives up if another command holds its lock on the repository.
+    dvc = DVC if shortcuts.enabled("dvc") else "dvc"
+    command = [
+        *checkout.python(root).split(),
+        dvc,
+        "--wait-for-lock",
+        "repro",
+        "--single-item",
+        *(["--pull"] if pull else []),
+        stage,
+    ]
+    process = subprocess.Popen(
+        command,
+        cwd=root,
+        env=dict(environment),
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        errors="replace",
+        start_new_session=True,  # so that only this process interrupts it, with all of its children
+        pass_fds=[lock],  # if this process is killed, the next command waits for its stages
+    )
+    _running.add(process)
+    if _interrupted.is_set():  # while the process started
+        _interrupt(process)
+    assert process.stdout
+    for line in process.stdout:
+        if line.strip() and not line.startswith(_DVC_CHATTER):
+            shown.line(stage, line.rstrip())
+    _running.discard(process)
+    return process.wait()
+
+
+def _environment(jobs: int) -> dict[str, str]:
+    """The environment of the stages: this interpreter first on PATH, through the fork server if there is one, the address of the running
+    cluster, and the number of parallel stages, which share the cores."""
+    import ray
+
+    environment = {**os.environ, "VSR_PARALLEL_STAGES": str(jobs)}
+    pythons = [python.parent for python in (forked_python(), Path(sys.executable)) if python]
+    environment["PATH"] = os.pathsep.join([*map(str, pythons), environment.get("PATH", "")])
+    if ray.is_initialized():
+        environment["RAY_ADDRESS"] = ray.get_runtime_context().gcs_address
+    return environment

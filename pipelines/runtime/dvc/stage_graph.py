@@ -1,0 +1,118 @@
+"""The graph of DVC's stages, and which of them are outdated."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from pipelines.datasets.finding import how_to_get
+from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.shortcuts.dvc_reading import read_at_once
+from pipelines.support.errors import VSRError
+
+
+class StageGraph:
+    """The stages of a repository, read once.
+
+    Raises:
+        VSRError: this is not a DVC repository, or its dvc.yaml, params.yaml or dvc.lock cannot be read.
+    """
+
+    def __init__(self, root: Path) -> None:
+        from dvc.repo import Repo
+
+        self._root = root
+        with self._translate_errors():
+            self._repo = Repo(str(root), _wait_for_lock=True)  # waits for other commands of DVC
+            index = self._repo.index
+            self._stages = {_name(stage): stage for stage in index.stages}
+            self.needs = {_name(stage): {*map(_name, index.graph.successors(stage))} for stage in index.graph}
+
+    def changed(self, names: Collection[str]) -> set[str]:
+        """The stages whose own dependencies or outputs have changed since their last run.
+
+        Raises:
+            VSRError: DVC cannot compare them.
+        """
+        stages = {name: self._stages[name] for name in names}
+        with self._translate_errors(), self._repo.lock:
+            _remove_damaged_locks(self._repo)
+            with read_at_once(self._repo, stages.values()):
+                reasons = {name: stage.status().get(stage.addressing, []) for name, stage in stages.items()}
+        # `code`, where the code is installed, and the guides of external methods always count as changed. But `vsr repro` has refreshed
+        # their outputs, which would show.
+        refreshed = (fingerprints.STAGE, "guide_external")
+        return {
+            name
+            for name, found in reasons.items()
+            if found and not (found == ["always changed"] and name.partition("@")[0] in refreshed)
+        }
+
+    def check_inputs(self, names: Collection[str]) -> None:
+        """Check that files which no stage makes exist, such as the footage of a corpus.
+
+        Raises:
+            VSRError: some are missing; has a line for each.
+        """
+        said: dict[str, str] = {}
+        for name, path in self._missing(names):
+            said.setdefault(path, f"{name} needs {path}, which does not exist: {how_to_get(path)}.")
+        if said:
+            raise VSRError("\nerror: ".join(said.values()))
+
+    def missing_inputs(self, names: Collection[str]) -> dict[str, str]:
+        """The stages that `check_inputs` would refuse, each with what it lacks and what to do."""
+        return {name: f"{path} does not exist: {how_to_get(path)}" for name, path in self._missing(names)}
+
+    def _missing(self, names: Collection[str]) -> Iterator[tuple[str, str]]:
+        made = {Path(out.fs_path) for stage in self._stages.values() for out in stage.outs}
+        around = {folder for path in made for folder in path.parents}
+        for name in sorted(names, key=lambda name: (not name.startswith("ingest@"), name)):
+            for needed in self._stages[name].deps:
+                path = Path(needed.fs_path)
+                local = needed.protocol == "local"
+                if local and path not in around and made.isdisjoint((path, *path.parents)) and not path.exists():
+                    yield name, str(needed.def_path)
+
+    def close(self) -> None:
+        """Release the files that DVC holds open."""
+        self._repo.close()
+
+    @property
+    def has_remote(self) -> bool:
+        """Whether a DVC remote is configured."""
+        return bool(self._repo.config["remote"])
+
+    @contextmanager
+    def _translate_errors(self) -> Iterator[None]:
+        """Turn errors of DVC into a `VSRError`."""
+        from dvc.exceptions import DvcException, NotDvcRepoError
+
+        try:
+            yield
+        except NotDvcRepoError as error:
+            raise VSRError(f"{self._root} is not a DVC repository: run `dvc init` there.") from error
+        except (DvcException, OSError) as error:
+            home = os.path.expanduser("~")
+            mend = "" if os.path.isdir(home) else f"; set HOME, which is {home}, to a folder that you own"
+            raise VSRError(f"DVC cannot read the stages of {self._root}: {' '.join(str(error).split())}{mend}.") from error
+
+
+def _remove_damaged_locks(repo: Any) -> None:
+    """Remove DVC's list of locked files if DVC was killed while it wrote the list."""
+    locks = Path(repo.tmp_dir, "rwlock")
+    try:
+        json.loads(locks.read_text())
+    except FileNotFoundError:
+        pass
+    except ValueError:
+        locks.unlink()
+
+
+def _name(stage: Any) -> str:
+    """The name in dvc.yaml, or DVC's address of a stage from a .dvc file."""
+    return str(getattr(stage, "name", None) or stage.addressing)

@@ -1,0 +1,1 @@
+"""Work on Ray: the cluster, the pool of workers, and trainings."""

@@ -1,0 +1,76 @@
+"""Copies of checkpoints in object storage, from which a training resumes on another machine if the driver's disk is lost."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from pipelines.runtime.ray.repeating import repeating
+from pipelines.support.errors import VSRError
+
+VARIABLE = "VSR_CHECKPOINTS"
+"""Where the copies are, e.g. `s3://bucket/prefix`; none are made by default."""
+
+_SECONDS = 5.0
+
+
+@contextmanager
+def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
+    """Copy a checkpoint whenever it has changed during the block. If there is none yet, start with its copy.
+
+    The copy is named after the checkpoint and its folder, and is not deleted.
+
+    Args:
+        say: prints a message if a checkpoint cannot be copied; this does not end the training.
+
+    Raises:
+        VSRError: `VSR_CHECKPOINTS` is not an address that can be read and written.
+    """
+    address = os.environ.get(VARIABLE)
+    if not address:
+        yield
+        return
+    from pyarrow import fs  # imported here because few need it
+
+    shown = address.rpartition("@")[2]  # without keys
+    try:
+        store, folder = fs.FileSystem.from_uri(address)
+        store.create_dir(f"{folder}/{checkpoint.parent.name}")  # fails now if nothing can be written
+        copy = f"{folder}/{checkpoint.parent.name}/{checkpoint.name}"
+        if not checkpoint.is_file() and store.get_file_info(copy).type == fs.FileType.File:
+            partial = checkpoint.with_name(checkpoint.name + ".partial")
+            fs.copy_files(copy, str(partial), source_filesystem=store, destination_filesystem=fs.LocalFileSystem())
+            os.replace(partial, checkpoint)
+            say(f"fetched the checkpoint from {shown}")
+    except (OSError, ValueError) as error:  # ValueError: not an address
+        raise VSRError(
+            f"{VARIABLE} is {shown!r}, which cannot be used ({_reason(error)}): set it to an address such as s3://bucket/prefix, and check "
+            "its keys."
+        ) from error
+
+    uploaded = _version(checkpoint)
+
+    def upload() -> None:
+        """Copy the checkpoint if it is a new one."""
+        nonlocal uploaded
+        if (version := _version(checkpoint)) == uploaded:
+            return
+        try:
+            fs.copy_files(str(checkpoint), copy, source_filesystem=fs.LocalFileSystem(), destination_filesystem=store)
+        except OSError as error:
+            say(f"the checkpoint cannot be copied to {shown} ({_reason(error)}); the training continues")
+        uploaded = version
+
+    with repeating(upload, _SECONDS):
+        yield
+
+
+def _version(checkpoint: Path) -> int | None:
+    return checkpoint.stat().st_mtime_ns if checkpoint.is_file() else None
+
+
+def _reason(error: Exception) -> str:
+    """The last part of Arrow's message, which begins with the request."""
+    return str(error).rpartition(": ")[2]

@@ -1,0 +1,268 @@
+"""Connection to Ray: the cluster at RAY_ADDRESS, or a local one for the current process."""
+
+from __future__ import annotations
+
+import logging
+import os
+import signal
+import socket
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, chdir, contextmanager, nullcontext, suppress
+from pathlib import Path
+from types import FrameType
+from typing import Any, TypeVar
+
+import psutil
+import ray
+from ray.exceptions import RayError, RayTaskError
+
+from pipelines.runtime import shortcuts
+from pipelines.runtime.ray import devices_used, gpus
+from pipelines.runtime.ray.driver import Driver
+from pipelines.runtime.shortcuts.fork_server import ADDRESS as FORK_SERVER
+from pipelines.runtime.shortcuts.fork_server import forked_workers
+from pipelines.support.checkout import CODE
+from pipelines.support.computing import usable_cores
+from pipelines.support.errors import VSRError
+
+T = TypeVar("T")
+
+_SERVICES = ("raylet", "gcs_server")
+"""Processes without which a local cluster cannot work."""
+
+# CPU tasks keep CUDA_VISIBLE_DEVICES, the default of future Ray versions.
+os.environ.setdefault("RAY_ACCEL_ENV_VAR_OVERRIDE_ON_ZERO", "0")
+os.environ.setdefault("RAY_agent_register_timeout_ms", "120000")  # a busy machine needs more than 30 seconds
+
+
+@contextmanager
+def connect() -> Iterator[None]:
+    """Connect to the cluster at `RAY_ADDRESS`, or run a local one during the block, with the number of cores in `VSR_WORKERS`.
+
+    Raises:
+        VSRError: the cluster at `RAY_ADDRESS` does not answer, a local one does not start, `VSR_WORKERS` is not a number, or
+            the cluster fails during the block.
+    """
+    address = os.environ.get("RAY_ADDRESS")
+    preflight()
+    # "local" always starts a new cluster, even if another one is running on this machine.
+    local = {} if address else {"address": "local", "num_cpus": cores(), "include_dashboard": False, "labels": {gpus.LOCAL: "1"}}
+    code = {} if local or FORK_SERVER in os.environ else {"runtime_env": _code()}
+    with forked_workers() if local else nullcontext():
+        _init({"address": address, "logging_level": logging.ERROR, "log_to_driver": False, **local, **code})
+        try:
+            with _watched() if local else nullcontext():
+                yield
+        except RayError as error:
+            reason = str(error).strip().partition("\n")[0]
+            raise VSRError(
+                f"the Ray cluster failed ({type(error).__name__}: {reason}): run the command again to resume; finished work is kept."
+            ) from error
+        finally:
+            ray.shutdown()
+
+
+def _code() -> dict[str, Any]:
+    """Runtime environment with the packages of this project, for nodes that do not have them. Ray uploads each version once."""
+    packages = [str(CODE / name) for name in ("models", "pipelines", "stages")]
+    return {"py_modules": packages, "excludes": ["__pycache__"]}
+
+
+@contextmanager
+def _watched() -> Iterator[None]:
+    """Watch the services of a local cluster and interrupt the block if one dies. Ray itself waits forever for a dead `raylet`, and
+    exits without a message if `gcs_server` is dead.
+
+    Raises:
+        VSRError: a service died; the other processes of the cluster are killed.
+    """
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    processes = psutil.Process().children(recursive=True)
+    services = {process: process.name() for process in processes if process.name() in _SERVICES}
+    dead: list[str] = []
+    over = threading.Event()
+
+    def watch() -> None:
+        while not over.wait(1.0):
+            dead.extend(name for process, name in services.items() if not _is_running(process))
+            if dead:
+                os.kill(os.getpid(), signal.SIGUSR2)  # repeated until the block ends, since Ray may swallow an exception
+
+    def end(number: int, frame: FrameType | None) -> None:
+        if not over.is_set():
+            raise KeyboardInterrupt  # the only exception that ends Ray's waiting
+
+    before = signal.signal(signal.SIGUSR2, end)
+    watcher = threading.Thread(target=watch, daemon=True)
+    watcher.start()
+    try:
+        yield
+    except BaseException as error:
+        over.set()
+        if not dead:
+            raise
+        for process in processes:
+            with suppress(psutil.NoSuchProcess):
+                process.kill()
+        raise VSRError(
+            f"Ray's process {dead[0]} died on this machine, killed by someone or because memory ran out: run the command again to resume; "
+            "finished work is kept."
+        ) from error
+    finally:
+        over.set()
+        watcher.join()
+        signal.signal(signal.SIGUSR2, before)
+
+
+def _is_running(process: psutil.Process) -> bool:
+    try:
+        return process.status() != psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return False
+
+
+def _init(options: dict[str, Any]) -> None:
+    """Call `ray.init` and restore the handler of SIGTERM: with Ray's, the process would exit without cleaning up."""
+    address = options["address"]
+    handler = signal.getsignal(signal.SIGTERM)
+    try:
+        # Ray puts the working directory first on the path of every worker, where the user's own `models` would hide this project's.
+        with chdir(CODE if Path.cwd() == CODE else sys.prefix), _shortcuts(address):
+            ray.init(**options)
+    except Exception as error:  # Ray raises plain ones
+        if isinstance(error, OSError) and not isinstance(error, ConnectionError):  # `translate_errors` names its file
+            raise
+        raise (_not_started(error) if address == "local" else _not_joined(address, error)) from error
+    finally:
+        if threading.current_thread() is threading.main_thread():
+            signal.signal(signal.SIGTERM, handler)
+
+
+def _shortcuts(address: str) -> AbstractContextManager[None]:
+    if address != "local" or not shortcuts.enabled("ray"):
+        return nullcontext()
+    from pipelines.runtime.shortcuts.local_ray import local_ray
+
+    return local_ray()
+
+
+def _not_started(error: Exception) -> VSRError:
+    reason = str(error).strip().partition("\n")[0]
+    return VSRError(
+        f"Ray does not start ({reason}): check that there is free disk space in RAY_TMPDIR or /tmp and that the limits of open files "
+        "and processes (`ulimit -n`, `ulimit -u`) are high enough, then run the command again to resume."
+    )
+
+
+def _not_joined(address: str, error: Exception) -> VSRError:
+    return VSRError(
+        f"cannot join the Ray cluster at RAY_ADDRESS={address} ({' '.join(str(error).split())}): check that it runs with the versions of "
+        "Ray and Python of this environment, and that RAY_AUTH_MODE and the token here are those of its head node."
+    )
+
+
+def preflight() -> None:
+    """Check that a server listens at `RAY_ADDRESS`, if it is set: Ray would retry for minutes and then exit.
+
+    Raises:
+        VSRError: no server does.
+    """
+    address = os.environ.get("RAY_ADDRESS", "")
+    host, _, port = address.removeprefix("ray://").rpartition(":")
+    if not port.isdigit():  # `auto` and `local` have no port
+        return
+    try:
+        socket.create_connection((host.strip("[]"), int(port)), timeout=5).close()
+    except (OSError, OverflowError) as error:
+        raise VSRError(
+            f"no Ray cluster answers at RAY_ADDRESS={address} ({error}): start it, or unset RAY_ADDRESS to run on this machine."
+        ) from error
+
+
+def cores() -> int:
+    """Cores of a local cluster: `VSR_WORKERS`, else all that this process may use.
+
+    Raises:
+        VSRError: `VSR_WORKERS` is not a positive whole number.
+    """
+    setting = os.environ.get("VSR_WORKERS")
+    if not setting:
+        return usable_cores()
+    if not setting.isdigit() or int(setting) < 1:
+        raise VSRError(f"VSR_WORKERS is {setting!r}: set it to a whole number of cores, at least 1.")
+    return int(setting)
+
+
+def parallel_stages() -> int:
+    """Stages that share the cluster: `VSR_PARALLEL_STAGES`, which `vsr repro` sets, else 1. Raises as `positive_integer`."""
+    return positive_integer("VSR_PARALLEL_STAGES") or 1
+
+
+def positive_integer(variable: str) -> int | None:
+    """The value of an environment variable, None if it is not set.
+
+    Raises:
+        VSRError: it is not a positive whole number.
+    """
+    value = os.environ.get(variable)
+    if not value:
+        return None
+    if not value.isdigit() or int(value) < 1:
+        raise VSRError(f"{variable} is {value!r}: set it to a whole number, at least 1.")
+    return int(value)
+
+
+def gpu_share() -> float:
+    """Share of a GPU for each worker of a pool that runs a network: `VSR_GPU_SHARE`, 1 by default; 0 if networks run on the CPU. Waits
+    for the first GPU if `VSR_GPUS` wants some. Requires a connection to Ray.
+
+    Raises:
+        VSRError: `VSR_GPU_SHARE` is not in (0, 1], or as `gpus.available`.
+    """
+    setting = os.environ.get("VSR_GPU_SHARE", "1")
+    try:
+        share = float(setting)
+    except ValueError:
+        share = 0.0
+    if not 0 < share <= 1:
+        raise VSRError(f"VSR_GPU_SHARE is {setting!r}: set it to a number above 0 and at most 1.")
+    return share if gpus.available() else 0.0
+
+
+def place(work: Path, network: bool) -> tuple[str, float]:
+    """The device of a pool's workers and their share of a GPU. Raises as `gpu_share`.
+
+    Args:
+        work: the run's work folder, where the device is noted, see `devices_used`.
+        network: whether the workers run a neural network. Others never take a GPU, which would limit them to one worker per GPU.
+    """
+    share = gpu_share() if network else 0.0
+    device = "cuda" if share else "cpu"
+    devices_used.note(work, device)
+    return device, share
+
+
+def on_gpu(function: Callable[[], T]) -> T:
+    """Call a function in a Ray task with a GPU of the cluster at `RAY_ADDRESS`; in this process if there is no such cluster or GPU.
+
+    Raises:
+        VSRError: as `connect` and `gpus.available`. Errors of the function are raised as they are.
+    """
+    if os.environ.get("RAY_ADDRESS"):
+        with connect():
+            if gpus.available():
+                driver = Driver.this()
+
+                def call() -> T:
+                    driver.join()
+                    return function()
+
+                try:
+                    return ray.get(ray.remote(num_gpus=1)(call).remote())
+                except RayTaskError as error:
+                    raise error.cause from error
+    return function()

@@ -1,0 +1,187 @@
+"""The driver process of a stage, as its workers see it.
+
+Only the driver's node has to see the workspace. Workers on other nodes download its files from the DVC remote (`dvc_remote.py`), or read
+them through Ray's object store, and cache them (`file_cache.py`). What they have to write is written by a function that runs on the
+driver's node.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from typing import Any, ParamSpec, TypeVar
+from urllib.error import HTTPError
+
+import ray
+from ray.exceptions import RayActorError, RayError, RayTaskError
+from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
+
+from pipelines import params
+from pipelines.runtime.ray import dvc_remote
+from pipelines.runtime.ray.file_cache import CHUNK_BYTES, Cache, RemoteFiles, ahead
+from pipelines.support import checkout, files
+from pipelines.support.errors import VSRError
+from pipelines.weights.files import VARIABLE, folders
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+_MAX_CHUNKS = 3
+"""Chunks of a file that are in transit to a worker at the same time."""
+
+_MAX_CALLS = 8
+"""Calls from other nodes that the driver's node serves at the same time."""
+
+
+@dataclass(frozen=True)
+class Driver:
+    """Where the driver runs and what its paths mean; sent to the workers.
+
+    Args:
+        node: Ray's id of the node.
+        root: the workspace; paths in params.yaml are relative to it.
+        weights: the folders of published weights.
+    """
+
+    node: str
+    root: Path
+    weights: tuple[Path, ...]
+
+    @staticmethod
+    def this() -> Driver:
+        """The current process, which must be connected to Ray."""
+        if sum(node["Alive"] for node in ray.nodes()) > 1:
+            _server(_job(), _node())  # starts while the workers do
+        return Driver(_node(), params.ROOT, tuple(folder.absolute() for folder in folders()))
+
+    @property
+    def here(self) -> bool:
+        """Whether the current process runs on the driver's node."""
+        return self.node == _node()
+
+    def join(self) -> None:
+        """Make the driver's files available to the current process, a worker, under their own paths, and the user's networks."""
+        if not self.here:
+            files.use_remote(_DriverFiles(self, Cache.of_this_node()))
+        params.ROOT = self.root
+        checkout.use_networks(files.local(self.root / checkout.NETWORKS))
+        os.environ[VARIABLE] = os.pathsep.join(map(str, self.weights))
+
+    def call(self, function: Callable[P, T], *args: P.args, **named: P.kwargs) -> T:
+        """Call a function on the driver's node, directly if this is that node.
+
+        Raises:
+            VSRError: raised by the function, or the node is lost.
+        """
+        return function(*args, **named) if self.here else self._result(self._submit(function, *args, **named))
+
+    def read(self, path: Path, size: int, start: int = 0) -> Iterator[bytes]:
+        """Read a file of `size` bytes on the driver's node, in chunks, from byte `start` on.
+
+        Raises:
+            VSRError: the node is lost.
+            OSError: the file cannot be read.
+        """
+        calls = (self._submit(_read_chunk, path, position) for position in range(start, size, CHUNK_BYTES))
+        for call in ahead(calls, _MAX_CHUNKS):
+            yield self._result(call)
+
+    def _submit(self, function: Callable[..., Any], *args: Any, **named: Any) -> Any:
+        return _server(_job(), self.node).call.remote(function, args, named)
+
+    def _result(self, call: Any) -> Any:
+        try:
+            return ray.get(call)
+        except RayTaskError as error:
+            raise error.cause from error
+        except RayError as error:
+            if isinstance(error, RayActorError):  # the next call starts a new server
+                _server.cache_clear()
+            raise VSRError(
+                f"the node of the stage's driver does not answer ({type(error).__name__}): run the command again to resume; "
+                "finished work is kept."
+            ) from error
+
+
+@dataclass
+class _DriverFiles:
+    """The driver's files on another node, see `files.Remote`."""
+
+    driver: Driver
+    cache: Cache
+    download: bool = True
+    """Whether to try the DVC remote, until it does not answer."""
+
+    def local(self, path: Path) -> Path:
+        path = Path(os.path.abspath(path))
+        found = self.driver.call(inspect, path)
+        return path if found is None else self.cache.get(found, self._fetch)
+
+    def head(self, path: Path, count: int) -> bytes:
+        return self.driver.call(files.head, path, count)
+
+    def _fetch(self, path: Path, size: int) -> Iterator[bytes]:
+        """Read a file from the DVC remote, and what is missing there from the driver's node."""
+        received = 0
+        if self.download and size > CHUNK_BYTES:
+            address = self.driver.call(dvc_remote.signed_address, path, self.driver.root)
+            try:
+                for chunk in dvc_remote.download(address, size) if address else ():
+                    received += len(chunk)
+                    yield chunk
+            except HTTPError:  # it has no such file
+                pass
+            except OSError:
+                self.download = False
+        yield from self.driver.read(path, size, received)
+
+
+def inspect(path: Path) -> RemoteFiles | None:
+    """The file, or the folder with all of its files, at a path; None if there is nothing."""
+    if path.is_dir():
+        inside = [each for each in sorted(path.rglob("*")) if each.is_file()]
+        return RemoteFiles(path, {str(each.relative_to(path)): _state(each) for each in inside})
+    return RemoteFiles(path, {"": _state(path)}) if path.is_file() else None
+
+
+def _state(path: Path) -> tuple[int, int, int]:
+    status = path.stat()
+    return status.st_size, status.st_mtime_ns, status.st_ino
+
+
+def _read_chunk(path: Path, start: int) -> bytes:
+    with path.open("rb") as file:
+        file.seek(start)
+        return file.read(CHUNK_BYTES)
+
+
+class _Server:
+    """Actor on the driver's node that runs functions for workers on other nodes."""
+
+    def call(self, function: Callable[..., T], args: tuple[Any, ...], named: dict[str, Any]) -> T:
+        return function(*args, **named)
+
+
+@cache
+def _server(job: str, node: str) -> Any:
+    """The server of a Ray job, started by whoever needs it first."""
+    server: Any = ray.remote(_Server).options(
+        name=f"driver-{job}",
+        get_if_exists=True,
+        num_cpus=0,
+        max_concurrency=_MAX_CALLS,
+        max_restarts=-1,
+        scheduling_strategy=NodeAffinitySchedulingStrategy(node, soft=False),
+    )
+    return server.remote()
+
+
+def _job() -> str:
+    return ray.get_runtime_context().get_job_id()
+
+
+def _node() -> str:
+    return ray.get_runtime_context().get_node_id()

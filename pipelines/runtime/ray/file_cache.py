@@ -1,0 +1,203 @@
+"""Cache of the driver's files on another node, shared by its workers. The least recently used files are removed to make room."""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+import os
+import shutil
+import tempfile
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeVar
+
+from pipelines.support.errors import VSRError
+
+T = TypeVar("T")
+
+VARIABLE = "VSR_NODE_CACHE"
+"""Size of the cache in GB; by default half of the free disk space."""
+
+_MAX_HELD = 16
+"""Number of entries that a process holds, the last ones that it requested: it may not have opened all of their files yet. An open file
+survives its removal."""
+_DISCARDED = ".discarded"
+_held: deque[int] = deque()
+"""File descriptors of the held entries, each with a shared lock."""
+
+CHUNK_BYTES = 8 * 2**20
+"""Size of the chunks in which files travel between nodes."""
+
+Fetch = Callable[[Path, int], Iterable[bytes]]
+"""Reads a file of the given size in bytes, in chunks."""
+
+
+def ahead(requests: Iterable[T], count: int) -> Iterator[T]:
+    """Yield requests in order, each only when `count` of them have been started, so that those after it are in transit."""
+    started: deque[T] = deque()
+    for request in requests:
+        started.append(request)
+        if len(started) == count:
+            yield started.popleft()
+    yield from started
+
+
+@dataclass(frozen=True)
+class RemoteFiles:
+    """A file or folder on the driver's node.
+
+    Args:
+        path: of the file or folder.
+        files: (size in bytes, modification time, inode) of each file by its path within the folder, `""` for a single file.
+    """
+
+    path: Path
+    files: Mapping[str, tuple[int, int, int]]
+
+    @property
+    def bytes(self) -> int:
+        """Total size."""
+        return sum(size for size, *_ in self.files.values())
+
+    @property
+    def key(self) -> str:
+        """Name of the cache entry, which changes when a file does."""
+        return hashlib.sha256(repr((str(self.path), sorted(self.files.items()))).encode()).hexdigest()[:32]
+
+
+@dataclass(frozen=True)
+class Cache:
+    """A folder with one entry per `RemoteFiles.key`.
+
+    Args:
+        folder: shared by all workers of the node.
+        capacity: in bytes; entries that processes hold may exceed it.
+    """
+
+    folder: Path
+    capacity: int
+
+    @staticmethod
+    def of_this_node() -> Cache:
+        """The cache in the folder for temporary files.
+
+        Raises:
+            VSRError: `VSR_NODE_CACHE` is not a positive number.
+        """
+        folder = Path(tempfile.gettempdir()) / f"vsr-copies-{os.getuid()}"
+        folder.mkdir(parents=True, exist_ok=True)
+        setting = os.environ.get(VARIABLE)
+        if not setting:
+            used = sum(size for _, size, _ in _entries(folder))
+            return Cache(folder, (shutil.disk_usage(folder).free + used) // 2)
+        try:
+            capacity = int(float(setting) * 1e9)
+        except (ValueError, OverflowError):
+            capacity = 0
+        if capacity <= 0:
+            raise VSRError(f"{VARIABLE} is {setting!r}: set it to the size of the file cache on a node in GB, above 0.")
+        return Cache(folder, capacity)
+
+    def get(self, remote: RemoteFiles, fetch: Fetch) -> Path:
+        """The local copy of a file or folder, fetched if it is not in the cache.
+
+        Raises:
+            VSRError: it does not fit, or a file changes while it is fetched.
+        """
+        entry = self.folder / remote.key
+        with _locked(self.folder / f"{remote.key[:2]}.lock"):
+            while not _hold(entry):
+                self._make_room(remote)
+                self._fetch(remote, entry, fetch)
+        return entry / remote.path.name
+
+    def _fetch(self, remote: RemoteFiles, entry: Path, fetch: Fetch) -> None:
+        partial = entry.with_suffix(".partial")
+        shutil.rmtree(partial, ignore_errors=True)  # left by a killed process
+        try:
+            for name, (size, *_) in remote.files.items():
+                target = partial / remote.path.name / name
+                target.parent.mkdir(parents=True, exist_ok=True)
+                with target.open("wb") as file:
+                    for chunk in fetch(remote.path / name, size):
+                        file.write(chunk)
+                if target.stat().st_size != size:
+                    raise VSRError(f"{remote.path / name} changed while it was copied to {self.folder}: run the command again.")
+            partial.rename(entry)
+        except OSError as error:
+            raise VSRError(
+                f"{remote.path} cannot be copied to {self.folder} ({error.strerror or error}): free some disk space there, or set "
+                f"{VARIABLE} on this node to fewer GB."
+            ) from error
+        finally:
+            shutil.rmtree(partial, ignore_errors=True)
+
+    def _make_room(self, remote: RemoteFiles) -> None:
+        """Remove the least recently used entries until the files fit."""
+        if remote.bytes > self.capacity:
+            raise VSRError(
+                f"{remote.path} has {remote.bytes / 1e9:.3g} GB, but the file cache of this node holds only {self.capacity / 1e9:.3g} GB: "
+                f"increase {VARIABLE} there."
+            )
+        entries = _entries(self.folder)
+        used = sum(size for _, size, _ in entries)
+        for _, size, entry in entries:
+            if used + remote.bytes <= self.capacity:
+                break
+            with suppress(OSError):  # a process holds it, or has discarded it
+                _discard(entry)
+                used -= size
+        for discarded in self.folder.glob(f"*{_DISCARDED}"):  # including those of killed processes
+            shutil.rmtree(discarded, ignore_errors=True)
+
+
+def _entries(folder: Path) -> list[tuple[float, int, Path]]:
+    """(time of the last request, size in bytes, path) of every entry, least recently used first."""
+    entries = []
+    for entry in folder.iterdir():
+        with suppress(FileNotFoundError):  # removed by another process
+            if not entry.suffix:
+                size = sum(file.stat().st_size for file in entry.rglob("*") if file.is_file())
+                entries.append((entry.stat().st_mtime, size, entry))
+    return sorted(entries)
+
+
+def _hold(entry: Path) -> bool:
+    """Keep an entry until this process has requested `_MAX_HELD` others. Returns whether it exists."""
+    try:
+        folder = os.open(entry, os.O_RDONLY)
+    except FileNotFoundError:
+        return False
+    fcntl.flock(folder, fcntl.LOCK_SH)
+    _held.append(folder)
+    while len(_held) > _MAX_HELD:
+        os.close(_held.popleft())
+    if not entry.is_dir():  # discarded before it was locked
+        return False
+    os.utime(entry)
+    return True
+
+
+def _discard(entry: Path) -> None:
+    """Rename an entry, so that it is never seen partly removed.
+
+    Raises:
+        OSError: a process holds it, or has discarded it.
+    """
+    folder = os.open(entry, os.O_RDONLY)
+    try:
+        fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        entry.rename(entry.with_suffix(_DISCARDED))
+    finally:
+        os.close(folder)
+
+
+@contextmanager
+def _locked(path: Path) -> Iterator[None]:
+    """Hold a lock among the processes of this node."""
+    with path.open("w") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        yield

@@ -1,0 +1,136 @@
+"""The GPUs that a stage wants: asks the autoscaler for them, waits for them, and checks that PyTorch can use them."""
+
+from __future__ import annotations
+
+import os
+import socket
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+import ray
+from ray.util.placement_group import placement_group, placement_group_table, remove_placement_group
+
+from pipelines.support.errors import VSRError
+
+LOCAL = "vsr/local"
+"""The label of the only node of a cluster that a command has started for itself. No other node will join it."""
+
+_WAIT_SECONDS = 1200
+"""The default of `VSR_GPU_WAIT`. A new node has to boot and to download the image."""
+_POLL_SECONDS = 0.5
+_REMINDER_SECONDS = 60.0
+
+
+def wanted() -> int | None:
+    """`VSR_GPUS`: the number of GPUs that a stage with a network wants, 0 for the CPU. None if it takes those that the cluster has.
+
+    Raises:
+        VSRError: it is not a whole number.
+    """
+    return _whole_number("VSR_GPUS", "GPUs, or to 0 for the CPU")
+
+
+def present() -> int:
+    """The number of GPUs on the nodes that are alive, busy or not."""
+    return sum(int(node["Resources"].get("GPU", 0)) for node in ray.nodes() if node["Alive"])
+
+
+def _report(line: str) -> None:
+    print(line, file=sys.stderr, flush=True)
+
+
+def available(count: int = 1, say: Callable[[str], None] = _report) -> bool:
+    """Whether networks run on GPUs. If `VSR_GPUS` wants some, waits for `count` of them first. Raises as `wanted` and `wait_for`."""
+    if wanted() is None:
+        return present() > 0
+    if wanted():
+        wait_for(count, say)
+    return bool(wanted())
+
+
+def wait_for(count: int, say: Callable[[str], None] = _report) -> None:
+    """Ask the autoscaler for `count` GPUs and wait until the cluster has them, for at most `VSR_GPU_WAIT` seconds. If it has fewer by
+    then, that is reported through `say`.
+
+    Raises:
+        VSRError: it has none, or `VSR_GPU_WAIT` is not a whole number.
+    """
+    if present() >= count:
+        return
+    if any(LOCAL in node.get("Labels", {}) for node in ray.nodes()):
+        if not present():
+            raise _none_here()
+    else:
+        seconds = _whole_number("VSR_GPU_WAIT", "seconds")
+        _wait(count, _WAIT_SECONDS if seconds is None else seconds, say)
+    if (found := present()) < count:
+        say(f"the cluster has {found} of the {count} GPUs that are wanted: continuing with {found}")
+
+
+def _wait(count: int, seconds: int, say: Callable[[str], None]) -> None:
+    began, reminder = time.monotonic(), 0.0
+    with asking(count):
+        while (found := present()) < count and (waited := time.monotonic() - began) < seconds:
+            if waited >= reminder:
+                say(f"waiting for nodes with GPUs: the cluster has {found} of {count}, {seconds - waited:.0f} s left")
+                reminder += _REMINDER_SECONDS
+            time.sleep(_POLL_SECONDS)
+    if not found:
+        raise VSRError(
+            f"no node with a GPU joined the Ray cluster within {seconds} s: see `ray status` for the reason, then run the command again, "
+            "with a longer VSR_GPU_WAIT if nodes start slowly, or with VSR_GPUS=0 to use the CPU."
+        )
+
+
+@contextmanager
+def asking(count: int) -> Iterator[Callable[[], int]]:
+    """Reserve `count` GPUs during the block, which makes an autoscaler add the nodes that are missing. Gives a function that counts
+    those reserved so far.
+
+    Reservations end with their process. A request by `ray.autoscaler.sdk.request_resources` would keep paid nodes running after a kill,
+    and replace the request of a parallel stage. Each GPU has its own, since a cluster may be unable to provide all.
+    """
+    groups = [placement_group([{"GPU": 1}]) for _ in range(count)]
+    try:
+        yield lambda: sum(placement_group_table(group)["state"] == "CREATED" for group in groups)
+    finally:
+        for group in groups:
+            remove_placement_group(group)
+
+
+def device_here() -> str:
+    """`cuda` or `cpu`: where this process runs networks.
+
+    Raises:
+        VSRError: Ray has given it a GPU, or `VSR_GPUS` wants one, and PyTorch finds none.
+    """
+    import torch  # takes seconds, and most drivers do without it
+
+    assigned = ray.is_initialized() and bool(ray.get_gpu_ids())
+    if not assigned and wanted() == 0:
+        return "cpu"
+    if torch.cuda.is_available():
+        return "cuda"
+    if assigned:
+        raise VSRError(
+            f"the node {socket.gethostname()} declares a GPU to Ray, but PyTorch finds none there: run `vsr doctor` on it and check that "
+            "its container is started with the GPUs, or set VSR_GPUS=0 to use the CPU."
+        )
+    if wanted():
+        raise _none_here()
+    return "cpu"
+
+
+def _none_here() -> VSRError:
+    return VSRError(
+        f"VSR_GPUS is {wanted()}, but this machine has no GPU: set RAY_ADDRESS to a cluster that has one, or VSR_GPUS=0 to use the CPU."
+    )
+
+
+def _whole_number(variable: str, of: str) -> int | None:
+    value = os.environ.get(variable)
+    if value and not value.isdecimal():
+        raise VSRError(f"{variable} is {value!r}: set it to a whole number of {of}.")
+    return int(value) if value else None

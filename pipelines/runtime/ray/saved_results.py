@@ -1,0 +1,50 @@
+"""Small results saved clip by clip, so that an interrupted stage resumes where it stopped."""
+
+from __future__ import annotations
+
+import pickle
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import Generic, TypeVar
+
+from pipelines.support.atomic import file_name, write
+
+T = TypeVar("T")
+
+
+class SavedResults(Generic[T]):
+    """Sink of a pool that saves one result per clip in the stage's work folder.
+
+    Args:
+        folder: part of the run's own work folder (`lineage.Stage.work`); results that it already contains count as finished.
+        frames: the number of frames that a result covers.
+    """
+
+    def __init__(self, folder: Path, frames: Callable[[T], int]) -> None:
+        folder.mkdir(parents=True, exist_ok=True)
+        self._folder, self._frames = folder, frames
+        self._received: dict[str, T] = {}
+
+    def has(self, clip: str) -> bool:
+        """Whether the result of a clip is saved."""
+        return self._path(clip).exists()
+
+    def results(self, clips: Iterable[str]) -> list[T]:
+        """The saved results of these clips, in their order; clips without one are left out."""
+        return [pickle.loads(self._path(clip).read_bytes()) for clip in clips if self.has(clip)]
+
+    def receive(self, clip: str, value: T) -> int:
+        """See `pool.Sink`."""
+        self._received[clip] = value
+        return self._frames(value)
+
+    def done(self, clip: str) -> None:
+        """See `pool.Sink`."""
+        write(self._path(clip), pickle.dumps(self._received.pop(clip)))
+
+    def drop(self, clip: str) -> None:
+        """See `pool.Sink`."""
+        self._received.pop(clip, None)
+
+    def _path(self, clip: str) -> Path:
+        return self._folder / f"{file_name(clip)}.pickle"

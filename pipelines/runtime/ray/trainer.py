@@ -1,0 +1,431 @@
+"""Training on Ray Train, with any number of workers, resumed from the last checkpoint after any interruption.
+
+The name of a run is its identity: a call with the same name resumes the run. If a worker dies, the training is restarted a few times, with
+fewer workers if a node is lost, and with more again once they fit. If a GPU runs out of memory, it is restarted with
+micro-batches of half the size. The batch stays the same. An error that the user can fix ends it at once and is raised here.
+
+Checkpoints are files in the run's folder and not Ray's own checkpoints: Ray registers those seconds later, and a run that is killed in
+between would lose them.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
+from contextlib import contextmanager, nullcontext
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import ray
+import ray.train.torch
+import torch
+from ray.exceptions import OutOfMemoryError, RayActorError, RayTaskError
+from ray.train import FailureConfig, RunConfig, ScalingConfig, TrainingFailedError, WorkerGroupError
+from ray.train.torch import TorchTrainer
+from ray.util.placement_group import PlacementGroup, placement_group_table, remove_placement_group
+from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
+
+from pipelines.monitoring import Images, Points
+from pipelines.monitoring.progress import Tracker, TrainingLog
+from pipelines.params import Schedule
+from pipelines.runtime import shortcuts
+from pipelines.runtime.ray import devices_used, gpus
+from pipelines.runtime.ray.checkpoint_copies import copying
+from pipelines.runtime.ray.cluster import parallel_stages, positive_integer
+from pipelines.runtime.ray.driver import Driver
+from pipelines.runtime.ray.outbox import Outbox
+from pipelines.runtime.ray.repeating import repeating
+from pipelines.support.computing import keep_freed_memory
+from pipelines.support.errors import VSRError, mistake
+from pipelines.training.batches.microbatches import TooLarge, is_out_of_memory
+from pipelines.training.loop import Task, fit
+from pipelines.training.state import State, newest, packed, put, save
+
+_MAX_FAILURES = 3
+"""Failures without a new checkpoint in between after which a training is given up."""
+_MOST_PIXELS_ON_CPU = 10**9
+"""LR pixels over all steps above which a training needs a GPU, unless the CPU is asked for. The shipped recipes for CPUs have about 10^7 at
+most, those of papers at least 8 * 10^9."""
+_CHECKPOINT = "last.pt"
+_FINAL = "final.pt"
+_LOG = "progress.log"
+_ERRORS_IN_CODE = (ArithmeticError, AssertionError, AttributeError, LookupError, NameError, TypeError, ValueError)
+UNSENT = "unsent"
+"""Folder in the run's folder for data that the tracker has not accepted yet, see `pipelines.runtime.ray.outbox`."""
+
+
+@dataclass(frozen=True)
+class Workers:
+    """Number of training processes, cores of each, whether each has a GPU, and whether they share the states of the optimisers."""
+
+    count: int
+    cpus: int
+    gpu: bool
+    sharded: bool = False
+
+    @staticmethod
+    def from_environment(batch: int, say: Callable[[str], None] = print) -> Workers:
+        """`VSR_TRAIN_WORKERS` workers with `VSR_TRAIN_CPUS` cores each.
+
+        By default there is one worker per GPU, but only as many as shorten a step of `batch` samples, or a single one without GPUs; the
+        workers share the cores of a node, and leave as much to each of the other stages that run in parallel (`VSR_PARALLEL_STAGES`). With
+        `VSR_TRAIN_SHARDED=1`, they share the states of the optimisers.
+
+        The GPUs are those of the cluster, or those that `VSR_GPUS` wants. It waits for the latter and reports that through `say`; if only
+        some have come, not all workers fit yet.
+
+        Raises:
+            VSRError: a variable is not a positive whole number, the cluster is too small, or as `gpus.available`.
+        """
+        wanted = gpus.wanted()
+        count = positive_integer("VSR_TRAIN_WORKERS") or _most_workers(batch, gpus.present() if wanted is None else wanted)
+        gpu = gpus.available(count, say)
+        nodes = [node for node in _alive() if node.get("GPU") or not gpu]
+        shares = [int(node.get("CPU", 0)) // (min(count, int(node["GPU"])) if gpu else count) for node in nodes]
+        share = (min(shares) if gpu else max(shares)) // parallel_stages()
+        cpus = positive_integer("VSR_TRAIN_CPUS") or max(1, share)
+        workers = Workers(count, cpus, gpu, positive_integer("VSR_TRAIN_SHARDED") is not None)
+        if (room := workers.room()) < (1 if wanted else count):  # Ray would wait for more nodes
+            raise VSRError(
+                f"the training needs {count} workers with {'a GPU and ' if gpu else ''}{cpus} CPU each, but the cluster has room for {room}: "
+                "lower VSR_TRAIN_WORKERS or VSR_TRAIN_CPUS, or add nodes."
+            )
+        return workers
+
+    def room(self) -> int:
+        """How many such workers fit on the nodes of the cluster."""
+
+        def fitting(node: dict[str, float]) -> int:
+            by_cores = int(node.get("CPU", 0)) // self.cpus
+            return min(by_cores, int(node.get("GPU", 0))) if self.gpu else by_cores
+
+        return sum(map(fitting, _alive()))
+
+    def remaining(self, batch: int) -> Workers:
+        """As many of these workers as fit on the nodes that are left and shorten a step of `batch` samples, at least one."""
+        return replace(self, count=_most_workers(batch, min(self.count, self.room())))
+
+    def more_fit(self, batch: int, running: int, reserved: int = 0) -> bool:
+        """Whether a training with `running` of these workers can continue with more, without waiting for others to finish. It has
+        `reserved` GPUs besides those of its workers."""
+        free = ray.available_resources()
+        more = int(free.get("GPU", 0)) + reserved if self.gpu else int(free.get("CPU", 0)) // self.cpus
+        return _most_workers(batch, min(self.count, self.room(), running + more)) > running
+
+
+class _MoreWorkersFit(Exception):
+    """Ends the workers of a training after a checkpoint, to resume with more."""
+
+
+def _alive() -> list[dict[str, float]]:
+    """The resources of every node that is alive."""
+    return [node["Resources"] for node in ray.nodes() if node["Alive"]]
+
+
+def _most_workers(batch: int, most: int) -> int:
+    """The fewest workers with which a step is as short as with `most`, at least one. A step lasts as long as the largest share of it."""
+    return math.ceil(batch / math.ceil(batch / max(1, most)))
+
+
+def _workers_for(schedule: Schedule, say: Callable[[str], None]) -> Workers:
+    """`Workers.from_environment`, which are on a CPU only if the training is short or `VSR_GPUS` is 0.
+
+    Raises:
+        VSRError: as `Workers.from_environment`, or the training is too long for a CPU.
+    """
+    workers = Workers.from_environment(schedule.batch, say)
+    pixels = schedule.iterations * schedule.batch * schedule.clip_length * schedule.crop**2
+    if not workers.gpu and gpus.wanted() is None and pixels > _MOST_PIXELS_ON_CPU:
+        raise VSRError(
+            f"a training of {schedule.iterations:,} steps with batches of {schedule.batch} is meant for GPUs, and the cluster has none: set "
+            "VSR_GPUS to the number to wait for, choose a smaller profile, or set VSR_GPUS=0 to train on the CPU anyway."
+        )
+    return workers
+
+
+def _check_gpu() -> None:
+    """Check that PyTorch can use a GPU of the cluster. Otherwise the workers would fail while Ray connects them, again and again.
+
+    Raises:
+        VSRError: as `gpus.device_here`.
+    """
+    try:
+        ray.get(ray.remote(num_cpus=0, num_gpus=1, max_calls=1)(gpus.device_here).remote())
+    except RayTaskError as error:
+        raise error.cause from error
+
+
+def run(
+    build: Callable[[], Task],
+    schedule: Schedule,
+    *,
+    name: str,
+    storage: Path,
+    workers: Workers | None = None,
+    tracker: Tracker | None = None,
+    say: Callable[[str], None] = print,
+    copies: bool = True,
+) -> Path:
+    """Train to the end of `schedule`, resuming an earlier call with the same `name`. Requires a connection to Ray.
+
+    Args:
+        build: creates the task in each worker; must be picklable.
+        name: identity of the run, a hash of everything that its result depends on.
+        storage: folder for the runs; only the driver's node has to see it.
+        workers: by default `Workers.from_environment(schedule.batch)`.
+        tracker: receives metrics and images; if it does not answer, they stay in the folder `UNSENT` of the run.
+        say: receives the progress lines, in this process.
+        copies: whether to copy checkpoints to `VSR_CHECKPOINTS`, and to resume from there.
+
+    Returns:
+        The file with the final state, see `pipelines.training.state`.
+
+    Raises:
+        VSRError: raised by a worker, the workers died several times without a new checkpoint, or the training needs GPUs and gets none.
+    """
+    folder = storage.resolve() / name
+    checkpoint, final = folder / _CHECKPOINT, folder / _FINAL
+    if final.is_file():
+        return final
+    folder.mkdir(parents=True, exist_ok=True)
+    microbatch = positive_integer("VSR_TRAIN_MICROBATCH")
+    workers = workers or _workers_for(schedule, say)
+    if workers.gpu:
+        _check_gpu()
+    devices_used.note(folder, "cuda" if workers.gpu else "cpu")
+    # Other stages may occupy the cores for hours, so wait for them.
+    os.environ.setdefault("RAY_TRAIN_WORKER_GROUP_START_TIMEOUT_S", "86400")
+    if len(ray.nodes()) == 1:  # without other nodes, nothing could continue after a preemption
+        os.environ.setdefault("RAY_TRAIN_ENABLE_PREEMPTION_WATCHER", "0")
+    config = {
+        "driver": Driver.this(),
+        "build": build,
+        "schedule": schedule,
+        "tracker": tracker,
+        "workers": workers,
+        "microbatch": microbatch,
+        "checkpoint_at": positive_integer("VSR_CHECKPOINT_AT"),
+        "grows": workers.gpu and bool(gpus.wanted()),
+        "log": folder / _LOG,
+        "checkpoint": checkpoint,
+    }
+    with _following(folder / _LOG, say), copying(checkpoint, say) if copies else nullcontext():
+        running = workers.remaining(schedule.batch) if config["grows"] and workers.room() < workers.count else workers
+        failures, before = 0, None
+        while (failure := _attempt(config, running, name, storage)) is not None:
+            _remove_reservations()
+            if isinstance(failure, TooLarge):  # all workers start anew, because the others may be in the middle of an exchange
+                config["microbatch"] = half = math.ceil(failure.samples / 2)
+                say(
+                    f"the GPU ran out of memory with {failure.samples} samples at a time: resuming with {half}; the batch stays the same"
+                )
+                continue
+            reached = checkpoint.stat().st_mtime_ns if checkpoint.is_file() else None
+            failures, before = 1 if reached != before else failures + 1, reached
+            if failures == _MAX_FAILURES:
+                raise VSRError(
+                    f"the training {name} failed {failures} times without a new checkpoint, the last time with: {_last_line(failure)} "
+                    "Run the command again to resume from the last checkpoint."
+                ) from failure
+            _find_dead_nodes()
+            if workers.gpu:
+                gpus.wait_for(1, say)
+            stopped, running = running, workers.remaining(schedule.batch)
+            failed = f"a training worker failed ({_last_line(failure)})"
+            reason = "more workers fit" if isinstance(failure, _MoreWorkersFit) else failed
+            change = f" with {running.count} instead of {stopped.count} workers" if running != stopped else ""
+            say(f"{reason}: resuming from the last checkpoint{change}")
+    os.replace(checkpoint, final)
+    return final
+
+
+def _attempt(config: dict[str, Any], workers: Workers, name: str, storage: Path) -> Exception | None:
+    """Train once; returns the reason for another attempt, if there is one.
+
+    Raises:
+        VSRError: raised by a worker.
+    """
+    resources = {"CPU": float(workers.cpus)} | ({"GPU": 1.0} if workers.gpu else {})
+    try:
+        _fit(
+            train_loop_config=config,
+            scaling_config=ScalingConfig(num_workers=workers.count, use_gpu=workers.gpu, resources_per_worker=resources),
+            # Retried by `run` and not by Ray, which would also retry errors that only the user can fix.
+            run_config=RunConfig(name=name, storage_path=str(storage.resolve()), failure_config=FailureConfig(max_failures=0)),
+        )
+    except TrainingFailedError as error:
+        return _worker_error(error)
+    except (RayActorError, OutOfMemoryError) as error:  # the controller of Ray Train died
+        return error
+    return None
+
+
+def _fit(**settings: Any) -> None:
+    """`TorchTrainer(_work, **settings).fit()`.
+
+    Ctrl-C raises KeyboardInterrupt as everywhere else, and the workers end with the connection to Ray. Ray Train's own handler would stay
+    after the training, and treat an interrupted one as finished; it is only set in the main thread.
+    """
+    if shortcuts.enabled("ray"):
+        from pipelines.runtime.shortcuts.ray_train import LeanTrainer
+
+        LeanTrainer(_work, **settings).fit()
+        return
+    outcome: Future[object] = Future()
+
+    def work() -> None:
+        try:
+            outcome.set_result(TorchTrainer(_work, **settings).fit())
+        except BaseException as error:
+            outcome.set_exception(error)
+
+    threading.Thread(target=work, daemon=True).start()
+    outcome.result()
+
+
+def _find_dead_nodes() -> None:
+    """Wait until Ray knows of every node whether it is alive. It can notice a dead node later than the failure of the workers there."""
+    nodes = [node["NodeID"] for node in ray.nodes() if node["Alive"]]
+    if len(nodes) > 1:
+        ask = ray.remote(num_cpus=0)(_answer)
+        answers = [ask.options(scheduling_strategy=NodeAffinitySchedulingStrategy(node, soft=False)).remote() for node in nodes]
+        ray.wait(answers, num_returns=len(answers), timeout=60)  # includes those that failed
+
+
+def _answer() -> None:
+    """A task that shows that its node is alive."""
+
+
+def _remove_reservations() -> None:
+    """Release the resources of a dead controller and end its workers."""
+    job = ray.get_runtime_context().get_job_id()
+    for group, found in placement_group_table().items():
+        if group.endswith(job) and found["state"] != "REMOVED":  # the id of a placement group ends with that of its job
+            remove_placement_group(PlacementGroup(ray.PlacementGroupID(bytes.fromhex(group))))
+
+
+def _work(config: dict[str, Any]) -> None:
+    """Train in the worker of one rank."""
+    workers: Workers = config["workers"]
+    torch.set_num_threads(workers.cpus)
+    keep_freed_memory()
+    driver: Driver = config["driver"]
+    driver.join()
+    context = ray.train.get_context()
+    rank, world = context.get_world_rank(), context.get_world_size()
+    schedule: Schedule = config["schedule"]
+    # Under autocast, convolutions that stay in float32 may round to TF32, which has a mantissa of ten bits.
+    torch.backends.cudnn.allow_tf32 = schedule.precision != "float32"
+    checkpoint: Path = config["checkpoint"]
+    append = partial(_append, config["log"])
+    say = partial(driver.call, append)
+    outbox = Outbox(config["tracker"], checkpoint.with_name(UNSENT), append) if config["tracker"] else None
+    progress = TrainingLog(schedule.iterations, say, _DriverTracker(driver, outbox) if outbox else None, schedule.batch)
+
+    def save_checkpoint(step: int, state: State) -> None:
+        if driver.here:
+            save(state, checkpoint)
+        else:
+            driver.call(put, packed(state), checkpoint)
+        if step < schedule.iterations and workers.more_fit(schedule.batch, world, reserved()):
+            raise _MoreWorkersFit
+
+    state = driver.call(newest, checkpoint, append if rank == 0 else _ignore)
+    if workers.gpu and rank == 0:
+        say(f"training on {world} x {torch.cuda.get_device_name()}")
+    if state is not None and rank == 0:
+        say(f"resuming at step {state['step']}/{schedule.iterations}")
+    # Asked for here and not by the driver, whose reservations could take the GPUs that these workers were to get.
+    with gpus.asking(workers.count - world if config["grows"] and rank == 0 else 0) as reserved:
+        fit(
+            config["build"](),
+            schedule,
+            rank=rank,
+            world=world,
+            device=ray.train.torch.get_device() if workers.gpu else "cpu",
+            sharded=workers.sharded and world > 1,
+            microbatch=config["microbatch"],
+            resume=state,
+            on_log=progress.log if rank == 0 else None,
+            on_validate=progress.validated,
+            on_checkpoint=save_checkpoint if rank == 0 else None,
+            checkpoint_at=config["checkpoint_at"],
+        )
+
+
+@dataclass
+class _DriverTracker:
+    """A tracker whose outbox runs on the driver's node, where its folder is."""
+
+    driver: Driver
+    outbox: Outbox
+
+    def curves(self, points: Points) -> None:
+        """See `Tracker`."""
+        self.outbox = self.driver.call(_forward, self.outbox, "curves", points)
+
+    def images(self, step: int, images: Images) -> None:
+        """See `Tracker`."""
+        self.outbox = self.driver.call(_forward, self.outbox, "images", step, images)
+
+
+def _forward(outbox: Outbox, kind: str, *arguments: Any) -> Outbox:
+    """Pass values to an outbox and return it, since it remembers when to try the tracker again."""
+    getattr(outbox, kind)(*arguments)
+    return outbox
+
+
+def _ignore(line: str) -> None:
+    """Discards messages of other ranks, which repeat those of rank 0."""
+
+
+def _append(path: Path, line: str) -> None:
+    with path.open("a") as file:
+        file.write(line + "\n")
+
+
+@contextmanager
+def _following(path: Path, say: Callable[[str], None]) -> Iterator[None]:
+    """Pass the lines that are appended to a file during the block to `say`."""
+    path.touch()
+    with path.open() as file:
+        file.seek(0, os.SEEK_END)
+
+        def read() -> None:
+            for line in file:
+                say(line.rstrip("\n"))
+
+        with repeating(read, 0.5):
+            yield
+
+
+def _worker_error(error: TrainingFailedError) -> Exception:
+    """What a worker raised to end a training, else the error itself.
+
+    Raises:
+        VSRError: raised by a worker, or the code has an error that another attempt would meet again.
+    """
+    failures = error.worker_failures.values() if isinstance(error, WorkerGroupError) else ()
+    for failure in failures:
+        if isinstance(failure, TooLarge) and failure.samples > 1:
+            return failure
+        if isinstance(failure, VSRError):
+            raise failure from None
+        if is_out_of_memory(failure):
+            raise VSRError(
+                "the GPU ran out of memory while the training loaded, validated or saved its networks: end other programs on it, or use a "
+                "larger GPU."
+            ) from error
+        if isinstance(failure, _ERRORS_IN_CODE):
+            raise VSRError(f"the training met an error in the code: {mistake(failure, str(error))}.") from error
+    return next((failure for failure in failures if isinstance(failure, _MoreWorkersFit)), error)
+
+
+def _last_line(error: Exception) -> str:
+    lines = [line.strip() for line in str(error).splitlines() if line.strip()]
+    return lines[-1].rstrip(".") + "." if lines else type(error).__name__

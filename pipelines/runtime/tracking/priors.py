@@ -1,0 +1,57 @@
+"""Records the prior of a trained network, and tracks the computation of priors in MLflow."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from pipelines import params
+from pipelines.clips.store import Store
+from pipelines.params import RENDERED, Params
+from pipelines.priors import computed, kinds
+from pipelines.runtime import tracking
+from pipelines.runtime.dvc.lineage import Stage
+from pipelines.runtime.ray import devices_used
+from pipelines.training import saved_network
+
+EXPERIMENT = "vsr/priors"
+"""An MLflow experiment of its own, because the runs of methods are compared with each other."""
+
+
+def learnt_with(name: str, store: Path, params: Params) -> dict[str, Any]:
+    """The entry for a prior in the record of a network trained with it: its `name`, `kind` and the `model` that computed it."""
+    kind = RENDERED if name == RENDERED else computed.kind_of(params.priors[name])
+    return {"kind": kind, "name": name, "model": kinds.provenance(Store(store))}
+
+
+@contextmanager
+def tracked(
+    stage: Stage, kind: str, entry: params.FramesPrior, provenance: Mapping[str, Any], corpora: Collection[str]
+) -> Iterator[tracking.Run]:
+    """Context with the MLflow run of a prior, which is found by its run key or created.
+
+    Args:
+        stage: the stage that computes the prior.
+        kind: `masks` or `flow`.
+        entry: its entry in params.yaml.
+        provenance: see `weights.provenance`; logged as the run's params.
+        corpora: all corpora of params.yaml.
+
+    Raises:
+        VSRError: MLflow does not answer, or rejects the run.
+    """
+    tracking.preflight()
+    tags = {"prior": kind, "backend": provenance["backend"], "corpus": entry.corpus, "degradation": entry.degradation}
+    run = tracking.Run.find_or_create(
+        name=tracking.run_name(entry.prior, entry.corpus, entry.degradation or "hr", corpora),
+        run_key=stage.run_key,
+        params={"frames": entry.frames, **saved_network.flat(provenance)},
+        tags={f"vsr.{key}": value for key, value in tags.items() if value},
+        inputs=[(path, digest, "prior") for path, digest in stage.inputs.items()],
+        experiment=EXPERIMENT,
+    )
+    with run.working():
+        yield run
+        run.tag(tracking.device_tags(device=devices_used.of(stage.work)))

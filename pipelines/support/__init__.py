@@ -1,0 +1,1 @@
+"""What all other packages use: errors, exits, atomic outputs, files, downloads, threads and progress."""

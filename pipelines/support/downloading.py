@@ -1,0 +1,170 @@
+"""Downloads a file over HTTP: with progress, from where an earlier attempt ended, and past Google Drive's confirmation page."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import re
+import shutil
+import sys
+import time
+from collections.abc import Iterable, Iterator
+from html.parser import HTMLParser
+from pathlib import Path
+from typing import TYPE_CHECKING
+from urllib.parse import urlencode, urljoin, urlsplit
+
+from pipelines.support.errors import VSRError
+
+if TYPE_CHECKING:  # imported when it is needed, to keep the start of commands and workers short
+    import requests
+
+OFFLINE = "VSR_OFFLINE"
+"""If this variable is 1, no other machine is asked."""
+
+_CHUNK = 2**16
+_TIMEOUT = 30.0
+_PAGE = 2**20
+"""Bytes of a web page that are read."""
+_INTERVAL = 10.0
+"""Seconds between lines of progress where there is no terminal."""
+
+
+class Unreachable(Exception):
+    """The file cannot be downloaded; the message is a short reason."""
+
+
+def cache() -> Path:
+    """The folder that downloads are kept in."""
+    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "vsr"
+
+
+def fetch(url: str, file: Path) -> None:
+    """Download to a file. What it already has counts as the beginning, and stays after an error.
+
+    A connection that breaks is taken up again as long as every attempt gets further.
+
+    Raises:
+        Unreachable: there is no such file, the answer is a web page, or the connection fails.
+        VSRError: the disk has no room for the file.
+    """
+    import requests
+
+    if os.environ.get(OFFLINE) == "1" and urlsplit(url).hostname not in ("127.0.0.1", "localhost", "::1"):
+        raise Unreachable(f"{OFFLINE} is set")
+    file.touch()
+    with requests.Session() as session:
+        while True:
+            before = file.stat().st_size
+            try:
+                return _attempt(session, url, file, confirm=True)
+            except requests.RequestException as error:
+                if file.stat().st_size <= before:
+                    raise Unreachable(_reason(error)) from error
+
+
+def format_size(count: float) -> str:
+    """Bytes as `25 MB` or `34.3 GB`."""
+    return f"{count / 1e9:.1f} GB" if count >= 1e9 else f"{count / 1e6:.{1 if count < 1e7 else 0}f} MB"
+
+
+def check_room(folder: Path, count: int, what: str) -> None:
+    """Check that the disk of a folder has room for `count` bytes of `what`.
+
+    Raises:
+        VSRError: it has not.
+    """
+    if count > (free := shutil.disk_usage(folder).free):
+        raise VSRError(
+            f"{what} needs {format_size(count)}, but the disk of {folder} has {format_size(free)} free: free some space or choose "
+            "another disk, and run the command again."
+        )
+
+
+def _attempt(session: requests.Session, url: str, file: Path, confirm: bool) -> None:
+    there = file.stat().st_size
+    headers = {"Accept-Encoding": "identity"} | ({"Range": f"bytes={there}-"} if there else {})
+    with session.get(url, headers=headers, stream=True, timeout=_TIMEOUT) as response:
+        covered = response.headers.get("Content-Range", "")
+        if response.status_code == 416 and there:  # nothing is left, or the file on the server is shorter
+            if covered != f"bytes */{there}":
+                file.write_bytes(b"")
+                _attempt(session, url, file, confirm)
+            return None
+        response.raise_for_status()
+        start = there if response.status_code == 206 else 0
+        if start and not covered.startswith(f"bytes {start}-"):
+            raise Unreachable("the server resumes at another place than it was asked to")
+        chunks = response.iter_content(_CHUNK)
+        first = next(chunks, b"")
+        if "text/html" in response.headers.get("Content-Type", "") or (
+            not start and re.match(rb"\s*<(!doctype html|html)", first, re.IGNORECASE)
+        ):
+            page = _Page(b"".join([first, *itertools.islice(chunks, _PAGE // _CHUNK)]))
+            if confirm and (confirmed := page.confirmation(response.url)):
+                return _attempt(session, confirmed, file, confirm=False)
+            raise Unreachable(f"the answer is a web page{page.title and f' with the title {page.title!r}'}, not a file")
+        length = response.headers.get("Content-Length", "")
+        total = start + int(length) if length.isdecimal() else None
+        check_room(file.parent, (total or 0) - there, url)
+        size = f" ({format_size(total)}{f', from {format_size(start)} on' if start else ''})" if total else ""
+        print(f"downloading {url}{size}", file=sys.stderr, flush=True)
+        with file.open("ab" if start else "wb") as out:
+            out.writelines(_shown(itertools.chain([first], chunks), start, total))
+
+
+def _shown(chunks: Iterable[bytes], done: int, total: int | None) -> Iterator[bytes]:
+    """Yield the chunks, with a bar on a terminal and otherwise a line now and then."""
+    from rich.console import Console
+    from rich.progress import BarColumn, DownloadColumn, Progress, TimeRemainingColumn, TransferSpeedColumn
+
+    columns = BarColumn(), DownloadColumn(), TransferSpeedColumn(), TimeRemainingColumn()
+    terminal, said = sys.stderr.isatty(), time.monotonic()
+    with Progress(*columns, console=Console(file=sys.stderr), disable=not terminal) as bar:
+        task = bar.add_task("", total=total, completed=done)
+        for chunk in chunks:
+            yield chunk
+            done += len(chunk)
+            bar.update(task, completed=done)
+            if not terminal and time.monotonic() - said > _INTERVAL:
+                said = time.monotonic()
+                print(f"  {format_size(done)}{f' of {format_size(total)}' if total else ''}", file=sys.stderr, flush=True)
+
+
+def _reason(error: requests.RequestException) -> str:
+    if error.response is not None:
+        return f"HTTP {error.response.status_code}"
+    cause: BaseException = error
+    while cause.__context__ is not None:  # the first error, e.g. of the socket, has the clearest message
+        cause = cause.__context__
+    return str(cause) or type(cause).__name__
+
+
+class _Page(HTMLParser):
+    """The title of a web page, and the form with which Google Drive asks whether to download a file that it did not scan."""
+
+    def __init__(self, content: bytes) -> None:
+        super().__init__()
+        self.title = ""
+        self._tag, self._action, self._in_form = "", "", False
+        self._fields: dict[str, str] = {}
+        self.feed(content.decode(errors="replace"))
+
+    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
+        values, self._tag = {key: value or "" for key, value in attrs}, tag
+        if tag == "form":
+            self._in_form = values.get("id") == "download-form"
+            self._action = values.get("action", "") if self._in_form else self._action
+        elif tag == "input" and self._in_form and values.get("type") == "hidden":
+            self._fields[values.get("name", "")] = values.get("value", "")
+
+    def handle_data(self, data: str) -> None:
+        if self._tag == "title" and not self.title:
+            self.title = " ".join(data.split())[:80]
+
+    def confirmation(self, url: str) -> str | None:
+        """The address that the form leads to, if that is on the host of the page at `url` or on one of Google's."""
+        action = urljoin(url, self._action)
+        there = urlsplit(action)
+        trusted = there[:2] == urlsplit(url)[:2] or (there.scheme == "https" and there.netloc.endswith(".google.com"))
+        return f"{action}{'&' if there.query else '?'}{urlencode(self._fields)}" if self._action and trusted else None

@@ -1,0 +1,1 @@
+"""From clip stores to the batches of a training step."""

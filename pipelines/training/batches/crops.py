@@ -1,0 +1,412 @@
+"""Random training crops from memory-mapped clip stores.
+
+A crop depends only on (seed, step, index in the global batch). Any number of workers therefore sees the same global batches, and a
+resumed run sees the same data as an uninterrupted one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from pipelines.clips import fit
+from pipelines.clips.levels import to_planes, to_tensor
+from pipelines.clips.store import Clip, Store
+from pipelines.priors import kinds
+from pipelines.priors.kinds import KINDS, Kind
+from pipelines.support.errors import VSRError
+from pipelines.training.batches.feeding import Batch, send
+from pipelines.training.batches.feeding import to_device as to_device
+
+FLOW_SCALE = 4
+"""Flow networks are trained on frames reduced by this factor, because VSR methods apply them to LR frames."""
+
+CPU = torch.device("cpu")
+
+
+@dataclass(frozen=True)
+class Orientation:
+    """One of the eight orientations of a frame: flips, then a transposition."""
+
+    horizontal: bool
+    vertical: bool
+    transpose: bool
+
+    @staticmethod
+    def draw(rng: np.random.Generator) -> Orientation:
+        """Draw each flip and the transposition with probability 1/2, once per clip as BasicSR does."""
+        return Orientation(*(bool(bit) for bit in rng.integers(0, 2, 3)))
+
+    def turn(self, frames: np.ndarray) -> np.ndarray:
+        """Frames (..., H, W, C) in this orientation, as a view."""
+        if self.horizontal:
+            frames = np.flip(frames, -2)
+        if self.vertical:
+            frames = np.flip(frames, -3)
+        return np.swapaxes(frames, -2, -3) if self.transpose else frames
+
+    def turn_prior(self, kind: Kind, planes: np.ndarray) -> np.ndarray:
+        """A prior (..., C, H, W) in this orientation. Vectors change direction too, see `kinds.flip`."""
+        return kinds.flip(kind, planes, horizontal=self.horizontal, vertical=self.vertical, transpose=self.transpose)
+
+
+UPRIGHT = Orientation(False, False, False)
+
+
+@dataclass(frozen=True)
+class Window:
+    """A crop of a clip in space and time, in pixels and frames of the clip that it was chosen on."""
+
+    clip: str
+    frames: range
+    top: int
+    left: int
+    height: int
+    width: int
+
+    @staticmethod
+    def middle(clip: Clip, length: int, side: int, multiple: int = 1) -> Window:
+        """The centre of a clip: at most `length` frames with sides of at most `side` pixels, rounded down to a multiple of `multiple`."""
+        frames = min(length, clip.frames)
+        first = (clip.frames - frames) // 2
+        sides = clip.attributes.height, clip.attributes.width
+        height, width = (min(whole, side) // multiple * multiple for whole in sides)
+        top, left = (sides[0] - height) // 2, (sides[1] - width) // 2
+        return Window(clip.name, range(first, first + frames), top, left, height, width)
+
+    def read(self, store: Store, scale: int = 1, frames: range | None = None) -> np.ndarray:
+        """The crop (T, H, W, 3) uint8 from a store whose frames are `scale` times as large; `frames` replaces the crop's own."""
+        rows, columns = self._slices(scale)
+        return np.stack([store.frame(self.clip, t)[rows, columns] for t in frames or self.frames])
+
+    def read_prior(self, prior: str, store: Store) -> np.ndarray:
+        """The crop of a prior, (T, C, h, w), see `kinds.planes`."""
+        rows, columns = self._slices(1)
+        return np.stack([kinds.frame_planes(kinds.get(prior), store, self.clip, t, rows, columns) for t in self.frames])
+
+    def _slices(self, scale: int) -> tuple[slice, slice]:
+        return (
+            slice(self.top * scale, (self.top + self.height) * scale),
+            slice(self.left * scale, (self.left + self.width) * scale),
+        )
+
+
+class _WindowSampler:
+    """Draws square crops of `clip_length` frames. Every possible first frame of every clip is equally likely."""
+
+    def __init__(self, clips: Sequence[Clip], clip_length: int) -> None:
+        self._clips, self._length = clips, clip_length
+        self._ends = np.cumsum([clip.frames - clip_length + 1 for clip in clips])  # possible first frames up to each clip's end
+
+    def draw(self, rng: np.random.Generator, side: int) -> Window:
+        position = int(rng.integers(0, self._ends[-1]))
+        index = int(np.searchsorted(self._ends, position, side="right"))
+        clip, first = self._clips[index], position - (int(self._ends[index - 1]) if index else 0)
+        top, left = (int(rng.integers(0, length - side + 1)) for length in (clip.attributes.height, clip.attributes.width))
+        return Window(clip.name, range(first, first + self._length), top, left, side, side)
+
+
+class PairCrops:
+    """Aligned crops of the LR and HR clips of a pair, with the priors of the LR frames.
+
+    Args:
+        hr, lr: stores with the column `rgb` and the same clips. LR is HR reduced by an integer factor (`scale`), after trimming HR at
+            the right and bottom to a multiple of it. LR keeps one of `time_scale` frames.
+        split: the split to draw from, evenly over all its frames.
+        crop: side of the LR crop in pixels.
+        clip_length: LR frames per crop.
+        seed: seed of all draws.
+        priors: stores of priors of the LR frames, by their kinds (`pipelines.priors.kinds`).
+        flips: whether to flip and transpose crops at random.
+
+    Raises:
+        VSRError: the stores do not belong together, or a clip is shorter or smaller than a crop.
+    """
+
+    def __init__(
+        self,
+        hr: Store,
+        lr: Store,
+        *,
+        split: str,
+        crop: int,
+        clip_length: int,
+        seed: int,
+        priors: Mapping[str, Store] | None = None,
+        flips: bool = True,
+    ) -> None:
+        self._flips = flips
+        self._hr, self._lr, self._crop, self._seed, self._priors = hr, lr, crop, seed, priors or {}
+        clips = lr.split(split)
+        self.scale, self.time_scale = common_scale(hr, clips, str(lr.path))
+        for clip in clips:
+            _check_room(clip, str(lr.path), crop, clip_length)
+            for name, prior in self._priors.items():
+                check_prior(name, prior, lr, clip)
+        if flips and "normals" in self._priors:
+            _check_axes(self._priors["normals"])
+        self._sampler = _WindowSampler(clips, clip_length)
+
+    def sample(self, step: int, index: int) -> Batch:
+        """Crop `index` of the global batch of `step`.
+
+        Returns:
+            `lr` (T, 3, h, w) and `hr` (time_scale (T - 1) + 1, 3, scale*h, scale*w), float32 RGB in [0, 1], and the priors by
+            name, (T, C, h, w) float32.
+        """
+        return send(self.compact(step, index), CPU)
+
+    def compact(self, step: int, index: int) -> Batch:
+        """The tensors of `sample` as they travel to a device, see `feeding.send`: frames as uint8, masks as bool."""
+        rng = generator(self._seed, step, index)
+        window = self._sampler.draw(rng, self._crop)
+        orientation = Orientation.draw(rng) if self._flips else UPRIGHT
+        hr_frames = fit.spanned(self._lr.clip(window.clip), window.frames)
+        clips = {"lr": window.read(self._lr), "hr": window.read(self._hr, self.scale, hr_frames)}
+        priors = {name: window.read_prior(name, store) for name, store in self._priors.items()}
+        return {name: _compact_frames(orientation.turn(frames)) for name, frames in clips.items()} | {
+            name: _compact_prior(orientation.turn_prior(kinds.get(name), planes)) for name, planes in priors.items()
+        }
+
+    def batch(self, step: int, indices: Iterable[int]) -> Batch:
+        """The crops `indices` of the global batch of `step`, stacked; see `sample`."""
+        return stack(self.sample(step, index) for index in indices)
+
+
+class HRCrops:
+    """Crops of HR clips, whose size may change from step to step.
+
+    Args:
+        hr: store with the column `rgb`.
+        split, clip_length, seed, flips: as `PairCrops`.
+        side: gives the side of a step's crops in pixels.
+        largest: the largest side, and the setting it comes from, for error messages.
+
+    Raises:
+        VSRError: a clip is shorter than a crop, or smaller than the largest one.
+    """
+
+    def __init__(
+        self,
+        hr: Store,
+        *,
+        split: str,
+        clip_length: int,
+        seed: int,
+        side: Callable[[int], int],
+        largest: tuple[int, str],
+        flips: bool = True,
+    ) -> None:
+        self._hr, self._seed, self._side, self._flips = hr, seed, side, flips
+        clips = hr.split(split)
+        for clip in clips:
+            _check_room(clip, str(hr.path), largest[0], clip_length, largest[1])
+        self._sampler = _WindowSampler(clips, clip_length)
+
+    def sample(self, step: int, index: int) -> tuple[str, Tensor]:
+        """Crop `index` of the global batch of `step`: the name of its clip, and its frames (T, 3, side, side) uint8 RGB."""
+        rng = generator(self._seed, step, index)
+        window = self._sampler.draw(rng, self._side(step))
+        orientation = Orientation.draw(rng) if self._flips else UPRIGHT
+        return window.clip, to_planes(orientation.turn(window.read(self._hr)))
+
+
+class FlowCrops:
+    """Crops of two neighbouring frames with the exact flow between them.
+
+    Args:
+        hr: store with the column `rgb`.
+        truth: store of the same clips with `flow_forward`, `flow_backward` (H, W, 2) in pixels and
+            `occlusion_forward`, `occlusion_backward` (H, W).
+        split, seed: as `PairCrops`.
+        crop: side of the crop in pixels, after reducing frames by `FLOW_SCALE`, or by a half or a quarter of it if a clip is too small.
+
+    Raises:
+        VSRError: the corpus has no exact flow, or a clip is shorter or smaller than a crop.
+    """
+
+    def __init__(self, hr: Store, truth: Store, *, split: str, crop: int, seed: int) -> None:
+        self._hr, self._truth, self._crop, self._seed = hr, truth, crop, seed
+        self._clips = flow_clips(hr, truth, split)
+        for clip in self._clips:
+            _check_room(clip, str(hr.path), crop, 2)
+        smallest = min(min(clip.attributes.height, clip.attributes.width) for clip in self._clips)
+        self._scale = next(scale for scale in (FLOW_SCALE, FLOW_SCALE // 2, 1) if crop * scale <= smallest)
+
+    def sample(self, step: int, index: int) -> Batch:
+        """Crop `index` of the global batch of `step`.
+
+        Returns:
+            `ref` and `supp` (3, h, w) float32 RGB in [0, 1], `flow` (2, h, w) with ref(p) ~ supp(p + flow(p)),
+            and `visible` (1, h, w), the share of each pixel of ref that is visible in the crop of supp.
+        """
+        rng = generator(self._seed, step, index)
+        clip = self._clips[int(rng.integers(0, len(self._clips)))]
+        first = int(rng.integers(0, clip.frames - 1))
+        forward = bool(rng.integers(0, 2))
+        scale, side = self._scale, self._crop * self._scale
+        top, left = (int(rng.integers(0, length - side + 1)) for length in (clip.attributes.height, clip.attributes.width))
+        orientation = Orientation.draw(rng)
+        pair = flow_pair(self._hr, self._truth, clip.name, first, forward)
+        first_frame, second_frame, vectors, shown = (array[top : top + side, left : left + side] for array in pair)
+        ref, supp, visible = (reduce(to_tensor(orientation.turn(image)), scale) for image in (first_frame, second_frame, shown))
+        turned = orientation.turn_prior(KINDS["motion"], np.moveaxis(vectors, -1, 0))
+        flow = reduce(as_tensor(turned), scale) / scale
+        return {"ref": ref, "supp": supp, "flow": flow, "visible": visible * _lands_inside(flow)}
+
+    def batch(self, step: int, indices: Iterable[int]) -> Batch:
+        """The crops `indices` of the global batch of `step`, stacked: (N, 3 | 3 | 2 | 1, h, w)."""
+        return stack(self.sample(step, index) for index in indices)
+
+
+def _compact_frames(frames: np.ndarray) -> Tensor:
+    return to_planes(frames) if frames.dtype == np.uint8 else to_tensor(frames)
+
+
+def _compact_prior(planes: np.ndarray) -> Tensor:
+    return torch.from_numpy(np.ascontiguousarray(planes)) if planes.dtype == np.bool_ else as_tensor(planes)
+
+
+def stack(samples: Iterable[Batch]) -> Batch:
+    """Stack samples with equal names and shapes into a batch."""
+    found = list(samples)
+    return {name: torch.stack([sample[name] for sample in found]) for name in found[0]}
+
+
+def flow_clips(hr: Store, truth: Store, split: str) -> list[Clip]:
+    """The clips of a split that have exact flow.
+
+    Raises:
+        VSRError: no clip has.
+    """
+    if not truth.clips:
+        raise VSRError(
+            f"{truth.path} holds no exact flow: train the flow network on a corpus that has it, such as parallax, or use published weights."
+        )
+    clips = [clip for clip in hr.split(split) if clip.name in truth.clips]
+    if not clips:
+        raise VSRError(f"{truth.path} has none of the {split} clips of {hr.path}: ingest the corpus again.")
+    return clips
+
+
+def flow_pair(
+    hr: Store, truth: Store, clip: str, first: int, forward: bool
+) -> tuple[np.ndarray, np.ndarray, np.ndarray, np.ndarray]:
+    """Two neighbouring frames with their exact flow.
+
+    Args:
+        first: index of the earlier frame.
+        forward: whether the reference is the earlier frame, with flow to the later one.
+
+    Returns:
+        ref, supp (H, W, 3) uint8, flow (H, W, 2) float32 in pixels with ref(p) ~ supp(p + flow(p)),
+        visible (H, W, 1) float32, 0 where a pixel of ref is occluded in supp.
+    """
+    ref, supp, direction = (first, first + 1, "forward") if forward else (first + 1, first, "backward")
+    flow = truth.frame(clip, ref, f"flow_{direction}").astype(np.float32)
+    hidden = truth.frame(clip, ref, f"occlusion_{direction}")
+    visible = 1.0 - hidden.reshape(*flow.shape[:2], 1).astype(np.float32)
+    return hr.frame(clip, ref), hr.frame(clip, supp), flow, visible
+
+
+def reduce(image: Tensor, scale: int) -> Tensor:
+    """Reduce an image (C, H, W) by an integer factor, by averaging squares of `scale` pixels."""
+    return torch.nn.functional.avg_pool2d(image, scale) if scale > 1 else image
+
+
+def _lands_inside(flow: Tensor) -> Tensor:
+    """(1, H, W): 1 where flow (2, H, W) ends between pixel centres of the frame, else 0."""
+    height, width = flow.shape[-2:]
+    x = flow[0] + torch.arange(width)
+    y = flow[1] + torch.arange(height)[:, None]
+    return ((x >= 0) & (x <= width - 1) & (y >= 0) & (y <= height - 1)).float()[None]
+
+
+def common_scale(hr: Store, clips: Sequence[Clip], lr: str) -> tuple[int, int]:
+    """The integer factors between HR and LR, in size and in frame rate, which all clips must share.
+
+    Args:
+        clips: from the LR store.
+        lr: path of the LR store, for error messages.
+
+    Raises:
+        VSRError: a clip is missing in HR or its frames do not match, or the factors are not integers or differ between clips.
+    """
+    scales = set()
+    for clip in clips:
+        if clip.name not in hr.clips:
+            raise VSRError(f"clip {clip.name!r} of {lr} is not in {hr.path}: degrade the corpus again.")
+        original = hr.clips[clip.name]
+        if fit.differs_in_time(original, clip):
+            raise VSRError(
+                f"clip {clip.name!r} has {clip.frames} frames in {lr} and {original.frames} in {hr.path}, which does not match its manifest: "
+                "degrade the corpus again."
+            )
+        large, small = original.attributes, clip.attributes
+        scale = fit.whole_scale(fit.size(original), fit.size(clip))
+        if scale is None:
+            raise VSRError(
+                f"clip {clip.name!r} is {large.width}x{large.height} in {hr.path} and {small.width}x{small.height} in {lr}: "
+                "training needs a degradation with one integer scale."
+            )
+        scales.add((scale, fit.time_factor(clip)))
+    if len(scales) > 1:
+        found = sorted({scale for scale, _ in scales})
+        raise VSRError(f"the clips of {lr} have the scales {found}: training needs a degradation with one integer scale.")
+    return scales.pop()
+
+
+def check_prior(name: str, prior: Store, lr: Store, clip: Clip) -> None:
+    """Check that a store holds the prior `name` of every frame of an LR clip.
+
+    Raises:
+        VSRError: the clip is missing there, its frames differ in number or size, or the store holds another kind of prior.
+    """
+    found = prior.clips.get(clip.name)
+    expected = clip.frames, clip.attributes.height, clip.attributes.width
+    if found is None or (found.frames, found.attributes.height, found.attributes.width) != expected:
+        raise VSRError(f"{prior.path} does not match the frames of clip {clip.name!r} of {lr.path}: compute the prior again.")
+    columns = prior.columns(clip.name)
+    missing = [column for column in kinds.get(name).columns if column not in columns]
+    if missing:
+        raise VSRError(f"{prior.path} has no {name} ({', '.join(missing)}), only {', '.join(columns)}: choose a prior that has.")
+
+
+def _check_axes(normals: Store) -> None:
+    """Check that normals can be flipped with their crops.
+
+    Raises:
+        VSRError: they are in world space, whose axes have no known direction in a frame.
+    """
+    if (kinds.provenance(normals) or {}).get("normals") == "world":
+        raise VSRError(
+            f"the normals of {normals.path} are in world space and cannot be flipped with their crops: set `upright: true` in the recipe, "
+            "or render them in camera space and set `normals: camera` in the corpus."
+        )
+
+
+def _check_room(clip: Clip, store: str, side: int, clip_length: int, setting: str | None = None) -> None:
+    """Check that a crop fits into a clip; `setting` names the origin of `side` in the error message."""
+    if clip.frames < clip_length:
+        raise VSRError(
+            f"clip {clip.name!r} of {store} has {clip.frames} frames, fewer than `clip_length` {clip_length}: lower it or leave out the clip."
+        )
+    if min(clip.attributes.height, clip.attributes.width) < side:
+        size = f"{clip.attributes.width}x{clip.attributes.height}"
+        raise VSRError(
+            f"clip {clip.name!r} of {store} is {size}, smaller than {setting or f'`crop` {side}'}: lower it or leave out the clip."
+        )
+
+
+def generator(seed: int, *numbers: int) -> np.random.Generator:
+    """A random generator for a step and an index in its batch. A further number separates draws for different purposes."""
+    return np.random.default_rng([seed % 2**64, *numbers])
+
+
+def as_tensor(planes: np.ndarray) -> Tensor:
+    """Planes (..., C, H, W) of any numeric or boolean type as float32."""
+    return torch.from_numpy(np.ascontiguousarray(planes)).float()

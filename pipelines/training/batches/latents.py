@@ -1,0 +1,128 @@
+"""The latents of a trained denoiser: sampled once for all training clips, and read by the training of its decoder.
+
+Sampling takes 50 passes of the UNet, and a step of the decoder one of the autoencoder.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Protocol, runtime_checkable
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from models import Network
+from models.diffusion.chunks import chunks
+from pipelines import networks
+from pipelines.clips.levels import to_planes, to_tensor
+from pipelines.clips.store import ClipAttributes, Frame, Store
+from pipelines.params import Training
+from pipelines.support.errors import VSRError
+from pipelines.training.batches.crops import CPU, Batch, Window, as_tensor, generator, stack
+from pipelines.training.batches.feeding import send
+from pipelines.training.batches.samplers import Stored
+
+LATENTS = "latents"
+"""Their store in the folder of a network, its column (C, H, W) float16, and their name in a batch and in a network's record."""
+
+
+@runtime_checkable
+class TwoStages(Protocol):
+    """A network whose decoder is trained after its denoiser, see `models.sdatc.SDATC`."""
+
+    stage: str
+    reduction: int
+
+    def sample_latents(self, clip: Tensor, **priors: Tensor) -> Tensor: ...
+
+
+def two_stages(network: Network) -> TwoStages:
+    """Return the network if it has latents to store.
+
+    Raises:
+        VSRError: it has none.
+    """
+    if not isinstance(network, TwoStages):
+        raise VSRError(f"{network.name} has no decoder to train on stored latents: use `latents` only with sdatc or sdatc_mini.")
+    return network
+
+
+class Sampler:
+    """A pool worker that samples the latents of LR clips, in chunks without overlap.
+
+    Args:
+        checkpoint: file of the network.
+        lr: path of the store of LR clips.
+        prior: path of the store of their prior.
+        device: where the network runs.
+    """
+
+    def __init__(self, checkpoint: Path, lr: Path, prior: Path, device: str) -> None:
+        self._network = networks.load(checkpoint).to(device)
+        self._lr, self._prior, self._device = Store(lr), Store(prior), device
+
+    def __call__(self, name: str) -> Iterator[list[Frame] | ClipAttributes]:
+        """Yield the latents of the frames of a clip, then its attributes, see `store_builder.build`."""
+        clip = self._lr.clip(name)
+        for part, keep in chunks(clip.frames, self._network.chunk, 0):
+            window = Window(name, range(part.start, part.stop), 0, 0, clip.attributes.height, clip.attributes.width)
+            yield [{LATENTS: frame} for frame in self._sample(window)[keep]]
+        yield replace(clip.attributes, parameters={})
+
+    @torch.inference_mode()
+    def _sample(self, window: Window) -> np.ndarray:
+        priors = {name: as_tensor(window.read_prior(name, self._prior))[None].to(self._device) for name in self._network.priors}
+        latents = two_stages(self._network).sample_latents(to_tensor(window.read(self._lr))[None].to(self._device), **priors)
+        return latents[0].half().cpu().contiguous().numpy()
+
+
+class WithLatents(Stored):
+    """Stored clips whose batches also have `latents`, (N, T, C, H, W). Crops begin at whole latents.
+
+    Args:
+        training, hr, lr, priors: as `Stored`.
+        latents: the store that `Sampler` made of `lr`.
+        network: the one to train.
+
+    Raises:
+        VSRError: as `Stored`, or the network or its recipe cannot use the latents.
+    """
+
+    def __init__(
+        self, training: Training, hr: Store, lr: Store, priors: Mapping[str, Store], latents: Store, network: Network
+    ) -> None:
+        super().__init__(training, hr, lr, priors)
+        if two_stages(network).stage != "decoder":
+            raise VSRError("stored latents only train the decoder: choose a profile with `stage: decoder`, or another start.")
+        if not training.upright or training.mirror:
+            raise VSRError("latents cannot be flipped like frames: set `upright: true` and `mirror: false` in the recipe.")
+        self._training, self._latents, self._reduction = training, latents, two_stages(network).reduction
+        self._clips = lr.split("train")
+        self._ends = np.cumsum([clip.frames - training.clip_length + 1 for clip in self._clips])
+
+    def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
+        return send(stack(self._sample(step, index) for index in indices), device)
+
+    def _sample(self, step: int, index: int) -> Batch:
+        scale, side = self._crops.scale, self._training.crop
+        cell = max(1, self._reduction // scale)  # LR pixels per latent
+        rng = generator(self._training.seed, step, index)
+        clip = self._clips[int(np.searchsorted(self._ends, rng.integers(self._ends[-1]), side="right"))]
+        first = int(rng.integers(clip.frames - self._length + 1))
+        top, left = (
+            cell * int(rng.integers((whole - side) // cell + 1)) for whole in (clip.attributes.height, clip.attributes.width)
+        )
+        window = Window(clip.name, range(first, first + self._length), top, left, side, side)
+        rows, columns = (
+            slice(edge * scale // self._reduction, -(-(edge + side) * scale // self._reduction)) for edge in (top, left)
+        )
+        latents = np.stack([self._latents.frame(clip.name, t, LATENTS)[:, rows, columns] for t in window.frames])
+        sample = {
+            "lr": to_planes(window.read(self._lr)),
+            "hr": to_planes(window.read(self._hr, scale)),
+            LATENTS: as_tensor(latents),
+        }
+        return sample | {name: as_tensor(window.read_prior(name, store)) for name, store in self._priors.items()}

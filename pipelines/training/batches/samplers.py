@@ -1,0 +1,352 @@
+"""Sources of training clips: stored LR clips, or HR clips that are degraded anew in every step."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from functools import cache, partial
+from typing import Protocol
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from pipelines.clips import fit
+from pipelines.clips.store import Clip, Store
+from pipelines.degradations import recipes
+from pipelines.degradations.draw import draw, hr_frames_needed, rng, scale_of, time_scale_of
+from pipelines.degradations.sharpen import unsharp
+from pipelines.monitoring import validation
+from pipelines.params import Bicubic, Range, Recipe, Training
+from pipelines.priors.kinds import KINDS, mirror_in_time
+from pipelines.support.errors import VSRError
+from pipelines.training.batches.crops import (
+    CPU,
+    Batch,
+    HRCrops,
+    PairCrops,
+    Window,
+    as_tensor,
+    check_prior,
+    common_scale,
+    generator,
+    stack,
+    to_device,
+    to_tensor,
+)
+from pipelines.training.batches.feeding import send
+
+SHARPENED = "sharpened"
+"""The name of the sharpened HR frames in a batch."""
+
+
+@dataclass(frozen=True)
+class View:
+    """A clip to validate on at a scale. `shown` says whether to log its frames."""
+
+    clip: Clip
+    scale: float
+    shown: bool
+
+
+class Source(Protocol):
+    """Provides aligned LR and HR clips.
+
+    `scale` is the ratio of the HR to the LR size, None if it changes from step to step. `time_scale` is the number of HR frames from one LR
+    frame to the next. `views` are the clips to validate on, ordered by scale.
+    """
+
+    scale: float | None
+    time_scale: int
+    views: list[View]
+
+    def batch(self, step: int, indices: Iterable[int], device: torch.device) -> Batch:
+        """The samples of a step, see `pipelines.training.loop.Task.batch`.
+
+        Returns:
+            `lr` (N, T, 3, h, w) and `hr` (N, time_scale (T - 1) + 1, 3, H, W), float32 RGB in [0, 1]; the priors (N, T, C, h, w) by name;
+            `sharpened`, shaped like `hr`, if the recipe's losses compare with sharpened HR frames; `between`, the LR frames before every
+            `time_scale`-th was selected, if the degradation in the step drops frames. With `mirror`, clips are followed by their
+            reverse, (N, 2T, ...).
+        """
+        ...
+
+    def middle(self, view: View, device: torch.device) -> Batch:
+        """The centre of a clip in space and time, with the same names and without N."""
+        ...
+
+
+class Stored:
+    """Stored LR clips with their HR clips and priors.
+
+    Args:
+        training: the recipe.
+        hr, lr, priors: as `PairCrops`. The splits `train` and either `validation` or `test` must have clips.
+
+    Raises:
+        VSRError: the stores do not belong together, or do not fit the recipe.
+    """
+
+    def __init__(self, training: Training, hr: Store, lr: Store, priors: Mapping[str, Store] | None = None) -> None:
+        self._hr, self._lr, self._priors, self._length = hr, lr, priors or {}, training.clip_length
+        self._mirror = training.mirror
+        self._crops = PairCrops(
+            hr,
+            lr,
+            split="train",
+            crop=training.crop,
+            clip_length=self._length,
+            seed=training.seed,
+            priors=self._priors,
+            flips=not training.upright,
+        )
+        clips = validation.clips(lr)
+        self.scale: float | None = self._crops.scale
+        self.time_scale = self._crops.time_scale
+        if common_scale(hr, clips, str(lr.path)) != (self.scale, self.time_scale):
+            raise VSRError(f"the clips of {lr.path} have several scales: training needs a degradation with one integer scale.")
+        for clip in clips:
+            for name, prior in self._priors.items():
+                check_prior(name, prior, lr, clip)
+        self.views = [View(clip, self._crops.scale, index < validation.SHOWN) for index, clip in enumerate(clips)]
+
+    def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
+        batch = send(stack(self._crops.compact(step, index) for index in indices), device)
+        return mirrored(batch) if self._mirror else batch
+
+    def middle(self, view: View, device: torch.device = CPU) -> Batch:
+        window = Window.middle(view.clip, self._length, validation.SIDE)
+        hr_frames = fit.spanned(view.clip, window.frames)
+        clip = {"lr": to_tensor(window.read(self._lr)), "hr": to_tensor(window.read(self._hr, self._crops.scale, hr_frames))}
+        clip |= {name: as_tensor(window.read_prior(name, store)) for name, store in self._priors.items()}
+        return to_device(clip, device)
+
+
+class Degraded:
+    """HR clips, each degraded in the training step with newly drawn parameters of the recipe's `degradation`.
+
+    The CPU degrades them, whatever the device: on a GPU, the steps would make the host wait hundreds of times for every sample.
+
+    If its bicubic step has a range of scales, one is drawn uniformly for all clips of a step. LR crops have the side `crop` at every scale.
+
+    Sources: Hu et al., "Meta-SR", CVPR 2019, Sec. 4.1, for one scale per batch; Chen et al., "Learning Continuous Image
+    Representation with Local Implicit Image Function", CVPR 2021, Sec. 4.1, for LR crops of one size.
+
+    Args:
+        training: the recipe, with a `degradation`.
+        hr: store with clips in the splits `train` and either `validation` or `test`.
+
+    Raises:
+        VSRError: this machine lacks a program that the degradation needs, the degradation does not fit the clips, or it drops frames and
+            has a step that cannot be repeated on the dropped ones.
+    """
+
+    def __init__(self, training: Training, hr: Store) -> None:
+        assert training.degradation is not None
+        self._steps, self._training, self._hr = training.degradation, training, hr
+        self._range, self._cores = training.scales, torch.get_num_threads()
+        recipes.check(self._steps)
+        low, high = (self._range.low, self._range.high) if self._range else (_scale(self._steps),) * 2
+        self.scale = None if self._range else low
+        self.time_scale = time_scale_of(self._steps)
+        side, frames = self._hr_side(high), hr_frames_needed(self._steps, training.clip_length)
+        self._crops = HRCrops(
+            hr,
+            split="train",
+            clip_length=frames,
+            seed=training.seed,
+            side=self.side,
+            flips=not training.upright,
+            largest=(side, f"`crop` {training.crop} at scale {high:g}"),
+        )
+        black = torch.zeros(frames, 3, side, side, dtype=torch.uint8)
+        trial, _ = self._pair(np.random.default_rng(0), black, side / training.crop, 25)
+        if trial["lr"].shape[-1] != training.crop:
+            raise VSRError("a `degradation` with a range of scales may have no other step that resizes frames: remove that step.")
+        clips = validation.clips(hr)
+        scales = _integer_scales(self._range) if self._range else [low]
+        self.views = [
+            View(clip, scale, scale == scales[-1] and index < validation.SHOWN)
+            for scale in scales
+            for index, clip in enumerate(clips)
+        ]
+
+    def side(self, step: int) -> int:
+        """The side of the HR crops in a step, in pixels."""
+        if self._range is None:
+            assert self.scale is not None
+            return self._hr_side(self.scale)
+        # The fourth number separates this draw from those of the crops, which use three.
+        drawn = generator(self._training.seed, step, 0, 1).uniform(self._range.low, self._range.high)
+        return round(self._training.crop * drawn)
+
+    def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
+        return send(stack(pair for pair, _ in self._compacts(step, indices, device)), device)
+
+    def sample(self, step: int, index: int, device: torch.device = CPU) -> tuple[Batch, recipes.DrawnRecipe]:
+        """Sample `index` of the global batch of `step`, without N, and its degradation as drawn."""
+        pair, drawn = self._compact(step, index)
+        return send(pair, device), drawn
+
+    def _compacts(self, step: int, indices: Iterable[int], device: torch.device) -> Iterable[tuple[Batch, recipes.DrawnRecipe]]:
+        """`_compact` of every index; side by side unless the training itself needs the cores."""
+        each = partial(self._compact, step)
+        return map(each, indices) if device.type == "cpu" else _threads(self._cores).map(each, indices)
+
+    def _compact(self, step: int, index: int) -> tuple[Batch, recipes.DrawnRecipe]:
+        """`sample` in the types of `_pair`."""
+        clip, hr = self._crops.sample(step, index)
+        random = generator(self._training.seed, step, index, 2)
+        scale = hr.shape[-1] / self._training.crop
+        if (
+            self._training.mirror
+        ):  # before the degradation, whose parameters keep changing over the reversed half (RealBasicVSR, Sec. 5)
+            hr = torch.cat([hr, hr.flip(0)])
+        return self._pair(random, hr, scale, self._hr.clips[clip].attributes.fps)
+
+    def middle(self, view: View, device: torch.device = CPU) -> Batch:
+        multiple = int(view.scale) if view.scale.is_integer() else 1
+        frames = hr_frames_needed(self._steps, self._training.clip_length)
+        window = Window.middle(view.clip, frames, validation.SIDE, multiple)
+        hr = torch.from_numpy(window.read(self._hr)).permute(0, 3, 1, 2)
+        return send(self._pair(rng("validation", view.clip.name), hr, view.scale, view.clip.attributes.fps)[0], device)
+
+    def _hr_side(self, scale: float) -> int:
+        """The side of the HR crops at a scale, rounded up so that they cover the LR crop, or to the nearest pixel for drawn scales."""
+        side = self._training.crop * scale
+        return round(side) if self._range else math.ceil(side - 1e-9)
+
+    def _pair(self, random: np.random.Generator, hr: Tensor, scale: float, fps: float) -> tuple[Batch, recipes.DrawnRecipe]:
+        """Degrade an HR clip (T, 3, H, W) uint8 RGB; returns the sample, for `send`, and the degradation as drawn.
+
+        LR frames are computed in double precision and rounded to uint8. The sharpened HR frames are the output of the degradation's
+        first step, which is not rounded: they are float32 in [0, 1].
+        """
+        height, width = hr.shape[-2:]
+        drawn = draw(_with_scale(self._steps, scale), random, len(hr), (height, width), fps)
+        kept = recipes.hr_indices(drawn)[: self._training.clip_length * (1 + self._training.mirror)]
+        spanned = hr[kept[0] : kept[-1] + 1]
+        height, width = drawn["crop"]
+        pair = {"hr": spanned[..., :height, :width]}
+        if self._training.sharpened:
+            sharpen, *rest = drawn["steps"]
+            sharp = unsharp(hr[..., :height, :width].double(), sharpen["weight"], sharpen["radius"], sharpen["threshold"])
+            pair[SHARPENED] = sharp[kept[0] : kept[-1] + 1].float() / 255
+            pair["lr"] = _levels({**drawn, "steps": rest}, sharp)[: len(kept)]
+        else:
+            pair["lr"] = _levels(drawn, hr)[: len(kept)]
+        if self.time_scale > 1:
+            pair["between"] = _levels(recipes.spatial_steps(drawn, (hr.shape[-2], hr.shape[-1])), spanned)
+        return pair, drawn
+
+
+@cache
+def _threads(cores: int) -> ThreadPoolExecutor:
+    """Threads that compute on one core each. Most steps of a degradation are too small to be shared by several."""
+    return ThreadPoolExecutor(cores, "degrading", initializer=torch.set_num_threads, initargs=(1,))
+
+
+def degraded(drawn: recipes.DrawnRecipe, clip: Tensor) -> Tensor:
+    """Apply a drawn degradation to a clip (T, 3, H, W) in 8-bit levels; returns (t, 3, h, w) float32 in [0, 1]."""
+    return _levels(drawn, clip).float() / 255
+
+
+def _levels(drawn: recipes.DrawnRecipe, clip: Tensor) -> Tensor:
+    """`degraded` as uint8."""
+    return recipes.apply(drawn, clip.double()).byte()
+
+
+def mirrored(batch: Batch) -> Batch:
+    """Clips and priors (N, T, ...), each followed by its reverse, (N, 2T, ...)."""
+    return {
+        name: mirror_in_time(name, clips) if name in KINDS else torch.cat([clips, clips.flip(1)], dim=1)
+        for name, clips in batch.items()
+    }
+
+
+class MetaTasks(Degraded):
+    """MetaTasks for meta-learning: each is a clip with its own degradation, and its LR clip degraded once more to adapt to (Ada-VSR, ACM MM 2021,
+    Sec. 3.1).
+
+    Args:
+        training, hr: as `Degraded`.
+
+    Raises:
+        VSRError: as `Degraded`, or the degradation has no single integer scale that divides the LR crops.
+    """
+
+    def __init__(self, training: Training, hr: Store) -> None:
+        super().__init__(training, hr)
+        if self.scale is None or self.scale != round(self.scale) or training.crop % round(self.scale):
+            raise VSRError(
+                f"meta-learning reduces LR crops of `crop` {training.crop} a second time: set `crop` to a multiple of the scale of the "
+                "`degradation`, which must be a single integer."
+            )
+
+    def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
+        """The samples of `Degraded`, each with the tensors of the inner loop.
+
+        Returns:
+            The names of `Degraded` and, for each sample, `inner`, the LR clip reduced again by the same kernel, all frames
+            (t, 3, h / scale, w / scale); `inner_lr`, the frames of `inner` that the same temporal step keeps; `inner_first`, one number
+            on the CPU, the index in `inner` of the first of these. Samples keep different numbers of frames, so they are not stacked: each
+            name is prefixed with the position of its sample and a point.
+        """
+        batch: Batch = {}
+        for place, (sample, drawn) in enumerate(self._compacts(step, indices, device)):
+            clip = sample["lr"]
+            inner = _levels(recipes.spatial_steps(drawn, (clip.shape[-2], clip.shape[-1])), clip)
+            side = inner.shape[-2], inner.shape[-1]
+            inner_lr = _levels(recipes.temporal_steps(drawn, side), inner)
+            sample = send(sample | {"inner": inner, "inner_lr": inner_lr}, device)
+            sample["inner_first"] = torch.tensor([drawn["time"]["first"]])
+            batch |= {f"{place}.{name}": value for name, value in sample.items()}
+        return batch
+
+
+def source(training: Training, hr: Store, lr: Store | None, priors: Mapping[str, Store]) -> Source:
+    """The source that a recipe needs.
+
+    Raises:
+        VSRError: as `Stored` and `Degraded`, or the stores do not fit the recipe.
+    """
+    if training.degradation is not None:
+        if lr is not None or priors:
+            raise VSRError(
+                "the recipe degrades HR clips in every step and cannot use stored LR clips or priors: train without them, or remove "
+                "`degradation` from the recipe."
+            )
+        return MetaTasks(training, hr) if training.meta else Degraded(training, hr)
+    if lr is None:
+        raise VSRError("there are no LR clips and the recipe has no `degradation`: add one, or train on a pair.")
+    return Stored(training, hr, lr, priors)
+
+
+def _with_scale(steps: Recipe, scale: float) -> Recipe:
+    """The degradation with `scale` in place of its range of scales."""
+    return [
+        step.model_copy(update={"scale": scale}) if isinstance(step, Bicubic) and isinstance(step.scale, Range) else step
+        for step in steps
+    ]
+
+
+def _scale(steps: Recipe) -> float:
+    """The scale of a degradation, the same for both axes."""
+    vertical, horizontal = scale_of(steps)
+    if vertical != horizontal:
+        raise VSRError(
+            f"the recipe's `degradation` has the scales {vertical:g} and {horizontal:g}: train with one scale for both axes."
+        )
+    return vertical
+
+
+def _integer_scales(scales: Range) -> list[float]:
+    """The integer scales in a range, which are validated."""
+    found = [float(scale) for scale in range(max(2, math.ceil(scales.low)), math.floor(scales.high) + 1)]
+    if not found:
+        raise VSRError(
+            f"the range of scales from {scales.low:g} to {scales.high:g} has no integer to validate at: include one of at least 2."
+        )
+    return found

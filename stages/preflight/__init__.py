@@ -1,0 +1,1 @@
+"""The stages that run before all others."""

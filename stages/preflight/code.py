@@ -1,0 +1,21 @@
+"""Code: writes the fingerprints by which all other stages depend on their code."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+from pipelines import params
+from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.migration import lockfile
+from stages.common import ROOT, main
+
+
+def run(arguments: Namespace) -> None:
+    """Make `data/code`."""
+    params.load()  # as the first stage, it explains errors in params.yaml before DVC stumbles over them
+    lockfile.check_migrated(ROOT)
+    fingerprints.write(ROOT)
+
+
+if __name__ == "__main__":
+    main(run, about="Write the fingerprints of the code of all stages and networks.")

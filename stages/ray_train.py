@@ -1,0 +1,53 @@
+"""Runs a training for the stages `start` and `train`: on Ray Train, tracked in MLflow."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+
+from models import Network
+from pipelines.params import Params, Schedule
+from pipelines.runtime import tracking
+from pipelines.runtime.dvc.lineage import Stage, verify
+from pipelines.runtime.ray import devices_used, trainer
+from pipelines.runtime.ray.cluster import connect
+from pipelines.runtime.ray.outbox import Outbox
+from pipelines.runtime.tracking import tracked
+from pipelines.training import saved_network
+from pipelines.training.loop import Task
+from pipelines.training.state import final_weights, load
+from stages.common import ROOT
+
+
+def train(
+    stage: Stage,
+    loaded: Params,
+    build: Callable[[], Task],
+    schedule: Schedule,
+    network: Network,
+    record: saved_network.Record,
+    out: Path,
+) -> None:
+    """Train a network, or resume its training, and write it to `out`.
+
+    Raises:
+        VSRError: the recipe does not fit the clips, MLflow does not answer before or after the training, the training fails, or an input changed
+            meanwhile.
+    """
+    build()  # reports errors in the recipe here instead of in a worker later
+    tracking.preflight()
+    record = {**record, "run_key": stage.run_key}
+    with connect():
+        run = tracked.training(record, stage.inputs, loaded)
+        with run.working():
+            state = load(trainer.run(build, schedule, name=stage.run_key, storage=stage.work.parent, tracker=run))
+            verify(stage)
+            network.load_state_dict(final_weights(state))
+            record = saved_network.write(out, network, {**record, "device": devices_used.of(stage.work)})
+            Outbox(run, stage.work / trainer.UNSENT).flush()
+            run.tag(tracking.device_tags(device=record["device"]))
+            # Only networks that restore clips are registered as models, not the flow networks inside them.
+            registered = tracked.MODEL if network.restores else None
+            tracking.register_model(
+                run, record["name"], str((out / saved_network.WEIGHTS).relative_to(ROOT)), record["sha256"], registered=registered
+            )

@@ -1,0 +1,152 @@
+"""SDATC and STAR through `dvc repro`, from tiny random pipelines with the classes and the folder layout of the published ones."""
+
+import json
+import re
+import signal
+
+import numpy as np
+import pytest
+import safetensors.torch
+import torch
+
+from pipelines import networks, params, results
+from pipelines.clips.store import Store
+from pipelines.support import digests
+from pipelines.training import state
+from pipelines.training.batches.latents import LATENTS, WithLatents
+from pipelines.weights import pretrained
+from tests.support.networks import tiny_star
+from tests.support.networks.tiny_pipelines import SDATC_OPTIONS, save_stable_diffusion
+from tests.support.project import clone, one_cluster, smallest, stage_process, wait_for
+
+pytest.importorskip("diffusers")
+pytestmark = pytest.mark.timeout(1800)
+
+PAIR = {"corpus": "parallax", "degradation": "bitrate_x4"}
+STEPS = 12
+
+
+def tiny(profile, options, **training):
+    """A shipped profile with small layers and a short training, without the loss that needs VGG."""
+    losses = [loss for loss in profile["training"]["losses"] if loss["kind"] != "perceptual"]
+    short = {
+        "iterations": 2,
+        "validate_every": 2,
+        "batch": 1,
+        "crop": 8,
+        "clip_length": 2,
+        "losses": losses,
+        "precision": "float32",
+    }
+    return {"options": {**profile.get("options", {}), **options}, "training": {**profile["training"], **short, **training}}
+
+
+@pytest.fixture(scope="module")
+def project(tmp_path_factory):
+    """After `dvc repro`, whose first training was killed once. `output` is what the run after that printed."""
+    given = tmp_path_factory.mktemp("given")
+    save_stable_diffusion(given / "sd")
+    tiny_star.save_parts(given / "svd")
+    torch.save(tiny_star.lively().state_dict(), given / "denoiser.pt")
+
+    def pipeline(name):
+        sha256 = pretrained.checksum(pretrained.resolve(str(given / name)))
+        return {"network": "pipeline", "corpus": "parallax", "weights": str(given / name), "sha256": sha256}
+
+    def edit(tree):
+        sdatc, star = tree["methods"]["sdatc"], tree["methods"]["star"]
+        smallest(tree)
+        tree["methods"]["sdatc"] = {
+            "denoiser": tiny(sdatc["denoiser"], SDATC_OPTIONS, iterations=STEPS),
+            "published": tiny(sdatc["published"], SDATC_OPTIONS),
+        }
+        tree["methods"]["star"] = {"published": tiny(star["published"], tiny_star.OPTIONS, degradation=None)}
+        tree["corpora"]["parallax"] |= {"prompt": "a wall", "rendered": None}
+        tree["degradations"] = tree["tests"]["degradations"] = ["bitrate_x4"]
+        tree["flows"] = {"flow": {"prior": "motion", "frames": "lr/parallax/bitrate_x4"}}
+        denoiser = {"weights": str(given / "denoiser.pt"), "sha256": digests.sha256(given / "denoiser.pt")}
+        tree["starts"] = {"sd": pipeline("sd"), "svd": pipeline("svd")}
+        tree["starts"]["released"] = {"network": "star", "options": tiny_star.OPTIONS, "corpus": "parallax", **denoiser}
+        tree["joins"] = {"whole": {"first": "svd", "second": "released"}}
+        tree["latents"] = {"sampled": {"start": "denoiser", **PAIR}}
+        tree["baselines"] = {}
+        tree["experiments"] = {
+            "denoiser": {"method": "sdatc", "profile": "denoiser", **PAIR, "prior": "motion", "start": "sd"},
+            "decoder": {"method": "sdatc", "profile": "published", **PAIR, "prior": "motion", "start": "sampled"},
+            "star": {"method": "star", "profile": "published", **PAIR, "prior": "none", "start": "whole"},
+        }
+
+    project = clone(tmp_path_factory.mktemp("project"), edit)
+    scores = [f"score@{name}-parallax-bitrate_x4" for name in ("decoder", "star")]
+    with one_cluster(project):
+        project.run("dvc", "repro", "check", "start@sd", "guide@denoiser")
+        process = project.start("dvc", "repro", "--single-item", "train@denoiser", RAY_ADDRESS="")  # a cluster that ends with it
+        wait_for(lambda: bool(list((project.root / ".vsr/work").glob("*/last.pt"))), process)
+        stage_process(process, "stages.train").send_signal(signal.SIGKILL)
+        process.communicate(timeout=120)
+        project.checkpoint = state.load(sorted((project.root / ".vsr/work").glob("*/*last.pt"))[-1])
+        project.output = project.run("dvc", "repro", *scores)
+    return project
+
+
+def trained(project, name):
+    folder = project.root / "data/trained" / name
+    return json.loads((folder / "model.json").read_text()), safetensors.torch.load_file(folder / "model.safetensors")
+
+
+def changed(project, before, after):
+    old, new = trained(project, before)[1], trained(project, after)[1]
+    return {name for name in old.keys() & new.keys() if not torch.equal(old[name], new[name])}
+
+
+def test_a_killed_training_resumes_from_a_checkpoint_without_frozen_parts(project):
+    assert re.search(rf"resuming at step \d+/{STEPS}", project.output), project.output
+    names = project.checkpoint["learners"]["restorer"]["network"]
+    assert {name.partition(".")[0] for name in names} == {"prompt", "dcm", "control", "unet_prompts"}
+    assert project.checkpoint["frozen"].keys() == {"unet", "vae"}
+
+
+def test_records_say_where_the_frozen_parts_are(project):
+    start, nothing = trained(project, "sd")
+    record, tensors = trained(project, "decoder")
+    assert not nothing and not [name for name in tensors if name.startswith(("unet.", "vae."))]
+    assert record["pretrained"] == {part: start["pretrained"][part] for part in ("unet", "vae")}
+    assert record["pretrained"]["unet"]["licence"] == "openrail++" and not record["random"]
+    assert record["params"]["pretrained.vae.sha256"] == start["pretrained"]["vae"]["sha256"]
+    assert trained(project, "star")[0]["pretrained"] == trained(project, "svd")[0]["pretrained"]
+
+
+def test_each_training_changes_only_its_modules(project):
+    decoder = trained(project, "decoder")[1]
+    assert not changed(project, "denoiser", "decoder") and decoder["prompt"].any()
+    assert decoder["stam.0.0.alpha"] != 0 and decoder["cfw.1.correct.4.weight"].any()
+    learnt = changed(project, "released", "star")
+    assert {name.startswith("VideoControlNet.") for name in learnt} == {True, False}
+    assert all(name.startswith("VideoControlNet.") or "local" in name for name in learnt)
+
+
+def test_both_are_restored_and_scored(project):
+    for name in ("decoder", "star"):
+        (cell,) = [cell for cell in results.load(project.root / "results") if cell.method == name]
+        (clip,) = Store(project.root / "data/restored" / name / "parallax/bitrate_x4").clips.values()
+        assert cell.applicable and (clip.frames, clip.attributes.height, clip.attributes.width) == (4, 64, 96)
+
+
+def test_crops_of_stored_latents_lie_where_their_frames_do(project):
+    data = project.root / "data"
+    hr, lr, flow = (
+        Store(data / path) for path in ("hr/parallax", "lr/parallax/bitrate_x4", "priors/motion/lr/parallax/bitrate_x4")
+    )
+    latents, network = Store(data / "trained/sampled" / LATENTS), networks.load(data / "trained/decoder/model.safetensors")
+    assert list(latents.clips) == [clip.name for clip in lr.split("train")]
+    training = params.load(project.root / "params.yaml").methods["sdatc"]["published"].training
+    batch = WithLatents(training, hr, lr, {"flow": flow}, latents, network).batch(0, range(6))
+    for frames, crop in zip(batch["hr"], batch[LATENTS], strict=True):
+        pixels = (frames[0] * 255).round().byte().permute(1, 2, 0).numpy()
+        ((name, t, y, x),) = [
+            (name, t, y, x)
+            for name in latents.clips
+            for t, y, x in np.ndindex(4, 5, 9)
+            if np.array_equal(hr.frame(name, t)[8 * y : 8 * y + 32, 8 * x : 8 * x + 32], pixels)
+        ]
+        assert np.array_equal(latents.frame(name, t, LATENTS)[:, y : y + 4, x : x + 4], crop[0])

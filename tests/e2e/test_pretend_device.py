@@ -1,0 +1,171 @@
+"""Training, resuming, restoring, priors and metrics on a device that has the rules of a GPU, see `pretend_device.py`."""
+
+from __future__ import annotations
+
+import importlib
+from collections.abc import Callable, Iterator
+from concurrent.futures import ProcessPoolExecutor
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pytest
+
+from pipelines import params
+from tests.support.devices.sync_budgets import FRAME_SYNCS, STEP_SYNCS
+from tests.support.networks.tiny_networks import TINY, TWINS, each
+from tests.support.processes import context
+
+Call = Callable[..., Any]
+DIFFUSION = ("sdatc", "sdatc_mini", "star_mini")
+"""Their steps take one more, to look up the noise levels that they have drawn."""
+
+
+def _call(name: str, *arguments: Any) -> Any:
+    return getattr(importlib.import_module("tests.support.devices.on_pretend_device"), name)(*arguments)
+
+
+@pytest.fixture(scope="module")
+def call() -> Iterator[Call]:
+    """Calls a function of `on_pretend_device.py` by its name, in the process that has the device."""
+    with ProcessPoolExecutor(1, mp_context=context) as process:
+        yield lambda *arguments: process.submit(_call, *arguments).result()
+
+
+@cache
+def recipes() -> dict[tuple[str, str], params.Training]:
+    """For every network, the first profile with each set of losses."""
+    found: dict[tuple[str, ...], tuple[tuple[str, str], params.Training]] = {}
+    for name, profiles in params.load().methods.items():
+        small = {key: profile for key, profile in profiles.items() if key.startswith("small") and profile.training}
+        for key, profile in (small or profiles).items():
+            if name in TINY and profile.training:
+                terms = [f"{loss.kind} {getattr(loss, 'of', None)}" for loss in profile.training.losses]
+                found.setdefault((name, *terms), ((name, key), profile.training))
+    return dict(found.values())
+
+
+@pytest.mark.parametrize(
+    ("name", "profile"), [pytest.param(*key, marks=[pytest.mark.long] * (key[0] in TWINS)) for key in recipes()]
+)
+def test_a_network_trains_and_resumes(call: Call, name: str, profile: str) -> None:
+    recipe = recipes()[name, profile]
+    syncs, difference = call("train", name, profile)
+    assert difference == 0
+    assert syncs <= STEP_SYNCS + len(recipe.losses) + (STEP_SYNCS + 2 if recipe.adversarial else 0) + (name in DIFFUSION)
+
+
+@each(TINY)
+def test_a_network_restores_what_it_does_on_the_cpu(call: Call, name: str) -> None:
+    syncs, levels = call("restore_clip", name)
+    assert levels <= 1 and syncs <= FRAME_SYNCS + (name == "realbasicvsr")  # it decides on the host whether to clean again
+
+
+@each(TINY)
+def test_a_network_restores_on_apples_gpu(call: Call, name: str) -> None:
+    assert call("on_apple", "restore_clip", name)[1] <= 1
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("apple", [False, True])
+@pytest.mark.parametrize("name", ["sdatc", "star"])
+def test_frozen_parts_follow_the_frames_to_the_device(call: Call, name: str, apple: bool, tmp_path: Path) -> None:
+    syncs, levels = call(*["on_apple"] * apple, "restore_pretrained", name, tmp_path)
+    assert levels <= 1 and syncs <= FRAME_SYNCS + 1  # STAR embeds its prompts once
+
+
+@pytest.mark.parametrize("name", ["safmn", "smfanet"])
+def test_pooling_to_any_size_and_16_bits_on_apples_gpu(call: Call, name: str) -> None:
+    assert call("on_apple", "restore_clip", name, (19, 29), True)[1] <= 1
+
+
+def test_priors_on_apples_gpu(call: Call, tmp_path: Path) -> None:
+    for backend in ("sam", "sam2"):
+        expected, found, _ = call("on_apple", "segment", backend, tmp_path / backend)
+        assert expected.any() and (found != expected).mean() < 1e-3
+    expected, found, _ = call("on_apple", "estimate_flow", tmp_path)
+    np.testing.assert_allclose(found, expected, atol=1e-3)
+
+
+@pytest.mark.parametrize(
+    ("mistake", "message"), [("double", "float64"), ("border", "Border"), ("pooling", "divisible"), ("operator", "frexp")]
+)
+def test_apples_gpu_refuses_what_others_take(call: Call, mistake: str, message: str) -> None:
+    assert call("plant", mistake) == call("plant", "none")
+    with pytest.raises((RuntimeError, TypeError), match=message):
+        call("on_apple", "plant", mistake)
+
+
+@pytest.mark.parametrize(
+    ("kind", "types"),
+    [
+        ("stored", ["uint8"]),
+        ("masks", ["uint8", "bool"]),
+        ("degraded", ["uint8"]),
+        ("sharpened", ["uint8", "float32"]),
+        ("meta", ["uint8"]),
+        ("autoencoder", ["uint8"]),
+    ],
+)
+def test_a_batch_travels_in_8_bits_and_nothing_waits_for_it(call: Call, kind: str, types: list[str], tmp_path: Path) -> None:
+    syncs, uploads, same = call("feed", kind, tmp_path)
+    assert syncs == 0 and same and uploads == {(name, True) for name in types}
+
+
+@pytest.mark.parametrize(("safeguard", "message"), [("wait_event", "without waiting"), ("record_stream", "record_stream")])
+def test_a_batch_from_another_stream_needs_both_safeguards(call: Call, safeguard: str, message: str) -> None:
+    with pytest.raises(RuntimeError, match=message):
+        call("train_without", safeguard)
+
+
+def test_a_training_logs_the_peak_of_its_memory(call: Call) -> None:
+    logged, peak = call("logged_memory")
+    assert logged == peak / 1e9
+
+
+@pytest.mark.parametrize("kind", ["stored", "meta", "flow"])
+def test_clips_from_stores_reach_the_device(call: Call, kind: str, tmp_path: Path) -> None:
+    assert call("train_on_clips", kind, tmp_path) == 0
+
+
+def test_a_sharded_training_resumes(call: Call) -> None:
+    assert call("resume_sharded", True) < 1e-5
+    with pytest.raises(RuntimeError, match="_fused_adam_.* got tensors of both the device and the CPU"):
+        call("resume_sharded", False)
+
+
+@pytest.mark.parametrize("backend", ["sam", "sam2"])
+def test_masks(call: Call, backend: str, tmp_path: Path) -> None:
+    expected, found, syncs = call("segment", backend, tmp_path)
+    assert expected.any() and (found != expected).mean() < 1e-3 and syncs <= 7
+
+
+def test_flow(call: Call, tmp_path: Path) -> None:
+    expected, found, syncs = call("estimate_flow", tmp_path)
+    np.testing.assert_allclose(found, expected, atol=1e-3)
+    assert expected.any() and syncs <= 4  # flow and occlusion of both directions
+
+
+def test_perceptual_losses_and_metrics(call: Call, tmp_path: Path) -> None:
+    for kind in ("loss", "lpips", "dists"):
+        expected, found, syncs = call("compare_features", kind, tmp_path)
+        assert expected != 0 and found == pytest.approx(expected, rel=1e-2) and syncs == 1, kind
+
+
+@pytest.mark.parametrize(
+    ("mistake", "message"),
+    [
+        ("tensor", "both the device and the CPU"),
+        ("module", "both the device and the CPU"),
+        ("numpy", "numpy"),
+        ("generator", "generator"),
+    ],
+)
+def test_a_planted_mistake_is_refused(call: Call, mistake: str, message: str) -> None:
+    with pytest.raises(RuntimeError, match=message):
+        call("plant", mistake)
+
+
+def test_a_planted_sync_is_counted(call: Call) -> None:
+    assert call("plant", "item") == call("plant", "mask") == call("plant", "none") + 2

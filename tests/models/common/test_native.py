@@ -1,0 +1,253 @@
+"""Native convolution and sampling against the operators of PyTorch and torchvision in float64."""
+
+from __future__ import annotations
+
+import copy
+import ctypes
+import hashlib
+import mmap
+import os
+import subprocess
+import sys
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+
+import numpy as np
+import pytest
+import torch
+from torch import Tensor, nn
+from torch.utils.flop_counter import FlopCounterMode
+
+from models.common.blocks import LeakyConv2d, ResidualBlockNoBN
+from models.common.deform import by_gather, by_operator
+from models.common.threads import limit_threads
+from models.common.warp import flow_warp
+from models.native import compiler, convolution, filtering, sampling, winograd
+from models.native.convolution import use_native
+from models.native.routine import LANES, supported
+
+pytestmark = pytest.mark.skipif(not supported(), reason="needs a processor with AVX2")
+
+LAYOUTS: dict[str, Callable[[Tensor], Tensor]] = {
+    "planes": lambda x: x,
+    "channels-last": lambda x: x.contiguous(memory_format=torch.channels_last),
+    "cropped": lambda x: LAYOUTS["channels-last"](nn.functional.pad(x, [1] * 6, value=np.nan))[:, 1:-1, 1:-1, 1:-1],
+}
+
+
+@pytest.fixture(autouse=True)
+def seeded() -> None:
+    torch.manual_seed(0)
+
+
+def native(layer: nn.Module) -> nn.Module:
+    layer = copy.deepcopy(layer)
+    use_native(layer)
+    return layer
+
+
+def with_gradients(function: Callable[..., Tensor], *inputs: Tensor) -> list[Tensor]:
+    """The result, and its gradients in a fixed direction by all inputs and parameters."""
+    leaves = [each.detach().requires_grad_() for each in inputs]
+    out = function(*leaves)
+    direction = torch.from_numpy(np.random.default_rng(0).standard_normal(out.shape)).to(out)
+    parameters = function.parameters() if isinstance(function, nn.Module) else ()
+    return [out.detach(), *torch.autograd.grad(out, [*leaves, *parameters], direction)]
+
+
+def assert_close(found: Sequence[Tensor], exact: Sequence[Tensor]) -> None:
+    for ours, theirs in zip(found, exact, strict=True):
+        torch.testing.assert_close(ours.double(), theirs.double(), rtol=0, atol=3e-5 * theirs.abs().max().item())
+
+
+@pytest.mark.parametrize("size", winograd.TILE)
+def test_the_matrices_correlate(size: int) -> None:
+    inputs, kernels, outputs = winograd.matrices(size)
+    signal, kernel = np.sin(np.arange(len(inputs))), np.sqrt(np.arange(size) + 1)
+    np.testing.assert_allclose(outputs @ ((kernels @ kernel) * (inputs @ signal)), np.correlate(signal, kernel), atol=1e-12)
+
+
+@pytest.mark.parametrize("size, inputs, outputs", [(3, 3, 8), (3, 19, 40), (3, 64, 3), (3, 32, 81), (7, 8, 32), (7, 17, 2)])
+@pytest.mark.parametrize("frames, height, width", [(1, 16, 16), (2, 37, 30), (1, 1, 300), (1, 130, 2)])
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_convolution(size: int, inputs: int, outputs: int, frames: int, height: int, width: int, layout: str) -> None:
+    plain = nn.Conv2d(inputs, outputs, size, padding=size // 2, bias=layout != "cropped")
+    plain.weight.data = LAYOUTS[layout](plain.weight.data)
+    ours, x = native(plain), LAYOUTS[layout](torch.randn(frames, inputs, height, width))
+    assert ours(x).grad_fn.name() == "_ConvolutionBackward"
+    assert_close(with_gradients(ours, x), with_gradients(plain.double(), x.double()))
+
+
+@pytest.mark.parametrize("side", [5, 18])
+def test_a_residual_block(side: int) -> None:
+    plain, x = ResidualBlockNoBN(12), torch.randn(2, 12, side, side)
+    ours = native(plain)
+    assert isinstance(ours, convolution.FusedResidualBlock) and ours.state_dict().keys() == plain.state_dict().keys()
+    assert_close(with_gradients(ours, x), with_gradients(plain.double(), x.double()))
+    ours.conv1.bias.data[0] = np.nan
+    assert ours(x).isnan().all()
+
+
+@pytest.mark.parametrize("outputs, shuffle, fused", [(19, False, True), (8, True, True), (24, True, True), (6, True, False)])
+@pytest.mark.parametrize("frames, height, width", [(2, 17, 19), (1, 1, 300), (2, 300, 1)])
+def test_leaky_relu_and_pixel_shuffle(outputs: int, shuffle: bool, fused: bool, frames: int, height: int, width: int) -> None:
+    plain, x = LeakyConv2d(5, outputs, shuffle), torch.randn(frames, 5, height, width)
+    ours = native(plain)
+    assert (ours(x).grad_fn.name() == "_ConvolutionBackward") == fused
+    assert torch.equal(ours(x), LeakyConv2d.forward(ours, x))  # type: ignore[arg-type]
+    assert_close(with_gradients(ours, x), with_gradients(plain.double(), x.double()))
+
+
+def test_gradients_of_gradients() -> None:
+    def second(block: nn.Module, x: Tensor) -> Sequence[Tensor]:
+        first = torch.autograd.grad(block(x).square().sum(), [*block.parameters()], create_graph=True)
+        return torch.autograd.grad(sum(each.square().sum() for each in first), [*block.parameters()])
+
+    plain, x = nn.Sequential(ResidualBlockNoBN(8), LeakyConv2d(8, 8, shuffle=True)), torch.randn(1, 8, 16, 16)
+    assert_close(second(native(plain), x), second(plain.double(), x.double()))
+
+
+def test_what_is_left_to_pytorch() -> None:
+    others = [{"padding": 0}, {"stride": 2}, {"groups": 2}, {"dilation": 2}, {"padding_mode": "reflect"}]
+    assert {type(native(nn.Conv2d(8, 8, 3, **{"padding": 1, **how}))) for how in others} == {nn.Conv2d}
+    plain, x = nn.Conv2d(8, 8, 3, padding=1), torch.randn(1, 8, 16, 16)
+    ours = native(plain)
+    with torch.autocast("cpu"):
+        assert torch.equal(ours(x), plain(x))
+    with FlopCounterMode(display=False) as counter:
+        ours(x)
+    assert counter.get_total_flops() == 2 * 9 * 8 * x.numel()
+    with pytest.raises(RuntimeError, match="to have 8 channels"):
+        ours(x[:, :7])
+    assert torch.equal(ours(x[0]), plain(x[0])) and torch.equal(ours.double()(x.double()), plain.double()(x.double()))
+
+
+@pytest.mark.parametrize("padding", ["zeros", "border"])
+@pytest.mark.parametrize("layout", LAYOUTS)
+@pytest.mark.parametrize("channels, height, width", [(8, 2, 3), (24, 9, 21)])
+def test_warping(padding: str, layout: str, channels: int, height: int, width: int) -> None:
+    x, flow = (LAYOUTS[layout](2 * torch.randn(2, count, height, width)) for count in (channels, 2))
+    warp = partial(flow_warp, padding=padding)
+    assert sampling.fits(x, flow)
+    assert_close(with_gradients(warp, x, flow), with_gradients(warp, x.double(), flow.double()))
+
+
+@pytest.mark.parametrize("channels, rows_of_phases", [(3, 1), (16, 7), (37, 7)])
+def test_the_spatial_filter(channels: int, rows_of_phases: int) -> None:
+    candidates, weights, filters = torch.randn(7, 5, channels), torch.randn(7, 4, 5).mT, torch.randn(4, channels, 6).mT
+    phases, centre = torch.randint(6, (rows_of_phases, 4)), candidates[:, 1]
+    factors = filters[[0, 1, 2, 2, 0]][:, phases.expand(7, -1)], weights, candidates - centre[:, None]
+    exact = torch.einsum("jlpc,ljp,ljc->lpc", *(each.double() for each in factors))
+    assert_close([filtering.filter_candidates(candidates, centre, weights, filters, phases, [[0, 4], [1], [2, 3]])], [exact])
+
+
+def deformable(inputs: int, groups: int, height: int, width: int, layout: str) -> list[Tensor]:
+    x, offset, mask = (LAYOUTS[layout](torch.randn(2, count, height, width)) for count in (inputs, 18 * groups, 9 * groups))
+    return [x, offset.mul_(3), mask, torch.randn(3, inputs, 3, 3), torch.randn(3)]
+
+
+@pytest.mark.parametrize("shape", [(16, 2, 5, 11), (16, 1, 1, 4), (32, 4, 3, 1)])
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_deformable_convolution(shape: tuple[int, int, int, int], layout: str) -> None:
+    given = deformable(*shape, layout)
+    assert_close(with_gradients(by_gather, *given), with_gradients(by_operator, *(each.double() for each in given)))
+
+
+@torch.no_grad()
+def test_deformable_convolution_in_bands_with_wild_offsets() -> None:
+    x, offset, *others = deformable(16, 2, 70, 130, "channels-last")
+    offset[:, :, 0, 0], offset[:, :, -1, -1] = 1e9, -np.inf
+    torch.testing.assert_close(by_gather(x, offset, *others), by_operator(x, offset, *others), rtol=1e-5, atol=1e-5)
+    offset[1, 0, 0, 0] = np.nan
+    assert not by_gather(x, offset, *others)[1, :, 0, 0].isfinite().any()
+
+
+@pytest.mark.parametrize("offset, mask", [((1, 2), (1, 1)), ((2, 3), (2, 1)), ((2, 2), (2, 2)), ((2, 4), (2, 2))])
+def test_shapes_that_do_not_fit(offset: tuple[int, int], mask: tuple[int, int]) -> None:
+    with pytest.raises(ValueError, match="do not fit a kernel of 1x1"):
+        sampling.sample(torch.zeros(2, 8, 4, 4), torch.zeros(*offset, 4, 4), torch.zeros(*mask, 4, 4))
+
+
+def guarded(x: Tensor, at_end: bool) -> Tensor:
+    """A channels-last copy that begins or ends at a page which kills the process when it is touched."""
+    page = mmap.PAGESIZE
+    memory = torch.frombuffer(mmap.mmap(-1, (x.nbytes // page + 3) * page), dtype=torch.uint8)
+    for guard in (memory[:page], memory[-page:]):
+        assert ctypes.CDLL(None).mprotect(ctypes.c_void_p(guard.data_ptr()), page, 0) == 0
+    inner = memory[-page - x.nbytes : -page] if at_end else memory[page : page + x.nbytes]
+    return inner.view(torch.float32).view(x.movedim(min(1, x.dim() - 1), -1).shape).movedim(-1, min(1, x.dim() - 1)).copy_(x)
+
+
+def digest(place: Callable[[Tensor], Tensor] = torch.clone) -> str:
+    """A hash of the results of all routines on fixed inputs of awkward sizes."""
+    draw = np.random.default_rng(0)
+
+    def random(*shape: int) -> Tensor:
+        return place(torch.from_numpy(3 * draw.standard_normal(shape, np.float32)))
+
+    found = with_gradients(partial(sampling.sample, size=3), *(random(2, channels, 7, 13) for channels in (16, 36, 18)))
+    for size in winograd.TILE:
+        conv = native(nn.Conv2d(19, 70, size, padding=size // 2))
+        for parameter in conv.parameters():
+            parameter.data = random(*parameter.shape)
+        found += with_gradients(conv, random(2, 19, 37, 31))
+    return hashlib.sha256(b"".join(each.numpy().tobytes() for each in found)).hexdigest()
+
+
+@pytest.mark.parametrize("at_end", [False, True])
+def test_no_access_outside_of_tensors(at_end: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Nor is anything read before it was written: new memory is NaN."""
+    expected = digest()
+    for module, name in (
+        (winograd, "workspace"),
+        (winograd, "empty_features"),
+        (convolution, "workspace"),
+        (sampling, "empty_features"),
+    ):
+        monkeypatch.setattr(module, name, lambda *shape: guarded(torch.full(shape, np.nan), at_end))
+    assert digest(partial(guarded, at_end=at_end)) == expected
+
+
+def test_threads_change_no_bit() -> None:
+    """Neither those of a routine, nor others that call it at the same time."""
+
+    def run(threads: int) -> str:
+        with limit_threads(threads):
+            return digest()
+
+    with limit_threads(1), ThreadPoolExecutor(3) as pool:
+        assert {digest()} == {*pool.map(run, [1, 2, 5])}
+
+
+def test_machine_code_is_kept_until_it_is_stale_or_damaged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def run(number: int) -> int:
+        address = compiler.load("constant", lambda: f"define i32 @run() {{ ret i32 {number} }}", "haswell", {})
+        return ctypes.cast(address, ctypes.CFUNCTYPE(ctypes.c_int))()
+
+    monkeypatch.setattr(compiler, "CACHE", tmp_path)
+    assert (run(1), run(2)) == (1, 1)
+    monkeypatch.setattr(compiler, "_SOURCES", b"edited")
+    assert run(3) == 3
+    (file,) = tmp_path.iterdir()
+    file.write_bytes(file.read_bytes()[:-1])
+    assert (run(4), run(5)) == (4, 4)
+    monkeypatch.setattr(compiler, "CACHE", file / "not a folder")
+    assert (run(6), run(7)) == (6, 7)
+
+
+def on_older_processor(capability: str, expression: str) -> str:
+    environment = {**os.environ, "ATEN_CPU_CAPABILITY": capability}
+    program = f"from {__name__} import *; print({expression})"
+    return subprocess.check_output([sys.executable, "-c", program], env=environment, text=True).strip()
+
+
+@pytest.mark.skipif(LANES < 16, reason="needs a processor with AVX-512")
+def test_shorter_vectors_change_no_bit() -> None:
+    assert on_older_processor("avx2", "LANES, digest()") == f"8 {digest()}"
+
+
+def test_a_processor_without_vectors_uses_pytorch() -> None:
+    convolved = "native(nn.Conv2d(8, 8, 3, padding=1))(torch.ones(1, 8, 16, 16))"
+    assert on_older_processor("default", f"{convolved}.grad_fn.name()") == "ConvolutionBackward0"

@@ -1,0 +1,114 @@
+"""params.yaml as people type it: read as they mean it, or refused in their own words, all mistakes at once."""
+
+import pytest
+
+from pipelines import params
+from pipelines.params import reading
+from pipelines.runtime.dvc import readiness
+from pipelines.runtime.dvc.plan import Times
+from pipelines.support.errors import VSRError
+from pipelines.workspace import creating, editing, templates
+
+STARTER = creating.params_of(["starter"]).text
+OWN = "mine: {kind: frames, source: clips, split: train}"
+
+
+@pytest.fixture
+def load(tmp_path):
+    (tmp_path / "recipes").mkdir()
+    for file in params.FILES.values():
+        (tmp_path / file).write_text(templates.files(tmp_path)[file])
+
+    def loaded(text):
+        (tmp_path / "params.yaml").write_text(text)
+        return params.load(tmp_path / "params.yaml")
+
+    return loaded
+
+
+def faults(load, text):
+    with pytest.raises(VSRError) as raised:
+        load(text)
+    return str(raised.value).split("\nerror: ")
+
+
+@pytest.mark.parametrize(
+    ("place", "line", "word"),
+    [
+        ("corpora", "mine: {kind: frames, source: clips, split: train, splits: {011: test}}", "011"),
+        ("corpora", "mine: {kind: frames, source: 2024, split: train}", "2024"),
+        ("corpora", "no: {kind: frames, source: clips, split: train}", "no"),
+        (
+            "baselines",
+            "theirs: {method: basicvsr, profile: published, prior: none, weights: ./a.pth, sha256: 03141527}",
+            "03141527",
+        ),
+    ],
+)
+def test_what_is_not_read_as_text(load, place, line, word):
+    text = editing.with_entry(STARTER, [place], line)
+    number = text[: text.index(line)].count("\n") + 1
+    assert faults(load, text) == [f"params.yaml: {word} in line {number} is not read as text: put it in quotes, '{word}'."]
+    load(text.replace(line, line.replace(word, f"'{word}'", 1)))
+
+
+def test_a_leading_zero_is_not_octal(load):
+    assert load(STARTER.replace("frames: 20", "frames: 020")).corpora["parallax"].frames == 20
+
+
+def test_all_mistakes_at_once(load):
+    first, second = faults(load, STARTER.replace("seed: 0", "sead: 0").replace("window: 100", "window: -1"))
+    assert "did you mean 'seed'" in first and "window' is -1" in second
+    said = faults(load, STARTER.replace("method: basicvsr,", "method: basicvsx,").replace("[bicubic,", "[bicubik,"))
+    assert len(said) == 2 and "did you mean 'basicvsr'" in said[0] and "did you mean 'bicubic'" in said[1]
+
+
+def test_splits_are_checked_before_any_stage(load):
+    text = editing.with_entry(STARTER, ["corpora"], OWN).replace("corpus: parallax", "corpus: mine")
+    loaded = load(text.replace("    parallax: {split", "    mine: {split").replace("corpora: [parallax]", "corpora: [mine]"))
+    with pytest.raises(
+        VSRError, match=r"no clip to validate on: hold one out.*\n.*no clips in the split 'test': set `split` to train"
+    ):
+        readiness.check(loaded, readiness.all_stages(loaded))
+
+
+def test_the_limit_of_a_file(tmp_path, monkeypatch):
+    def nested(levels):
+        lines = [f"a{n}: &a{n} [{', '.join([f'*a{n - 1}' if n else 'x'] * 10)}]" for n in range(levels)]
+        (tmp_path / "file").write_text("\n".join(lines))
+        return tmp_path / "file"
+
+    assert len(reading.read(nested(5))) == 5
+    for levels in (6, 60):
+        with pytest.raises(
+            VSRError, match="more than 1,000,000 values with its aliases written out: .* raise VSR_MAX_YAML_VALUES"
+        ):
+            reading.read(nested(levels))
+    (tmp_path / "file").write_text("a: &a [*a]")
+    with pytest.raises(VSRError, match="an alias contains itself"):
+        reading.read(tmp_path / "file")
+    monkeypatch.setenv("VSR_MAX_YAML_VALUES", "1300000")
+    assert len(reading.read(nested(6))) == 6
+
+
+def test_the_estimate_follows_the_length_of_a_training(tmp_path):
+    Times(tmp_path / "times.json", {"train@a": 4}).record("train@a", 8)
+    later = Times(tmp_path / "times.json", {"train@a": 400, "train@b": 40})
+    assert later.expected(["train@a", "train@b", "ingest@c"]) == {"train@a": 800, "train@b": 80}
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "said"),
+    [
+        ("\n    title", "\n\ttitle", "with spaces, not tabs"),
+        ("version: 3", "version:\xa03", "replace the no-break space in line 3"),
+        ("# All", "```yaml\n# All", "remove the Markdown fence in line 1"),
+    ],
+)
+def test_what_is_hard_to_see_is_named(load, old, new, said):
+    assert said in faults(load, STARTER.replace(old, new, 1))[0]
+
+
+def test_a_key_that_overrides_a_merged_one_is_no_duplicate(tmp_path):
+    (tmp_path / "file").write_text("a: {<<: &b {<<: {x: 1}, x: 2}}\nb: *b")
+    assert reading.read(tmp_path / "file") == {"a": {"x": 2}, "b": {"x": 2}}

@@ -1,0 +1,171 @@
+"""Placement on real Ray nodes that declare GPUs: who takes one, who waits for one, and who says that there is none."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+import ray
+import torch
+from ray.cluster_utils import Cluster
+from ray.util.placement_group import placement_group_table
+
+import models
+from pipelines import metrics, params
+from pipelines.runtime import doctor
+from pipelines.runtime.ray import cluster, devices_used, gpus, pool, trainer
+from pipelines.runtime.ray.saved_results import SavedResults
+from pipelines.support.errors import VSRError
+from pipelines.training import saved_network
+from stages.score import runs_network
+from tests.support.moving import schedule
+
+without_gpu = pytest.mark.skipif(torch.cuda.is_available(), reason="needs a machine without a GPU")
+
+
+@pytest.fixture(autouse=True)
+def no_settings(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("VSR_GPUS", "VSR_GPU_WAIT", "VSR_GPU_SHARE", "VSR_TRAIN_WORKERS", "VSR_TRAIN_CPUS", "VSR_PARALLEL_STAGES"):
+        monkeypatch.delenv(name, raising=False)
+
+
+@pytest.fixture
+def head(monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
+    """A cluster whose only node has one core."""
+    monkeypatch.delenv("CUDA_VISIBLE_DEVICES", raising=False)
+    monkeypatch.setenv("RAY_enable_worker_prestart", "0")  # one process per declared core
+    nodes = Cluster(head_node_args={"num_cpus": 1, "num_gpus": 0, "include_dashboard": False}, initialize_head=True)
+    try:
+        ray.init(address=nodes.address, log_to_driver=False)
+        yield nodes
+    finally:
+        ray.shutdown()
+        nodes.shutdown()
+
+
+def listed(monkeypatch: pytest.MonkeyPatch, *nodes: dict[str, float], labels: dict[str, str] | None = None) -> None:
+    """Let Ray list such nodes."""
+    monkeypatch.setattr(ray, "nodes", lambda: [{"Alive": True, "Resources": node, "Labels": labels or {}} for node in nodes])
+
+
+def groups(state: str) -> list[Any]:
+    return [list(group["bundles"].values()) for group in placement_group_table().values() if group["state"] == state]
+
+
+@without_gpu
+def test_a_cluster_whose_gpu_comes_late(head: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """One test, because starting nodes takes most of its time."""
+    said: list[str] = []
+    monkeypatch.setenv("VSR_GPUS", "2")
+    monkeypatch.setenv("VSR_GPU_WAIT", "1")
+    with pytest.raises(VSRError, match="^no node with a GPU joined the Ray cluster within 1 s: see `ray status`"):
+        trainer.run(dict, schedule(), name="early", storage=tmp_path, say=said.append)  # type: ignore[arg-type]
+    assert said == ["waiting for nodes with GPUs: the cluster has 0 of 2, 1 s left"] and not groups("PENDING")
+
+    def autoscale(line: str) -> None:
+        """Add the node once its demand is known to Ray."""
+        assert groups("PENDING") == [[{"GPU": 1.0}]]
+        head.add_node(num_cpus=64, num_gpus=1)
+
+    monkeypatch.setenv("VSR_GPU_WAIT", "600")
+    assert trainer.Workers.from_environment(1, autoscale) == trainer.Workers(1, 64, True)  # one sample needs one GPU
+    assert not groups("PENDING") and not groups("CREATED")
+
+    monkeypatch.setenv("VSR_GPU_WAIT", "0")
+    workers = trainer.Workers.from_environment(4, said.append)
+    assert said[-1] == "the cluster has 1 of the 2 GPUs that are wanted: continuing with 1"
+    assert (workers.count, workers.remaining(4).count) == (2, 1)
+    with gpus.asking(2) as reserved:
+        while not reserved():
+            time.sleep(0.1)
+        assert reserved() == 1 and len(groups("PENDING")) == 1
+
+    monkeypatch.delenv("VSR_GPUS")
+    assert cluster.place(tmp_path, network=runs_network(["psnr", "ssim"])) == ("cpu", 0)
+    assert cluster.place(tmp_path, network=runs_network(["psnr", "lpips_alex"])) == ("cuda", 1)
+    assert [pool._pool_size(1000, share) for share in (0, 1)] == [65, 1]
+    assert devices_used.of(tmp_path) == "cpu+cuda"
+
+    unusable = "declares a GPU to Ray, but PyTorch finds none there"
+    with pytest.raises(VSRError, match=unusable):
+        trainer.run(dict, schedule(), name="late", storage=tmp_path)  # type: ignore[arg-type]
+    with pytest.raises(VSRError, match=unusable):
+        pool.run({"a": "a"}, partial(partial, iter), SavedResults(tmp_path / "saved", len), label="letters", gpus=1)
+
+
+def test_a_local_cluster_waits_for_no_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("VSR_GPUS", "2")
+    listed(monkeypatch, {"CPU": 4}, labels={gpus.LOCAL: "1"})
+    with pytest.raises(VSRError, match="^VSR_GPUS is 2, but this machine has no GPU"):
+        cluster.gpu_share()
+    listed(monkeypatch, {"CPU": 4, "GPU": 1}, labels={gpus.LOCAL: "1"})
+    said: list[str] = []
+    assert trainer.Workers.from_environment(8, said.append).remaining(8) == trainer.Workers(1, 4, True) and len(said) == 1
+
+
+def test_a_training_grows_into_the_gpus_that_it_has_reserved(monkeypatch: pytest.MonkeyPatch) -> None:
+    listed(monkeypatch, {"CPU": 4}, *[{"CPU": 8, "GPU": 1}] * 2)
+    monkeypatch.setattr(ray, "available_resources", lambda: {"CPU": 12})
+    workers = trainer.Workers(8, 8, True)
+    assert workers.more_fit(8, 1, reserved=1) and not workers.more_fit(8, 1)
+
+
+def test_a_pool_asks_for_the_gpus_that_are_wanted(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("VSR_GPUS", "8")
+    monkeypatch.setattr(ray, "cluster_resources", lambda: {"CPU": 12, "GPU": 1})
+    assert [pool._pool_size(100, share) for share in (1, 0.5, 0)] == [8, 16, 12]
+
+
+def test_the_cpu_can_be_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
+    listed(monkeypatch, {"CPU": 8, "GPU": 2})
+    monkeypatch.setenv("VSR_GPUS", "0")
+    assert cluster.gpu_share() == 0 and gpus.device_here() == "cpu"
+    assert trainer.Workers.from_environment(8) == trainer.Workers(1, 8, False)
+    monkeypatch.setenv("VSR_GPUS", "all")
+    with pytest.raises(VSRError, match="^VSR_GPUS is 'all': set it to a whole number of GPUs"):
+        cluster.gpu_share()
+
+
+def test_only_short_recipes_train_on_a_cpu_unasked(monkeypatch: pytest.MonkeyPatch) -> None:
+    listed(monkeypatch, {"CPU": 8})
+    loaded = params.load()
+    recipes = [(name, each.training) for profiles in loaded.methods.values() for name, each in profiles.items() if each.training]
+    recipes += [("small", start.training) for start in loaded.starts.values() if start.training]
+    for name, recipe in recipes:
+        if name.startswith("small") or name in ("fine_tuned", "frozen"):
+            assert not trainer._workers_for(recipe, print).gpu
+        elif name in ("published", "vimeo"):
+            with pytest.raises(VSRError, match="is meant for GPUs, and the cluster has none: set VSR_GPUS"):
+                trainer._workers_for(recipe, print)
+    monkeypatch.setenv("VSR_GPUS", "0")
+    assert not any(trainer._workers_for(recipe, print).gpu for _, recipe in recipes)
+
+
+def test_which_metrics_and_methods_run_a_network(tmp_path: Path) -> None:
+    on_gpu = {name for name in metrics.METRICS if runs_network([name])}
+    assert on_gpu >= {"lpips_alex", "dists", "fid", "tof_raft_large"}
+    assert not on_gpu & {"psnr", "ssim", "ms_ssim", "niqe", "vmaf", "consistency", "tof_farneback", "warping_error_dis"}
+    for name in ("bicubic", "spynet"):
+        saved_network.write(tmp_path / name, models.create(name), {})
+    assert not saved_network.has_weights(tmp_path / "bicubic") and saved_network.has_weights(tmp_path / "spynet")
+
+
+@without_gpu
+def test_the_doctor_names_an_old_driver_or_gpu(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "nvidia-smi").write_text("#!/bin/sh\necho 550.54.15\n")
+    (tmp_path / "nvidia-smi").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}{os.pathsep}{os.environ['PATH']}")
+    monkeypatch.setattr(torch.version, "cuda", "13.0")
+    check = doctor._gpu()
+    assert check.needed and not check.ok and check.found.startswith("the driver is 550.54.15, but CUDA 13.0 needs 580 or newer")
+    answers = {"is_available": True, "device_count": 1, "get_device_name": "V100", "get_arch_list": ["sm_75", "sm_120"]}
+    for name, answer in {**answers, "get_device_capability": (7, 0)}.items():
+        monkeypatch.setattr(torch.cuda, name, lambda *_, answer=answer: answer)
+    assert doctor._gpu().found.startswith("V100 has compute capability 7.0, but this torch needs 7.5")
+    monkeypatch.setattr(torch.cuda, "get_device_capability", lambda index: (8, 6))
+    assert doctor._gpu().ok

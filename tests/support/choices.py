@@ -1,0 +1,34 @@
+"""params.yaml and the files beside it as one tree, to be changed and written."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+from yaml import CSafeDumper, CSafeLoader, dump, load
+
+from pipelines.params import FILES, ROOT
+
+Tree = dict[str, Any]
+RELEASED = Path(__file__).parents[1] / "released" / "params_d887e7c.yaml"
+
+
+def shipped(root: Path | None = None) -> Tree:
+    """What a workspace has, the maps that have files of their own among it. By default all small studies of the suites: they are the
+    params.yaml of release d887e7c, see test_studies.py."""
+    tree = load((root / "params.yaml" if root else RELEASED).read_text(), CSafeLoader)
+    tree.pop("version", None)
+    if not root:
+        tree["corpora"]["parallax"]["source"] = "data/code/parallax.json"
+    return tree | {name: load(((root or ROOT) / file).read_text(), CSafeLoader) for name, file in FILES.items()}
+
+
+def put(folder: Path, tree: Tree) -> Path:
+    """Write a tree; returns the path of its params.yaml."""
+    for name, file in FILES.items():
+        (folder / file).parent.mkdir(parents=True, exist_ok=True)
+        (folder / file).write_text(dump(tree[name], Dumper=CSafeDumper, sort_keys=False))
+    path = folder / "params.yaml"
+    rest = {name: value for name, value in tree.items() if name not in FILES}
+    path.write_text(dump(rest, Dumper=CSafeDumper, sort_keys=False))
+    return path

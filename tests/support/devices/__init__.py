@@ -1,0 +1,1 @@
+"""Pretend devices with the rules of a GPU."""

@@ -1,0 +1,306 @@
+"""The work that `test_pretend_device.py` has another process do on the pretend device."""
+
+from __future__ import annotations
+
+import io
+import os
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+import numpy as np
+import torch
+import torchvision
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+import models
+from models import Network, spynet
+from pipelines import params, weights
+from pipelines.metrics import perceptual
+from pipelines.priors import flows, kinds, masks
+from pipelines.restoring.restore import restore
+from pipelines.training import loop, losses
+from pipelines.training.autoencoding import autoencoding_task
+from pipelines.training.batches.crops import Batch, to_device
+from pipelines.training.batches.microbatches import Feeder
+from pipelines.training.flow import flow_task
+from pipelines.training.restoration import Restoration
+from pipelines.training.state import State, final_weights, packed
+from pipelines.training.tasks import restoration_task
+from tests.support.devices.pretend_apple import apple
+from tests.support.devices.pretend_device import DEVICE, PEAK, OnDevice, Stream, syncs, uploads
+from tests.support.moving import masks_store, picture, schedule, training, truth_store
+from tests.support.networks.lively import liven
+from tests.support.networks.space_time import BLUR, degraded, hr_clips, meta
+from tests.support.networks.tiny_networks import TINY
+from tests.support.networks.tiny_sam import NETWORKS, THRESHOLDS
+from tests.support.networks.toys import Gan, recipe
+
+SIDE = 16
+METHODS = params.load().methods
+
+spynet.WIDTHS = (8, 4, 8, 4, 4, 2)
+
+
+class Noise:
+    """A source of random clips and priors in the shapes that a network takes."""
+
+    def __init__(self, network: Network, length: int) -> None:
+        self.scale, self.time_scale, self.views = network.scale, network.time_scale, []
+        frames, side = network.output_frames(length), round(network.scale * SIDE)
+        self._shapes = {"lr": (length, 3, SIDE, SIDE), "between": (frames, 3, SIDE, SIDE), "hr": (frames, 3, side, side)}
+        self._shapes |= {name: (length, kinds.get(name).channels, SIDE, SIDE) for name in network.priors}
+
+    def batch(self, step: int, indices: Iterable[int], device: torch.device) -> Batch:
+        generator = torch.Generator().manual_seed(step)
+        return to_device({name: torch.rand(1, *shape, generator=generator) for name, shape in self._shapes.items()}, device)
+
+
+def _create(name: str, **options: Any) -> Network:
+    torch.manual_seed(0)
+    network = models.create(name, **TINY[name], **options)
+    liven(network)
+    return network
+
+
+def _stored(state: State) -> State:
+    return torch.load(io.BytesIO(packed(state)), map_location="cpu", weights_only=True)
+
+
+def _difference(one: State, other: State) -> float:
+    ours, theirs = (final_weights(_stored(state)) for state in (one, other))
+    return max(float((ours[name].float() - theirs[name].float()).abs().max()) for name in ours)
+
+
+def _train_and_resume(build: Callable[[], loop.Task], chosen: params.Schedule, **options: Any) -> tuple[int, float]:
+    """Train two steps, and the second again from a checkpoint. Returns the syncs of that step, and by how much the weights differ."""
+    states: list[State] = []
+    counts: list[int] = []
+
+    def keep(step: int, state: State) -> None:
+        states.append(_stored(state))
+        syncs.clear()
+
+    whole = loop.fit(build(), chosen, device=DEVICE, on_checkpoint=keep, on_log=lambda *_: counts.append(len(syncs)), **options)
+    return counts[1], _difference(loop.fit(build(), chosen, device=DEVICE, resume=states[0]), whole)
+
+
+TWO_STEPS = {"iterations": 2, "validate_every": 1, "batch": 1}
+
+
+def train(name: str, profile: str) -> tuple[int, float]:
+    """`_train_and_resume` a tiny network with the losses of a profile, except those that need pretrained weights."""
+    published = METHODS[name][profile]
+    assert published.training is not None
+    options = {key: value for key, value in published.options.items() if key in ("stage", "predicts")}
+    network = _create(name, **options)
+    terms = [loss for loss in published.training.losses if loss.kind != "perceptual"]
+    length = network.window or max(2, network.min_frames)
+    chosen = training(groups=(), losses=terms, clip_length=length, recompute=published.training.recompute, **TWO_STEPS)
+    return _train_and_resume(lambda: Restoration(_create(name, **options), chosen, Noise(network, length)), chosen)  # type: ignore[arg-type]
+
+
+def train_on_clips(kind: str, folder: Path) -> float:
+    """`_train_and_resume` with validation, on clips from stores. Returns by how much the weights differ."""
+    hr = hr_clips(folder)
+    chosen: Any = {
+        "stored": training(groups=(), mirror=True, **TWO_STEPS),
+        "meta": meta(1, 2, **TWO_STEPS),
+        "flow": schedule(clip_length=2, **TWO_STEPS),
+    }[kind]
+    lr, truth = degraded(hr, folder, "lr", [BLUR]).path, truth_store(hr, folder / "truth").path
+    builds: dict[str, Callable[[], loop.Task]] = {
+        "stored": lambda: restoration_task("safmn", TINY["safmn"], chosen, hr.path, lr),
+        "meta": lambda: restoration_task("ada_vsr", TINY["ada_vsr"], chosen, hr.path),
+        "flow": lambda: flow_task("spynet", {}, chosen, hr.path, truth),
+    }
+    return _train_and_resume(builds[kind], chosen, on_validate=lambda *_: None)[1]
+
+
+def feed(kind: str, folder: Path) -> tuple[int, set[tuple[str, bool]], bool]:
+    """Make a batch of two samples as the loop does.
+
+    Returns:
+        The syncs that it takes, its `Upload`s, and whether it equals the batch of the CPU.
+    """
+    hr = hr_clips(folder)
+    lr = degraded(hr, folder, "lr", [BLUR])
+    real = METHODS["realbasicvsr"]["published"].training
+    assert real is not None
+
+    def task(network: str, chosen: params.Training, *stores: Any) -> loop.Task:
+        return restoration_task(network, TINY[network], chosen, hr.path, *stores)
+
+    builds: dict[str, Callable[[], loop.Task]] = {
+        "stored": lambda: task("safmn", training(groups=(), mirror=True), lr.path),
+        "masks": lambda: task("seem_basicvsr", training(), lr.path, None, {"masks": masks_store(lr, folder / "masks").path}),
+        "degraded": lambda: task("safmn", training(groups=(), degradation=real.degradation, crop=12)),
+        "sharpened": lambda: task("safmn", training(groups=(), degradation=real.degradation[:1] + [BLUR], sharpened=True)),
+        "meta": lambda: task("ada_vsr", meta(1, 1)),
+        "autoencoder": lambda: autoencoding_task({"channels": [4, 4], "groups": 2}, schedule(), hr.path),
+    }
+    built = builds[kind]()
+    syncs.clear()
+    uploads.clear()
+    with Feeder(lambda step, part: built.batch(step, part, DEVICE), range(1), [range(2)], DEVICE) as feeder:
+        (batch,) = feeder.next_step()
+    count, expected = len(syncs), built.batch(0, range(2), torch.device("cpu"))
+    same = batch.keys() == expected.keys() and all(torch.equal(batch[name].cpu(), expected[name]) for name in batch)
+    return count, {(str(upload.dtype).removeprefix("torch."), upload.hidden) for upload in uploads}, same
+
+
+def train_without(safeguard: str) -> None:
+    """Train a step without `wait_event` or `record_stream`."""
+    with patch.object(Stream if safeguard == "wait_event" else OnDevice, safeguard, lambda *_: None):
+        loop.fit(Gan(Path()), schedule(iterations=1), device=DEVICE)
+
+
+def logged_memory() -> tuple[float, int]:
+    """The `gpu_memory` of a step, and the bytes that the device claims."""
+    logged: list[float] = []
+    loop.fit(Gan(Path()), schedule(iterations=1), device=DEVICE, on_log=lambda _, metrics: logged.append(metrics["gpu_memory"]))
+    return logged[0], PEAK
+
+
+def on_apple(name: str, *arguments: Any) -> Any:
+    """Call another function of this module on the second form of the device."""
+    with apple():
+        return globals()[name](*arguments)
+
+
+def restore_clip(name: str, size: tuple[int, int] = (SIDE, SIDE), deep: bool = False) -> tuple[float, int]:
+    """Returns the syncs per restored frame, and by how many levels the frames differ from those of the CPU; of 16 bits if `deep`."""
+
+    def frames(device: torch.device | str) -> np.ndarray:
+        network = _create(name)
+        clip = [picture(t, 0, *size) for t in range(max(3, network.min_frames))]
+        clip = [frame.astype(np.uint16) * 257 for frame in clip] if deep else clip
+        priors = {key: [np.ones((kinds.get(key).channels, *size), kinds.get(key).dtype)] * len(clip) for key in network.priors}
+        made = (40, 40) if network.any_scale else None
+        return np.stack(list(restore(network, clip, window=15, overlap=3, device=device, priors=priors, size=made))).astype(int)
+
+    expected = frames("cpu")
+    syncs.clear()
+    found = frames(DEVICE)
+    return len(syncs) / len(found), int(np.abs(found - expected).max())
+
+
+def restore_pretrained(name: str, folder: Path) -> tuple[float, int]:
+    """`restore_clip` for SDATC or STAR with the frozen parts of a tiny pipeline, whose autoencoder runs in tiles."""
+    from models.common.frozen import LAYOUTS, Frozen, Source
+    from tests.support.networks import tiny_pipelines, tiny_star
+
+    if name == "star":
+        tiny_star.save_parts(folder)
+        network = tiny_star.lively(folder, tile=16, steps=1)
+    else:
+        tiny_pipelines.save_stable_diffusion(folder)
+        network = models.create(name, **tiny_pipelines.SDATC_OPTIONS, tile=16).eval()
+        network.attach({part: Frozen(part, Source(str(folder / part))) for part in LAYOUTS})
+    clip = [picture(t, 0, 4, 8) for t in range(2)]
+    priors = {key: [np.ones((4, 4, 8), np.float32)] * len(clip) for key in network.priors}
+    expected, found, waited = _on_both(
+        lambda device: np.stack(list(restore(network, clip, window=4, overlap=1, device=device, priors=priors))).astype(int)
+    )
+    return waited / len(found), int(np.abs(found - expected).max())
+
+
+def _on_both(work: Callable[[str], Any]) -> tuple[Any, Any, int]:
+    """The results of the CPU and of the device, and the syncs of the latter."""
+    expected = work("cpu")
+    syncs.clear()
+    return expected, work(str(DEVICE)), len(syncs)
+
+
+def segment(backend: Any, folder: Path) -> tuple[Any, Any, int]:
+    """`_on_both` for the masks of a frame, by a tiny SAM or SAM 2."""
+    NETWORKS[backend]().save_pretrained(folder)  # type: ignore[operator]
+    likely, stable = THRESHOLDS[backend]
+    limits = {"pred_iou_threshold": likely, "stability_threshold": stable, "nms_threshold": 0.7, "max_masks": 8}
+    model = params.Sam(backend=backend, weights=str(folder), points_per_side=8, masks_per_point=3, batch=64, **limits)
+    return _on_both(lambda device: masks.Masks(model, device).frame(picture(0, 0))["masks"])
+
+
+def estimate_flow(folder: Path) -> tuple[Any, Any, int]:
+    """`_on_both` for the flow between two frames, by RAFT with random weights."""
+    path = folder / "raft_small.pth"
+    torch.save(torchvision.models.optical_flow.raft_small().state_dict(), path)
+    os.environ["VSR_WEIGHTS"] = str(folder)
+    weights.REGISTRY["raft_small"] = weights.Weights("https://nowhere.example/", {path.name: weights.digest(path)}, "none")
+    model = params.Raft(backend="raft", weights="raft_small", updates=2, enlarge=1, batch=1)
+    clip = [picture(t, 0) for t in range(2)]
+    return _on_both(lambda device: next(flows.Flows(model, device).stream(clip, clip[0].shape[:2]))["flow_forward"])
+
+
+def compare_features(kind: str, folder: Path) -> tuple[Any, Any, int]:
+    """`_on_both` for the perceptual loss, LPIPS or DISTS of two frames, by a VGG with random weights."""
+    path = folder / "vgg16.pth"
+    if not path.exists():
+        layers = torchvision.models.vgg.make_layers(torchvision.models.vgg.cfgs["D"])
+        torch.save(layers.state_dict(prefix="features."), path)
+    frames = [picture(0, seed, 32, 32).astype(np.float64) for seed in range(2)]
+
+    def loss(device: str) -> float:
+        restored, truth = (
+            torch.tensor(frame / 255, dtype=torch.float32, device=device).permute(2, 0, 1)[None] for frame in frames
+        )
+        value = losses.Perceptual("vgg16", path, {"conv2_2": 1.0})(restored.requires_grad_(), truth)
+        return float(torch.autograd.grad(value, restored)[0].norm())
+
+    works: dict[str, Callable[[str], float]] = {
+        "loss": loss,
+        "lpips": lambda device: perceptual.lpips("vgg", path, device)(*frames),
+        "dists": lambda device: perceptual.dists(path, device)(*frames),
+    }
+    return _on_both(works[kind])
+
+
+def resume_sharded(mended: bool) -> float:
+    """Resume a sharded training in micro-batches; returns by how much its weights differ from those of a whole run on the CPU. Unless
+    `mended`, the optimiser is left as PyTorch loads it."""
+    states: list[State] = []
+    whole = loop.fit(Gan(Path()), recipe(), on_checkpoint=lambda step, state: states.append(_stored(state)))
+    task = Gan(Path())
+    if not mended:
+        first = task.learners[0]
+        first.restore = lambda state: first._optimiser.load_state_dict(state["optimiser"])  # type: ignore[method-assign]
+    torch.distributed.init_process_group("gloo", store=torch.distributed.HashStore(), rank=0, world_size=1)
+    try:
+        return _difference(loop.fit(task, recipe(), device=DEVICE, sharded=True, microbatch=3, resume=states[1]), whole)
+    finally:
+        torch.distributed.destroy_process_group()
+
+
+class Planted(Gan):
+    """Makes a mistake that a CPU forgives."""
+
+    mistake = ""
+
+    def loss(self, learner: str, batch: Batch) -> dict[str, Tensor]:
+        x = batch["x"]
+        mistakes = {
+            "tensor": lambda: x + torch.ones(8),
+            "numpy": lambda: x.numpy(),
+            "generator": lambda: torch.randn(8, generator=torch.Generator(), device=x.device),
+            "module": lambda: nn.Linear(8, 8)(x),
+            "item": lambda: x.sum().item(),
+            "mask": lambda: x[x > 0],
+            "double": lambda: x.double(),
+            "border": lambda: F.grid_sample(x[None, None], x.view(1, 1, -1, 2), padding_mode="border", align_corners=True),
+            "pooling": lambda: F.adaptive_max_pool2d(x[None], 3),
+            "operator": lambda: torch.frexp(x),
+            "none": lambda: x * torch.tensor(2.0),
+        }
+        mistakes[self.mistake]()
+        return super().loss(learner, batch)
+
+
+def plant(mistake: str) -> int:
+    """The syncs of a step with a mistake in the losses of both learners."""
+    task = Planted(Path())
+    task.mistake = mistake
+    syncs.clear()
+    loop.fit(task, schedule(iterations=1), device=DEVICE)
+    return len(syncs)

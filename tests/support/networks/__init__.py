@@ -1,0 +1,1 @@
+"""Tiny networks and training tasks."""

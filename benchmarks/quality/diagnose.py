@@ -27,8 +27,8 @@ from pipelines.clips.video import quantisers
 from pipelines.clips.video.process import find_binary
 from pipelines.degradations import filtering
 from pipelines.degradations import noise as noises
-from pipelines.degradations.jpeg import jpeg
 from pipelines.degradations.resize import bicubic
+from pipelines.degradations.steps.jpeg import jpeg
 from pipelines.diagnosis import coding
 from pipelines.diagnosis import frames as of_frames
 from pipelines.diagnosis.diagnose import Diagnosis, degraded, diagnose

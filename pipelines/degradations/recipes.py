@@ -9,12 +9,12 @@ from __future__ import annotations
 import contextlib
 import itertools
 import warnings
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import lru_cache
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 import torch
@@ -24,14 +24,15 @@ from pipelines import params
 from pipelines.clips.levels import quantise
 from pipelines.clips.store import ClipAttributes, Frame, Store
 from pipelines.clips.streaming import batches
-from pipelines.degradations import codec
 from pipelines.degradations.apply import apply_entries
-from pipelines.degradations.draw import CODECS, crop_size, draw, entry_of_frame, rng
+from pipelines.degradations.draw import CODECS, DrawnRecipe, crop_size, draw, rng
+from pipelines.degradations.entries import Entry, entry_of_frame
 from pipelines.degradations.resize import lr_size
+from pipelines.degradations.steps import codec
 from pipelines.support.errors import VSRError
 
-DrawnRecipe = dict[str, Any]
-"""Everything that a recipe does to one clip, as `draw` returns it."""
+Recorded = DrawnRecipe | Mapping[str, Any]
+"""A drawn recipe, or the JSON of one as it is read from a manifest."""
 
 
 def check(recipe: params.Recipe) -> None:
@@ -80,13 +81,13 @@ def degrade(
     return remake(drawn, frames), drawn
 
 
-def hr_indices(drawn: DrawnRecipe) -> range:
+def hr_indices(drawn: Recorded) -> range:
     """The number of the HR frame that each LR frame corresponds to."""
     first, factor = drawn["time"]["first"], drawn["time"]["factor"]
     return range(first, first + factor * drawn["count"], factor)
 
 
-def remake(drawn: DrawnRecipe, frames: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
+def remake(drawn: Recorded, frames: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
     """Apply a drawn recipe to HR frames (H, W, 3), uint8 RGB. The LR frames are the same to the bit every time.
 
     Computed in float64, one frame at a time; only codecs see more than one.
@@ -96,7 +97,7 @@ def remake(drawn: DrawnRecipe, frames: Iterable[np.ndarray]) -> Iterator[np.ndar
         yield from map(quantise, itertools.chain.from_iterable(apply_entries(drawn["steps"], chunks, _pixels, stack)))
 
 
-def remake_frame(drawn: DrawnRecipe, frames: Sequence[np.ndarray], index: int) -> np.ndarray:
+def remake_frame(drawn: Recorded, frames: Sequence[np.ndarray], index: int) -> np.ndarray:
     """Reproduce one LR frame, (h, w, 3) uint8 RGB.
 
     Args:
@@ -144,7 +145,7 @@ FOR_ANY_SIZE = ("bicubic", "gaussian", "anisotropic")
 """Steps whose entries apply to frames of any size."""
 
 
-def spatial_steps(drawn: DrawnRecipe, size: tuple[int, int]) -> DrawnRecipe:
+def spatial_steps(drawn: Recorded, size: tuple[int, int]) -> DrawnRecipe:
     """A drawn recipe without its temporal steps, for frames of another (H, W) `size`, e.g. for its own LR frames.
 
     Raises:
@@ -156,9 +157,9 @@ def spatial_steps(drawn: DrawnRecipe, size: tuple[int, int]) -> DrawnRecipe:
                 f"the step {entry['op']} cannot be applied again to LR frames: use a degradation of "
                 f"{', '.join(FOR_ANY_SIZE)} and temporal steps that are the same for all frames."
             )
-    scale = tuple(drawn["scale"])
+    scale = drawn["scale"][0], drawn["scale"][1]
     steps = [entry for entry in drawn["steps"] if entry["op"] != "temporal"]
-    return {**drawn, "crop": list(crop_size(size, scale)), "size": list(lr_size(size, scale)), "steps": steps}
+    return cast(DrawnRecipe, {**drawn, "crop": list(crop_size(size, scale)), "size": list(lr_size(size, scale)), "steps": steps})
 
 
 def temporal_steps(drawn: DrawnRecipe, size: tuple[int, int]) -> DrawnRecipe:
@@ -167,7 +168,7 @@ def temporal_steps(drawn: DrawnRecipe, size: tuple[int, int]) -> DrawnRecipe:
     return {**drawn, "scale": [1, 1], "crop": list(size), "size": list(size), "steps": steps}
 
 
-def intermediate_frames(drawn: DrawnRecipe, frames: Sequence[np.ndarray], index: int) -> list[tuple[dict[str, Any], np.ndarray]]:
+def intermediate_frames(drawn: DrawnRecipe, frames: Sequence[np.ndarray], index: int) -> list[tuple[Entry, np.ndarray]]:
     """One frame after every step of a drawn recipe, for a preview.
 
     Args:
@@ -199,7 +200,7 @@ def _pixels(frame: np.ndarray) -> Tensor:
         return torch.from_numpy(frame).permute(2, 0, 1)
 
 
-def _cropped(frame: np.ndarray, drawn: DrawnRecipe) -> Tensor:
+def _cropped(frame: np.ndarray, drawn: Recorded) -> Tensor:
     """The part of an HR frame that LR covers, as (C, H, W)."""
     height, width = drawn["crop"]
     return _pixels(frame)[:, :height, :width]

@@ -9,7 +9,7 @@ import numpy as np
 from scipy.fft import dctn
 
 from pipelines.clips.video.quantisers import Stream
-from pipelines.degradations.jpeg import quantisation
+from pipelines.degradations.steps.jpeg import quantisation
 from pipelines.diagnosis import compression, traces
 from pipelines.diagnosis.estimate import Estimate, Unknown
 from pipelines.diagnosis.spectra import luma

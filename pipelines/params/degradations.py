@@ -1,4 +1,7 @@
-"""The steps of recipes. Pixel values are in 8-bit levels, 0 to 255; sizes and sigmas are in pixels."""
+"""The steps of recipes. Pixel values are in 8-bit levels, 0 to 255; sizes and sigmas are in pixels.
+
+What a step does is in its module of `pipelines.degradations.steps`.
+"""
 
 from __future__ import annotations
 

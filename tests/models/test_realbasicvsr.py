@@ -19,7 +19,7 @@ from pipelines import networks, params
 from pipelines.clips.store import Store
 from pipelines.degradations import recipes
 from pipelines.degradations.draw import draw
-from pipelines.degradations.sharpen import unsharp
+from pipelines.degradations.steps.sharpen import unsharp
 from pipelines.params import Training
 from pipelines.restoring.cost import cost
 from pipelines.support.errors import VSRError

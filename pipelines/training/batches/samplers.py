@@ -17,7 +17,7 @@ from pipelines.clips import fit
 from pipelines.clips.store import Clip, Store
 from pipelines.degradations import recipes
 from pipelines.degradations.draw import draw, hr_frames_needed, rng, scale_of, time_scale_of
-from pipelines.degradations.sharpen import unsharp
+from pipelines.degradations.steps.sharpen import unsharp
 from pipelines.monitoring import validation
 from pipelines.params import Bicubic, Range, Recipe, Training
 from pipelines.priors.kinds import KINDS, mirror_in_time

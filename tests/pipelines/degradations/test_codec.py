@@ -18,8 +18,8 @@ import torch
 from pipelines import params
 from pipelines.clips import parallax, video
 from pipelines.clips.images import read_picture
-from pipelines.degradations import codec
 from pipelines.degradations.resize import bicubic
+from pipelines.degradations.steps import codec
 from pipelines.metrics import luma, psnr
 from pipelines.support.errors import VSRError
 

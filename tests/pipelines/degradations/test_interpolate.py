@@ -11,7 +11,7 @@ import torch
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from pipelines.degradations.interpolate import MODES, interpolate
+from pipelines.degradations.steps.resize import MODES, interpolate
 from pipelines.support.errors import VSRError
 
 torch.set_num_threads(1)

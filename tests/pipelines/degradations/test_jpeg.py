@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from PIL import Image
 from torch import Tensor
 
-from pipelines.degradations.jpeg import jpeg, quantisation
+from pipelines.degradations.steps.jpeg import jpeg, quantisation
 
 torch.set_num_threads(1)
 

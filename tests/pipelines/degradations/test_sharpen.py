@@ -9,7 +9,7 @@ import torch
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from pipelines.degradations.sharpen import unsharp
+from pipelines.degradations.steps.sharpen import unsharp
 
 torch.set_num_threads(1)
 

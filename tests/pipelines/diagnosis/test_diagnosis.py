@@ -22,7 +22,7 @@ from pipelines.clips import footage, video
 from pipelines.clips.video import quantisers
 from pipelines.clips.video.process import find_binary
 from pipelines.degradations import filtering, recipes
-from pipelines.degradations.jpeg import jpeg
+from pipelines.degradations.steps.jpeg import jpeg
 from pipelines.diagnosis import coding, estimator, frames, recipe
 from pipelines.diagnosis import noise as kinds
 from pipelines.diagnosis.diagnose import Diagnosis, diagnose

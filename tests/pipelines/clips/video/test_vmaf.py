@@ -14,7 +14,7 @@ import pytest
 from pipelines import metrics
 from pipelines.clips import parallax, video
 from pipelines.clips.images import read_picture
-from pipelines.degradations import codec
+from pipelines.degradations.steps import codec
 from pipelines.evaluation.score import Detailed
 from pipelines.metrics import luma, temporal
 from pipelines.params import Parallax

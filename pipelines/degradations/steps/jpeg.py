@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 from collections.abc import Sequence
+from typing import TypedDict
 
 import numpy as np
 import torch
@@ -11,6 +12,10 @@ from PIL import Image
 from torch import Tensor
 
 from pipelines.clips.levels import quantise
+from pipelines.degradations.entries import ClipState, Entry, make_entry, per_frame
+from pipelines.degradations.registry import register
+from pipelines.degradations.streams import framewise
+from pipelines.params.degradations import Jpeg
 
 # ITU-T T.81, tables K.1 and K.2; rows are vertical frequencies.
 LUMINANCE = np.array(
@@ -27,6 +32,18 @@ LUMINANCE = np.array(
 )
 CHROMINANCE = np.full((8, 8), 99)
 CHROMINANCE[:4, :4] = [[17, 18, 24, 47], [18, 21, 26, 66], [24, 26, 56, 99], [47, 66, 99, 99]]
+
+
+class Values(TypedDict):
+    quality: int
+
+
+def draw(step: Jpeg, generator: np.random.Generator, state: ClipState) -> list[Entry]:
+    return [make_entry(step.op, [Values(quality=round(quality)) for quality in per_frame(step.quality, generator, state.count)])]
+
+
+def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+    return jpeg(clip, [value["quality"] for value in values])
 
 
 def quantisation(quality: int) -> tuple[np.ndarray, np.ndarray]:
@@ -66,3 +83,6 @@ def _compressed(frame: np.ndarray, quality: int) -> np.ndarray:
     file = io.BytesIO()
     Image.fromarray(frame).save(file, "JPEG", qtables=tables, subsampling="4:2:0")
     return np.asarray(Image.open(file))
+
+
+register(Jpeg, draw, framewise(apply))

@@ -2,14 +2,35 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import lru_cache
+from typing import TypedDict
 
 import numpy as np
 import torch
 from torch import Tensor
 
+from pipelines.degradations.entries import ClipState, Entry, make_entry
+from pipelines.degradations.registry import register
+from pipelines.degradations.streams import framewise
+from pipelines.params.degradations import Sharpen
+
 # Output rows or columns per matrix product: large enough to be fast, small enough to skip most zeros of the band matrix.
 TILE = 48
+
+
+class Values(TypedDict):
+    weight: float
+    radius: int
+    threshold: float
+
+
+def draw(step: Sharpen, generator: np.random.Generator, state: ClipState) -> list[Entry]:
+    return [make_entry(step.op, [Values(weight=step.weight, radius=step.radius, threshold=step.threshold)])]
+
+
+def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+    return unsharp(clip, values[0]["weight"], values[0]["radius"], values[0]["threshold"])
 
 
 def unsharp(clip: Tensor, weight: float, radius: int, threshold: float) -> Tensor:
@@ -75,3 +96,6 @@ def _bands(length: int, side: int, device: torch.device) -> list[tuple[slice, Te
         np.add.at(band, (np.arange(stop - start)[:, None], pixels - first), kernel)
         bands.append((slice(first, last), torch.from_numpy(band).to(device)))
     return bands
+
+
+register(Sharpen, draw, framewise(apply))

@@ -26,7 +26,9 @@ def degrade(arguments: Namespace) -> None:
     with connect():
         factory = partial(recipes.Degrade, recipe, degradation)
         label = f"degrade {corpus} {degradation}"
-        store_builder.build(jobs, factory, {"lr": (out, None)}, stage.work, label=label, verify=partial(verify, stage))
+        store_builder.build(
+            jobs, factory, {"lr": (out, None)}, stage.work, label=label, lengths=hr.lengths(), verify=partial(verify, stage)
+        )
     end(stage)
 
 

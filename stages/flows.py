@@ -34,7 +34,15 @@ def estimate(arguments: Namespace) -> None:
             factory = partial(flows.Flows, model, device)
             outputs: dict[str, store_builder.Output] = {"flows": (out, None)}
             store_builder.build(
-                jobs, factory, outputs, stage.work, label=label, scales=flows.SCALES, gpus=share, verify=partial(verify, stage)
+                jobs,
+                factory,
+                outputs,
+                stage.work,
+                label=label,
+                lengths=frames.lengths(),
+                scales=flows.SCALES,
+                gpus=share,
+                verify=partial(verify, stage),
             )
         estimated = Store(out)
         found = {**flows.summary(estimated), **errors(estimated, entry.corpus)}

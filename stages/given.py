@@ -7,7 +7,7 @@ from functools import partial
 
 from pipelines import params
 from pipelines.clips import readers
-from pipelines.clips.ingest import Ingest
+from pipelines.clips.ingest import Ingest, lengths
 from pipelines.clips.store import assemble
 from pipelines.runtime.dvc.lineage import verify
 from stages.common import ROOT, begin, data, end, main
@@ -26,7 +26,13 @@ def run(arguments: Namespace) -> None:
         jobs = {clip.name: clip for clip in clips}
         with connect():
             store_builder.build(
-                jobs, Ingest, {"lr": (out, None)}, stage.work, label=f"given {name}", verify=partial(verify, stage)
+                jobs,
+                Ingest,
+                {"lr": (out, None)},
+                stage.work,
+                label=f"given {name}",
+                lengths=lengths(clips),
+                verify=partial(verify, stage),
             )
     else:
         assemble(stage.work, [], out)

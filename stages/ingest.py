@@ -8,7 +8,7 @@ from functools import partial
 
 from pipelines import params
 from pipelines.clips import gbuffers, parallax, readers
-from pipelines.clips.ingest import Ingest
+from pipelines.clips.ingest import Ingest, lengths
 from pipelines.clips.store import Store
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
@@ -33,7 +33,16 @@ def ingest(arguments: Namespace) -> None:
         for suffix, clips, stores in (("", hr_clips, outputs), (" rendered", lr_clips, rendered)):
             jobs = {clip.name: clip for clip in clips}
             label = f"ingest {name}{suffix}"
-            store_builder.build(jobs, Ingest, stores, stage.work, label=label, scales=scales, verify=partial(verify, stage))
+            store_builder.build(
+                jobs,
+                Ingest,
+                stores,
+                stage.work,
+                label=label,
+                lengths=lengths(clips),
+                scales=scales,
+                verify=partial(verify, stage),
+            )
     if isinstance(corpus, params.Footage):
         for clip in Store(data("hr", name)).clips.values():
             for note in clip.attributes.parameters.get("notes", []):

@@ -35,6 +35,7 @@ def run(arguments: Namespace) -> None:
             {LATENTS: (store, None)},
             stage.work,
             label=f"latents {name}",
+            lengths=lr.lengths(),
             gpus=share,
             verify=partial(verify, stage),
         )

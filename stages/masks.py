@@ -31,7 +31,14 @@ def segment(arguments: Namespace) -> None:
             jobs = {clip: (frames.path, clip) for clip in frames.clips}
             factory = partial(masks.Masks, model, device)
             store_builder.build(
-                jobs, factory, {"masks": (out, None)}, stage.work, label=label, gpus=share, verify=partial(verify, stage)
+                jobs,
+                factory,
+                {"masks": (out, None)},
+                stage.work,
+                label=label,
+                lengths=frames.lengths(),
+                gpus=share,
+                verify=partial(verify, stage),
             )
         segmented = Store(out)
         found = masks.summary(segmented)

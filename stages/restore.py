@@ -102,12 +102,14 @@ def _restore(
         checkpoint = data("trained", about.method) / saved_network.WEIGHTS
         prompt = _guide(about.method, about.corpus, about.degradation).get("prompt")
         factory = partial(Restore, checkpoint, lr.path, passes, device, prior, adaptation, prompt)
+        time_scale = saved_network.read(checkpoint.parent)["time_scale"]
         store_builder.build(
             {clip: clip for clip in clips},
             factory,
             {"restored": (out, None)},
             stage.work,
             label=f"restore {about.method} {about.corpus} {about.degradation}",
+            lengths={clip: time_scale * (frames - 1) + 1 for clip, frames in lr.lengths().items()},
             gpus=share,
             compress=True,
             about=about.model_dump(mode="json"),

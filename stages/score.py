@@ -103,7 +103,7 @@ def _score(
             worker = ScoreIncomplete if is_incomplete(restored, hr) else Score
             factory = partial(worker, restored.path, hr.path, lr.path, chosen, measured, device, pictured(clips))
             try:
-                pool.run(todo, factory, kept, label=label, gpus=share)
+                pool.run(todo, factory, kept, label=label, gpus=share, lengths=restored.lengths())
             except VSRError:
                 _show_scored(kept.results(clips))
                 raise

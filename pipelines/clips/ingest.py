@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
-from pipelines.clips.corpora.clips import SourceClip
+from pipelines.clips.corpora.clips import Frames, LrRender, SourceClip, Video
 from pipelines.clips.readers import open_clip
 from pipelines.clips.store import ClipAttributes, Frame
 from pipelines.clips.streaming import batches
@@ -24,3 +24,19 @@ class Ingest:
                 height, width = batch[0]["rgb"].shape[:2]
                 yield batch
         yield ClipAttributes(clip.split, opened.fps, height, width, clip.source, opened.parameters)
+
+
+def lengths(clips: Sequence[SourceClip]) -> dict[str, int] | None:
+    """The number of frames of every clip; None if one is a video, which would have to be read for it."""
+    found = {}
+    for clip in clips:
+        match clip.location:
+            case Video():
+                return None
+            case Frames(names=names):
+                found[clip.name] = len(names)
+            case LrRender(corpus=corpus):
+                found[clip.name] = corpus.frames
+            case corpus:
+                found[clip.name] = corpus.frames
+    return found

@@ -58,15 +58,17 @@ class Restore:
     def __call__(self, clip: str) -> Iterator[Sequence[Frame] | ClipAttributes]:
         """Restore a clip by name; yields its frames, then its attributes, see `store_builder.build`."""
         from pipelines.priors import kinds
-        from pipelines.restoring.restore import restore
+        from pipelines.restoring.reporting import reported
+        from pipelines.restoring.restore import can_mirror, restore
 
         for store in (self._lr, *self._priors.values()):
             if clip not in store.clips:
                 raise unknown(f"clip of {store.path}", clip, store.clips)
         source = self._lr.clips[clip].attributes
         try:
+            network = self._network_for(clip)
             frames = restore(
-                self._network_for(clip),
+                network,
                 self._lr.frames(clip),
                 window=self._passes.window,
                 overlap=self._passes.overlap,
@@ -75,6 +77,7 @@ class Restore:
                 priors={name: kinds.clip_planes(kinds.get(name), store, clip) for name, store in self._priors.items()},
                 size=self._size(clip) if self._network.any_scale else None,
             )
+            frames = reported(network, frames, self._passes.mirrored and can_mirror(network))
             first = next(frames)
             yield from batches({"rgb": frame} for frame in chain([first], frames))
         except VSRError as error:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from threading import Event, Thread
 from types import TracebackType
 from typing import TypeVar
@@ -17,6 +18,8 @@ Item = TypeVar("Item")
 
 _INTERVAL = 5.0
 """Seconds between lines; in a long run a twentieth of its duration, as a log of hundreds of lines helps nobody."""
+
+_listeners: list[Callable[[int], None]] = []
 
 
 class Progress:
@@ -108,6 +111,23 @@ class Progress:
             file=sys.stderr,
             flush=True,
         )
+
+
+def made(frames: int) -> None:
+    """Report that so many frames of the clip in progress are made, before they are handed on. Several parts of the code may report the
+    same frames; the highest number counts. Outside of `listening`, it does nothing."""
+    for listener in _listeners:
+        listener(frames)
+
+
+@contextmanager
+def listening(listener: Callable[[int], None]) -> Iterator[None]:
+    """Call a function with every number that `made` gets in this process during the block."""
+    _listeners.append(listener)
+    try:
+        yield
+    finally:
+        _listeners.remove(listener)
 
 
 def format_clock(seconds: float) -> str:

@@ -1,4 +1,4 @@
-"""Clip-parallel work on a pool of Ray actors, which stream their results to the driver.
+"""Clip-parallel work on a pool of Ray actors, which stream their results to the driver or write them to its disk.
 
 Each clip either finishes or fails with a reason; a failure does not affect other clips. An actor works on one clip at a time and buffers
 few results, so memory use does not depend on the length of a clip.
@@ -8,24 +8,35 @@ A dead actor is replaced and its clip is tried again. If Ray killed it because m
 
 from __future__ import annotations
 
+import itertools
+import os
 import re
 import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass
-from typing import Any, Protocol
+from pathlib import Path
+from typing import Generic, Protocol, TypeVar
 
 import ray
+from ray import ObjectRef, ObjectRefGenerator
+from ray.actor import ActorHandle
 from ray.exceptions import ActorDiedError, OutOfMemoryError, RayError, RayTaskError
 
 from pipelines.runtime.ray.cluster import parallel_stages
 from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.ray.gpus import device_here, wanted
+from pipelines.support.atomic import write
 from pipelines.support.computing import keep_freed_memory
 from pipelines.support.errors import VSRError, mistake
-from pipelines.support.progress import Progress
+from pipelines.support.progress import Progress, listening
 
-Worker = Callable[[Any], Iterator[Any]]
+Job = TypeVar("Job")
+Result = TypeVar("Result")
+Received = TypeVar("Received", contravariant=True)
+
+Worker = Callable[[Job], Iterator[Result]]
 """Makes one clip from its job and yields results as they are ready."""
 
 _MAX_ATTEMPTS = 3
@@ -43,11 +54,14 @@ _DOUBLING_SECONDS = 1.0
 _SHARING_SECONDS = 10.0
 """For so long, a pool leaves parallel stages their share of the cores. An actor in a gap between their pools would only cost its start."""
 
+_COUNT_SECONDS = 1.0
+"""How often an actor notes the frames that it has made of its clip, and the driver reads these notes."""
 
-class Sink(Protocol):
+
+class Sink(Protocol[Received]):
     """Receives the results on the driver."""
 
-    def receive(self, clip: str, value: Any) -> int:
+    def receive(self, clip: str, value: Received) -> int:
         """Take one result of a clip; returns the number of frames in it."""
         ...
 
@@ -60,10 +74,43 @@ class Sink(Protocol):
         ...
 
 
-class _Actor:
+@dataclass(frozen=True)
+class Direct(Generic[Job, Result]):
+    """How workers that reach the driver's disk make a clip: they write it there and return one small result.
+
+    Args:
+        folder: a new folder of the driver, as an absolute path that no other run uses. A worker reaches the disk if it finds the
+            folder, owns it and may write to it. The pool also keeps files `*.count` there, see `_Count`.
+        factory: builds a function of the clip's name and job, instead of the pool's worker; must be picklable.
+    """
+
+    folder: Path
+    factory: Callable[[], Callable[[str, Job], Result]]
+
+    def reached(self) -> bool:
+        """Whether the current process reaches the folder. The driver could not move the files of another user."""
+        return os.access(self.folder, os.W_OK) and self.folder.stat().st_uid == os.geteuid()
+
+
+class _Count:
+    """Notes in a file on the driver's node how many frames of a clip are made; a worker cannot yield from within a network."""
+
+    def __init__(self, path: Path, driver: Driver) -> None:
+        self._path, self._driver = path, driver
+        self._frames, self._noted = 0, time.monotonic()
+
+    def __call__(self, frames: int) -> None:
+        self._frames = max(self._frames, frames)
+        if time.monotonic() - self._noted >= _COUNT_SECONDS:
+            with suppress(OSError, VSRError):  # a full disk or a lost driver is reported for the clip's results
+                self._driver.call(write, self._path, str(self._frames).encode())
+            self._noted = time.monotonic()
+
+
+class _Actor(Generic[Job, Result]):
     """Runs one worker, which is built for the first clip, so that an error in building it is reported like any other."""
 
-    def __init__(self, factory: Callable[[], Worker], driver: Driver) -> None:
+    def __init__(self, factory: Callable[[], Worker[Job, Result]], direct: Direct[Job, Result] | None, driver: Driver) -> None:
         import cv2  # imported here to keep the driver's start short
         import torch
 
@@ -72,21 +119,53 @@ class _Actor:
         cv2.setNumThreads(1)
         keep_freed_memory()
         driver.join()
-        self._factory = factory
-        self._worker: Worker | None = None
+        self._factory, self._direct, self._driver = factory, direct, driver
+        self._worker: Worker[Job, Result] | None = None
+        self._writer: Callable[[str, Job], Result] | None = None
 
-    def started(self) -> None:
-        """Returns once the actor has its resources."""
+    def started(self) -> bool:
+        """Returns once the actor has its resources: whether it can `write`."""
+        return self._direct is not None and self._direct.reached()
 
-    def make(self, job: Any) -> Iterator[Any]:
+    def stream(self, job: Job, attempt: int) -> Iterator[Result]:
         if self._worker is None:
-            if ray.get_gpu_ids():
-                device_here()  # explains a GPU that PyTorch cannot use
+            _check_gpu()
             self._worker = self._factory()
-        yield from self._worker(job)
+        with self._counting(attempt):
+            yield from self._worker(job)
+
+    def write(self, clip: str, job: Job, attempt: int) -> Result:
+        """Not a generator, because the driver spends twice as long on a stream of one result as on a plain call."""
+        assert self._direct is not None
+        if self._writer is None:
+            _check_gpu()
+            self._writer = self._direct.factory()
+        with self._counting(attempt):
+            return self._writer(clip, job)
+
+    def _counting(self, attempt: int) -> AbstractContextManager[None]:
+        return listening(_Count(_count_file(self._direct.folder, attempt), self._driver)) if self._direct else nullcontext()
 
 
-def run(jobs: Mapping[str, Any], factory: Callable[[], Worker], sink: Sink, *, label: str, gpus: float = 0.0) -> None:
+def _check_gpu() -> None:
+    if ray.get_gpu_ids():
+        device_here()  # explains a GPU that PyTorch cannot use
+
+
+def _count_file(folder: Path, attempt: int) -> Path:
+    return folder / f"{attempt}.count"
+
+
+def run(
+    jobs: Mapping[str, Job],
+    factory: Callable[[], Worker[Job, Result]],
+    sink: Sink[Result],
+    *,
+    label: str,
+    gpus: float = 0.0,
+    lengths: Mapping[str, int] | None = None,
+    direct: Direct[Job, Result] | None = None,
+) -> None:
     """Make every clip of `jobs`.
 
     Args:
@@ -95,6 +174,9 @@ def run(jobs: Mapping[str, Any], factory: Callable[[], Worker], sink: Sink, *, l
         sink: receives the results, in order within a clip.
         label: of the progress lines.
         gpus: share of a GPU that each worker takes; 0 for none.
+        lengths: the frames of every clip, if they are known. The longest clips then start first, so that no worker ends long after
+            the others, and the progress lines show the time that is left. A finished clip counts as its length.
+        direct: lets workers write their clips themselves. With it, the frames that any worker reports to `progress.made` are counted.
 
     Raises:
         VSRError: some clips failed; lists them with their reasons, after all others are finished.
@@ -102,8 +184,8 @@ def run(jobs: Mapping[str, Any], factory: Callable[[], Worker], sink: Sink, *, l
     if not jobs:
         return
     size = _pool_size(len(jobs), gpus)
-    with Progress(label, len(jobs)) as progress:
-        pool = _Pool(jobs, factory, sink, progress, size, gpus)
+    with Progress(label, len(jobs), sum(lengths[clip] for clip in jobs) if lengths else None) as progress:
+        pool = _Pool(jobs, factory, sink, progress, size, gpus, lengths or {}, direct)
         while pool.running or pool.waiting:
             pool.start_actors()
             ready, _ = ray.wait([*pool.starting, *pool.running], num_returns=1, timeout=1.0, fetch_local=True)
@@ -112,33 +194,54 @@ def run(jobs: Mapping[str, Any], factory: Callable[[], Worker], sink: Sink, *, l
                     pool.actor_started(each)
                 else:
                     pool.receive(each)
+            pool.read_counts()
     if pool.failures:
         raise _failed(label, pool.failures, len(jobs))
 
 
 @dataclass
 class _Attempt:
-    """A clip that an actor is working on; `alone` if the pool has had no other actor meanwhile."""
+    """A clip that an actor is working on.
+
+    Args:
+        number: unique in the pool.
+        writes: whether the actor writes the clip itself.
+        alone: whether the pool has had no other actor meanwhile.
+        received, counted: frames that the sink has got, and that the progress lines show.
+    """
 
     clip: str
-    actor: Any
+    number: int
+    actor: ActorHandle
+    writes: bool
     alone: bool
+    received: int = 0
+    counted: int = 0
 
 
-class _Pool:
+class _Pool(Generic[Job, Result]):
     """The waiting clips, the starting actors and the running ones.
 
     A clip is assigned to an actor only once the actor runs, so no clip waits for an actor that has no core yet.
     """
 
     def __init__(
-        self, jobs: Mapping[str, Any], factory: Callable[[], Worker], sink: Sink, progress: Progress, size: int, gpus: float
+        self,
+        jobs: Mapping[str, Job],
+        factory: Callable[[], Worker[Job, Result]],
+        sink: Sink[Result],
+        progress: Progress,
+        size: int,
+        gpus: float,
+        lengths: Mapping[str, int],
+        direct: Direct[Job, Result] | None,
     ) -> None:
-        self.waiting = deque(jobs)
-        self.starting: dict[Any, Any] = {}
-        self.running: dict[Any, _Attempt] = {}
+        self.waiting = deque(sorted(jobs, key=lambda clip: -lengths.get(clip, 0)))
+        self.starting: dict[ObjectRef[bool], ActorHandle] = {}
+        self.running: dict[ObjectRef[Result] | ObjectRefGenerator, _Attempt] = {}
         self.failures: dict[str, str] = {}
         self._jobs, self._factory, self._sink, self._progress = jobs, factory, sink, progress
+        self._lengths, self._direct = lengths, direct
         self._actor_class = ray.remote(_Actor).options(num_cpus=1, num_gpus=gpus, max_restarts=0)
         self._driver = Driver.this()
         self._max_actors = size
@@ -148,6 +251,8 @@ class _Pool:
         self._deaths: Counter[str] = Counter()
         self._memory_kills: Counter[str] = Counter()
         self._failed_starts = 0
+        self._numbers = itertools.count()
+        self._counts_read = time.monotonic()
 
     def start_actors(self) -> None:
         """Start actors for the waiting clips: two at first, then up to twice as many after each `_DOUBLING_SECONDS`."""
@@ -158,45 +263,78 @@ class _Pool:
         while len(self.starting) < len(self.waiting) and self._actors() < limit:
             self._start_actor()
 
-    def actor_started(self, start: Any) -> None:
+    def actor_started(self, start: ObjectRef[bool]) -> None:
         """Handle an actor that has started or failed to."""
         actor = self.starting.pop(start)
         try:
-            ray.get(start)
+            writes = ray.get(start)
         except RayError as error:
             ray.kill(actor)
             self._start_failed(error)
         else:
             self._failed_starts = 0
             self._first_start = self._first_start or time.monotonic()
-            self._assign(actor)
+            self._assign(actor, writes)
 
-    def receive(self, stream: Any) -> None:
+    def receive(self, call: ObjectRef[Result] | ObjectRefGenerator) -> None:
         """Handle the next result of a clip, its end, or an error."""
-        attempt = self.running.pop(stream)
+        attempt = self.running.pop(call)
         clip = attempt.clip
         try:
-            value = ray.get(next(stream))
-            self._progress.frames(self._sink.receive(clip, value))
+            value = ray.get(next(call) if isinstance(call, ObjectRefGenerator) else call)
+            attempt.received += self._sink.receive(clip, value)
         except StopIteration:
-            self._sink.done(clip)
-            self._progress.clip()
-            self._assign(attempt.actor)
+            self._finish(attempt)
         except RayError as error:
-            self._sink.drop(clip)
+            self._drop(attempt)
             if _raised_by_worker(error):
                 self.failures[clip] = _reason(error)
-                self._assign(attempt.actor)
+                self._assign(attempt.actor, attempt.writes)
             else:
                 ray.kill(attempt.actor)
                 self._actor_died(attempt, error)
         except VSRError as error:
             # Raised by the sink: the worker is still making the clip and has to be stopped.
-            self._sink.drop(clip)
+            self._drop(attempt)
             self.failures[clip] = str(error)
             ray.kill(attempt.actor)
         else:
-            self.running[stream] = attempt
+            if attempt.writes:
+                self._finish(attempt)
+            else:
+                self._count(attempt, attempt.received)
+                self.running[call] = attempt
+
+    def read_counts(self) -> None:
+        """Count the frames that actors have noted, see `_Count`."""
+        if self._direct is None or time.monotonic() - self._counts_read < _COUNT_SECONDS:
+            return
+        self._counts_read = time.monotonic()
+        for attempt in self.running.values():
+            with suppress(FileNotFoundError):
+                self._count(attempt, int(_count_file(self._direct.folder, attempt.number).read_bytes()))
+
+    def _count(self, attempt: _Attempt, frames: int) -> None:
+        """Show that at least so many frames of a clip are made."""
+        frames = min(frames, self._lengths.get(attempt.clip, frames))
+        if frames > attempt.counted:
+            self._progress.frames(frames - attempt.counted)
+            attempt.counted = frames
+
+    def _finish(self, attempt: _Attempt) -> None:
+        self._sink.done(attempt.clip)
+        self._close_count(attempt, self._lengths.get(attempt.clip, attempt.received))
+        self._progress.clip()
+        self._assign(attempt.actor, attempt.writes)
+
+    def _drop(self, attempt: _Attempt) -> None:
+        self._sink.drop(attempt.clip)
+        self._close_count(attempt, 0)
+
+    def _close_count(self, attempt: _Attempt, frames: int) -> None:
+        self._progress.frames(frames - attempt.counted)
+        if self._direct is not None:
+            _count_file(self._direct.folder, attempt.number).unlink(missing_ok=True)
 
     def _actors(self) -> int:
         return len(self.starting) + len(self.running)
@@ -204,16 +342,20 @@ class _Pool:
     def _start_actor(self) -> None:
         for attempt in self.running.values():
             attempt.alone = False
-        actor: Any = self._actor_class.remote(self._factory, self._driver)
+        actor = self._actor_class.remote(self._factory, self._direct, self._driver)
         self.starting[actor.started.remote()] = actor
 
-    def _assign(self, actor: Any) -> None:
+    def _assign(self, actor: ActorHandle, writes: bool) -> None:
         """Give the next clip to an actor. Without a clip or room for it, the actor ends, as its last handle is released."""
         if self.waiting and self._actors() < self._max_actors:
-            clip = self.waiting.popleft()
-            make = actor.make.options(num_returns="streaming", _generator_backpressure_num_objects=_MAX_BUFFERED)
-            alone = not self._actors()
-            self.running[make.remote(self._jobs[clip])] = _Attempt(clip, actor, alone)
+            attempt = _Attempt(self.waiting.popleft(), next(self._numbers), actor, writes, alone=not self._actors())
+            job = self._jobs[attempt.clip]
+            if writes:
+                call = actor.write.remote(attempt.clip, job, attempt.number)
+            else:
+                stream = actor.stream.options(num_returns="streaming", _generator_backpressure_num_objects=_MAX_BUFFERED)
+                call = stream.remote(job, attempt.number)
+            self.running[call] = attempt
 
     def _actor_died(self, attempt: _Attempt, error: RayError) -> None:
         """Queue the clip of a dead actor again, or fail it after too many attempts."""

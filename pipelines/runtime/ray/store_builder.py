@@ -1,29 +1,54 @@
-"""Builds clip stores in parallel, clip by clip, so that an interrupted stage resumes where it stopped."""
+"""Builds clip stores in parallel, clip by clip, so that an interrupted stage resumes where it stopped.
+
+Workers that reach the work folder write their clips and then the shards; the others stream their frames to the driver. A worker writes
+only drafts, under names that no other process writes to, and the driver alone renames them into place. So a worker that was given up
+but still runs changes nothing that is used.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+import shutil
+import sys
+from collections import deque
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Generic
+from uuid import uuid4
 
-from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, assemble, finished
+import ray
+from ray import ObjectRef
+from ray.exceptions import RayError, RayTaskError
+from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
+
+from pipelines.clips.storage import writing
+from pipelines.clips.store import ClipAttributes, ClipWriter, Frame
 from pipelines.runtime.ray import pool
+from pipelines.runtime.ray.pool import Job
+from pipelines.support import progress
 
 Output = tuple[Path, Sequence[str] | None]
 """A store and its columns; None stands for all columns that no other output lists."""
 
+Part = Sequence[Frame] | ClipAttributes
+"""What a worker yields: lists of frames, then the attributes of their clip."""
+
+_DRAFTS = ".drafts"
+
 
 def build(
-    jobs: Mapping[str, Any],
-    factory: Callable[[], pool.Worker],
+    jobs: Mapping[str, Job],
+    factory: Callable[[], pool.Worker[Job, Part]],
     outputs: Mapping[str, Output],
     work: Path,
     *,
     label: str,
+    lengths: Mapping[str, int] | None = None,
     scales: Mapping[str, float] | None = None,
     gpus: float = 0.0,
     compress: bool = False,
-    about: Mapping[str, Any] | None = None,
+    about: Mapping[str, object] | None = None,
     verify: Callable[[], None] | None = None,
 ) -> None:
     """Make every clip and assemble them into stores, in the order of `jobs`.
@@ -34,6 +59,7 @@ def build(
         outputs: the stores by short names, which are also their folders in `work`.
         work: the run's own work folder, see `lineage.Stage.work`.
         label: of the progress lines.
+        lengths: the frames of every clip, if they are known, see `pool.run`.
         scales: columns stored as scaled integers, see `ClipWriter`.
         gpus: the share of a GPU that each worker takes.
         compress: see `ClipWriter`.
@@ -42,62 +68,179 @@ def build(
 
     Raises:
         VSRError: a clip failed; the others stay in `work`.
+        OSError: a file cannot be written, by the driver or by a worker.
     """
-    sink = _StoreSink(outputs, work, scales or {}, compress)
-    todo = {clip: job for clip, job in jobs.items() if not sink.has(clip)}
+    work = work.absolute()  # workers have another working directory
+    stores = _Stores({name: columns for name, (_, columns) in outputs.items()}, scales or {}, compress)
+    todo = {clip: job for clip, job in jobs.items() if not writing.is_finished(work / stores.main, clip)}
+    drafts = work / _DRAFTS / uuid4().hex
+    sink = _StoreSink(stores, work, drafts)
+    shutil.rmtree(drafts.parent, ignore_errors=True)  # of a run that was killed
     try:
-        pool.run(todo, factory, sink, label=label, gpus=gpus)
+        for folder in (drafts, *(work / name for name in outputs)):
+            folder.mkdir(parents=True, exist_ok=True)
+        direct = pool.Direct[Job, Part | _Draft | OSError](drafts, partial(_Drafter, factory, stores, drafts))
+        pool.run(todo, factory, sink, label=label, gpus=gpus, lengths=lengths, direct=direct)
         if verify is not None:
             verify()
+        join = partial(_join, nodes=list(sink.nodes.values()), drafts=drafts, label=label)
         for name, (out, _) in outputs.items():
-            clips = [clip for clip in jobs if finished(work / name, clip)]
-            assemble(work / name, clips, out, about)
+            folder = work / name
+            clips = [clip for clip in jobs if name == stores.main or writing.is_finished(folder, clip)]
+            writing.assemble(folder, clips, out, about, join=join)
     finally:
         sink.close()
+        shutil.rmtree(drafts.parent, ignore_errors=True)
+
+
+@dataclass(frozen=True)
+class _Stores:
+    """The columns of each output, see `Output`, and how `ClipWriter` stores them."""
+
+    columns: Mapping[str, Sequence[str] | None]
+    scales: Mapping[str, float]
+    compress: bool
+
+    @property
+    def main(self) -> str:
+        """The output that has every clip. It is finished last, so a clip that it has is finished in all others too."""
+        return next(iter(self.columns))
+
+
+class _Writers:
+    """Writes each column of one clip to the output that it belongs to, in `folder/<output>`.
+
+    `finished` lists the outputs that have got the whole clip, the main one last.
+    """
+
+    def __init__(self, stores: _Stores, folder: Path, clip: str) -> None:
+        self.finished: list[str] = []
+        self._stores = stores
+        self._named = {column for columns in stores.columns.values() if columns for column in columns}
+        self._writers = {
+            name: ClipWriter(folder / name, clip, stores.scales, compress=stores.compress) for name in stores.columns
+        }
+
+    def take(self, part: Part) -> int:
+        """Write frames or finish the clip; returns the number of frames."""
+        if isinstance(part, ClipAttributes):
+            for name, writer in reversed(self._writers.items()):
+                if writer.frames or name == self._stores.main:
+                    writer.finish(part)
+                    self.finished.append(name)
+            return 0
+        for frame in part:
+            for name, columns in self._stores.columns.items():
+                own = {key: array for key, array in frame.items() if (key in columns if columns else key not in self._named)}
+                if own:
+                    self._writers[name].append(own)
+        return len(part)
+
+    def discard(self) -> None:
+        """Remove what is not finished."""
+        for writer in self._writers.values():
+            writer.discard()
+
+
+@dataclass(frozen=True)
+class _Draft:
+    """A clip that a worker on `node` has finished in `<drafts>/<worker>/<output>`, for each of `outputs`."""
+
+    worker: str
+    node: str
+    outputs: Sequence[str]
+    frames: int
+
+
+class _Drafter(Generic[Job]):
+    """Runs a worker and writes its clips to a folder of its own in `drafts`."""
+
+    def __init__(self, factory: Callable[[], pool.Worker[Job, Part]], stores: _Stores, drafts: Path) -> None:
+        self._worker, self._stores, self._drafts = factory(), stores, drafts
+        self._name, self._node = uuid4().hex, ray.get_runtime_context().get_node_id()
+
+    def __call__(self, clip: str, job: Job) -> _Draft | OSError:
+        """Make a clip. An error in writing is returned, not raised: a full disk ends the stage, whereas a worker's error fails one clip."""
+        try:
+            writers = _Writers(self._stores, self._drafts / self._name, clip)
+        except OSError as error:
+            return error
+        frames = 0
+        try:
+            for part in self._worker(job):
+                try:
+                    frames += writers.take(part)
+                except OSError as error:
+                    return error
+                progress.made(frames)
+        finally:
+            writers.discard()
+        return _Draft(self._name, self._node, writers.finished, frames)
 
 
 class _StoreSink:
-    """Sink of a pool that writes each column of a clip to the output that it belongs to."""
+    """Sink of a pool that brings clips to the work folder: it renames drafts, and writes the frames that are streamed to it.
 
-    def __init__(self, outputs: Mapping[str, Output], work: Path, scales: Mapping[str, float], compress: bool) -> None:
-        self._outputs, self._work, self._scales, self._compress = outputs, work, scales, compress
-        self._named = {column for _, columns in outputs.values() if columns for column in columns}
-        self._writers: dict[str, dict[str, ClipWriter]] = {}
+    `nodes` has the node of every worker that has written a clip itself.
+    """
 
-    def has(self, clip: str) -> bool:
-        # The first output is finished last (see `receive`), so all others are finished too.
-        return finished(self._work / next(iter(self._outputs)), clip) is not None
+    def __init__(self, stores: _Stores, work: Path, drafts: Path) -> None:
+        self.nodes: dict[str, str] = {}
+        self._stores, self._work, self._drafts = stores, work, drafts
+        self._streamed: dict[str, _Writers] = {}
 
-    def receive(self, clip: str, value: list[Frame] | ClipAttributes) -> int:
-        if clip not in self._writers:
-            self._writers[clip] = {
-                name: ClipWriter(self._work / name, clip, self._scales, compress=self._compress) for name in self._outputs
-            }
-        writers = self._writers[clip]
-        if isinstance(value, ClipAttributes):
-            first, *others = writers.values()
-            for writer in [writer for writer in others if writer.frames] + [first]:
-                writer.finish(value)
-            return 0
-        for frame in value:
-            for name, part in self._parts(frame):
-                writers[name].append(part)
-        return len(value)
+    def receive(self, clip: str, value: Part | _Draft | OSError) -> int:
+        if isinstance(value, OSError):
+            raise value
+        if isinstance(value, _Draft):
+            self.nodes[value.worker] = value.node
+            for name in value.outputs:
+                writing.move(self._drafts.joinpath(value.worker, name), self._work / name, clip)
+            return value.frames
+        if clip not in self._streamed:
+            self._streamed[clip] = _Writers(self._stores, self._work, clip)
+        return self._streamed[clip].take(value)
 
     def done(self, clip: str) -> None:
-        self._writers.pop(clip)
+        self._streamed.pop(clip, None)
 
     def drop(self, clip: str) -> None:
-        for writer in self._writers.pop(clip, {}).values():
-            writer.discard()
+        if clip in self._streamed:
+            self._streamed.pop(clip).discard()
+        for folder in self._drafts.glob("*/*"):  # frees the space that a dead worker has taken
+            ClipWriter(folder, clip).discard()
 
     def close(self) -> None:
         """Discard unfinished clips."""
-        for clip in list(self._writers):
-            self.drop(clip)
+        while self._streamed:
+            self._streamed.popitem()[1].discard()
 
-    def _parts(self, frame: Frame) -> Iterator[tuple[str, Frame]]:
-        for name, (_, columns) in self._outputs.items():
-            part = {key: array for key, array in frame.items() if (key in columns if columns else key not in self._named)}
-            if part:
-                yield name, part
+
+def _join(shards: writing.Shards, nodes: Sequence[str], drafts: Path, label: str) -> None:
+    """Write shards in Ray tasks, one at a time for each entry of `nodes`. The driver writes them if there is no node, or only one shard.
+
+    The tasks reserve no core: a finished stage would otherwise wait for one behind a training that has taken them meanwhile.
+    """
+    waiting, idle = deque(shards), list(nodes) if len(shards) > 1 else []
+    running: dict[ObjectRef[None], tuple[Path, Path, str]] = {}
+    task = ray.remote(writing.join)
+    while running or (waiting and idle):
+        while waiting and idle:
+            shard, draft, node = waiting.popleft(), drafts / f"{uuid4().hex}.arrow", idle.pop()
+            there = NodeAffinitySchedulingStrategy(node, soft=False)
+            call = task.options(num_cpus=0, max_retries=0, scheduling_strategy=there).remote({draft: shards[shard]})
+            running[call] = shard, draft, node
+        (call,), _ = ray.wait(list(running))
+        shard, draft, node = running.pop(call)
+        try:
+            ray.get(call)
+        except RayError as error:
+            if isinstance(error, RayTaskError) and isinstance(error.cause, OSError):
+                raise error.cause from error
+            print(f"{label}: a worker was lost ({type(error).__name__}): writing {shard.name} again", file=sys.stderr)
+            draft.unlink(missing_ok=True)
+            waiting.append(shard)
+        else:
+            shutil.move(draft, shard)
+            idle.append(node)
+    writing.join({shard: shards[shard] for shard in waiting})

@@ -15,6 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from pipelines.clips import store
+from pipelines.clips.storage import layout, writing
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.support.errors import VSRError
 
@@ -52,15 +53,16 @@ def _digests(folder: Path) -> dict[str, str]:
 def test_round_trip(tmp_path_factory: pytest.TempPathFactory, clips: list[tuple[int, int, int, str]], shard: int) -> None:
     folder = tmp_path_factory.mktemp("store")
     written = {name: _pixels(index, t, h, w) for index, (t, h, w, name) in enumerate(clips)}
-    before, store.SHARD_BYTES = store.SHARD_BYTES, shard
+    before, writing.SHARD_BYTES = writing.SHARD_BYTES, shard
     try:
         for name, frames in written.items():
             _write(folder / "parts", name, frames)
         assemble(folder / "parts", list(written), folder / "out")
     finally:
-        store.SHARD_BYTES = before
+        writing.SHARD_BYTES = before
     opened = pickle.loads(pickle.dumps(Store(folder / "out")))
     assert list(opened.clips) == list(written)
+    assert opened.lengths() == {name: len(frames) for name, frames in written.items()}
     for name, frames in written.items():
         assert opened.clips[name].frames == len(frames)
         assert opened.clips[name].attributes == _attributes()
@@ -250,7 +252,7 @@ def test_a_large_manifest_is_decoded_on_demand(tmp_path: Path) -> None:
     clips = [
         store.Clip(f"clip{index}", 7, of, f"{index:064x}", "clips-00000.arrow", 7 * index) for index, of in enumerate(attributes)
     ]
-    store._write_manifest(clips, {}, tmp_path / store.MANIFEST)
+    layout.write_manifest(clips, {}, tmp_path / store.MANIFEST)
     opened = Store(tmp_path)
     assert opened.clip("clip511") == clips[511] and "clip600" not in opened.clips and len(opened.clips) == 600
     assert not opened.clips._cached_block.cache_info().misses > 1  # type: ignore[attr-defined]  # a part of the rows

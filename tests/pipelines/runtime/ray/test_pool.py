@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import signal
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -11,9 +13,12 @@ from unittest.mock import patch
 
 import numpy as np
 import pytest
+import ray
 
-from pipelines.clips.store import ClipAttributes, Frame, Store
+from pipelines.clips.storage import writing
+from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
 from pipelines.runtime.ray import pool, store_builder
+from pipelines.support import progress
 from pipelines.support.errors import VSRError
 
 pytestmark = pytest.mark.usefixtures("cluster")
@@ -182,3 +187,98 @@ class Unloadable:
 def test_a_worker_that_cannot_be_built_says_why(tmp_path: Path) -> None:
     with pytest.raises(VSRError, match=r"^paint: 2 clips failed \(0 of 2 finished\): the weights of raft_small are not there.$"):
         pool.run({"a": {}, "b": {}}, Unloadable, Refuses(), label="paint")
+
+
+class Unreached(pool.Direct[pool.Job, pool.Result]):
+    """As on a node without the workspace."""
+
+    def reached(self) -> bool:
+        return False
+
+
+def _written_here(jobs: dict[str, Any], folder: Path) -> list[bytes]:
+    """The bytes of the store of these jobs, made without Ray."""
+    for clip, job in jobs.items():
+        with ClipWriter(folder / "parts", clip) as writer:
+            for part in Paint()(job):
+                writer.finish(part) if isinstance(part, ClipAttributes) else writer.append(part[0])
+    assemble(folder / "parts", list(jobs), folder / "store")
+    return _bytes(folder / "store")
+
+
+@pytest.mark.parametrize("reached", [True, False])
+def test_the_longest_clips_start_first_and_the_bytes_are_the_same_whoever_writes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], reached: bool
+) -> None:
+    lengths = {f"clip{seed}": frames for seed, frames in enumerate([2, 4, 3, 4, 12])}
+    jobs: dict[str, Any] = {clip: {"seed": seed, "frames": lengths[clip]} for seed, clip in enumerate(lengths)}
+    monkeypatch.setattr(writing, "SHARD_BYTES", 10_000)
+    wanted = _written_here(jobs, tmp_path / "here")
+    assert len(wanted) == 4  # two shards of two clips, one of a single clip, and the manifest
+    monkeypatch.setattr(pool, "_pool_size", lambda jobs, gpus: 1)
+    if not reached:
+        monkeypatch.setattr(pool, "Direct", Unreached)
+    jobs = {clip: {**job, "log": str(tmp_path / "log")} for clip, job in jobs.items()}
+    with (
+        patch.object(writing, "_schema", wraps=writing._schema) as opened,
+        patch.object(writing, "move", wraps=writing.move) as moved,
+    ):
+        store_builder.build(jobs, Paint, {"out": (tmp_path / "store", None)}, tmp_path / "work", label="paint", lengths=lengths)
+    assert _bytes(tmp_path / "store") == wanted
+    assert (moved.call_count, opened.call_count - len(jobs)) == ((5, 0) if reached else (0, 2))  # drafts, and shards joined here
+    assert list(dict.fromkeys((tmp_path / "log").read_text().split())) == ["4", "1", "3", "2", "0"]
+    assert "paint: 5/5 clips, 25/25 frames" in capsys.readouterr().err
+    assert [path.name for path in (tmp_path / "work").iterdir()] == ["out"]
+
+
+def test_a_worker_that_was_given_up_changes_no_clip(tmp_path: Path) -> None:
+    stores, drafts = store_builder._Stores({"hr": ["rgb"], "truth": None}, {}, False), tmp_path / "drafts"
+    (tmp_path / "hr").mkdir()
+    sink = store_builder._StoreSink(stores, tmp_path, drafts)
+    kept: list[bytes] = []
+
+    def given_up(job: dict[str, Any]) -> Iterator[list[Frame] | ClipAttributes]:
+        parts = Paint()(job)
+        yield next(parts)
+        sink.receive("clip", store_builder._Drafter(Paint, stores, drafts)("clip", {"seed": 1}))
+        kept.extend(_bytes(tmp_path / "hr"))
+        yield from parts
+
+    store_builder._Drafter(lambda: given_up, stores, drafts)("clip", {"seed": 2})
+    assert len(kept) == 2 and _bytes(tmp_path / "hr") == kept and not writing.is_finished(tmp_path / "truth", "clip")
+
+
+def test_the_driver_writes_the_shards_of_a_lost_node(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    wanted, _ = _written_here({"a": {"seed": 0}, "b": {"seed": 1}}, tmp_path)
+    shards = dict.fromkeys([tmp_path / "one", tmp_path / "two"], sorted((tmp_path / "parts").glob("*.arrow")))
+    store_builder._join(shards, [ray.NodeID.from_random().hex()], tmp_path, "paint")
+    assert [shard.read_bytes() for shard in shards] == [wanted] * 2
+    assert "paint: a worker was lost" in capsys.readouterr().err
+
+
+def test_a_disk_that_a_worker_fills_ends_the_stage_with_the_error_of_the_system(small_disk: Path) -> None:
+    with pytest.raises(OSError) as raised:  # which `translate_errors` turns into one sentence
+        _build({"long": {"seed": 0, "frames": 10_000}}, small_disk)
+    assert raised.value.errno == errno.ENOSPC and not [path for path in small_disk.rglob("*") if path.is_file()]
+
+
+class Slow:
+    """Reports two frames, and hands on none until the file of its job exists."""
+
+    def __call__(self, seen: Path) -> Iterator[list[Frame] | ClipAttributes]:
+        while not seen.exists():
+            progress.made(2)
+            time.sleep(0.05)
+        yield from Paint()({"seed": 0})
+
+
+def test_frames_are_counted_within_a_clip(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    counts: list[int] = []
+
+    def frames(self: progress.Progress, count: int) -> None:
+        counts.append(count)
+        (tmp_path / "seen").touch()
+
+    monkeypatch.setattr(progress.Progress, "frames", frames)
+    store_builder.build({"a": tmp_path / "seen"}, Slow, {"out": (tmp_path / "store", None)}, tmp_path / "work", label="slow")
+    assert counts[0] == 2 and sum(counts) == 4

@@ -1,0 +1,129 @@
+"""The format of a clip store: what its reader and its writers agree on.
+
+A store is a folder with a Parquet manifest, one row per clip, and Arrow IPC files, one record batch per frame. A file holds one
+or more whole clips. Columns hold raw array bytes, so reading a crop touches only its own pages. The metadata of a column tells
+how to decode it:
+
+============= =============================================================================
+`dtype`       the NumPy type; `bool` arrays are packed, eight values per byte
+`scale`       only for `int16` columns of real values: value = stored integer x scale
+`compression` `zstd` if Arrow compresses the column; a frame is then always read whole
+`predictor`   `differences` if 8-bit values are stored as differences, see `differences`
+============= =============================================================================
+
+The column `<name>.shape` holds the shape of every array, so each frame can have any number of masks. The files depend on the data
+alone: they contain no time, host or path.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+MANIFEST = "manifest.parquet"
+VERSION = 1
+"""Of the format. Later ones state it as `version` in the manifest's metadata. This one does not: trainings depend on the hashes of stores."""
+ABOUT = b"about"
+"""The key of `Store.about` in the manifest's metadata."""
+
+Frame = Mapping[str, np.ndarray]
+"""The arrays of one frame by column, e.g. `{"rgb": (H, W, 3) uint8}`."""
+
+
+@dataclass(frozen=True)
+class ClipAttributes:
+    """The properties of a clip besides its arrays.
+
+    `height` and `width` are those of its frames in pixels, also for priors of another size. `fps` is in frames per second.
+    `source` is the clip's path in its corpus. `parameters` holds the drawn degradation or the provenance of a prior (JSON
+    values).
+    """
+
+    split: str
+    fps: float
+    height: int
+    width: int
+    source: str = ""
+    parameters: dict[str, Any] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Clip:
+    """A row of the manifest: a clip of `frames` frames that begins at batch `first` of the shard `file`."""
+
+    name: str
+    frames: int
+    attributes: ClipAttributes
+    sha256: str
+    file: str = ""
+    first: int = 0
+
+
+def differences(array: np.ndarray) -> np.ndarray:
+    """Differences of 8-bit values along the first axis, then along the second, modulo 256.
+
+    These are PNG's filters Up and Sub in sequence (W3C 2025, Sec. 9.2). They halve the compressed size.
+    """
+    for axis in range(min(2, array.ndim)):
+        array = np.diff(array, axis=axis, prepend=np.zeros_like(array.take([0], axis)))
+    return array
+
+
+def sums(array: np.ndarray) -> np.ndarray:
+    """The inverse of `differences`."""
+    for axis in range(min(2, array.ndim)):
+        array = np.add.accumulate(array, axis=axis, dtype=np.uint8)
+    return array
+
+
+def write_manifest(clips: Sequence[Clip], about: Mapping[str, object], path: Path) -> None:
+    """Write one row per clip, and the properties of the store (JSON values)."""
+    rows = [
+        {
+            "clip": clip.name,
+            "frames": clip.frames,
+            "height": clip.attributes.height,
+            "width": clip.attributes.width,
+            "fps": clip.attributes.fps,
+            "split": clip.attributes.split,
+            "source": clip.attributes.source,
+            "sha256": clip.sha256,
+            "file": clip.file,
+            "first": clip.first,
+            "parameters": json.dumps(clip.attributes.parameters, sort_keys=True),
+        }
+        for clip in clips
+    ]
+    text, integer = pa.string(), pa.int32()
+    schema = pa.schema(
+        [
+            ("clip", text),
+            ("frames", integer),
+            ("height", integer),
+            ("width", integer),
+            ("fps", pa.float64()),
+            ("split", text),
+            ("source", text),
+            ("sha256", text),
+            ("file", text),
+            ("first", integer),
+            ("parameters", text),
+        ],
+        metadata={ABOUT: json.dumps(about, sort_keys=True)} if about else None,
+    )
+    pq.write_table(pa.Table.from_pylist(rows, schema=schema), path)
+
+
+def from_row(row: Mapping[str, Any]) -> Clip:
+    """The clip of a row of the manifest."""
+    attributes = ClipAttributes(
+        row["split"], row["fps"], row["height"], row["width"], row["source"], json.loads(row["parameters"])
+    )
+    return Clip(row["clip"], row["frames"], attributes, row["sha256"], row["file"], row["first"])

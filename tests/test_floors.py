@@ -24,8 +24,8 @@ LAYERS = (
     {"pipelines.exporting", "pipelines.metrics", "pipelines.restoring"},
     {"pipelines.diagnosis", "pipelines.evaluation", "pipelines.monitoring"},
     {"pipelines.report", "pipelines.training"},
-    {"pipelines.runtime"},
-    {"pipelines.cli", "stages"},
+    {"pipelines.footage", "pipelines.runtime"},
+    {"pipelines.api", "pipelines.cli", "stages"},
 )
 """Layers from the lowest to the highest. A package imports only from lower layers and from itself."""
 

@@ -162,7 +162,7 @@ def pick(
     if not as_json:
         typer.echo(answer.text())
     if picture is not None:
-        from pipelines.cli import trial
+        from pipelines.footage import trial
 
         ranked = [one.method for one in answer.found[0].ranked]
         trials = trial.compare(picture, opened[found.name], found, ranked, scale)

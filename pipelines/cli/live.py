@@ -8,15 +8,20 @@ import select
 import sys
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, get_args
+from typing import TYPE_CHECKING, get_args
 
 import typer
 
-from pipelines.cli import diffusion
 from pipelines.support.errors import VSRError, unknown
 
 if TYPE_CHECKING:
-    from pipelines.restoring.sizes import Wanted
+    from fractions import Fraction
+
+    from _typeshed import WriteableBuffer
+
+    from pipelines.footage.model import Model
+    from pipelines.footage.options import FileOptions
+    from pipelines.restoring.live import Lookahead
 
 STREAM = Path("-")
 BROKEN_PIPE = 141
@@ -36,26 +41,22 @@ def is_stream(source: Path, destination: Path) -> bool:
     return source == STREAM
 
 
-def restore(
-    network: Any,
-    wanted: Wanted,
-    raw: str | None,
-    matrix: str,
-    window: int,
-    overlap: int,
-    device: str,
-    speed: Any,
-) -> None:
-    """Restore a stream from standard input to standard output. The arguments are the options of the command.
+def restore(model: Model, options: FileOptions) -> None:
+    """Restore a stream from standard input to standard output.
 
     Raises:
         VSRError: the stream cannot be read or is truncated; complete frames are restored first.
         SystemExit: the reader of standard output has ended.
     """
     from pipelines.clips import video
+    from pipelines.footage.restorer import announce, default_passes
     from pipelines.restoring.live import live, lookahead
     from pipelines.restoring.restore import TooLarge
+    from pipelines.restoring.sizes import Wanted
 
+    network, raw, matrix = model.network, options.raw, options.matrix or "bt601"
+    window, overlap = default_passes(network, options.window, options.overlap)
+    wanted = Wanted(options.scale, options.size, options.height, options.width)
     if matrix not in get_args(video.Matrix):
         raise unknown("matrix", matrix, get_args(video.Matrix))
     passes = lookahead(network, window, overlap)
@@ -71,9 +72,8 @@ def restore(
     sizes = wanted.of(network, (header.height, header.width))
     for note in sizes.notes:
         typer.echo(f"{note}.", err=True)
-    one_pass = [(passes.window, (header.height, header.width))]
-    diffusion.announce(network, one_pass, None, {"overlap": 0, "device": device, "speed": speed})
-    frames = sizes.resized(live(network, source.frames(), passes, device=device, size=sizes.asked, speed=speed))
+    announce(model, [(passes.window, (header.height, header.width))])
+    frames = sizes.resized(live(network, source.frames(), passes, device=model.device, size=sizes.asked, speed=model.speed))
     began = time.monotonic()
     try:
         like = header.faster(network.time_scale)
@@ -96,13 +96,13 @@ def restore(
 class _Interruptible(io.FileIO):
     """A file that waits for data in short steps. A plain read would not notice a signal that came just before it, until data arrives."""
 
-    def readinto(self, buffer: Any) -> int:
+    def readinto(self, buffer: WriteableBuffer) -> int:
         while not select.select([self], [], [], 0.2)[0]:
             pass
         return super().readinto(buffer)
 
 
-def _delay(passes: Any, fps: Any) -> str:
+def _delay(passes: Lookahead, fps: Fraction | None) -> str:
     """The delay of the restored frames, in words."""
     if not passes.first:
         return "no delay: each frame is restored as it arrives"

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import json
-from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, cast, get_args
+from typing import TYPE_CHECKING, Annotated, TypedDict, cast
 
 import typer
 
-from pipelines.cli.footage import Exclude, Range, Raw, reading
+from pipelines.cli.footage import Exclude, Range, Raw
 from pipelines.cli.metrics import print_metrics
-from pipelines.support.errors import VSRError, unknown
+from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
+    from pipelines.evaluation.pairing import By
     from pipelines.evaluation.score import ClipScore
     from pipelines.results import ClipScores, Scores
 
@@ -57,99 +57,43 @@ def score(
         return print_metrics(as_json)
     if restored is None:
         raise typer.BadParameter("give restored footage SR, and its ground truth GT if there is one.")
-    from pipelines.clips import footage, video
-    from pipelines.evaluation import pairing
-    from pipelines.evaluation.footage import score_alone, score_pair
-    from pipelines.support.progress import Progress
-
-    if pair not in (None, *get_args(pairing.By)):
-        raise unknown("--pair", str(pair), get_args(pairing.By))
-    if truth is None and (common or align or pair):
-        raise VSRError("--common, --align and --pair compare with ground truth: give GT, or leave them out.")
-    chosen = _protocol(protocol, channel, crop, skip)
-    measured, skipped = _metrics(metrics, truth is not None)
-    failures: dict[str, str] = {}
-    how = reading(None, exclude, raw, deep=True, matrix=matrix, range=levels, partial=common or chosen.frames == "centre")
-    ours = footage.open_source(restored, failures, how)
-    theirs = footage.open_source(truth, failures, replace(how, side="hr")) if truth else {}
-    pairs: dict[str, tuple[footage.Footage, footage.Footage | None]] = {name: (clip, None) for name, clip in ours.items()}
-    notes: dict[str, list[str]] = {}
-    if truth is not None:
-        paired, said = pairing.clips(ours, theirs, failures, common) if ours and theirs else ({}, [])
-        pairs, notes = dict(paired), {note: [] for note in said}
-    scores = []
-    with Progress("score", len(pairs), sum(one.count for one, _ in pairs.values())) as progress:
-        for name, (one, other) in pairs.items():
-            for clip in (one, other):
-                for note in video.colour_notes(clip.info, matrix, levels) if clip and clip.info else ():
-                    notes.setdefault(note, []).append(str(clip and clip.path))
-            try:
-                if other is None:
-                    scores.append(score_alone(name, one, chosen, measured, progress.frames))
-                else:
-                    by = cast("pairing.By | None", pair)
-                    frames = pairing.frames(name, one, other, common=common, by=by, centre=chosen.frames == "centre")
-                    scored, said = score_pair(name, frames, chosen, measured, progress.frames, align)
-                    scores.append(scored)
-                    for note in said:
-                        notes.setdefault(note, []).append(name)
-                progress.clip()
-            except VSRError as error:
-                failures[name] = str(error)
-    _report(scores, skipped, notes, failures, as_json)
-
-
-def _metrics(names: str | None, has_truth: bool) -> tuple[list[str], dict[str, str]]:
-    """The metrics to compute by --metrics, and the reason for every one that is skipped.
-
-    Raises:
-        VSRError: a metric is unknown or not available on this machine, or none applies.
-    """
-    from pipelines import metrics
-    from pipelines.evaluation.score import available
-
-    wanted = [name.strip() for name in (("psnr,ssim" if has_truth else "niqe") if names is None else names).split(",")]
-    lacking = {name: "needs ground truth" for name in wanted if not has_truth and metrics.get(name).reference}
-    if lacking.keys() == set(wanted):
-        raise VSRError(f"{' and '.join(lacking)} cannot be computed without ground truth: give GT, or choose --metrics niqe.")
-    measured, skipped = available(
-        [name for name in wanted if name not in lacking], "needs the LR clips of a tested pair and the recipe that made them"
-    )
-    return measured, skipped | lacking
-
-
-def _report(
-    scores: list[ClipScore], skipped: dict[str, str], notes: dict[str, list[str]], failures: dict[str, str], as_json: bool
-) -> None:
-    """Print the scores, and on standard error the notes, each once with the clips that it is about.
-
-    Raises:
-        VSRError: there are failures.
-    """
-    from pipelines.clips.corpora.clips import listed
     from pipelines.evaluation.score import summarise
+    from pipelines.footage.scoring import protocol_of, score_files
 
-    said = [f"{listed(clips, 3)}: {note}." if clips else f"{note}." for note, clips in notes.items()]
-    for line in said:
+    scored = score_files(
+        restored,
+        truth,
+        protocol_of(protocol, channel, crop, skip),
+        None if metrics is None else [name.strip() for name in metrics.split(",")],
+        common=common,
+        align=align,
+        pair=cast("By | None", pair),
+        matrix=matrix,
+        levels=levels,
+        exclude=exclude,
+        raw=raw,
+    )
+    for line in scored.notes:
         typer.echo(line, err=True)
-    total = len(scores) + len(failures)
-    if failures:  # a metric of the whole set, such as FID, means nothing without a part of it
-        scores = [replace(score, set_parts={}) for score in scores]
-    if scores:
-        found, left_out = summarise(scores, skipped, lenient=True), _left_out(scores)
-        more = {key: value for key, value in {"failed": failures, "left_out": left_out, "notes": said}.items() if value}
-        print(json.dumps(_flat(found) | more) if as_json else "\n".join(_score_lines(found, total, left_out)))
-    if failures:
-        if total == 1:
-            raise VSRError(*failures.values())
-        reasons = "".join(f"\n  {clip}: {reason}" for clip, reason in failures.items())
-        others = ", the others were scored" if scores else ""
-        raise VSRError(f"{len(failures)} of {total} clips failed{others}:{reasons}")
+    if scored.scores:
+        found, left_out = summarise(scored.scores, scored.skipped, lenient=True), _left_out(scored.scores)
+        more = {"failed": scored.failures, "left_out": left_out, "notes": scored.notes}
+        lines = _score_lines(found, len(scored.scores) + len(scored.failures), left_out)
+        print(json.dumps(_flat(found) | {key: value for key, value in more.items() if value}) if as_json else "\n".join(lines))
+    scored.check()
 
 
-def _left_out(scores: list[ClipScore]) -> dict[str, dict[str, Any]]:
-    """By metric, the number of `frames` that it could not score, their number in each of the `clips`, and the first `reason`."""
-    found: dict[str, dict[str, Any]] = {}
+class _LeftOut(TypedDict):
+    """The number of `frames` that a metric could not score, their number in each of the `clips`, and the first `reason`."""
+
+    frames: int
+    clips: dict[str, int]
+    reason: str
+
+
+def _left_out(scores: list[ClipScore]) -> dict[str, _LeftOut]:
+    """What each metric left out."""
+    found: dict[str, _LeftOut] = {}
     for score in scores:
         for metric, left_out in score.left_out.items():
             entry = found.setdefault(metric, {"frames": 0, "clips": {}, "reason": left_out.reason})
@@ -201,41 +145,16 @@ def compare(
             console.print(comparing.terminal(one))
 
 
-def _protocol(name: str | None, channel: str | None, crop: int | None, skip: int | None) -> Any:
-    """The protocol of that name, or one from the other options.
-
-    Raises:
-        VSRError: both are given, or the protocol needs information that footage does not have.
-    """
-    from pipelines.evaluation import protocols
-
-    options = {"--channel": channel, "--crop": crop, "--skip": skip}
-    if name is None:
-        return protocols.Protocol("score", channel or "y", crop or 0, skip or 0)  # type: ignore[arg-type]  # it checks the channel
-    found = protocols.get(name)
-    given = [option for option, value in options.items() if value is not None]
-    if given:
-        raise VSRError(
-            f"{' and '.join(given)} cannot be combined with --protocol {name}, which already sets it: omit one of them."
-        )
-    if found.motion is not None:
-        raise VSRError(
-            f"the protocol {name!r} applies only to clips with {found.motion} motion, which `vsr score` cannot select: "
-            f"score only these clips, with --protocol {'vimeo90k_t' if found.channel == 'y' else 'vimeo90k_rgb'}."
-        )
-    return found
-
-
-def _flat(found: Scores) -> dict[str, Any]:
+def _flat(found: Scores) -> dict[str, object]:
     """Scores in the format of `vsr score --json`."""
 
-    def of(scores: ClipScores) -> dict[str, Any]:
+    def of(scores: ClipScores) -> dict[str, object]:
         return {**scores.metrics, "frames": scores.frames, "lossless": scores.lossless}
 
     return {**of(found), "skipped": found.skipped, "clips": {clip: of(scores) for clip, scores in found.clips.items()}}
 
 
-def _score_lines(found: Scores, total: int, left_out: dict[str, dict[str, Any]]) -> list[str]:
+def _score_lines(found: Scores, total: int, left_out: dict[str, _LeftOut]) -> list[str]:
     """The lines that `vsr score` prints; `total` is the number of clips including failed ones."""
     clips = found.clips
 

@@ -65,6 +65,7 @@ def restore(
     tile_overlap: int = TILE_OVERLAP,
     speed: Speed = PLAIN,
     begin: int = 0,
+    short_end: bool = False,
 ) -> Iterator[np.ndarray]:
     """Restore a clip frame by frame, in passes and tiles as described in this module.
 
@@ -84,6 +85,7 @@ def restore(
         speed: how to run the network.
         begin: index of the first restored frame to yield. Passes without any later frame are skipped, unless the network carries a state
             through the clip.
+        short_end: the last pass has only the frames that it needs, instead of `window`.
 
     Yields:
         As many frames as came in, or `network.output_frames` of that number, less the first `begin`: (s*h, s*w, 3) RGB, of the input's type.
@@ -104,7 +106,8 @@ def restore(
     if kind is OnlineRunner or not uses_other_frames(network):
         window, overlap = 1, 0
     run = kind(accelerate(network.eval().to(device), speed), torch.device(device), speed, mirrored)
-    yield from restore_passes(run, windows(checked(frames, priors), window, overlap), size, tile, tile_overlap, begin)
+    passes = windows(checked(frames, priors), window, overlap, shortest=network.min_frames if short_end else None)
+    yield from restore_passes(run, passes, size, tile, tile_overlap, begin)
 
 
 def restore_passes(
@@ -141,12 +144,15 @@ def restore_passes(
         raise VSRError("the clip has no frames: there is nothing to restore.")
 
 
-def windows(frames: Iterable[Item], window: int, overlap: int, at_once: bool = False) -> Iterator[tuple[list[Item], int, int]]:
+def windows(
+    frames: Iterable[Item], window: int, overlap: int, at_once: bool = False, shortest: int | None = None
+) -> Iterator[tuple[list[Item], int, int]]:
     """Cut a clip into passes: yields the frames of each, and the range (first, last excluded) of those that it restores.
 
     All passes of a clip longer than `window` have exactly `window` frames; the last one starts as early as that takes. A pass is yielded one
     frame after its own last one, when it is known not to be the last pass. With `at_once` it is yielded with its last frame; if the clip
-    ends there, the same frames are yielded again to restore the remaining ones.
+    ends there, the same frames are yielded again to restore the remaining ones. With `shortest`, the last pass starts `overlap` frames
+    before the first one that it restores, or as early as it takes to have that many.
     """
     buffer: list[Item] = []
     base = start = done = 0  # index of the first frame in `buffer`, of the next pass, and of the next frame to restore
@@ -161,7 +167,7 @@ def windows(frames: Iterable[Item], window: int, overlap: int, at_once: bool = F
             base, start = after, start + window - 2 * overlap
     end = base + len(buffer)
     if end > done:
-        start = max(0, end - window)
+        start = max(0, end - window if shortest is None else min(done - overlap, end - shortest))
         yield buffer[start - base :], done - start, end - start
 
 

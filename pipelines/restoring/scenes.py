@@ -6,9 +6,11 @@ the means of a grid of cells, which motion hardly changes. Dissolves and fades d
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import chain, cycle, islice, repeat
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import chain, count, cycle, islice, repeat
+from statistics import median
 from typing import Any
 
 import cv2
@@ -35,23 +37,56 @@ def signature(frame: np.ndarray) -> np.ndarray:
 
 def cuts(frames: Iterable[np.ndarray]) -> list[int]:
     """The cuts in a clip of frames (H, W, 3) RGB: the index of the first frame of every scene but the first."""
-    return cuts_of([signature(frame) for frame in frames])
+    finder = Cuts()
+    deque(finder.watch(frames), maxlen=0)
+    return finder.found
 
 
 def cuts_of(signatures: Sequence[np.ndarray]) -> list[int]:
     """`cuts` from the signatures of the frames."""
-    if len(signatures) < 2:
-        return []
-    cells = np.stack(signatures)
-    changes = np.abs(np.diff(cells, axis=0)).mean(axis=(1, 2, 3))  # from frame t to t + 1
-    found = []
-    for index in map(int, np.flatnonzero(changes > MIN_CHANGE)):
-        around = np.concatenate([changes[max(0, index - CONTEXT) : index], changes[index + 1 : index + 1 + CONTEXT]])
-        before, after = max(0, index - 1), min(index + 2, len(cells) - 1)
-        lasting = min(np.abs(cells[after] - cells[index]).mean(), np.abs(cells[index + 1] - cells[before]).mean())
-        if lasting > changes[index] / 2 and changes[index] > MIN_RATIO * (np.median(around) if len(around) else 0):
-            found.append(index + 1)
-    return found
+    return [index for index in range(1, len(signatures)) if _begins_scene(signatures, index)]
+
+
+class Cuts:
+    """Finds the cuts of a clip while it is read. `found` has those up to the furthest frame that `watch` has yielded."""
+
+    def __init__(self) -> None:
+        self.found: list[int] = []
+
+    def watch(self, frames: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
+        """Yield the frames of the clip, reading `CONTEXT` frames ahead."""
+        waiting: deque[np.ndarray] = deque()
+        near: deque[np.ndarray] = deque(maxlen=2 * CONTEXT + 2)
+        frames = iter(frames)
+        for index in count():
+            for frame in islice(frames, CONTEXT + 1 - len(waiting)):
+                waiting.append(frame)
+                near.append(signature(frame))
+            if not waiting:
+                return
+            if index > (self.found[-1] if self.found else 0) and _begins_scene(list(near), len(near) - len(waiting)):
+                self.found.append(index)
+            yield waiting.popleft()
+
+    def find_before(self, frames: Callable[[], Iterable[np.ndarray]], end: int) -> None:
+        """Find the cuts up to the frame `end`; `frames` reads the clip."""
+        if end:
+            deque(islice(self.watch(frames()), end + 1), maxlen=0)
+
+
+def _begins_scene(cells: Sequence[np.ndarray], index: int) -> bool:
+    """Whether there is a cut before a frame, from the signatures of `CONTEXT` + 1 frames on each side, or as many as the clip has."""
+
+    def change(one: int, other: int) -> float:
+        return float(np.abs(cells[min(other, len(cells) - 1)] - cells[max(one, 0)]).mean())
+
+    here = change(index - 1, index)
+    if here <= MIN_CHANGE:
+        return False
+    others = range(max(1, index - CONTEXT), min(index + CONTEXT + 1, len(cells)))
+    around = [change(other - 1, other) for other in others if other != index]
+    lasting = min(change(index - 1, index + 1), change(index - 2, index))
+    return lasting > here / 2 and here > MIN_RATIO * (median(around) if around else 0)
 
 
 def restore_scenes(
@@ -70,43 +105,61 @@ def restore_scenes(
 
     Args:
         network, frames, priors, begin, how: see `restore`.
-        starts: the first frame of every scene but the first, see `cuts`.
+        starts: the first frame of every scene but the first. It may grow while the frames are read, as `Cuts.found` does.
     """
-    if not starts:
-        yield from restore(network, frames, priors=priors, begin=begin, **how)
-        return
     scale, needed = network.time_scale, network.min_frames
-    frames, priors = iter(frames), {name: iter(prior) for name, prior in priors.items()}
-    for start, end in zip([0, *starts], [*starts, None], strict=True):
-        count = None if end is None else end - start
-        scene: Iterable[np.ndarray] = islice(frames, count)
-        scene_priors: dict[str, Iterable[np.ndarray]] = {name: islice(prior, count) for name, prior in priors.items()}
-        if end is not None and scale * end <= begin:
+    clip, clip_priors = _Scenes(frames, starts), {name: _Scenes(prior, starts) for name, prior in priors.items()}
+    for number in count():
+        scene: Iterable[np.ndarray] = clip.scene(number)
+        scene_priors: dict[str, Iterable[np.ndarray]] = {name: prior.scene(number) for name, prior in clip_priors.items()}
+        if number < len(starts) and scale * starts[number] <= begin:
             for part in (scene, *scene_priors.values()):
                 deque(part, maxlen=0)  # skip it
             continue
         head = list(islice(scene, needed))
         heads = {name: list(islice(prior, needed)) for name, prior in scene_priors.items()}
-        long_enough = len(head) == needed
-        if long_enough:
+        extended = len(head) < needed and bool(starts)  # a whole clip that is too short is an error
+        if extended:
+            scene, scene_priors = _extended(head, needed), {name: _extended(prior, needed) for name, prior in heads.items()}
+        else:
             scene = chain(head, scene)
             scene_priors = {name: chain(heads[name], prior) for name, prior in scene_priors.items()}
-        else:
-            scene, scene_priors = _extended(head, needed), {name: _extended(prior, needed) for name, prior in heads.items()}
-        offset = max(0, begin - scale * start)
-        skipped = offset if scale == 1 else 0
+        offset = max(0, begin - scale * starts[number - 1]) if number else begin
+        # The last frame of a scene may have to be repeated, so it is not skipped.
+        skipped = offset if scale == 1 else max(0, offset - scale)
         restored = restore(network, scene, priors=scene_priors, begin=skipped, **how)
-        if not long_enough:
-            restored = islice(restored, network.output_frames(len(head)) - skipped)
-        yield from islice(_hold_last(restored, 0 if end is None else scale - 1), offset - skipped, None)
+        if extended:
+            restored = islice(restored, max(0, network.output_frames(len(head)) - skipped))
+        yield from islice(_hold_last(restored, scale - 1, clip), offset - skipped, None)
+        if clip.ended:
+            return
 
 
-def _hold_last(frames: Iterable[np.ndarray], times: int) -> Iterator[np.ndarray]:
-    """Yield frames, then the last one `times` more."""
+class _Scenes:
+    """The frames or priors of a clip, handed out scene by scene."""
+
+    def __init__(self, frames: Iterable[np.ndarray], starts: Sequence[int]) -> None:
+        self._frames, self._starts = enumerate(frames), starts
+        self._next: tuple[int, np.ndarray] | None = None
+        self.ended = False
+
+    def scene(self, number: int) -> Iterator[np.ndarray]:
+        """Yield the frames of a scene. Those before it must have been read."""
+        while current := self._next or next(self._frames, None):
+            index, frame = self._next = current
+            if bisect_right(self._starts, index) > number:
+                return
+            self._next = None
+            yield frame
+        self.ended = True
+
+
+def _hold_last(frames: Iterable[np.ndarray], times: int, clip: _Scenes) -> Iterator[np.ndarray]:
+    """Yield the frames of a scene, then the last one `times` more unless the clip has ended."""
     last: np.ndarray | None = None
     for last in frames:
         yield last
-    if last is not None:
+    if last is not None and not clip.ended:
         yield from repeat(last, times)
 
 

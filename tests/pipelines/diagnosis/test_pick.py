@@ -17,12 +17,12 @@ from scipy.stats import ttest_rel
 
 import models
 from pipelines import results
-from pipelines.cli import trial
 from pipelines.clips import footage
 from pipelines.degradations import filtering, recipes
 from pipelines.diagnosis.diagnose import diagnose
 from pipelines.diagnosis.recipe import steps as recipes_of
 from pipelines.diagnosis.severity import Severity
+from pipelines.footage import trial
 from pipelines.params import Diagnosed, Recipe
 from pipelines.report.analysis import footage as own
 from pipelines.report.analysis.pick import pick
@@ -142,6 +142,6 @@ def test_the_clip_restored_by_the_first_methods(
     hr = [frame.repeat(4, 0).repeat(4, 1) for frame in window(1.0, 3)]
     recipe = TypeAdapter(Recipe).validate_python(recipes_of([found], 4)[0][:1])
     lr, _ = recipes.degrade(recipe, hr, degradation="", clip="", count=3, size=hr[0].shape[:2], fps=1)
-    assert trial._measured("truth", hr, trial.Part(list(lr)), found, 4).consistency == 100 > bicubic.consistency > 30
+    assert trial._measured("truth", hr, trial.InMemory(list(lr)), found, 4).consistency == 100 > bicubic.consistency > 30
     with pytest.raises(VSRError, match="no method could restore"):
         trial.compare(path, clip, found, ["missing"], 4)

@@ -15,7 +15,7 @@ from torch.nn import functional as F
 import models
 from models.common.pooling import adaptive_max_pool
 from models.common.warp import flow_warp
-from pipelines.cli import networks
+from pipelines.footage import guidance
 from pipelines.monitoring.progress import TrainingLog
 from pipelines.restoring import adapting, devices, speed
 from pipelines.restoring.restore import TooLarge, restore
@@ -146,4 +146,4 @@ def test_apples_gpu_restores_in_float32_and_leaves_adapting_to_the_cpu(
 
     assert fastest_precision("mps")[0] == "float32" and not is_emulated(Speed(precision="bfloat16"), "mps")
     monkeypatch.setattr(adapting, "adapted", lambda network, frames, adaptation, device: device)
-    assert networks.adapting(None, None, 2, "mps")(Clip(), 1) == "cpu" and "adapting on the CPU" in capsys.readouterr().err
+    assert guidance.adapting(None, None, 2, "mps")(Clip(), 1) == "cpu" and "adapting on the CPU" in capsys.readouterr().err

@@ -5,42 +5,53 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import TypedDict
 
+from pipelines.clips.footage import Footage
 from pipelines.support.atomic import write
 
 MARK = ".unfinished"
-"""A hidden file in DST until all clips of a folder are restored: what each is made from (`made_from`), how finished ones compare with
-their sources (`compared`), and the path of the `report`."""
+"""A hidden file in DST until all clips of a folder are restored. It holds `Begun`."""
+
+Comparison = dict[str, object]
+"""How a new clip compares with its source and how it was restored, as `vsr restore --report` writes it."""
 
 
-def file_stamp(file: Path) -> list[Any]:
+class Begun(TypedDict):
+    """What each clip is made from, how the finished ones compare with their sources, and the path of the report."""
+
+    made_from: dict[str, str]
+    compared: dict[str, Comparison | None]
+    report: str | None
+
+
+def file_stamp(file: Path) -> list[str | int]:
     """The path, size and modification time of a file, which show whether it was replaced."""
     return [str(file.resolve()), file.stat().st_size, file.stat().st_mtime_ns]
 
 
-def made_from(clip: Any, options: list[Any]) -> str:
+def made_from(clip: Footage, options: list[object]) -> str:
     """A digest of a clip's files and of the options that it is restored with."""
     files = [file_stamp(file) for file in clip.stored]
     return hashlib.sha256(json.dumps([options, files]).encode()).hexdigest()
 
 
-def begun_in(destination: Path) -> dict[str, Any]:
+def begun_in(destination: Path) -> Begun:
     """What `MARK` holds after an interrupted run."""
     path = destination / MARK
-    found: dict[str, Any] = json.loads(path.read_text()) if path.is_file() else {"made_from": {}, "compared": {}, "report": None}
+    found: Begun = json.loads(path.read_text()) if path.is_file() else {"made_from": {}, "compared": {}, "report": None}
     return found
 
 
-def mark(destination: Path, begun: Mapping[str, Any]) -> None:
+def mark(destination: Path, begun: Begun) -> None:
     """Write `MARK`. An interruption leaves the old one."""
     write(destination / MARK, json.dumps(begun).encode())
 
 
 @contextlib.contextmanager
-def marked_unfinished(destination: Path, begun: Mapping[str, Any]) -> Iterator[None]:
+def marked_unfinished(destination: Path, begun: Begun) -> Iterator[None]:
     """Keep `MARK` in DST until all clips of a folder are restored. If none is, DST is left as it was."""
     if not begun["made_from"]:
         yield

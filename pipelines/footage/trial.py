@@ -6,23 +6,20 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
-from typing import Any
 
 import numpy as np
-import typer
 from matplotlib.figure import Figure
 from pydantic import TypeAdapter
 
-from pipelines import metrics, params
-from pipelines import networks as creating
-from pipelines.cli import networks
-from pipelines.cli.preview import detail_region
+from pipelines import metrics, networks, params
 from pipelines.clips.footage import Footage
 from pipelines.degradations import recipes
 from pipelines.diagnosis.diagnose import Diagnosis
 from pipelines.diagnosis.look import eight
 from pipelines.diagnosis.picture import save
 from pipelines.diagnosis.recipe import steps
+from pipelines.footage.guidance import InMemory, adapting, guiding
+from pipelines.footage.preview import detail_region
 from pipelines.metrics import luma, psnr
 from pipelines.restoring.restore import restore
 from pipelines.support.errors import VSRError
@@ -37,24 +34,6 @@ METHODS = 3
 
 MARGIN = 32
 """Pixels around the part that is shown, which are restored too."""
-
-
-@dataclass(frozen=True)
-class Part:
-    """A part of a clip, in place and time: 8-bit frames, (H, W, 3) RGB. It has the attributes of `Footage` that networks need."""
-
-    pictures: Sequence[np.ndarray]
-
-    @property
-    def size(self) -> tuple[int, int]:
-        return self.pictures[0].shape[0], self.pictures[0].shape[1]
-
-    @property
-    def count(self) -> int:
-        return len(self.pictures)
-
-    def frames(self) -> Iterator[np.ndarray]:
-        return iter(self.pictures)
 
 
 @dataclass(frozen=True)
@@ -95,7 +74,7 @@ def compare(path: Path, clip: Footage, found: Diagnosis, methods: Iterable[str],
     middle = len(frames) // 2
     left, top, width, height = detail_region(frames[middle])
     around = slice(max(0, top - MARGIN), top + height + MARGIN), slice(max(0, left - MARGIN), left + width + MARGIN)
-    part = Part([frame[around] for frame in frames])
+    part = InMemory([frame[around] for frame in frames])
     inner = (
         slice(top - around[0].start, top - around[0].start + height),
         slice(left - around[1].start, left - around[1].start + width),
@@ -114,31 +93,31 @@ def compare(path: Path, clip: Footage, found: Diagnosis, methods: Iterable[str],
                 break
     if not trials:
         raise VSRError(f"no method could restore {clip.path}: run `vsr repro` to train them.")
-    _draw(path, part.pictures[middle][inner], trials, [slice(scale * side.start, scale * side.stop) for side in inner])
+    _draw(path, part.images[middle][inner], trials, [slice(scale * side.start, scale * side.stop) for side in inner])
     return trials
 
 
-def _restored(method: str, part: Part, scale: int) -> Iterator[np.ndarray]:
+def _restored(method: str, part: InMemory, scale: int) -> Iterator[np.ndarray]:
     """The part as restored by a method of params.yaml, at the clip's frame rate."""
     weights = params.workspace() / "data" / "trained" / method / WEIGHTS
-    network = creating.load(weights)
-    size = networks.sized(network, scale if network.any_scale else None, None)(part.size)
-    frames, priors = networks.guiding(network, weights, None, "cpu")(part)
-    adapted = networks.adapting(network, weights, None, "cpu")(part, part.count)
+    network = networks.load(weights)
+    size = (scale * part.size[0], scale * part.size[1]) if network.any_scale else None
+    frames, priors = guiding(network, weights, None, "cpu")(part)
+    adapted = adapting(network, weights, None, "cpu")(part, part.count)
     window = max(part.count, network.min_frames)
     made = restore(adapted, frames, priors=priors, window=window, overlap=0, size=size)
     return islice(made, 0, None, network.time_scale)
 
 
-def _measured(method: str, restored: Sequence[np.ndarray], part: Part, found: Diagnosis, scale: int) -> Trial:
+def _measured(method: str, restored: Sequence[np.ndarray], part: InMemory, found: Diagnosis, scale: int) -> Trial:
     """Measure restored frames without a truth."""
     reduction = TypeAdapter(params.Recipe).validate_python(steps([found], scale)[0][:1])
     again, _ = recipes.degrade(
         reduction, restored, degradation="", clip=method, count=len(restored), size=restored[0].shape[:2], fps=1
     )
-    values = [psnr(one.astype(float), lr.astype(float)) for one, lr in zip(again, part.pictures, strict=True)]
+    values = [psnr(one.astype(float), lr.astype(float)) for one, lr in zip(again, part.images, strict=True)]
     middle, niqe = restored[len(restored) // 2], metrics.get("niqe")
-    natural: Any = None
+    natural: float | None = None
     if metrics.unavailable(niqe) is None and min(middle.shape[:2]) >= niqe.smallest:
         grey = luma(middle)
         natural = niqe.build("cpu").add(grey, grey)
@@ -159,6 +138,6 @@ def _draw(path: Path, lr: np.ndarray, trials: Sequence[Trial], shown: Sequence[s
 def show(trials: Sequence[Trial]) -> None:
     """Print the measurements."""
     width = max(len(one.method) for one in trials)
-    typer.echo("The clip itself, restored by the first methods, without a truth:")
+    print("The clip itself, restored by the first methods, without a truth:")
     for one in trials:
-        typer.echo(f"  {one.method:<{width}}  {one}")
+        print(f"  {one.method:<{width}}  {one}")

@@ -1,0 +1,84 @@
+"""Degrades footage on disk by a recipe."""
+
+from __future__ import annotations
+
+import itertools
+import json
+from collections.abc import Iterable
+from pathlib import Path
+
+from pipelines import params
+from pipelines.clips import footage
+from pipelines.clips.images import write_png
+from pipelines.degradations import recipes
+from pipelines.degradations.draw import draw, rng
+from pipelines.footage.folders import check_apart, check_name, each_clip, reading
+from pipelines.support.errors import VSRError
+from pipelines.support.progress import Progress
+
+PREVIEWED = 9
+"""Number of frames that a preview degrades. The effects of compression and of changing parameters need several frames."""
+
+
+def steps_of(recipe: str) -> params.Recipe:
+    """The steps of a recipe of the workspace, or of a shipped one outside any.
+
+    Raises:
+        VSRError: there is no such recipe, or this machine lacks a codec that it needs.
+    """
+    steps = params.entry("recipe", params.load().recipes, recipe)
+    recipes.check(steps)
+    return steps
+
+
+def degrade_files(
+    source: str | Path, destination: str | Path, recipe: str, *, exclude: Iterable[str] | None = None, raw: str | None = None
+) -> None:
+    """Degrade footage as `vsr degrade` does, whose options the arguments are. Beside each clip, a JSON file has the values that were drawn.
+
+    Raises:
+        VSRError: the recipe is unknown or does not fit a clip, SRC cannot be read, or DST exists.
+    """
+    source, destination, steps = Path(source), Path(destination), steps_of(recipe)
+    lossless = footage.Writing(lossless=True, codec="ffv1" if destination.suffix.lower() == ".mkv" else None)
+
+    def work(clip: footage.Footage, progress: Progress) -> None:
+        frames, drawn = recipes.degrade(
+            steps, clip.frames(), degradation=recipe, clip=clip.name, count=clip.count, size=clip.size, fps=clip.rate
+        )
+        target, _ = footage.write_like(destination, clip, progress.counted(frames), recipes.hr_indices(drawn), lossless)
+        _record_of(target).write_text(json.dumps({"degradation": recipe, **drawn}) + "\n")
+
+    check_name(destination)
+    clips = footage.open_source(source, reading=reading("hr", exclude, raw))
+    check_apart(source, destination)
+    for target in footage.check_destination(destination, clips, lossless).values():
+        if _record_of(target.path).exists():
+            raise VSRError(f"{_record_of(target.path)} already exists: choose another name.")
+    each_clip(clips, destination, work)
+
+
+def _record_of(target: Path) -> Path:
+    """The path of a degraded clip's record: beside the clip, because a folder of frames must hold only frames."""
+    return target.with_name(f"{target.name}.json")
+
+
+def preview_file(
+    source: Path, destination: Path, recipe: str, *, exclude: Iterable[str] | None = None, raw: str | None = None
+) -> None:
+    """Write an image of a frame of the first clip of SRC after each step of a recipe. Errors as `degrade_files`."""
+    from pipelines.footage.preview import caption, sheet  # matplotlib is slow to import
+
+    steps = steps_of(recipe)
+    if destination.suffix.lower() != ".png":
+        raise VSRError(f"--preview writes one picture, and DST is {str(destination)!r}: give a name that ends in .png.")
+    if destination.exists():
+        raise VSRError(f"{destination} already exists: choose another name.")
+    clip = next(iter(footage.open_source(source, reading=reading("hr", exclude, raw)).values()))
+    frames = list(itertools.islice(clip.frames(), PREVIEWED))
+    drawn = draw(steps, rng(recipe, clip.name), len(frames), clip.size, float(clip.rate))
+    shown = len(frames) // 2
+    after = [(caption(entry), frame) for entry, frame in recipes.intermediate_frames(drawn, frames, shown)]
+    height, width = drawn["crop"]
+    destination.parent.mkdir(parents=True, exist_ok=True)
+    write_png(destination, sheet([("HR", frames[shown][:height, :width]), *after], f"{recipe} · {clip.name}"))

@@ -1,0 +1,112 @@
+"""A network that is ready to restore: chosen by name or file, with its weights, on its device."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from models import Network
+from pipelines import networks
+from pipelines.footage.folders import say
+from pipelines.restoring import devices, prompting
+from pipelines.restoring.speed import Speed, check_precision, fastest_precision, is_emulated
+from pipelines.support.errors import VSRError
+
+
+@dataclass(frozen=True, repr=False)
+class Model:
+    """A network and how to run it.
+
+    Attributes:
+        network: the PyTorch module. Restoring moves it to the device and puts native convolutions in, see `speed.accelerate`.
+        checkpoint: the file of its weights; None if it has none.
+        device: `cpu`, `cuda` or `mps`.
+        speed: its precision, and whether it is compiled.
+        method, prompt: as they were given to `load`.
+    """
+
+    network: Network
+    checkpoint: Path | None
+    device: str
+    speed: Speed
+    method: str | None = None
+    prompt: str | None = None
+
+    def __repr__(self) -> str:
+        return f"Model({self.network.name}, {self.checkpoint or 'no weights'}, {self.device}, {self.speed.precision})"
+
+
+def load(
+    weights: str | Path | None = None,
+    *,
+    method: str | None = None,
+    device: str | None = None,
+    precision: str | None = None,
+    fast: bool = False,
+    compiled: bool = False,
+    channels_last: bool = False,
+    prompt: str | None = None,
+) -> Model:
+    """Load a network. The arguments are the options of `vsr restore`; `compiled` is --compile.
+
+    Args:
+        weights: a checkpoint, or the name of pretrained weights, which are downloaded if they are missing. Without it and `method`, a
+            default is taken and named.
+        method: the network that the checkpoint must hold, or one that needs no weights, such as bicubic.
+
+    Raises:
+        VSRError: the weights cannot be had or read, or this machine lacks the device or the precision.
+    """
+    device = devices.choose(device)
+    speed = _speed(compiled, precision, fast, channels_last, device)
+    if weights is None and method is None:
+        from pipelines.weights import default
+
+        weights, sentence = default.choose()
+        say(sentence)
+    checkpoint = None if weights is None else weights_file(str(weights))
+    network = chosen(method, checkpoint)
+    prompting.tell(network, prompt)
+    return Model(network, checkpoint, device, speed, method, prompt)
+
+
+def weights_file(text: str) -> Path:
+    """The file of a network's parameters: a path, or the name of published ones, which are downloaded if they are missing.
+
+    Raises:
+        VSRError: no published parameters of a network have this name, or they cannot be downloaded.
+    """
+    from pipelines import weights  # with the schema of params.yaml, which is slow to import
+
+    path = Path(text)
+    return path if path.suffix or path.exists() or weights.is_path(text) else weights.checkpoint(text)
+
+
+def chosen(method: str | None, weights: Path | None) -> Network:
+    """Create the network that the options choose, with its parameters.
+
+    Raises:
+        VSRError: neither option is given, or the network needs weights.
+    """
+    if weights is not None:
+        return networks.restorer(networks.load(weights, expect=method))
+    if method is None:
+        raise VSRError("no network is chosen: give --weights FILE, or a --method that needs none, such as bicubic.")
+    network = networks.restorer(networks.create(method))
+    if network.needs_weights:
+        raise VSRError(f"{method} needs trained parameters: give them with --weights FILE.")
+    return network
+
+
+def _speed(compiled: bool, precision: str | None, fast: bool, channels_last: bool, device: str) -> Speed:
+    """The options as a `Speed`. Says what --fast chose, and warns of a precision that is slow here."""
+    if fast:
+        if precision is not None:
+            raise VSRError("--fast chooses the precision: leave out either --fast or --precision.")
+        precision, reason = fastest_precision(device)
+        say(f"--fast: restoring in {precision}, as {reason}.")
+    speed = Speed(compiled, "float32" if precision is None else precision, channels_last)  # type: ignore[arg-type]  # it checks the precision
+    check_precision(speed.precision, device)
+    if is_emulated(speed, device):
+        say("This device has no instructions for bfloat16: restore faster without --precision.")
+    return speed

@@ -1,0 +1,58 @@
+"""The options of restoring. This module imports nothing slow."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from pipelines.support.errors import VSRError, unknown
+
+
+@dataclass(frozen=True, kw_only=True)
+class Options:
+    """How to restore a clip. Each field is the option of `vsr restore` with that name.
+
+    Raises:
+        VSRError: they contradict each other.
+    """
+
+    scale: float | None = None
+    size: str | None = None
+    height: int | None = None
+    width: int | None = None
+    prior: str | None = None
+    masks: str | None = None
+    adapt: int | None = None
+    protocol: str | None = None
+    window: int | None = None
+    overlap: int | None = None
+    tile: int | None = None
+    tile_overlap: int = 16
+    cuts: str = "auto"
+
+    def __post_init__(self) -> None:
+        if self.protocol is not None and (self.window, self.overlap, self.tile) != (None, None, None):
+            raise VSRError("--protocol restores whole clips and frames: leave --window, --overlap and --tile out.")
+        if self.cuts not in ("auto", "off"):
+            raise unknown("--cuts", self.cuts, ("auto", "off"))
+
+
+@dataclass(frozen=True, kw_only=True)
+class FileOptions(Options):
+    """`Options`, and how files are read and written. `start` is --from, `end` is --to, and `levels` is --range."""
+
+    raw: str | None = None
+    matrix: str | None = None
+    levels: str | None = None
+    alpha: bool | None = None
+    exclude: Sequence[str] | None = None
+    start: str | None = None
+    end: str | None = None
+    deinterlace: bool = False
+    fields: str | None = None
+    codec: str | None = None
+    crf: int | None = None
+    fps: str | None = None
+    no_sound: bool = False
+    report: Path | None = None

@@ -7,13 +7,19 @@ import logging
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
 from pipelines import params
 from pipelines.clips import parallax, places, video
-from pipelines.clips.corpora import own, pairs, reds, testsets, vimeo90k
+from pipelines.clips.corpora import (  # noqa: F401  # importing a layout registers it
+    own,
+    pairs,
+    reds,
+    testsets,
+    vimeo90k,
+)
 from pipelines.clips.corpora.clips import FRAMES_FPS as FRAMES_FPS
 from pipelines.clips.corpora.clips import LrRender, SourceClip, Video, check_first_frames
+from pipelines.clips.corpora.registry import LAYOUTS
 from pipelines.clips.images import Header, picture_header
 from pipelines.clips.places import Folder
 from pipelines.clips.store import Frame
@@ -33,7 +39,7 @@ class OpenClip:
 
     fps: float
     frames: Iterator[Frame]
-    parameters: dict[str, Any] = field(default_factory=dict)
+    parameters: dict[str, object] = field(default_factory=dict)
 
 
 def list_clips(corpus: params.Corpus, root: Path) -> list[SourceClip]:
@@ -49,7 +55,7 @@ def list_clips(corpus: params.Corpus, root: Path) -> list[SourceClip]:
     if isinstance(corpus, params.Parallax):
         clips = [SourceClip(name, split, name, parallax.FPS, corpus) for name, split in parallax.clips(corpus)]
     else:
-        clips = _layout(corpus, places.find(corpus.source, root))
+        clips = LAYOUTS[type(corpus)](corpus, places.find(corpus.source, root))
         check_first_frames(clips)
     if not clips:
         raise VSRError(f"{corpus.source} has no clips: give a `source` that has some.")
@@ -73,7 +79,7 @@ def list_rendered(corpus: params.Corpus, root: Path) -> list[SourceClip]:
         return sorted(clips, key=lambda clip: clip.name)
     if not isinstance(corpus, params.Parallax) or corpus.rendered is None:
         return []
-    provenance = {"backend": "rendered", "normals": "camera", "crop": list(parallax.covered(corpus))}
+    provenance: dict[str, object] = {"backend": "rendered", "normals": "camera", "crop": list(parallax.covered(corpus))}
     clips = [SourceClip(name, split, name, parallax.FPS, LrRender(corpus), provenance) for name, split in parallax.clips(corpus)]
     return sorted(clips, key=lambda clip: clip.name)
 
@@ -108,7 +114,7 @@ def open_clip(clip: SourceClip) -> Iterator[OpenClip]:
     elif isinstance(clip.location, Video):
         with clip.location.place.local(clip.location.name) as path:
             info = video.probe(path)
-            found: dict[str, Any] = {"notes": notes} if (notes := video.notes_of(info)) else {}
+            found: dict[str, object] = {"notes": notes} if (notes := video.notes_of(info)) else {}
             if info.variable:
                 times = info.times()
                 found["timestamps"] = [round(float(time - times[0]), 6) for time in times]
@@ -152,7 +158,7 @@ def clip_folders(folder: Path) -> dict[str, Path]:
 
 
 def frame_files(folder: Path, *, deep: bool = False) -> dict[Path, Header]:
-    """The picture files of a clip with their headers, in natural order: `9.png` precedes `10.png`.
+    """The image files of a clip with their headers, in natural order: `9.png` precedes `10.png`.
 
     Args:
         folder: the clip.
@@ -172,16 +178,3 @@ def frame_files(folder: Path, *, deep: bool = False) -> dict[Path, Header]:
                 "all frames of a clip must have the same size."
             )
     return headers
-
-
-def _layout(corpus: params.Corpus, place: places.Place) -> list[SourceClip]:
-    assert not isinstance(corpus, params.Parallax)
-    if isinstance(corpus, params.Pairs | params.Unpaired):
-        return pairs.clips(corpus, place)
-    if isinstance(corpus, params.Footage):
-        return own.clips(corpus, place)
-    if isinstance(corpus, params.Reds):
-        return reds.clips(corpus, place)
-    if isinstance(corpus, params.Vimeo90k):
-        return vimeo90k.clips(corpus, place)
-    return testsets.clips(corpus, place)

@@ -113,4 +113,13 @@ class TestSet(Described):
     source: str
 
 
-Corpus = Annotated[Parallax | Footage | Pairs | Unpaired | Reds | Vimeo90k | TestSet, Field(discriminator="kind")]
+Corpus = Annotated[
+    Parallax
+    | Footage
+    | Pairs
+    | Unpaired
+    | Reds
+    | Vimeo90k
+    | TestSet,
+    Field(discriminator="kind"),
+]  # fmt: skip

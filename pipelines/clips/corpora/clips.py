@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 from pipelines import params
 from pipelines.clips import gbuffers
@@ -25,7 +24,7 @@ _MAX_HEADERS = 1000
 
 @dataclass(frozen=True)
 class Frames:
-    """The picture files of a clip, in order.
+    """The image files of a clip, in order.
 
     `size` is the (height, width) that every frame must have; None requires that of the first. `buffers` are the G-buffer files,
     one per frame, or none.
@@ -40,7 +39,7 @@ class Frames:
         """Check the header of the first frame.
 
         Raises:
-            VSRError: it is not a readable picture, or has the wrong size.
+            VSRError: it is not a readable image, or has the wrong size.
         """
         found = self.first_size()
         self._check_size(found, self.names[0], self.size or found)
@@ -49,7 +48,7 @@ class Frames:
         """(height, width) of the first frame, from its header.
 
         Raises:
-            VSRError: it is not a readable picture.
+            VSRError: it is not a readable image.
         """
         return self._header(self.names[0], deep=False).size
 
@@ -57,7 +56,7 @@ class Frames:
         """The headers of all frames; `deep` accepts more than 8 bits per channel.
 
         Raises:
-            VSRError: a frame is not a readable picture, or has the wrong size.
+            VSRError: a frame is not a readable image, or has the wrong size.
         """
         headers = [self._header(name, deep) for name in self.names]
         for name, header in zip(self.names, headers, strict=True):
@@ -130,7 +129,7 @@ class SourceClip:
     source: str
     fps: float | None
     location: Frames | Video | params.Parallax | LrRender
-    parameters: dict[str, Any] = field(default_factory=dict)
+    parameters: dict[str, object] = field(default_factory=dict)
 
 
 def check_first_frames(clips: Sequence[SourceClip]) -> None:
@@ -151,22 +150,22 @@ def png_names(files: Sequence[str]) -> tuple[str, ...]:
 
 
 def frame_names(files: Sequence[str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Split the pictures among `files` into the frames of a clip and others, both in the given order.
+    """Split the images among `files` into the frames of a clip and others, both in the given order.
 
     Frames are a series: names that differ only in their numbers. Beside one, a cover, a thumbnail or a few copies are no frames. EXR
-    files are frames only if there are no other pictures; otherwise they are G-buffers.
+    files are frames only if there are no other images; otherwise they are G-buffers.
     """
-    pictures = [name for name in files if _suffix(name) in PICTURES and _suffix(name) != EXR]
-    pictures = pictures or [name for name in files if _suffix(name) == EXR]
-    main, *others = _series(pictures) or [[]]
+    images = [name for name in files if _suffix(name) in PICTURES and _suffix(name) != EXR]
+    images = images or [name for name in files if _suffix(name) == EXR]
+    main, *others = _series(images) or [[]]
     rest = [name for series in others for name in series]
     if len(main) < 2 or not rest:
-        return tuple(pictures), ()
+        return tuple(images), ()
     only_numbered = _ends_in_number(main[0]) and not any(map(_ends_in_number, rest))
     continued = any(len(series) > 1 and not _shared_numbers(main, series) for series in others)
     if only_numbered or (len(main) >= 2 * len(rest) and not continued):
-        return tuple(main), tuple(name for name in pictures if name in rest)
-    return tuple(pictures), ()
+        return tuple(main), tuple(name for name in images if name in rest)
+    return tuple(images), ()
 
 
 def is_sequence(names: Sequence[str]) -> bool:
@@ -223,7 +222,7 @@ def numbering_fault(names: Sequence[str]) -> str | None:
     The numbers of a series must increase in equal steps. Time stamps are accepted too: their steps differ by one unit of rounding.
     """
     if not names:
-        return "has no frames, PNG or other pictures"
+        return "has no frames, PNG or other images"
     main, *others = _series(names)
     for series in others:
         if len(_shared_numbers(main, series)) > 1:

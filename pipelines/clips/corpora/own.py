@@ -23,6 +23,7 @@ from pipelines.clips.corpora.clips import (
     listed,
     numbering_fault,
 )
+from pipelines.clips.corpora.registry import register
 from pipelines.clips.places import Place
 from pipelines.support.errors import VSRError, unknown
 
@@ -35,6 +36,7 @@ SEPARATOR = "_"
 """Joins the folders in the name of a nested clip, as in `00001_0266`."""
 
 
+@register(params.Footage)
 def clips(corpus: params.Footage, place: Place) -> list[SourceClip]:
     """All clips of the corpus.
 
@@ -85,7 +87,11 @@ def rendered(corpus: params.Footage, place: Place) -> list[SourceClip]:
             raise VSRError(f"{place / LR} has {counts}: render the same frames at both sizes.")
     found = []
     for name, location in lr.items():
-        provenance = {"backend": "rendered", "normals": corpus.normals or "world", "crop": list(hr[name].first_size())}
+        provenance: dict[str, object] = {
+            "backend": "rendered",
+            "normals": corpus.normals or "world",
+            "crop": list(hr[name].first_size()),
+        }
         split, fps = corpus.splits.get(name, corpus.split), corpus.fps or FRAMES_FPS
         found.append(SourceClip(name, split, f"{LR}/{name}", fps, location, provenance))
     return found
@@ -119,7 +125,7 @@ def video_files(place: Place, exclude: Sequence[str] = ()) -> dict[str, str]:
 
 
 def frames(place: Place, files: list[str], gaps: bool = False) -> Frames:
-    """The frames among the files of a clip. A warning names the pictures that are left out.
+    """The frames among the files of a clip. A warning names the images that are left out.
 
     Raises:
         VSRError: there are no frames, or their numbers have a duplicate, or a gap unless `gaps` are allowed.

@@ -12,10 +12,12 @@ from pipelines import params
 from pipelines.clips import fit, video
 from pipelines.clips.corpora import own
 from pipelines.clips.corpora.clips import Frames, SourceClip, Video, listed
+from pipelines.clips.corpora.registry import register
 from pipelines.clips.places import Place
 from pipelines.support.errors import VSRError
 
 
+@register(params.Pairs, params.Unpaired)
 def clips(corpus: params.Pairs | params.Unpaired, place: Place) -> list[SourceClip]:
     """The HR clips of pairs, or the unpaired footage.
 

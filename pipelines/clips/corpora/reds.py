@@ -16,6 +16,7 @@ from pipelines import params
 from pipelines.clips import database
 from pipelines.clips.corpora.clips import SourceClip, png_names
 from pipelines.clips.corpora.published import Release, Shape, check
+from pipelines.clips.corpora.registry import register
 from pipelines.clips.places import Place
 from pipelines.support.errors import VSRError
 
@@ -33,6 +34,7 @@ class _Clip(NamedTuple):
     files: Sequence[str]
 
 
+@register(params.Reds)
 def clips(corpus: params.Reds, place: Place, release: Release = RELEASE) -> list[SourceClip]:
     """All clips, split by the corpus's partition.
 

@@ -12,6 +12,7 @@ from pipelines import params
 from pipelines.clips.corpora import reds
 from pipelines.clips.corpora.clips import FRAMES_FPS, SourceClip
 from pipelines.clips.corpora.published import Release, Shape, Uniform, check
+from pipelines.clips.corpora.registry import register
 from pipelines.clips.places import Place, map_concurrently
 from pipelines.support.errors import VSRError
 
@@ -31,6 +32,7 @@ RELEASES: Mapping[str, Release] = {
 }
 
 
+@register(params.TestSet)
 def clips(corpus: params.TestSet, place: Place, release: Release | None = None) -> list[SourceClip]:
     """The clips of a test set.
 

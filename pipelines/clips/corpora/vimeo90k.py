@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from pipelines import params
 from pipelines.clips.corpora.clips import FRAMES_FPS, Frames, SourceClip
 from pipelines.clips.corpora.published import Shape, listed_clips
+from pipelines.clips.corpora.registry import register
 from pipelines.clips.lists import numbered_clips
 from pipelines.clips.places import Place, map_concurrently
 from pipelines.support.errors import VSRError
@@ -43,6 +44,7 @@ class Release:
 RELEASE = Release()
 
 
+@register(params.Vimeo90k)
 def clips(corpus: params.Vimeo90k, place: Place, release: Release = RELEASE) -> list[SourceClip]:
     """The listed septuplets, named `<video>_<septuplet>`. Their motion, if a list has it, is the parameter `motion`.
 

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING, cast
 
 import numpy as np
 from torch import Tensor
 
 from models import Network
-from models.backbones.recurrent import RecurrentFeatures
 from pipelines.support import progress
+
+if TYPE_CHECKING:  # a real import would make the frames of all networks stale when that file changes
+    from models.backbones.recurrent import RecurrentFeatures
 
 
 def reported(network: Network, frames: Iterator[np.ndarray], mirrored: bool) -> Iterator[np.ndarray]:
@@ -23,10 +26,10 @@ def reported(network: Network, frames: Iterator[np.ndarray], mirrored: bool) -> 
         frames: from `restore` with this network, without tiles and not yet started.
         mirrored: whether passes are mirrored, so that every frame is made twice.
     """
-    if not isinstance(network, RecurrentFeatures):
+    if not any(parent.__name__ == "RecurrentFeatures" for parent in type(network).__mro__):
         yield from frames
         return
-    recurrent: RecurrentFeatures = network
+    recurrent = cast("RecurrentFeatures", network)
     delivered = 0
 
     def features(clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range) -> Iterator[Tensor]:

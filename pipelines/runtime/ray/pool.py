@@ -17,11 +17,11 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Generic, Protocol, TypeVar, cast
 
 import ray
 from ray import ObjectRef, ObjectRefGenerator
-from ray.actor import ActorHandle
+from ray.actor import ActorHandle, ActorMethod
 from ray.exceptions import ActorDiedError, OutOfMemoryError, RayError, RayTaskError
 
 from pipelines.runtime.ray.cluster import parallel_stages
@@ -147,6 +147,16 @@ class _Actor(Generic[Job, Result]):
         return listening(_Count(_count_file(self._direct.folder, attempt), self._driver)) if self._direct else nullcontext()
 
 
+if TYPE_CHECKING:
+
+    class _Handle(ActorHandle[object]):
+        """The handle of an `_Actor`, whose methods Ray's own types do not know."""
+
+        started: ActorMethod
+        stream: ActorMethod
+        write: ActorMethod
+
+
 def _check_gpu() -> None:
     if ray.get_gpu_ids():
         device_here()  # explains a GPU that PyTorch cannot use
@@ -212,7 +222,7 @@ class _Attempt:
 
     clip: str
     number: int
-    actor: ActorHandle
+    actor: _Handle
     writes: bool
     alone: bool
     received: int = 0
@@ -237,7 +247,7 @@ class _Pool(Generic[Job, Result]):
         direct: Direct[Job, Result] | None,
     ) -> None:
         self.waiting = deque(sorted(jobs, key=lambda clip: -lengths.get(clip, 0)))
-        self.starting: dict[ObjectRef[bool], ActorHandle] = {}
+        self.starting: dict[ObjectRef[bool], _Handle] = {}
         self.running: dict[ObjectRef[Result] | ObjectRefGenerator, _Attempt] = {}
         self.failures: dict[str, str] = {}
         self._jobs, self._factory, self._sink, self._progress = jobs, factory, sink, progress
@@ -342,10 +352,10 @@ class _Pool(Generic[Job, Result]):
     def _start_actor(self) -> None:
         for attempt in self.running.values():
             attempt.alone = False
-        actor = self._actor_class.remote(self._factory, self._direct, self._driver)
+        actor = cast("_Handle", self._actor_class.remote(self._factory, self._direct, self._driver))
         self.starting[actor.started.remote()] = actor
 
-    def _assign(self, actor: ActorHandle, writes: bool) -> None:
+    def _assign(self, actor: _Handle, writes: bool) -> None:
         """Give the next clip to an actor. Without a clip or room for it, the actor ends, as its last handle is released."""
         if self.waiting and self._actors() < self._max_actors:
             attempt = _Attempt(self.waiting.popleft(), next(self._numbers), actor, writes, alone=not self._actors())

@@ -14,9 +14,10 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.backbones.framewise import FeatureNetwork, feature_options
-from models.common.pooling import adaptive_max_pool
+from models.common.pooling import adaptive_max_pool, energy
 from models.common.registry import check_positive, register, unknown_name
 from models.common.weights import Published
+from models.native.fused import fused
 
 LEVELS = 4
 """Channel groups, each processed at its own scale."""
@@ -89,8 +90,8 @@ class Block(nn.Module):
         self.ccm = ChannelMixer(channels, bias=not entry)
 
     def forward(self, x: Tensor) -> Tensor:
-        x = x + self.safm(self.norm1(x))
-        return x + self.ccm(self.norm2(x))
+        x = self.safm(self.norm1(x), skip=x)
+        return self.ccm(self.norm2(x), skip=x)
 
 
 class Modulation(nn.Module):
@@ -106,17 +107,16 @@ class Modulation(nn.Module):
         self.mfr = nn.ModuleList(nn.Conv2d(part, part, 3, padding=1, groups=part, bias=not entry) for _ in range(LEVELS))
         self.aggr = nn.Conv2d(channels, channels, 1, bias=not entry)
 
-    def forward(self, x: Tensor) -> Tensor:
+    def forward(self, x: Tensor, skip: Tensor | None = None) -> Tensor:
+        """(N, C, h, w) to the same shape, plus `skip`."""
         height, width = x.shape[-2:]
         levels = []
         for level, (part, conv) in enumerate(zip(x.chunk(LEVELS, dim=1), self.mfr, strict=True)):
-            if level == 0:
-                levels.append(conv(part))
-            else:
+            if level:
                 side = self.finest << (level - 1)
-                small = conv(adaptive_max_pool(part, (max(1, height // side), max(1, width // side))))
-                levels.append(F.interpolate(small, size=(height, width), mode="nearest"))
-        return F.gelu(self.aggr(torch.cat(levels, dim=1))) * x
+                part = adaptive_max_pool(part, (max(1, height // side), max(1, width // side)))
+            levels.append(conv(part))
+        return fused(self.aggr, levels[0], coarse=levels[1:], gelu=True, gate=x, skip=skip)
 
 
 class ChannelMixer(nn.Module):
@@ -130,8 +130,10 @@ class ChannelMixer(nn.Module):
             nn.Conv2d(2 * channels, channels, 1, bias=bias),
         )
 
-    def forward(self, x: Tensor) -> Tensor:
-        return self.ccm(x)
+    def forward(self, x: Tensor, skip: Tensor | None = None) -> Tensor:
+        """(N, C, h, w) to the same shape, plus `skip`."""
+        widen, _, narrow = self.ccm
+        return fused(narrow, fused(widen, x, gelu=True), skip=skip)
 
 
 class ChannelNorm(nn.Module):
@@ -157,5 +159,5 @@ class ResponseNorm(nn.Module):
         self.beta = nn.Parameter(torch.zeros(1, channels, 1, 1))
 
     def forward(self, x: Tensor) -> Tensor:
-        energy = torch.linalg.vector_norm(x, dim=(-2, -1), keepdim=True)
-        return x + self.gamma * x * energy / (energy.mean(dim=1, keepdim=True) + EPSILON) + self.beta
+        energies = energy(x)
+        return x + self.gamma * x * energies / (energies.mean(dim=1, keepdim=True) + EPSILON) + self.beta

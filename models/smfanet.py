@@ -11,12 +11,12 @@ from typing import Any
 
 import torch
 from torch import Tensor, nn
-from torch.nn import functional as F
 
 from models.backbones.framewise import FeatureNetwork, feature_options
-from models.common.pooling import adaptive_max_pool
+from models.common.pooling import adaptive_max_pool, variance
 from models.common.registry import check_positive, register
 from models.common.weights import Published
+from models.native.fused import fused
 
 AREA = 8
 """Side of the max-pooling areas, in pixels."""
@@ -70,8 +70,8 @@ class Block(nn.Module):
         self.pcfn = PartialMixer(channels)
 
     def forward(self, x: Tensor) -> Tensor:
-        x = x + self.smfa(F.normalize(x))
-        return x + self.pcfn(F.normalize(x))
+        x = self.smfa(x, normalise=True, skip=x)
+        return self.pcfn(x, normalise=True, skip=x)
 
 
 class Aggregation(nn.Module):
@@ -91,13 +91,13 @@ class Aggregation(nn.Module):
         self.alpha = nn.Parameter(torch.ones(1, channels, 1, 1))
         self.belt = nn.Parameter(torch.zeros(1, channels, 1, 1))
 
-    def forward(self, x: Tensor) -> Tensor:
+    def forward(self, x: Tensor, normalise: bool = False, skip: Tensor | None = None) -> Tensor:
+        """(N, C, h, w) to the same shape, plus `skip`. `normalise` first scales the pixels to unit length."""
         height, width = x.shape[-2:]
-        local, context = self.linear_0(x).chunk(2, dim=1)
+        local, context = fused(self.linear_0, x, normalise=normalise).chunk(2, dim=1)
         maxima = adaptive_max_pool(context, (max(1, height // AREA), max(1, width // AREA)))
-        variance = torch.var(context, dim=(-2, -1), keepdim=True, correction=int(height * width > 1))
-        weights = F.gelu(self.linear_1(self.dw_conv(maxima) * self.alpha + variance * self.belt))
-        return self.linear_2(context * F.interpolate(weights, size=(height, width), mode="nearest") + self.lde(local))
+        weights = fused(self.linear_1, self.dw_conv(maxima) * self.alpha + variance(context) * self.belt, gelu=True)
+        return fused(self.linear_2, self.lde(local, skip=context, skip_gate=weights), skip=skip)
 
 
 class LocalDetail(nn.Module):
@@ -110,8 +110,10 @@ class LocalDetail(nn.Module):
         self.conv_0 = nn.Sequential(nn.Conv2d(channels, wide, 3, padding=1, groups=channels), nn.Conv2d(wide, wide, 1))
         self.conv_1 = nn.Conv2d(wide, channels, 1)
 
-    def forward(self, x: Tensor) -> Tensor:
-        return self.conv_1(F.gelu(self.conv_0(x)))
+    def forward(self, x: Tensor, skip: Tensor | None = None, skip_gate: Tensor | None = None) -> Tensor:
+        """(N, C, h, w) to the same shape, plus `skip` times the enlarged `skip_gate`."""
+        depthwise, mix = self.conv_0
+        return fused(self.conv_1, fused(mix, depthwise(x), gelu=True), skip=skip, skip_gate=skip_gate)
 
 
 class PartialMixer(nn.Module):
@@ -126,6 +128,7 @@ class PartialMixer(nn.Module):
         self.conv_1 = nn.Conv2d(self.parts[0], self.parts[0], 3, padding=1)
         self.conv_2 = nn.Conv2d(wide, channels, 1)
 
-    def forward(self, x: Tensor) -> Tensor:
-        convolved, kept = F.gelu(self.conv_0(x)).split(self.parts, dim=1)
-        return self.conv_2(torch.cat([F.gelu(self.conv_1(convolved)), kept], dim=1))
+    def forward(self, x: Tensor, normalise: bool = False, skip: Tensor | None = None) -> Tensor:
+        """(N, C, h, w) to the same shape, plus `skip`. `normalise` first scales the pixels to unit length."""
+        convolved, kept = fused(self.conv_0, x, normalise=normalise, gelu=True).split(self.parts, dim=1)
+        return fused(self.conv_2, fused(self.conv_1, convolved, gelu=True), kept, skip=skip)

@@ -21,6 +21,9 @@ COUNTERS = 3
 BARRIER = "GOMP_barrier"
 """OpenMP's function in which threads wait for each other."""
 
+ERF = (1.0, 0.0705230784, 0.0422820123, 0.0092705272, 0.0001520143, 0.0002765672, 0.0000430638)
+"""Coefficients of a polynomial p with erf(x) = 1 - p(x)^-16 to within 3e-7 for x >= 0 (Abramowitz and Stegun, 7.1.28)."""
+
 
 def _operator(of_integers: str, of_floats: str = "", *options: str) -> Callable[[Value, Value | float], Value]:
     def apply(left: Value, right: Value | float) -> Value:
@@ -40,6 +43,7 @@ class Value:
     __add__ = __radd__ = _operator("add", "fadd")
     __sub__ = _operator("sub", "fsub")
     __mul__ = __rmul__ = _operator("mul", "fmul")
+    __truediv__ = _operator("", "fdiv")
     __floordiv__ = _operator("udiv")
     __mod__ = _operator("urem")
     __and__ = _operator("and_")
@@ -81,6 +85,26 @@ class Value:
     def floor(self) -> Value:
         return self.code.intrinsic("floor", self.raw.type, self.raw)
 
+    def sqrt(self) -> Value:
+        return self.code.intrinsic("sqrt", self.raw.type, self.raw)
+
+    def gelu(self) -> Value:
+        """`F.gelu`, to within 2e-6 besides the rounding of the result."""
+        # Beyond the bound the tail is below 1e-12, and the power would overflow.
+        distance = self.code.intrinsic("fabs", self.raw.type, self.raw).at_most(8.0)
+        *lower, highest = (factor * 0.5 ** (degree / 2) for degree, factor in enumerate(ERF))
+        power = self.like(highest)
+        for factor in reversed(lower):
+            power = self.like(factor).add_product(power, distance)
+        for _ in range(4):
+            power *= power
+        return self.at_least(0.0).add_product(distance / power, -0.5)
+
+    def repeated(self, times: int) -> Value:
+        """The first lanes, each `times` times in a row."""
+        lanes = ir.VectorType(INT32, self.code.lanes)([lane // times for lane in range(self.code.lanes)])
+        return Value(self.code, self.code.builder.shuffle_vector(self.raw, self.raw, lanes))
+
     def sum(self) -> Value:
         """The sum of the lanes, half onto half."""
         total = self
@@ -97,6 +121,10 @@ class Value:
     def to_float(self) -> Value:
         """Of a scalar."""
         return Value(self.code, self.code.builder.sitofp(self.raw, FLOAT))
+
+    def to_integer(self) -> Value:
+        """Of a scalar, rounded towards 0."""
+        return Value(self.code, self.code.builder.fptosi(self.raw, INTEGER))
 
     def to_integers(self) -> Value:
         """Of a vector whose lanes fit into 32 bits."""

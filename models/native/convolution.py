@@ -1,7 +1,8 @@
-"""Layers that convolve with `models.native.winograd`, and their gradients."""
+"""Layers that convolve with native code, and the gradients of those that use `models.native.winograd`."""
 
 from __future__ import annotations
 
+from functools import cache
 from itertools import product
 from typing import Any
 
@@ -9,9 +10,10 @@ import torch
 from torch import Tensor, nn
 
 from models.common.blocks import LEAK, LeakyConv2d, ResidualBlockNoBN
+from models.native import channelwise, pointwise
 from models.native.code import Array, Code, Index, Value, Variable
-from models.native.routine import LANES, Routine, channels_last, supported, workspace
-from models.native.winograd import TILE, convolve
+from models.native.routine import LANES, Routine, channels_last, inferring, supported, workspace
+from models.native.winograd import ROWS, TILE, convolve
 
 MIN_PIXELS, KERNELS_PER_PIXEL = 16 * 16, 64
 """Limits of the frames that repay the transform of the kernels, of which there are input channels times output channels."""
@@ -35,6 +37,34 @@ def use_native(network: nn.Module) -> None:
             module.__class__ = FusedLeakyConv2d
         elif type(module) is ResidualBlockNoBN and _fits(module.conv1):
             module.__class__ = FusedResidualBlock
+        elif type(module) is nn.Conv2d and _is_pointwise(module):
+            module.__class__ = PointwiseConv2d
+            _load_inference()
+        elif type(module) is nn.Conv2d and _is_depthwise(module):
+            module.__class__ = DepthwiseConv2d
+            _load_inference()
+
+
+@cache
+def _load_inference() -> None:
+    """Load the routines without gradients. LLVM ends the process if memory runs out, so it should not run in the midst of a pass."""
+    x = torch.zeros(1, 1, 1, 1, dtype=torch.float32, device="cpu")
+    if supported(x):
+        pointwise.convolve([x], x, None)
+        for repeats in channelwise.REPEATS:
+            channelwise.convolve(x, x.expand(repeats, 1, 3, 3), None)
+        channelwise.max_pool(x, (1, 1))
+        channelwise.moments(x)
+
+
+def _is_pointwise(conv: nn.Conv2d) -> bool:
+    plain = conv.kernel_size == conv.stride == (1, 1) and conv.padding == (0, 0) and conv.groups == 1
+    return plain and max(conv.in_channels, conv.out_channels) <= pointwise.MAX_CHANNELS
+
+
+def _is_depthwise(conv: nn.Conv2d) -> bool:
+    plain = conv.stride == conv.dilation == conv.padding == (1, 1) and conv.kernel_size == (3, 3) and conv.padding_mode == "zeros"
+    return plain and conv.groups == conv.in_channels and conv.out_channels // conv.groups in channelwise.REPEATS
 
 
 def _fits(conv: nn.Conv2d) -> bool:
@@ -60,6 +90,30 @@ class NativeConv2d(nn.Conv2d):
         _, channels, height, width = x.shape
         smallest = max(MIN_PIXELS, channels * self.out_channels // KERNELS_PER_PIXEL)
         return channels == self.weight.shape[1] and height * width >= smallest
+
+
+class PointwiseConv2d(nn.Conv2d):
+    """A 1x1 convolution that uses native code in float32 on a CPU while gradients are off, and PyTorch's operator otherwise."""
+
+    def forward(self, x: Tensor) -> Tensor:
+        return pointwise.convolve([x], self.weight, self.bias) if self.is_native(x) else super().forward(x)
+
+    def is_native(self, *parts: Tensor) -> bool:
+        """Whether native code can convolve the concatenated channels of these tensors, and is faster."""
+        if not inferring(*parts, self.weight) or len(parts) > pointwise.MAX_PARTS:
+            return False
+        if any(part.dim() != 4 or len(part) != len(parts[0]) for part in parts):
+            return False
+        return sum(part.shape[1] for part in parts) == self.weight.shape[1] and parts[0].shape[3] >= ROWS
+
+
+class DepthwiseConv2d(nn.Conv2d):
+    """A depthwise 3x3 convolution that uses native code in float32 on a CPU while gradients are off, and PyTorch's operator otherwise."""
+
+    def forward(self, x: Tensor) -> Tensor:
+        if inferring(x, self.weight) and x.dim() == 4 and x.shape[1] == self.in_channels:
+            return channelwise.convolve(x, self.weight, self.bias)
+        return super().forward(x)
 
 
 class FusedLeakyConv2d(LeakyConv2d, NativeConv2d):

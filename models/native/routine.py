@@ -40,6 +40,11 @@ def supported(*tensors: Tensor) -> bool:
     return _AVAILABLE and not torch._C._are_functorch_transforms_active()
 
 
+def inferring(*tensors: Tensor) -> bool:
+    """Whether routines without gradients can work on these tensors: they are `supported`, and neither gradients nor autocast are on."""
+    return supported(*tensors) and not torch.is_grad_enabled() and not torch.is_autocast_enabled("cpu")
+
+
 def channels_last(x: Tensor) -> Tensor:
     """(N, C, H, W) with the channels of a pixel next to each other; a copy only if they are not."""
     return x if x.stride(1) == 1 else x.contiguous(memory_format=torch.channels_last)

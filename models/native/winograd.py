@@ -40,6 +40,7 @@ def convolve(
     bias: Tensor | None = None,
     *,
     slope: float = 1.0,
+    gelu: bool = False,
     skip: Tensor | None = None,
     shuffle: bool = False,
     transposed: bool = False,
@@ -51,6 +52,7 @@ def convolve(
         weight: (K, C, S, S), with S in `TILE`.
         bias: (K,).
         slope: factor of negative results, in [0, 1]: 0 for a ReLU.
+        gelu: apply GELU after that.
         skip: (N, K, H, W), added last.
         shuffle: spread the quarters of the K channels over 2x2 pixels, row by row, which gives (N, K / 4, 2H, 2W). K must be a multiple
             of 2 * `LANES`.
@@ -68,10 +70,10 @@ def convolve(
         gap = (width - 1) * outputs // 2
     # Kernels are transformed in every call: weights may change, and kept ones would be four times as much to read from memory.
     shared = -(-outputs // LANES) * _span(size) ** 2 * (inputs + 1) * LANES
-    own = (PANEL + -(-inputs // LANES)) * _span(size) ** 2 * PLACE
+    own = (PANEL + max(PANEL, -(-inputs // LANES))) * _span(size) ** 2 * PLACE
     memory = workspace(shared + own * torch.get_num_threads())
     shift, added = memory if bias is None else bias.contiguous(), out if skip is None else channels_last(skip)
-    switches = transposed, bias is not None, skip is not None
+    switches = transposed, gelu, bias is not None, skip is not None
     _convolve(channels_last(x), weight, shift, added, target, memory, shared, own, gap, float(slope), *switches, size=size)
     return out
 
@@ -110,13 +112,13 @@ def _convolve(
     *switches: Value,
     size: int,
 ) -> None:
-    transposed, has_bias, has_skip = (switch > 0 for switch in switches)
+    transposed, gelu, has_bias, has_skip = (switch > 0 for switch in switches)
     (frames, inputs, height, width), outputs = x.shape, out.shape[1]
     side, places = TILE[size], _span(size) ** 2
     # The axes are the vector of channels, the place in a tile, and the input channel or the tile.
     kernels = memory.with_strides(places * (inputs + 1) * LANES, (inputs + 1) * LANES, LANES)
-    products = (memory + shared + code.thread * own).with_strides(places * PLACE, PLACE, LANES)
-    transformed = products[PANEL]
+    spare = (memory + shared + code.thread * own).with_strides(places * PLACE, PLACE, LANES)
+    transformed = spare[PANEL]
     down, across = height.parts(side), width.parts(side)
     tiles = frames * down * across
 
@@ -134,10 +136,12 @@ def _convolve(
                 _transform_tile(code, x[frame], vector * LANES, top, left, transformed[vector, 0, tile], size)
         for first in code.range(0, outputs.parts(LANES), PANEL):
             vectors = (outputs.parts(LANES) - first).at_most(PANEL)
+            # The last products replace the tiles, which nothing needs after them: less has to stay in the cache.
+            products = spare[code.integer(PANEL).unless(first + PANEL < outputs.parts(LANES), 0)]
             for known in range(1, PANEL + 1):
                 with code.when(vectors.equals(known)):
                     for place in code.range(0, places):
-                        _multiply(code, transformed[0, place], kernels[first, place], products[0, place], count, inputs, known)
+                        multiply(code, transformed[0, place], kernels[first, place], products[0, place], count, inputs, known)
             for tile in code.range(0, count):
                 frame, top, left = corner(job * JOB + tile)
                 for vector in code.range(0, vectors):
@@ -148,7 +152,10 @@ def _convolve(
                     for row, column, value in _transform_back(code, products[vector, 0, tile], size):
                         with code.when((top + row < height) & (left + column < width)):
                             shifted, residual = value + shift, added[0, 0, row, column].vector(mask & has_skip)
-                            target[0, 0, row, column].store(shifted.at_least(shifted * slope) + residual, mask)
+                            activated = Variable(shifted.at_least(shifted * slope))
+                            with code.when(gelu):
+                                activated.value = activated.value.gelu()
+                            target[0, 0, row, column].store(activated.value + residual, mask)
 
 
 def _transform(code: Code, matrix: np.ndarray, read: Callable[[Value, int], Value]) -> Iterator[tuple[int, Value, Value]]:
@@ -203,8 +210,9 @@ def _transform_back(code: Code, products: Array, size: int) -> Iterator[tuple[in
     return _transform(code, matrices(size)[2], lambda row, column: products[0, row * _span(size)][0, column].vector())
 
 
-def _multiply(code: Code, tiles: Array, kernels: Array, products: Array, count: Value, inputs: Value, vectors: int) -> None:
-    """The matrix product for one place: `count` tiles of `inputs` channels to `vectors` vectors of output channels."""
+def multiply(code: Code, tiles: Array, kernels: Array, products: Array, count: Value, inputs: Value, vectors: int) -> None:
+    """The matrix product for one place: `count` tiles of `inputs` channels to `vectors` vectors of output channels, which may
+    overwrite them. The axes are the vector of channels, any, and the tile, or for `kernels` the input channel."""
     rows = ROWS if vectors == 1 else ROWS // 2
     for first in code.range(0, count, rows):
         sums = {index: Variable(code.zeros) for index in product(range(rows), range(vectors))}

@@ -3,6 +3,7 @@ parameters."""
 
 from __future__ import annotations
 
+import copy
 import math
 from pathlib import Path
 
@@ -12,6 +13,7 @@ import torch
 
 import models
 from models import Network
+from models.native.convolution import use_native
 from pipelines import params
 from pipelines.clips.images import read_picture
 from pipelines.clips.levels import to_frame, to_tensor
@@ -157,6 +159,17 @@ def test_smfanet_is_the_plain_one(height: int, width: int) -> None:
 def test_a_pixel_alone_is_restored(name: str) -> None:
     with torch.no_grad():
         assert small(name)(torch.rand(1, 1, 3, 1, 1, dtype=torch.float64)).isfinite().all()
+
+
+@pytest.mark.parametrize(("name", "options"), [("safmn", {}), ("safmn", {"variant": "ntire"}), ("smfanet", {})])
+@pytest.mark.parametrize("size", [(1, 1), (19, 33), (82, 94)])
+def test_native_code_restores_the_same(name: str, options: dict[str, str], size: tuple[int, int]) -> None:
+    exact = small(name, **options)
+    network, frames = copy.deepcopy(exact).float(), torch.rand(2, 3, *size)
+    use_native(network)
+    assert network.state_dict().keys() == exact.state_dict().keys()
+    with torch.inference_mode():
+        assert torch.allclose(network(frames).double(), exact(frames.double()), atol=1e-4)
 
 
 # ---------------------------------------------------------------- frame by frame

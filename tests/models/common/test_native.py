@@ -20,12 +20,14 @@ import torch
 from torch import Tensor, nn
 from torch.utils.flop_counter import FlopCounterMode
 
+from models.common import pooling
 from models.common.blocks import LeakyConv2d, ResidualBlockNoBN
 from models.common.deform import by_gather, by_operator
 from models.common.threads import limit_threads
 from models.common.warp import flow_warp
-from models.native import compiler, convolution, filtering, sampling, winograd
+from models.native import channelwise, compiler, convolution, filtering, pointwise, sampling, winograd
 from models.native.convolution import use_native
+from models.native.fused import fused
 from models.native.routine import LANES, supported
 
 pytestmark = pytest.mark.skipif(not supported(), reason="needs a processor with AVX2")
@@ -90,14 +92,76 @@ def test_a_residual_block(side: int) -> None:
     assert ours(x).isnan().all()
 
 
-@pytest.mark.parametrize("outputs, shuffle, fused", [(19, False, True), (8, True, True), (24, True, True), (6, True, False)])
+@pytest.mark.parametrize("outputs, shuffle, in_one", [(19, False, True), (8, True, True), (24, True, True), (6, True, False)])
 @pytest.mark.parametrize("frames, height, width", [(2, 17, 19), (1, 1, 300), (2, 300, 1)])
-def test_leaky_relu_and_pixel_shuffle(outputs: int, shuffle: bool, fused: bool, frames: int, height: int, width: int) -> None:
+def test_leaky_relu_and_pixel_shuffle(outputs: int, shuffle: bool, in_one: bool, frames: int, height: int, width: int) -> None:
     plain, x = LeakyConv2d(5, outputs, shuffle), torch.randn(frames, 5, height, width)
     ours = native(plain)
-    assert (ours(x).grad_fn.name() == "_ConvolutionBackward") == fused
+    assert (ours(x).grad_fn.name() == "_ConvolutionBackward") == in_one
     assert torch.equal(ours(x), LeakyConv2d.forward(ours, x))  # type: ignore[arg-type]
     assert_close(with_gradients(ours, x), with_gradients(plain.double(), x.double()))
+
+
+@pytest.mark.parametrize("channels, outputs", [((3,), 5), ((9, 9, 9, 9), 36), ((18, 54), 72), ((191, 1), 192)])
+@pytest.mark.parametrize("layout", LAYOUTS)
+@torch.no_grad()
+def test_a_1x1_convolution_with_what_is_around_it(channels: tuple[int, ...], outputs: int, layout: str) -> None:
+    def random(count: int, *size: int) -> Tensor:
+        return LAYOUTS[layout](torch.randn(2, count, *size))
+
+    plain = nn.Conv2d(sum(channels), outputs, 1, bias=layout != "cropped")
+    ours, exact = native(plain), plain.double()
+    parts = [random(count, 5, 29) for count in channels[:2]]
+    coarse = [random(count, 2, 7 * index + 1) for index, count in enumerate(channels[2:])]
+    parts[0][:, :, 0, 0] = 0
+    others = {"gate": random(outputs, 5, 29), "skip": random(outputs, 5, 29), "skip_gate": random(outputs, 3, 4)}
+    assert isinstance(ours, convolution.PointwiseConv2d) and ours.is_native(*parts, *coarse)
+    for names in ((), ("normalise", "skip"), ("gelu", "gate"), ("normalise", "gelu", *others)):
+        found = fused(ours, *parts, coarse=coarse, **{name: others.get(name, True) for name in names})
+        options = {name: others[name].double() if name in others else True for name in names}
+        assert_close([found], [fused(exact, *map(Tensor.double, parts), coarse=[*map(Tensor.double, coarse)], **options)])
+
+
+@torch.no_grad()
+def test_gelu() -> None:
+    x = torch.cat([torch.linspace(-20, 20, 40001), torch.tensor([-1e30, 1e30, np.nan])]).view(1, 1, 1, -1)
+    found = pointwise.convolve([x], torch.ones(1, 1, 1, 1), None, gelu=True)
+    torch.testing.assert_close(found.double(), nn.functional.gelu(x.double()), rtol=1e-7, atol=2e-6, equal_nan=True)
+    plain, x = nn.Conv2d(5, 70, 3, padding=1), torch.randn(1, 5, 17, 19)
+    assert_close([fused(native(plain), x, gelu=True)], [nn.functional.gelu(plain.double()(x.double()))])
+
+
+@torch.no_grad()
+def test_a_1x1_convolution_leaves_other_shapes_to_pytorch() -> None:
+    plain, x = nn.Conv2d(4, 4, 1), torch.randn(2, 4, 3, 20)
+    ours = native(plain)
+    for skip in (x[:1], x[:, :1], x[:, :, :1]):
+        assert_close([fused(ours, x, skip=skip)], [plain(x) + skip])
+    for parts in ([x[:, :3]], [x[:, :2], x[:1, :2]], [x[:, :2], x[:, :2, :2]]):
+        with pytest.raises(RuntimeError):
+            fused(ours, *parts)
+
+
+@pytest.mark.parametrize("inputs, repeats", [(9, 1), (36, 2), (5, 2)])
+@pytest.mark.parametrize("height, width", [(1, 1), (4, 67)])
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_depthwise_convolution(inputs: int, repeats: int, height: int, width: int, layout: str) -> None:
+    plain = nn.Conv2d(inputs, repeats * inputs, 3, padding=1, groups=inputs, bias=layout != "cropped")
+    ours, x = native(plain), LAYOUTS[layout](torch.randn(2, inputs, height, width))
+    assert isinstance(ours, convolution.DepthwiseConv2d) and torch.equal(ours(x), plain(x))  # with gradients, it is PyTorch's
+    with torch.no_grad():
+        assert_close([ours(x)], [plain.double()(x.double())])
+
+
+@pytest.mark.parametrize("height, width, size", [(1, 1, (1, 1)), (19, 33, (2, 4)), (8, 6, (4, 3)), (2, 3, (5, 4))])
+@torch.no_grad()
+def test_pooling(height: int, width: int, size: tuple[int, int]) -> None:
+    x = LAYOUTS["cropped"](torch.randn(2, 19, height, width) - 100)
+    for statistic in (pooling.variance, pooling.energy):
+        assert_close([statistic(x)], [statistic(x.double())])
+    x[0, 0, -1, -1] = x[1, 0, 0, 0] = np.nan
+    expected = nn.functional.adaptive_max_pool2d(x, size)
+    torch.testing.assert_close(pooling.adaptive_max_pool(x, size), expected, rtol=0, atol=0, equal_nan=True)
 
 
 def test_gradients_of_gradients() -> None:
@@ -193,6 +257,11 @@ def digest(place: Callable[[Tensor], Tensor] = torch.clone) -> str:
         for parameter in conv.parameters():
             parameter.data = random(*parameter.shape)
         found += with_gradients(conv, random(2, 19, 37, 31))
+    x, small = random(2, 19, 5, 37), random(2, 70, 2, 3)
+    wide = pointwise.convolve([x], random(70, 19, 1, 1), random(70), normalise=True, gelu=True)
+    found += [pointwise.convolve([x, small], random(70, 89, 1, 1), None, gate=wide, skip=wide, skip_gate=small)]
+    found += [channelwise.convolve(x, random(19 * repeats, 1, 3, 3), None) for repeats in channelwise.REPEATS]
+    found += [channelwise.max_pool(x, (2, 5)), *(moment.float() for moment in channelwise.moments(x))]
     return hashlib.sha256(b"".join(each.numpy().tobytes() for each in found)).hexdigest()
 
 
@@ -205,6 +274,9 @@ def test_no_access_outside_of_tensors(at_end: bool, monkeypatch: pytest.MonkeyPa
         (winograd, "empty_features"),
         (convolution, "workspace"),
         (sampling, "empty_features"),
+        (pointwise, "workspace"),
+        (pointwise, "empty_features"),
+        (channelwise, "empty_features"),
     ):
         monkeypatch.setattr(module, name, lambda *shape: guarded(torch.full(shape, np.nan), at_end))
     assert digest(partial(guarded, at_end=at_end)) == expected

@@ -1,0 +1,60 @@
+"""A convolution together with the elementwise work around it: one pass of native code where that is possible, else PyTorch's operators."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from models.native import pointwise, winograd
+from models.native.convolution import NativeConv2d, PointwiseConv2d
+from models.native.routine import inferring
+
+
+def fused(
+    conv: nn.Module,
+    *parts: Tensor,
+    coarse: Sequence[Tensor] = (),
+    normalise: bool = False,
+    gelu: bool = False,
+    gate: Tensor | None = None,
+    skip: Tensor | None = None,
+    skip_gate: Tensor | None = None,
+) -> Tensor:
+    """`conv(cat(parts + coarse)) * gate + skip * skip_gate`. Native code needs a layer prepared by `use_native`, and no gradients.
+
+    Args:
+        conv: a convolution to K channels that keeps the size.
+        parts: (N, channels, H, W) each.
+        coarse: further parts, (N, channels, h, w) each, which are enlarged to (H, W) by the nearest neighbour.
+        normalise: scale the pixels to unit length before the convolution.
+        gelu: apply GELU directly after the convolution.
+        gate, skip: (N, K, H, W).
+        skip_gate: (N, K, h, w), enlarged like `coarse`.
+
+    Returns:
+        (N, K, H, W).
+    """
+    inputs, others = (*parts, *coarse), [each for each in (gate, skip, skip_gate) if each is not None]
+    if isinstance(conv, PointwiseConv2d) and conv.is_native(*inputs) and inferring(*others):
+        count, _, *size = parts[0].shape
+        # Native code checks no bounds, and does not broadcast.
+        same_size = all([*each.shape[2:]] == size for each in (*parts, gate, skip) if each is not None)
+        if same_size and all(each.dim() == 4 and each.shape[:2] == (count, conv.out_channels) for each in others):
+            return pointwise.convolve(
+                inputs, conv.weight, conv.bias, normalise=normalise, gelu=gelu, gate=gate, skip=skip, skip_gate=skip_gate
+            )
+
+    def enlarged(small: Tensor) -> Tensor:
+        return F.interpolate(small, size=parts[0].shape[-2:], mode="nearest")
+
+    x = torch.cat([*parts, *map(enlarged, coarse)], dim=1) if len(inputs) > 1 else parts[0]
+    x = F.normalize(x) if normalise else x
+    if type(conv) is NativeConv2d and conv.is_native(x) and inferring(x):
+        x = winograd.convolve(x, conv.weight, conv.bias, gelu=gelu)
+    else:
+        x = F.gelu(conv(x)) if gelu else conv(x)
+    x = x if gate is None else x * gate
+    return x if skip is None else (skip if skip_gate is None else skip * enlarged(skip_gate)) + x

@@ -82,12 +82,16 @@ def export_network(
         ),
     ],
     destination: Annotated[Path, typer.Argument(metavar="OUT.onnx", help="Output file; must not exist yet.")],
-    lr: Annotated[str, typer.Option(metavar="HxW", help="Size of the input frames, which is fixed in the file.")] = "180x320",
+    lr: Annotated[str, typer.Option(metavar="HxW", help="Size of the input frames; fixed unless --free-size.")] = "180x320",
     frames: Annotated[int, typer.Option(min=1, help="Length of the input clips, if the network takes clips.")] = 7,
     scale: Scale = None,
     size: Annotated[str | None, typer.Option(metavar="HxW", help="Size of the restored frames, instead of --scale.")] = None,
+    free_size: Annotated[
+        bool, typer.Option("--free-size", help="Let the file take frames of any size; for single-frame and online networks.")
+    ] = False,
 ) -> None:
     """Export a network to ONNX and compare its output in onnxruntime with PyTorch; see docs/export.md."""
+    from pipelines.exporting.engines import OPENVINO
     from pipelines.exporting.export import export
 
     if destination.suffix.lower() != ".onnx":
@@ -96,13 +100,16 @@ def export_network(
         raise VSRError(f"{destination} already exists: choose another name.")
     network = _named(method)
     taken = pixels("--lr", lr)
-    found = export(network, destination, taken, frames, sized(network, scale, size)(taken))
+    found = export(network, destination, taken, frames, sized(network, scale, size)(taken), free_size)
     print(f"{network.name} exported to {destination}, compared with PyTorch:")
     for one in found:
+        where = f"{one.lr[0]}x{one.lr[1]}, " if free_size else ""
         print(
-            f"  {one.frames + ':':17} maximum difference {one.difference:.1e}, PSNR {one.psnr:.1f} dB; "
-            f"time per call {one.torch_ms:.0f} ms in PyTorch, {one.onnx_ms:.0f} ms in onnxruntime"
+            f"  {where}{one.frames + ':':17} maximum difference {one.difference:.1e}, PSNR {one.psnr:.1f} dB; "
+            f"time per call {one.torch_ms:.0f} ms in PyTorch, {one.onnx_ms:.0f} ms in {one.engine}"
         )
+    if free_size and all(one.engine != OPENVINO for one in found):
+        print(f"  not compared in {OPENVINO}, which is not installed")
 
 
 def _named(text: str) -> Network:

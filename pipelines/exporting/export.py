@@ -1,4 +1,4 @@
-"""Exports a network to ONNX, and compares its output in onnxruntime with that of PyTorch."""
+"""Exports a network to ONNX, and compares its output in the engines with that of PyTorch."""
 
 from __future__ import annotations
 
@@ -13,14 +13,17 @@ import time
 import warnings
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-import numpy as np
 import torch
+import torch.fx.experimental._config
 from torch import Tensor
 
 from models import Network
+from models.backbones.online import OnlineNetwork
+from pipelines.exporting import engines
 from pipelines.exporting.calls import Call, Size, call, random_clip, rendered_clip
 from pipelines.support.errors import VSRError
 
@@ -36,20 +39,27 @@ TOLERANCE = 1e-3
 STEPS = 5
 """Number of frames to compare for online networks."""
 
+OTHER_SIZE = (67, 45)
+"""About the second size at which a free size is checked, (h, w)."""
+
 
 @dataclass(frozen=True)
 class Comparison:
-    """onnxruntime compared with PyTorch on some frames: the maximum difference of values in [0, 1], the PSNR between both in dB, and the
-    milliseconds per call after warm-up."""
+    """An engine compared with PyTorch on some frames of the size `lr`: the maximum difference of values in [0, 1], the PSNR between both in
+    dB, and the milliseconds per call after warm-up."""
 
     frames: str
     difference: float
     psnr: float
     torch_ms: float
     onnx_ms: float
+    engine: str = engines.ONNX_RUNTIME
+    lr: Size = (0, 0)
 
 
-def export(network: Network, target: Path, lr: Size, frames: int, size: Size | None = None) -> list[Comparison]:
+def export(
+    network: Network, target: Path, lr: Size, frames: int, size: Size | None = None, free_size: bool = False
+) -> list[Comparison]:
     """Export a network.
 
     Args:
@@ -58,12 +68,14 @@ def export(network: Network, target: Path, lr: Size, frames: int, size: Size | N
         lr: (h, w) of the frames that it will take.
         frames: length of the clips that it will take, for networks that take whole clips.
         size: (H, W) of the restored frames, for networks that restore at any scale.
+        free_size: let the file take frames of any size. For single-frame and online networks.
 
     Returns:
-        The comparisons on random frames and on frames of the embedded corpus.
+        The comparisons on random frames and on frames of the embedded corpus, in onnxruntime. A free size is compared at `lr` and at a second
+        size, and also in OpenVINO if that is installed.
 
     Raises:
-        VSRError: a package is missing, the network cannot be exported, or onnxruntime and PyTorch disagree.
+        VSRError: a package is missing, the network cannot be exported, or an engine and PyTorch disagree.
     """
     missing = [name for name in ("onnx", "onnxscript", "onnxruntime") if importlib.util.find_spec(name) is None]
     if missing:
@@ -73,6 +85,10 @@ def export(network: Network, target: Path, lr: Size, frames: int, size: Size | N
     if network.options.get("flow") == "dis":
         raise VSRError(
             f"{network.name} searches flow with OpenCV, which ONNX does not contain: train it with the option `flow: own` or `flow: given`."
+        )
+    if free_size and not isinstance(network, OnlineNetwork):
+        raise VSRError(
+            f"{network.name} takes clips, and only single-frame and online networks can have a free size: leave out --free-size."
         )
     network = network.eval().cpu()
     try:
@@ -85,24 +101,18 @@ def export(network: Network, target: Path, lr: Size, frames: int, size: Size | N
         raise VSRError(str(error)) from error
     target.parent.mkdir(parents=True, exist_ok=True)
     files = {target: main} | ({first_file(target): main.first} if main.first else {})
-    partial = {path: path.with_name(f".{path.name}.{os.getpid()}.partial") for path in files}
+    drafts = {path: path.with_name(f".{path.name}.{os.getpid()}.partial") for path in files}
     try:
         for path, part in files.items():
-            _write(network, part, partial[path], lr, size)
-        found = list(_compare(network, main, [partial[path] for path in files], lr))
-        worst = max(comparison.difference for comparison in found)
-        if not worst <= TOLERANCE:  # also true for NaN
-            raise VSRError(
-                f"the output of {network.name} in onnxruntime differs from PyTorch by up to {worst:.2g}, more than the tolerance {TOLERANCE:g}, "
-                "so no file was written: use PyTorch."
-            )
+            write(network, part, drafts[path], lr, size, free_size)
+        found = list(_compare(network, main, list(drafts.values()), lr, free_size))
         for path in files:
-            os.replace(partial[path], path)
+            os.replace(drafts[path], path)
     except OSError as error:
         raise VSRError(f"{target} cannot be written ({error.strerror}): free some space or choose another path.") from error
     finally:
         for path in files:
-            partial[path].unlink(missing_ok=True)
+            drafts[path].unlink(missing_ok=True)
     return found
 
 
@@ -111,63 +121,107 @@ def first_file(target: Path) -> Path:
     return target.with_name(f"{target.stem}.first{target.suffix}")
 
 
-def _write(network: Network, call: Call, path: Path, lr: Size, size: Size | None) -> None:
-    """Write one call of a network as an ONNX file.
+def other_size(lr: Size) -> Size:
+    """The second size to check. Its sides are odd where those of `lr` are even and the other way round, so that they are padded and pooled
+    in another way."""
+    return OTHER_SIZE[0] + lr[0] % 2, OTHER_SIZE[1] + lr[1] % 2
+
+
+def write(network: Network, call: Call, path: Path, lr: Size, size: Size | None = None, free_size: bool = False) -> None:
+    """Write one call of a network as an ONNX file, without checking it. See `export` for the arguments.
 
     Raises:
         VSRError: torch's exporter fails.
     """
-    from pipelines.exporting.operators import TABLE
+    from pipelines.exporting.operators import FREE_TABLE, TABLE
 
     clip, priors = random_clip(network, call.frames or 1, lr)
     arguments = call.arguments(clip, priors, 0, call.state)
     try:
         with torch.no_grad(), _quiet():
-            program = torch.export.export(call.module, arguments, strict=False)
+            program = _trace_free(call, arguments) if free_size else torch.export.export(call.module, arguments, strict=False)
             graph = torch.onnx.export(
                 program,
                 dynamo=True,
                 opset_version=OPSET,
                 input_names=call.inputs,
                 output_names=call.outputs,
-                custom_translation_table=TABLE,
+                custom_translation_table=FREE_TABLE if free_size else TABLE,
                 verbose=False,
             )
     except Exception as error:  # torch's tracer and exporter raise many types
+        if free_size and "Constraints violated" in str(error):
+            raise _not_free(network, "its code makes a constant of the height or the width") from error
+        if free_size:
+            raise _not_free(network, f"torch's exporter fails with {_reason(error)}") from error
         raise VSRError(
             f"{network.name} cannot be exported, because torch's exporter fails with {_reason(error)}: use PyTorch."
         ) from error
     assert graph is not None
-    description = {"network": network.name, "options": network.options, "lr": lr, "size": size, "frames": call.frames}
+    if free_size:
+        frame = graph.model.graph.inputs[0].shape
+        assert frame is not None
+        graph.rename_axes({str(frame[2]): "height", str(frame[3]): "width"})
+    sizes = {"lr": None if free_size else lr, "size": size, "frames": call.frames}
+    description = {"network": network.name, "options": network.options, **sizes}
     graph.model.metadata_props[METADATA] = json.dumps({**description, "torch": torch.__version__, "opset": OPSET}, sort_keys=True)
     graph.save(path)
 
 
-def _compare(network: Network, main: Call, files: Sequence[Path], lr: Size) -> Iterator[Comparison]:
-    """Run the files in onnxruntime and the network in PyTorch on the same frames."""
-    import onnxruntime
+def _trace_free(call: Call, arguments: tuple[Tensor, ...]) -> torch.export.ExportedProgram:
+    """Trace a step with symbols for the height and width of all inputs. It fails if the network makes a constant of one."""
+    shapes = torch.export.ShapesCollection()
+    arguments = tuple(argument.clone(memory_format=torch.contiguous_format) for argument in arguments)
+    for argument in arguments:
+        shapes[argument] = dict.fromkeys((2, 3), torch.export.Dim.DYNAMIC)
+    # Otherwise a side that is 1 in this example, such as that of a pooled level, is taken to be 1 always.
+    with torch.fx.experimental._config.patch(backed_size_oblivious=True):  # type: ignore[attr-defined]
+        return torch.export.export(call.module, arguments, dynamic_shapes=shapes, strict=False)
 
-    options = onnxruntime.SessionOptions()
-    options.intra_op_num_threads = torch.get_num_threads()
-    sessions = [onnxruntime.InferenceSession(path, options, providers=["CPUExecutionProvider"]) for path in files]
 
-    def by_onnx(call: Call, *arguments: Tensor) -> list[Tensor]:
-        session = sessions[call is main.first]
-        used = {node.name for node in session.get_inputs()}  # the graph has no inputs that it does not use
-        inputs = {name: part.numpy() for name, part in zip(call.inputs, arguments, strict=True) if name in used}
-        return [torch.from_numpy(np.asarray(part)) for part in session.run(None, inputs)]
+def _not_free(network: Network, reason: str) -> VSRError:
+    return VSRError(f"{network.name} cannot have a free size, because {reason}: leave out --free-size to fix the size to --lr.")
+
+
+def _compare(network: Network, main: Call, files: Sequence[Path], lr: Size, free_size: bool) -> Iterator[Comparison]:
+    """Run the files in the engines and the network in PyTorch on the same frames.
+
+    Raises:
+        VSRError: an engine fails, or differs by more than `TOLERANCE`.
+    """
+
+    def refusal(reason: str) -> VSRError:
+        return _not_free(network, reason) if free_size else VSRError(f"{reason}, so no file was written: use PyTorch.")
+
+    def by_engine(engine: str, call: Call, *arguments: Tensor) -> list[Tensor]:
+        file, inputs = files[call is main.first], {name: part.numpy() for name, part in zip(call.inputs, arguments, strict=True)}
+        try:
+            if (engine, file) not in sessions:
+                sessions[engine, file] = engines.ENGINES[engine](file, torch.get_num_threads())
+            return [torch.tensor(part) for part in sessions[engine, file](inputs)]
+        except Exception as error:  # the engines raise many types
+            raise refusal(f"{engine} fails on the graph of {network.name} with {_reason(error)}") from error
 
     def by_torch(call: Call, *arguments: Tensor) -> list[Tensor]:
         results = call.module(*arguments)
         return list(results) if isinstance(results, tuple) else [results]
 
-    for name, make_clip in (("random", random_clip), ("embedded corpus", rendered_clip)):
-        clip, priors = make_clip(network, main.frames or STEPS, lr)
-        expected, torch_ms = _run(by_torch, main, clip, priors)
-        found, onnx_ms = _run(by_onnx, main, clip, priors)
-        difference = (expected - found).double()
-        error = float(difference.square().mean())
-        yield Comparison(name, float(difference.abs().max()), -10 * math.log10(error) if error else math.inf, torch_ms, onnx_ms)
+    sessions: dict[tuple[str, Path], engines.Session] = {}
+    for height, width in (lr, other_size(lr)) if free_size else (lr,):
+        for name, make_clip in (("random", random_clip), ("embedded corpus", rendered_clip)):
+            clip, priors = make_clip(network, main.frames or STEPS, (height, width))
+            expected, torch_ms = _run(by_torch, main, clip, priors)
+            for engine in engines.installed() if free_size else [engines.ONNX_RUNTIME]:
+                found, onnx_ms = _run(partial(by_engine, engine), main, clip, priors)
+                output = f"the output of {network.name} in {engine}" + (f" for {height}x{width}" if free_size else "")
+                if found.shape != expected.shape:
+                    raise refusal(f"{output} has another size than in PyTorch")
+                difference = (expected - found).double()
+                largest, error = float(difference.abs().max()), float(difference.square().mean())
+                if not largest <= TOLERANCE:  # also true for NaN
+                    raise refusal(f"{output} differs from PyTorch by up to {largest:.2g}, more than the tolerance {TOLERANCE:g}")
+                psnr = -10 * math.log10(error) if error else math.inf
+                yield Comparison(name, largest, psnr, torch_ms, onnx_ms, engine, (height, width))
 
 
 @torch.no_grad()

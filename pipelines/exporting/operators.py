@@ -1,6 +1,6 @@
-"""ONNX translations of operators that torch's exporter does not support. Sizes are constant in the graph.
+"""ONNX translations of operators that torch's exporter does not support, for constant sizes (`TABLE`) and for free ones (`FREE_TABLE`).
 
-Specification: ONNX, operators of opset 20 (DeformConv, MatMul, Gather, ReduceMax).
+Specification: ONNX, operators of opset 20 (DeformConv, MatMul, Gather, ReduceMax, Resize).
 """
 
 from __future__ import annotations
@@ -14,7 +14,14 @@ import torch
 import torchvision.ops  # noqa: F401 - registers the operators
 from onnxscript import opset20 as op
 
+import models.common.pooling  # noqa: F401 - registers the operator
 from models.common.resize import weight_matrix
+
+Side = int | onnx_ir.Value
+"""A number of pixels, constant or computed in the graph."""
+
+MARGIN = 2
+"""Pixels beyond the border that bicubic upsampling reads."""
 
 
 def deform_conv2d(
@@ -67,8 +74,73 @@ def adaptive_max_pool2d(x: Any, size: Sequence[int]) -> tuple[Any, Any]:
     return x, x
 
 
+def free_imresize(x: onnx_ir.Value, scales: Sequence[float], size: Sequence[Side]) -> onnx_ir.Value:
+    """`models.common.resize.imresize` of (N, C, h, w) by a whole factor. Resize has the same kernel, but does not mirror the borders.
+
+    Raises:
+        ValueError: the factor is not a whole number.
+    """
+    if any(scale % 1 for scale in scales):
+        raise ValueError(f"bicubic resizing by {scales[0]:g} needs a fixed size")
+    for axis in (2, 3):
+        length = _length(x, axis)
+        places = op.Range(_integer(-MARGIN), op.Add(length, _integer(MARGIN)), _integer(1))
+        mirrored = op.Min(
+            op.Max(places, op.Sub(_integer(-1), places)), op.Sub(op.Add(length, length), op.Add(places, _integer(1)))
+        )
+        x = op.Gather(x, mirrored, axis=axis)
+    factors, margins = _constant(np.array([1, 1, *scales], np.float32)), MARGIN * np.array(scales, np.int64)
+    large = op.Resize(x, None, factors, mode="cubic", cubic_coeff_a=-0.5, coordinate_transformation_mode="half_pixel")
+    return op.Slice(large, _constant(margins), _constant(-margins), _constant(np.array([2, 3])))
+
+
+def free_adaptive_max_pool(x: onnx_ir.Value, size: Sequence[Side]) -> onnx_ir.Value:
+    """`adaptive_max_pool2d`, with the areas computed in the graph."""
+    zero, one = _integer(0), _integer(1)
+    for axis, side in zip((2, 3), map(_integer, size), strict=True):
+        length, areas = _length(x, axis), op.Unsqueeze(op.Range(zero, side, one), _constant(np.array([1])))
+        begins = op.Div(op.Mul(areas, length), side)
+        lasts = op.Div(op.Sub(op.Mul(op.Add(areas, one), length), one), side)
+        reach = op.Range(zero, op.Add(op.ReduceMax(op.Sub(lasts, begins), keepdims=0), one), one)
+        seen = op.Min(op.Add(begins, reach), lasts)
+        x = op.ReduceMax(op.Gather(x, seen, axis=axis), _constant(np.array([axis + 1])), keepdims=0)
+    return x
+
+
+def free_nearest(x: onnx_ir.Value, size: Sequence[Side] | None, scales: Sequence[float] | None) -> onnx_ir.Value:
+    """Resizing by the nearest neighbour, with PyTorch's float32 arithmetic. Resize rounds in another way, and at some sizes takes the row
+    next to PyTorch's."""
+    if size is None:
+        factors = _constant(np.array([1, 1, *(scales or ())], np.float32))
+        return op.Resize(x, None, factors, mode="nearest", nearest_mode="floor", coordinate_transformation_mode="asymmetric")
+    for axis, side in zip((3, 2), map(_integer, reversed(size)), strict=True):  # columns are slower, so while there are fewer
+        places = op.Range(_integer(0), side, _integer(1))
+        length, count, targets = (op.Cast(each, to=onnx_ir.DataType.FLOAT) for each in (_length(x, axis), side, places))
+        x = op.Gather(x, op.Cast(op.Floor(op.Mul(targets, _quotient(length, count))), to=onnx_ir.DataType.INT64), axis=axis)
+    return x
+
+
+def _quotient(length: onnx_ir.Value, count: onnx_ir.Value) -> onnx_ir.Value:
+    """`length / count` in float32, correctly rounded for whole numbers below 2^13. OpenVINO's Div multiplies by the reciprocal, which can be
+    one bit off. So this is a long division, exact but for its last and smallest term."""
+    digits, rest = [], length
+    for unit in (_constant(np.array(2.0**-bits, np.float32)) for bits in (10, 20)):
+        digits.append(op.Mul(op.Floor(op.Div(op.Div(rest, count), unit)), unit))
+        rest = op.Sub(rest, op.Mul(digits[-1], count))
+    return op.Add(op.Add(*digits), op.Div(rest, count))
+
+
+def _length(x: onnx_ir.Value, axis: int) -> onnx_ir.Value:
+    return op.Gather(op.Shape(x), _integer(axis))
+
+
+def _integer(number: Side) -> onnx_ir.Value:
+    """As a scalar of the graph."""
+    return _constant(np.array(number, np.int64)) if isinstance(number, int) else op.Squeeze(number)
+
+
 def _constant(values: np.ndarray) -> Any:
-    value: Any = onnx_ir.tensor(np.ascontiguousarray(values))  # accepts arrays, unlike its type says
+    value: Any = onnx_ir.tensor(np.array(values, order="C"))  # accepts arrays, unlike its type says
     return op.Constant(value=value)
 
 
@@ -78,3 +150,10 @@ TABLE: dict[Callable[..., Any], Callable[..., Any]] = {
     torch.ops.aten.adaptive_max_pool2d.default: adaptive_max_pool2d,
 }
 """The `custom_translation_table` for torch's exporter."""
+
+FREE_TABLE = TABLE | {
+    torch.ops.vsr.imresize.default: free_imresize,
+    torch.ops.vsr.adaptive_max_pool.default: free_adaptive_max_pool,
+    torch.ops.aten.upsample_nearest2d.vec: free_nearest,
+}
+"""The same for a free frame size."""

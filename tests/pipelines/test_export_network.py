@@ -1,17 +1,26 @@
-"""Exported networks, run in onnxruntime and compared with PyTorch."""
+"""Exported networks, run in onnxruntime and OpenVINO and compared with PyTorch."""
 
 from __future__ import annotations
 
 import json
+import subprocess
+import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pytest
 import torch
+from torch import Tensor
 
 import models
+from models.backbones.framewise import FramewiseNetwork
 from models.backbones.online import OnlineNetwork
+from models.common.base import nearest
+from models.common.pooling import adaptive_max_pool
+from models.common.resize import imresize_to
+from pipelines.exporting import calls, engines
 from pipelines.exporting import export as exporting
 from pipelines.exporting.export import export, first_file
 from pipelines.support.errors import VSRError
@@ -25,6 +34,9 @@ SMALL: dict[str, dict[str, Any]] = {
     "edvr_m": {"channels": 8, "extraction_blocks": 1, "reconstruction_blocks": 1, "groups": 2, "upsample_channels": 8},
     "dap_64": {"channels": 8, "encoder_channels": 4, "levels": 2, "samples": 2, "blocks": 1},
     "safmn": {"channels": 8, "blocks": 1},
+    "smfanet": {"channels": 8, "blocks": 1},
+    "realesr_animevideo": {"channels": 4, "layers": 1},
+    "rdg_s": {"channels": 4},
 }
 
 
@@ -36,13 +48,33 @@ def made(name: str) -> models.Network:
 
 
 def sessions(*files: Path) -> list[Any]:
-    onnxruntime = pytest.importorskip("onnxruntime")
+    onnxruntime = engines.import_onnxruntime()
     return [onnxruntime.InferenceSession(file, providers=["CPUExecutionProvider"]) for file in files]
 
 
 def there() -> None:
-    for package in PACKAGES:
-        pytest.importorskip(package)
+    """Skip without the packages. They are not imported here, which would start their telemetry."""
+    if not all(map(exporting.importlib.util.find_spec, PACKAGES)):
+        pytest.skip("needs the extra `onnx`")
+
+
+def both_engines() -> None:
+    there()
+    if engines.OPENVINO not in engines.installed():
+        pytest.skip("needs OpenVINO")
+
+
+class Function(FramewiseNetwork):
+    """A network that is a function of the frames."""
+
+    name = "function"
+
+    def __init__(self, function: Callable[[Tensor], Tensor]) -> None:
+        super().__init__()
+        self.function, self.options = function, {}
+
+    def restore(self, frames: Tensor) -> Tensor:
+        return self.function(frames)
 
 
 def test_bicubic_at_any_scale(vsr: Vsr, tmp_path: Path) -> None:
@@ -94,6 +126,72 @@ def test_adaptive_pooling_at_any_size(tmp_path: Path) -> None:
     there()
     random, _ = export(made("safmn"), tmp_path / "s.onnx", (19, 23), 1)
     assert random.difference < 1e-4
+
+
+def test_a_free_size(vsr: Vsr, tmp_path: Path) -> None:
+    both_engines()
+    models.save(made("realesr_animevideo"), tmp_path / "r.safetensors")
+    told = vsr("export-network", tmp_path / "r.safetensors", tmp_path / "r.onnx", "--lr", "12x17", "--free-size")
+    checked = {(line.split()[0], line.split()[-1]) for line in told.out.splitlines()[1:]}
+    assert checked == {(size, engine) for size in ("12x17,", "67x46,") for engine in ("onnxruntime", "OpenVINO")}
+    (session,) = sessions(tmp_path / "r.onnx")
+    assert session.get_inputs()[0].shape == [1, 3, "height", "width"]
+    assert json.loads(session.get_modelmeta().custom_metadata_map["vsr"])["lr"] is None
+
+
+def test_pooling_and_resizing_at_many_sizes(tmp_path: Path) -> None:
+    """Among them are those at which the nearest neighbour depends on the last bit of a quotient."""
+    both_engines()
+
+    def resized(x: Tensor) -> Tensor:
+        height, width = x.shape[-2:]
+        pooled = adaptive_max_pool(x, (max(1, height // 8), max(1, width // 2)))
+        return imresize_to(nearest(pooled, (height, width)), (2 * height, 2 * width))
+
+    network = Function(resized)
+    exporting.write(network, calls.call(network, 1, (9, 12), None), tmp_path / "f.onnx", (9, 12), free_size=True)
+    for start in engines.ENGINES.values():
+        session = start(tmp_path / "f.onnx", 1)
+        for side in range(2, 200):
+            x = torch.rand(1, 3, side, 201 - side)
+            assert np.abs(session({"frame": x.numpy()})[0] - resized(x).numpy()).max() < 1e-4, x.shape
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", ["safmn", "smfanet", "dap_64", "rdg_s"])
+def test_a_free_size_of_each_kind_of_network(name: str, tmp_path: Path) -> None:
+    both_engines()
+    found = export(made(name), tmp_path / "n.onnx", (20, 28), 1, free_size=True)
+    assert len({(one.engine, one.lr) for one in found}) == 4 and max(one.difference for one in found) < 1e-4
+
+
+@pytest.mark.parametrize(
+    ("network", "reason"),
+    [
+        (models.create("bicubic"), "takes clips, and only single-frame and online networks can have a free size"),
+        (Function(lambda x: x / int(x.shape[2])), "cannot have a free size, because its code makes a constant of the height"),
+        (Function(lambda x: x + 1 if x.shape[2] < 20 else x - 1), "cannot have a free size, because .* for 67x45 differs"),
+    ],
+)
+def test_what_cannot_have_a_free_size(network: models.Network, reason: str, tmp_path: Path) -> None:
+    there()
+    with pytest.raises(VSRError, match=f"{reason}.*: leave out --free-size"):
+        export(network, tmp_path / "n.onnx", (8, 8), 1, free_size=True)
+    assert not list(tmp_path.iterdir())
+
+
+def test_the_engines_start_without_telemetry() -> None:
+    both_engines()
+    # Should the converter be imported after all, it finds no package to send with.
+    program = """if True:
+        import os, sys
+        sys.modules["openvino_telemetry"] = None
+        os.environ.pop("ORT_DISABLE_TELEMETRY", None)
+        from pipelines.exporting import engines
+        engines.import_openvino().Core()
+        print([name for name in sys.modules if name.startswith(engines.CONVERTER)], os.environ["ORT_DISABLE_TELEMETRY"])
+    """
+    assert subprocess.check_output([sys.executable, "-c", program], text=True).strip() == "[] 1"
 
 
 def test_a_network_that_searches_flow_is_refused(tmp_path: Path) -> None:

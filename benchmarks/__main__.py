@@ -21,6 +21,7 @@ NAMES = (
     "convolution",
     "deform",
     "upsamplers",
+    "engines",
     "report",
 )
 

@@ -17,7 +17,8 @@ import torch
 from torch import Tensor
 
 import models
-from benchmarks import acceleration, official, upsamplers
+from benchmarks import acceleration, upsamplers
+from benchmarks.engines import official
 from benchmarks.support import restoring, timing
 from benchmarks.support.options import frame_size, named_path
 from pipelines.clips.levels import to_tensor

@@ -8,14 +8,19 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 
-def best(candidates: Mapping[str, Callable[[], object]], rounds: int = 5) -> dict[str, float]:
-    """The seconds of the fastest of `rounds` calls of each candidate. Calls alternate, so that noise affects all candidates equally."""
+def best(
+    candidates: Mapping[str, Callable[[], object]], rounds: int = 5, clock: Callable[[], float] = time.perf_counter
+) -> dict[str, float]:
+    """The seconds of the fastest of `rounds` calls of each candidate. Calls alternate, so that noise affects all candidates equally.
+
+    For work on one thread, `time.process_time` as the clock leaves out the turns of other programs.
+    """
     seconds = dict.fromkeys(candidates, float("inf"))
     for _ in range(rounds):
         for name, call in candidates.items():
-            start = time.perf_counter()
+            start = clock()
             call()
-            seconds[name] = min(seconds[name], time.perf_counter() - start)
+            seconds[name] = min(seconds[name], clock() - start)
     return seconds
 
 

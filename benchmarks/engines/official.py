@@ -1,6 +1,6 @@
 """Restoring as `vsr restore` does, compared with BasicSR's networks with the same parameters.
 
-`python -m benchmarks.official PATH [--lr 64x80] [--frames 5] [--threads 1] [--weights basicvsr=FILE …]`
+`python -m benchmarks.engines.official PATH [--lr 64x80] [--frames 5] [--threads 1] [--weights basicvsr=FILE …]`
 
 PATH is the folder of an unpacked source package of BasicSR (basicsr-1.4.2, Apache-2.0). Networks without a file have random parameters with a
 residual of some levels. BasicSR runs in another process, with the default treatment of memory that `pipelines.support.computing` changes.

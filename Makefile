@@ -1,11 +1,12 @@
 # make demo      the embedded corpus, degraded, restored, compared: a few small methods
 # make benchmark pretrained networks on Vid4, beside their published figures, in a workspace of its own
 # make demo-all  likewise with all small studies, in a workspace of its own
-# make test      style, types and tests (pytest -m long for the long forms)
+# make test      style, types and tests
+# make test-long the long forms of tests
 # make chaos     a small run repeated under random kills, for half an hour or fifty of them
 # make bench     the speed tables
 # make ui        MLflow on http://127.0.0.1:5000
-.PHONY: setup benchmark demo demo-all test types tests chaos bench ui clean
+.PHONY: setup benchmark demo demo-all test types tests test-long chaos bench ui clean
 
 PYTHON ?= $(shell command -v python3.11 || command -v python3.12 || command -v python3.13 || command -v python3)
 # uv does not read pip.conf: set UV_DEFAULT_INDEX for a mirror, or run make INSTALL=".venv/bin/pip install".
@@ -70,6 +71,9 @@ types:
 # One thread each, as several tests run at a time.
 tests:
 	OMP_NUM_THREADS=1 $(BIN)/pytest -m 'not long' --numprocesses 3 --dist loadfile --no-loadscope-reorder --ignore tests/pipelines/runtime/ray/test_memory.py
+
+test-long: $(READY)
+	OMP_NUM_THREADS=1 $(BIN)/pytest -m long --numprocesses 2 --dist loadfile --timeout 3600
 
 chaos: $(READY)
 	$(BIN)/python -m tests.support.chaos --faults 50 --minutes 30

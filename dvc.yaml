@@ -264,7 +264,7 @@ stages:
   adopt:
     foreach: ${baselines}
     do:
-      desc: ${item.method}, in closed form or with published parameters
+      desc: ${item.method}, in closed form or with pretrained weights
       cmd: python -m stages.adopt --baseline ${key}
       params:
         - baselines.${key}

@@ -248,7 +248,7 @@ def _family(state: Mapping[str, Tensor]) -> str | None:
 
 
 def _recognise(state: Mapping[str, Tensor], candidates: Iterable[str]) -> tuple[str, dict[str, Any]] | None:
-    """The first network whose published parameters match, with its options."""
+    """The first network whose pretrained weights match, with its options."""
     for name in candidates:
         options = network_class(name).options_of(state)
         if options is not None:

@@ -116,7 +116,7 @@ class SPyNet(Network):
         flow = refs[0].new_zeros(count, 2, height, width)
         for level, (module, ref, supp) in enumerate(zip(self.basic_module, refs, supps, strict=True)):
             if level:
-                # Only this upsampling aligns the corners, as in the training of the published parameters.
+                # Only this upsampling aligns the corners, as in the training of the pretrained weights.
                 flow = 2 * F.interpolate(flow, scale_factor=2, mode="bilinear", align_corners=True)
             flow = flow + module(torch.cat([ref, flow_warp(supp, flow, padding="border"), flow], dim=1))
         return flow

@@ -1,7 +1,7 @@
 """STAR: ×4 super-resolution by a text-to-video diffusion model. Parameter names match the published checkpoints.
 
 Source: Xie et al., "STAR: Spatial-Temporal Augmentation with Text-to-Video Models for Real-World Video Super-Resolution",
-arXiv:2501.02976. The published parameters (`light_deg.pt` and `heavy_deg.pt`; MIT, the licence of I2VGen-XL) are those of the
+arXiv:2501.02976. The pretrained weights (`light_deg.pt` and `heavy_deg.pt`; MIT, the licence of I2VGen-XL) are those of the
 denoiser. The autoencoder of Stable Video Diffusion and the text encoder of OpenCLIP are frozen parts.
 """
 

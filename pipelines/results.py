@@ -99,7 +99,7 @@ class Restored(Record):
     profile: str | None = None
     """The profile of the method."""
     weights: str | None = None
-    """The name of its published parameters, if it has any."""
+    """The name of its pretrained weights, if it has any."""
     prior: dict[str, Any] | None = None
     """The `kind`, `name` and `model` of the prior that it used, if any."""
     corpus: str

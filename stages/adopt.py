@@ -1,4 +1,4 @@
-"""Adopt: takes a baseline as it is, in closed form or with published parameters."""
+"""Adopt: takes a baseline as it is, in closed form or with pretrained weights."""
 
 from __future__ import annotations
 

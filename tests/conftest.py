@@ -37,6 +37,7 @@ for number, handler in ((signal.SIGINT, signal.default_int_handler), (signal.SIG
 
 LONGEST = (
     "test_repro.py",
+    "test_pretend_device.py",
     "test_learners.py",
     "test_trainer.py",
     "test_networks.py",
@@ -166,7 +167,7 @@ def shared_data() -> Path:
 
 @pytest.fixture(scope="session")
 def shared_weights() -> Path:
-    """Published parameters, by file name."""
+    """Pretrained weights, by file name."""
     return _shared("VSR_WEIGHTS", "weights")
 
 

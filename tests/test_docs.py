@@ -32,8 +32,6 @@ from pipelines.workspace import studies
 ROOT = params.ROOT
 LISTED = subprocess.run(["git", "ls-files"], cwd=ROOT, capture_output=True, text=True, check=True).stdout.splitlines()
 PAGES = [name for name in LISTED if name.endswith(".md")]
-EXAMPLES = {"models/nearest.py", "pipelines/degradations/vignette.py"}
-"""Files that CONTRIBUTING.md says how to write."""
 MANUAL = [page for page in PAGES if not page.startswith("tests/")]
 """The pages about today's release."""
 NAMED = {
@@ -93,7 +91,7 @@ def test_links_lead_somewhere(page: str) -> None:
 @pytest.mark.parametrize("page", PAGES)
 def test_files_that_are_named_exist(page: str) -> None:
     folders = "|".join(sorted({name.partition("/")[0] for name in LISTED if "/" in name and name[0] != "."}))
-    for name in set(re.findall(rf"`((?:{folders})/[\w./-]*)`", _text(page))) - EXAMPLES:
+    for name in set(re.findall(rf"`((?:{folders})/[\w./-]*)`", _text(page))):
         assert (ROOT / name).exists(), name
 
 

@@ -92,7 +92,7 @@ class AnyScaleNetwork(RecurrentFeatures, Network):
         size = size or (round(self.scale * height), round(self.scale * width))
         if size[0] < height or size[1] < width:
             raise ValueError(
-                f"{self.name} enlarges, but {size[1]}x{size[0]} is smaller than {width}x{height}: give a larger size."
+                f"{self.name} upscales, but {size[1]}x{size[0]} is smaller than {width}x{height}: give a larger size."
             )
         to_next, to_previous = self.flows(clip, flow)
         kept = kept or range(clip.shape[1])

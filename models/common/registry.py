@@ -128,7 +128,7 @@ class Network(nn.Module):
 
     @staticmethod
     def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
-        """Infer the options from the names and shapes of published parameters; None if they belong to another network."""
+        """Infer the options from the names and shapes of pretrained weights; None if they belong to another network."""
         return None
 
 
@@ -190,7 +190,7 @@ def network_class(name: str) -> type[Network]:
 
 
 def weights(name: str) -> Mapping[str, Published]:
-    """The published parameters of a network: `WEIGHTS` in its file.
+    """The pretrained weights of a network: `WEIGHTS` in its file.
 
     Raises:
         ValueError: no network has this name.

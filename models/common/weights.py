@@ -1,4 +1,4 @@
-"""Descriptions of published parameters: where they are and what is known about them."""
+"""Descriptions of pretrained weights: where they are and what is known about them."""
 
 from __future__ import annotations
 

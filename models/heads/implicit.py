@@ -30,7 +30,7 @@ class LocalEnsemble(Head):
         Args:
             codes: (N, Q, any) each, from the queried LR pixels.
             dy: (Q, 1), vertical offset of the output pixel from the centre of the LR pixel, in half LR pixels, the unit of the
-                published parameters.
+                pretrained weights.
             dx: (Q, 1), horizontal offset, likewise.
             cell: (2,), height and width of an output pixel, in the same unit.
 

@@ -37,7 +37,7 @@ def diagnose(
             "networks, which are downloaded, and the best of them fine-tuned.",
         ),
     ] = None,
-    scale: Annotated[int, typer.Option(min=1, help="The factor by which the recipe reduces HR.")] = 4,
+    scale: Annotated[int, typer.Option(min=1, help="The factor by which the recipe downscales HR.")] = 4,
 ) -> None:
     """Find out what degraded a clip: blur, noise, coding, enlargement, fields, doubled frames and cuts.
 
@@ -95,9 +95,7 @@ def _opened(clips: list[Path]) -> dict[str, Footage]:
     opened: dict[str, Footage] = {}
     for path in clips:
         if path.is_file() and path.suffix.lower() in PICTURES:
-            raise VSRError(
-                f"{path} is a picture: give a video or a folder of frames, since coding and noise show between frames."
-            )
+            raise VSRError(f"{path} is an image: give a video or a folder of frames, since coding and noise show between frames.")
         if path.is_file() and not path.stat().st_size:
             raise VSRError(f"{path} is empty: give a video file.")
         for name, clip in footage.open_source(path, reading=footage.Reading(deep=True, alpha="drop", side="lr")).items():
@@ -132,7 +130,7 @@ def _lines(one: Diagnosis) -> str:
 def pick(
     clip: Annotated[Path, typer.Argument(metavar="CLIP", help="A video file or a folder of frames.")],
     metric: Annotated[str, typer.Option(help="The metric that ranks the methods.")] = "psnr",
-    scale: Annotated[int, typer.Option(min=1, help="The factor to enlarge by.")] = 4,
+    scale: Annotated[int, typer.Option(min=1, help="The factor to upscale by.")] = 4,
     picture: Annotated[
         Path | None,
         typer.Option(

@@ -30,7 +30,7 @@ def degrade(
     destination: Destination,
     recipe: Annotated[str, typer.Option(help="A recipe of params.yaml, e.g. bi_x4.")],
     preview: Annotated[
-        bool, typer.Option("--preview", help="Only write a picture of a frame after each step, to DST, which ends in .png.")
+        bool, typer.Option("--preview", help="Only write an image of a frame after each step, to DST, which ends in .png.")
     ] = False,
     exclude: Exclude = None,
     raw: Raw = None,

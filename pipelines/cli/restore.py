@@ -112,11 +112,11 @@ def restore(
     fps: Annotated[
         str | None, typer.Option(help="Frames per second of a video that is made from frames, e.g. 24 or 30000/1001.")
     ] = None,
-    no_sound: Annotated[bool, typer.Option("--no-sound", help="Leave out sound.")] = False,
+    no_sound: Annotated[bool, typer.Option("--no-sound", help="Leave out audio.")] = False,
     alpha: Annotated[
         bool | None,
         typer.Option(
-            "--alpha/--no-alpha", help="Restore transparency too, as a grey picture, or leave it out; by default it is an error."
+            "--alpha/--no-alpha", help="Restore transparency too, as a grey image, or leave it out; by default it is an error."
         ),
     ] = None,
     cuts: Annotated[
@@ -151,9 +151,9 @@ def restore(
     prompt: Annotated[str | None, typer.Option(metavar="TEXT", help="What the footage shows, in English, for star.")] = None,
 ) -> None:
     """Super-resolve footage. A video stays a video in which only the frames change; frames become PNG frames. Space-time networks
-    double the frame rate: T frames become 2T - 1, and sound stays in sync.
+    double the frame rate: T frames become 2T - 1, and audio stays in sync.
 
-    Every new video is opened and compared with its source: the time of each frame, sound, colours and everything else. An
+    Every new video is opened and compared with its source: the time of each frame, audio, colours and everything else. An
     interrupted command resumes when you run it again.
 
     `vsr restore - -` restores a stream frame by frame as it arrives: YUV4MPEG2 (ffmpeg's -f yuv4mpegpipe) from standard input

@@ -137,9 +137,9 @@ def _colour_layer(channels: Sequence[str], name: str) -> str:
         and {f"{channel[:-1]}G", f"{channel[:-1]}B"} <= set(channels)
     ]
     if not layers:
-        raise VSRError(f"{name} has no channels R, G and B, only {summary(channels)}: export the picture too.")
+        raise VSRError(f"{name} has no channels R, G and B, only {summary(channels)}: export the image too.")
     if len(layers) > 1 and "" not in layers:
-        raise VSRError(f"{name} has several pictures, {layers[0]}R/G/B and {layers[1]}R/G/B: export one layer alone.")
+        raise VSRError(f"{name} has several images, {layers[0]}R/G/B and {layers[1]}R/G/B: export one layer alone.")
     return "" if "" in layers else layers[0]
 
 

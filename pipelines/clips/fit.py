@@ -91,7 +91,7 @@ def misfit(hr: Clip, lr: Clip, scale: float | None, time_scale: int = 1) -> str 
         return f"the network raises the frame rate {time_scale} times, and the LR clips have one of {time_factor(lr)} HR frames"
     if scale is not None and not fits(size(hr), size(lr), scale):
         found = f"{_text(size(lr))} for {_text(size(hr))}"
-        return f"the network enlarges {scale:g} times and the LR clips are {found}"
+        return f"the network upscales {scale:g} times and the LR clips are {found}"
     return None
 
 
@@ -103,7 +103,7 @@ def crop(truth: np.ndarray, restored: Size, scale: float, where: str) -> np.ndar
     """
     if not covers(truth.shape[:2], restored, scale):
         raise VSRError(
-            f"{where}: restored is {_text(restored)} but its truth is {_text(truth.shape[:2])}: "
+            f"{where}: restored is {_text(restored)} but its ground truth is {_text(truth.shape[:2])}: "
             f"evaluate on LR clips that are {scale:g} times smaller than their HR clips."
         )
     return truth[: restored[0], : restored[1]]

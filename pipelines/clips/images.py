@@ -288,7 +288,7 @@ def _read_pillow(data: bytes, name: str) -> np.ndarray:
             return np.array(upright.convert("RGBA"))
         if upright.mode not in _EXACT:
             raise VSRError(
-                f"{name} is a picture of mode {upright.mode}, frames are RGB: convert it, e.g. with ffmpeg's `-pix_fmt rgb24`."
+                f"{name} is an image of mode {upright.mode}, frames are RGB: convert it, e.g. with ffmpeg's `-pix_fmt rgb24`."
             )
         return np.array(upright.convert("RGB"))
 

@@ -134,7 +134,9 @@ def _padded(clip: Tensor, dim: int, taps: int, border: Border, stride: int, star
     """The clip from the first tap of the first output to the last tap of the last, along one axis."""
     size = clip.shape[dim]
     if size < stride:
-        raise VSRError(f"frames {size} pixels wide or high cannot be reduced by {stride}: use a smaller scale or larger frames.")
+        raise VSRError(
+            f"frames {size} pixels wide or high cannot be downscaled by {stride}: use a smaller scale or larger frames."
+        )
     first = start - (taps - 1) // 2
     stop = first + stride * (size // stride - 1) + taps
 

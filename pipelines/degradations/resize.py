@@ -49,7 +49,7 @@ def _floor(quotient: float) -> int:
 def _checked(found: tuple[int, int], size: tuple[int, int], scale: tuple[float, float]) -> tuple[int, int]:
     if min(found) < 1:
         raise VSRError(
-            f"frames of {size[1]}x{size[0]} cannot be reduced by {max(scale):g}: use a smaller scale or larger frames."
+            f"frames of {size[1]}x{size[0]} cannot be downscaled by {max(scale):g}: use a smaller scale or larger frames."
         )
     return found
 

@@ -45,7 +45,7 @@ def steps(found: Sequence[Diagnosis], scale: int) -> tuple[list[dict[str, Any]],
         made.append({**step, "size": side, "scale": scale})
     else:
         made.append({"op": "bicubic", "scale": scale})
-        left.append("the blur is unknown, so the recipe reduces HR by bicubic")
+        left.append("the blur is unknown, so the recipe downscales HR by bicubic")
     made += _noise(found)
     qualities = [value.value for one in found if (value := one.estimate("jpeg"))]
     if qualities:
@@ -76,7 +76,7 @@ def steps(found: Sequence[Diagnosis], scale: int) -> tuple[list[dict[str, Any]],
     large = [one.name for one in found if (value := one.estimate("upscaled")) and value.value >= ENLARGED]
     if large:
         left.append(
-            f"{', '.join(large)} {'was' if len(large) == 1 else 'were'} enlarged, which recipes cannot reproduce: reduce before restoring"
+            f"{', '.join(large)} {'was' if len(large) == 1 else 'were'} upscaled, which recipes cannot reproduce: downscale before restoring"
         )
     return made, left
 

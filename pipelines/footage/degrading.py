@@ -71,7 +71,7 @@ def preview_file(
 
     steps = steps_of(recipe)
     if destination.suffix.lower() != ".png":
-        raise VSRError(f"--preview writes one picture, and DST is {str(destination)!r}: give a name that ends in .png.")
+        raise VSRError(f"--preview writes one image, and DST is {str(destination)!r}: give a name that ends in .png.")
     if destination.exists():
         raise VSRError(f"{destination} already exists: choose another name.")
     clip = next(iter(footage.open_source(source, reading=reading("hr", exclude, raw)).values()))

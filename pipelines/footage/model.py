@@ -74,7 +74,7 @@ def weights_file(text: str) -> Path:
     """The file of a network's parameters: a path, or the name of published ones, which are downloaded if they are missing.
 
     Raises:
-        VSRError: no published parameters of a network have this name, or they cannot be downloaded.
+        VSRError: no pretrained weights of a network have this name, or they cannot be downloaded.
     """
     from pipelines import weights  # with the schema of params.yaml, which is slow to import
 

@@ -205,5 +205,5 @@ def _rate(text: str | None) -> Fraction | None:
 def _rate_note(clip: Footage, network: Network) -> str:
     """The line about a clip whose frame rate was raised."""
     rate = f", {float(clip.fps):g} per second became {float(clip.fps * network.time_scale):g}" if clip.fps else ""
-    sound = ", and its sound stays in sync" if clip.has_audio else ""
+    sound = ", and its audio stays in sync" if clip.has_audio else ""
     return f"{clip.name}: {clip.count} frames became {network.output_frames(clip.count)}{rate}{sound}"

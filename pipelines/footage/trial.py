@@ -138,6 +138,6 @@ def _draw(path: Path, lr: np.ndarray, trials: Sequence[Trial], shown: Sequence[s
 def show(trials: Sequence[Trial]) -> None:
     """Print the measurements."""
     width = max(len(one.method) for one in trials)
-    print("The clip itself, restored by the first methods, without a truth:")
+    print("The clip itself, restored by the first methods, without ground truth:")
     for one in trials:
         print(f"  {one.method:<{width}}  {one}")

@@ -109,7 +109,7 @@ METRICS = (
         channel="protocol",
         reference=True,
         licence="Apache-2.0",
-        source="mean squared error of 8-bit values against a peak of 255; frames equal to the truth count as 100 dB",
+        source="mean squared error of 8-bit values against a peak of 255; frames equal to the ground truth count as 100 dB",
         build=lambda device: Framewise(psnr),
     ),
     Metric(

@@ -187,7 +187,7 @@ def why_incomparable(store: Store, truth: Store, scale: float | tuple[float, flo
     down, right = _per_axis(scale)
     shared = _common(store, truth)
     if not shared:
-        return f"{store.path} and {truth.path} have no clip in common: use the truth of the same corpus."
+        return f"{store.path} and {truth.path} have no clip in common: use the ground truth of the same corpus."
     for clip in shared:
         exact = truth.clips[clip.name]
         if exact.frames != clip.frames:

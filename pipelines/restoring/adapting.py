@@ -93,7 +93,7 @@ def pair(network: Network, clip: Tensor, adaptation: Adaptation, drawn: Mapping[
     height, width = clip.shape[-2:]
     if min(height, width) < 4 * scale:
         raise VSRError(
-            f"the clip's frames are {width}x{height}, and adaptation reduces them by {scale:g}: give frames of at least "
+            f"the clip's frames are {width}x{height}, and adaptation downscales them by {scale:g}: give frames of at least "
             f"{4 * scale:g}x{4 * scale:g}, or restore them without adaptation."
         )
     reduction = recipes.spatial_steps(_reduction(adaptation, clip, round(scale), drawn), (height, width))
@@ -107,11 +107,11 @@ def _reduction(adaptation: Adaptation, clip: Tensor, scale: int, drawn: Mapping[
     if adaptation.kernel == "oracle":
         if drawn is None or "steps" not in drawn:
             raise VSRError(
-                "the kernel that reduced the clip is not known: set the `kernel` of the `adaptation` to estimated or bicubic."
+                "the kernel that downscaled the clip is not known: set the `kernel` of the `adaptation` to estimated or bicubic."
             )
         if list(drawn["scale"]) != [scale, scale]:
             raise VSRError(
-                f"the clip was reduced by {drawn['scale']} and the network has the scale {scale}: choose a network of the clip's scale."
+                f"the clip was downscaled by {drawn['scale']} and the network has the scale {scale}: choose a network of the clip's scale."
             )
         return dict(drawn)
     if adaptation.kernel == "bicubic":

@@ -39,7 +39,8 @@ FRAMES = {"cpu": 30, "cuda": 100}
 """Minimum number of timed frames."""
 
 PASSES, SECONDS = 3, 20.0
-"""The clip is restored `PASSES` times, and more often for the samples of a percentile; no round begins after `SECONDS`."""
+"""The clip is restored `PASSES` times, and more often for the samples of a percentile; no round begins after `SECONDS`. A clip that
+would take longer than that is shortened."""
 
 SAMPLES = {95: 20, 99: 100}
 """The timed calls that a percentile needs. The frames of a pass share one call."""
@@ -89,7 +90,7 @@ def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adapta
 
     Args:
         checkpoint: the network's file.
-        clip: at least `FRAMES` frames.
+        clip: at least `FRAMES` frames. Of a slow network fewer are timed, and `window` and `peak_memory` are those of the shorter pass.
         passes: the passes in which the clip is restored; a shorter clip is one pass.
         device: `cpu` or `cuda`.
         adaptation: how the network learns from the clip before restoring it. This time is divided among the frames.
@@ -100,6 +101,8 @@ def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adapta
     gc.collect()
     memory = _Memory(device)
     network = networks.load(checkpoint)
+    whole_pass, adapted_frames = _window(network, clip, passes), network.output_frames(len(clip.frames))
+    clip = _shortened(network, clip, passes, device)
     window = _window(network, clip, passes)
     calls = prepare(network, clip, passes, device)
     memory.reset()
@@ -107,15 +110,15 @@ def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adapta
     peak = memory.peak()  # the first pass only: later ones reuse memory that the allocator has kept
     frame_times(calls, device, WARM_UP[device] - 1)
     from_disk = throughput(network, clip, passes, device, adaptation)
-    slow = device == "cpu" and sum(seconds for _, seconds in first) > SECONDS  # beside so much, warming up does not count
+    slow = device == "cpu" and sum(seconds for _, seconds in first) > SECONDS / 2  # beside so much, warming up does not count
     rounds = PASSES if len(first) == 1 else math.ceil(max(SAMPLES.values()) / len(first))
     timed = first if slow else call_times(calls, device, rounds, SECONDS)
-    learning = _adaptation_time(network, clip, window, adaptation, device) if adaptation else 0.0
+    learning = _adaptation_time(network, clip.frames[:window], adaptation, device) / adapted_frames if adaptation else 0.0
     times = [seconds / frames + learning for frames, seconds in timed]
     # The network's time is a part of that from disk to disk, so calls that took longer were disturbed.
     per_frame = min(float(np.median(times)), 1 / from_disk)
     p95, p99 = (float(np.percentile(times, rank)) if len(times) >= least else None for rank, least in SAMPLES.items())
-    waited = delay_frames(network, window)
+    waited = delay_frames(network, whole_pass)
     return Timing(
         seconds_per_frame=per_frame,
         seconds_p95=p95,
@@ -123,7 +126,7 @@ def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adapta
         seconds_max=max(times),
         frames=sum(frames for frames, _ in timed),
         throughput=from_disk,
-        delay=waited / clip.fps + per_frame * (network.output_frames(window) if network.lookahead is None else 1),
+        delay=waited / clip.fps + per_frame * (network.output_frames(whole_pass) if network.lookahead is None else 1),
         delay_frames=waited,
         fps=clip.fps,
         peak_memory=peak,
@@ -134,6 +137,17 @@ def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adapta
         window=window,
         lr=clip.lr,
     )
+
+
+def _shortened(network: Network, clip: Footage, passes: Passes, device: str) -> Footage:
+    """As much of the clip as the network restores in `SECONDS`, judged by the shortest clip that it takes."""
+    least = max(2, network.min_frames, network.window or 1)
+    probe = prepare(network, replace(clip, frames=clip.frames[:least]), passes, device)
+    for _ in range(2):  # the first call may load code and weights
+        seconds = sum(seconds for _, seconds in call_times(probe, device, 1))
+        if seconds > SECONDS or seconds / least * len(clip.frames) <= SECONDS:
+            break
+    return replace(clip, frames=clip.frames[: max(least, int(min(len(clip.frames), SECONDS / seconds * least)))])
 
 
 def memory_per_pixel(network: Network, frames: int, scale: float, device: str) -> float:
@@ -157,15 +171,15 @@ def delay_frames(network: Network, window: int) -> int:
     return window - 1 if network.lookahead is None else network.lookahead
 
 
-def _adaptation_time(network: Network, clip: Footage, window: int, adaptation: Adaptation, device: str) -> float:
-    """Seconds of internal learning per restored frame; the fastest of `PASSES` runs."""
-    frames, found = clip.frames[:window], []
-    for _ in range(PASSES):
+def _adaptation_time(network: Network, frames: Sequence[np.ndarray], adaptation: Adaptation, device: str) -> float:
+    """Seconds of internal learning; the fastest of `PASSES` runs, or of as many as begin within `SECONDS`."""
+    found: list[float] = []
+    while len(found) < PASSES and sum(found) < SECONDS:
         began = time.perf_counter()
         adapted(network, frames, adaptation, device, _degradation(adaptation, network))
         _synchronise(device)
         found.append(time.perf_counter() - began)
-    return min(found) / network.output_frames(len(clip.frames))
+    return min(found)
 
 
 def _degradation(adaptation: Adaptation, network: Network) -> dict[str, Any] | None:

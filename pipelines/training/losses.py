@@ -68,7 +68,7 @@ class Perceptual:
 
     Args:
         network: torchvision's `vgg16` or `vgg19`.
-        file: its published parameters; None for a loss of tensors on the meta device.
+        file: its pretrained weights; None for a loss of tensors on the meta device.
         layers: loss weights by layer name; `conv3_4` is the fourth convolution after the second pooling.
 
     Raises:

@@ -118,10 +118,12 @@ def _copy(source: State, target: State, failure: str, prefix: str) -> None:
     for name in {**target, **source}:
         if name not in source or name not in target:
             where = "the former" if name in target else "the latter"
-            raise VSRError(f"{failure}: only {where} has {prefix}{name}; choose a start with the same options.")
+            raise VSRError(f"{failure}: only {where} has {prefix}{name}; choose an initial checkpoint with the same options.")
         if source[name].shape != target[name].shape:
             shapes = " and ".join(str(tuple(state[name].shape)) for state in (target, source))
-            raise VSRError(f"{failure}: {prefix}{name} has the shapes {shapes}; choose a start with the same options.")
+            raise VSRError(
+                f"{failure}: {prefix}{name} has the shapes {shapes}; choose an initial checkpoint with the same options."
+            )
     with torch.no_grad():
         for name, value in target.items():
             value.copy_(source[name])

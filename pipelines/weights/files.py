@@ -133,7 +133,7 @@ def describe(name: str, path: Path | None = None) -> str:
         name = identify(name, path)
         if digest(path) == COPIES.get(name):
             return f"{name} from a repacked copy, which has not been compared with the publisher's file"
-    return f"parameters of the file {Path(name).name}" if is_path(name) else f"published parameters {name}"
+    return f"parameters of the file {Path(name).name}" if is_path(name) else f"pretrained weights {name}"
 
 
 def record(name: str, path: Path) -> dict[str, str]:

@@ -12,9 +12,11 @@ from typing import Any
 import numpy as np
 import pytest
 
+import models
+from models.common.registry import network_class
 from pipelines import params
 from tests.support.devices.sync_budgets import FRAME_SYNCS, STEP_SYNCS
-from tests.support.networks.tiny_networks import TINY, TWINS, each
+from tests.support.networks.tiny_networks import TINY
 from tests.support.processes import context
 
 Call = Callable[..., Any]
@@ -46,9 +48,13 @@ def recipes() -> dict[tuple[str, str], params.Training]:
     return dict(found.values())
 
 
-@pytest.mark.parametrize(
-    ("name", "profile"), [pytest.param(*key, marks=[pytest.mark.long] * (key[0] in TWINS)) for key in recipes()]
-)
+def test_no_network_is_left_out() -> None:
+    restoring = {name for name in models.names() if network_class(name).restores and (params.ROOT / f"models/{name}.py").exists()}
+    assert restoring == {*TINY, "image", "star"}
+    assert TINY.keys() - {name for name, _ in recipes()} == {"bicubic", "cascade", "resized"}  # which have no training
+
+
+@pytest.mark.parametrize(("name", "profile"), recipes())
 def test_a_network_trains_and_resumes(call: Call, name: str, profile: str) -> None:
     recipe = recipes()[name, profile]
     syncs, difference = call("train", name, profile)
@@ -56,18 +62,23 @@ def test_a_network_trains_and_resumes(call: Call, name: str, profile: str) -> No
     assert syncs <= STEP_SYNCS + len(recipe.losses) + (STEP_SYNCS + 2 if recipe.adversarial else 0) + (name in DIFFUSION)
 
 
-@each(TINY)
+@pytest.mark.parametrize("name", ["image", "star"])
+def test_a_pretrained_network_trains_and_resumes(call: Call, name: str, tmp_path: Path) -> None:
+    syncs, difference = call("train_pretrained", name, tmp_path)
+    assert difference == 0 and syncs <= STEP_SYNCS + 1 + (name == "star")
+
+
+@pytest.mark.parametrize("name", [*TINY, "image"])
 def test_a_network_restores_what_it_does_on_the_cpu(call: Call, name: str) -> None:
     syncs, levels = call("restore_clip", name)
     assert levels <= 1 and syncs <= FRAME_SYNCS + (name == "realbasicvsr")  # it decides on the host whether to clean again
 
 
-@each(TINY)
+@pytest.mark.parametrize("name", [*TINY, "image"])
 def test_a_network_restores_on_apples_gpu(call: Call, name: str) -> None:
     assert call("on_apple", "restore_clip", name)[1] <= 1
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("apple", [False, True])
 @pytest.mark.parametrize("name", ["sdatc", "star"])
 def test_frozen_parts_follow_the_frames_to_the_device(call: Call, name: str, apple: bool, tmp_path: Path) -> None:

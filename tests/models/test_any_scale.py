@@ -396,7 +396,7 @@ def test_impossible_networks(name: str, options: dict[str, object], message: str
 
 
 def test_networks_refuse_to_shrink() -> None:
-    with pytest.raises(ValueError, match="basicvsr_metasr enlarges, but 20x7 is smaller than 16x8"):
+    with pytest.raises(ValueError, match="basicvsr_metasr upscales, but 20x7 is smaller than 16x8"):
         small("basicvsr_metasr")(torch.rand(1, 1, 3, 8, 16), size=(7, 20))
 
 

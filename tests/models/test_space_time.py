@@ -266,7 +266,7 @@ def test_a_video_has_twice_the_rate_and_its_sound_stays_in_time(vsr: Vsr, tmp_pa
     source, target = film(tmp_path / "in.mp4", 8, sound=True), tmp_path / "out.mp4"
     done = vsr("restore", source, target, "--method", "cascade")
     assert done.code == 0, done.err
-    assert "in: 8 frames became 15, 29.97 per second became 59.9401, and its sound stays in sync" in done.err
+    assert "in: 8 frames became 15, 29.97 per second became 59.9401, and its audio stays in sync" in done.err
     info = video.probe(target)
     assert (info.width, info.height, info.frames, info.fps, info.has_audio) == (192, 128, 15, 2 * NTSC, True)
     tracks = [run_ffmpeg("-i", path, "-map", "0:a", "-f", "s16le", "pipe:").stdout for path in (source, target)]

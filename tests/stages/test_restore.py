@@ -28,8 +28,8 @@ def test_the_prior_is_the_one_that_the_guide_names(tmp_path: Path, monkeypatch: 
     ("scale", "lr", "reason"),
     [
         (4, (4, 6), None),
-        (4, (8, 12), "the network enlarges 4 times and the LR clips are 12x8 for 25x17"),
-        (4, (4, 7), "the network enlarges 4 times and the LR clips are 7x4 for 25x17"),
+        (4, (8, 12), "the network upscales 4 times and the LR clips are 12x8 for 25x17"),
+        (4, (4, 7), "the network upscales 4 times and the LR clips are 7x4 for 25x17"),
         (2.5, (6, 10), None),
         (None, (6, 10), None),
         (None, (1, 2), None),

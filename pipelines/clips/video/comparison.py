@@ -90,7 +90,7 @@ def _other_tracks(planned: Plan, found: VideoInfo, suffix: str) -> list[str]:
     info = planned.info
     sound = [[_SAME_IN_MP4.get(name, name) for name in codecs] for codecs in (found.audio, planned.sound_codecs)]
     compared: dict[str, tuple[object, object]] = {
-        "the sound": (sound[0], sound[1]),
+        "the audio": (sound[0], sound[1]),
         "the subtitles": (list(found.extras.subtitles), planned.subtitle_codecs),
         "the number of chapters": (found.extras.chapters, info.extras.chapters),
         "the timecode": (found.extras.timecode, info.extras.timecode),
@@ -99,7 +99,7 @@ def _other_tracks(planned: Plan, found: VideoInfo, suffix: str) -> list[str]:
     if suffix == ".mkv":
         compared["the number of attachments"] = found.extras.attachments, info.extras.attachments
     if suffix in MP4:
-        compared["the number of cover pictures"] = len(found.extras.covers), len(info.extras.covers)
+        compared["the number of cover images"] = len(found.extras.covers), len(info.extras.covers)
     for key, value in info.extras.tags:
         if key in ("title", "creation_time"):
             compared[f"the tag {key}"] = dict(found.extras.tags).get(key), value
@@ -131,25 +131,25 @@ def _time_error(planned: Plan, found: VideoInfo, file: Path) -> Fraction:
 
 
 def _sound_starts(planned: Plan, found: VideoInfo, file: Path) -> list[str]:
-    """Copied sound tracks that start at another time."""
+    """Copied audio tracks that start at another time."""
     wrong = []
     for new, old in _copied(planned, found):
         shift = abs(found.sound[new].start - planned.info.sound[old].start)
         if shift > _tolerance(found):
             shift = abs(_packet_shift(planned, found, file, new, old))
         if shift > _tolerance(found):
-            wrong.append(f"sound track {new + 1} starts {float(shift) * 1000:.1f} ms off")
+            wrong.append(f"audio track {new + 1} starts {float(shift) * 1000:.1f} ms off")
     return wrong
 
 
 def _copied(planned: Plan, found: VideoInfo) -> list[tuple[int, int]]:
-    """The copied sound tracks: their numbers in the new file and in the source; none if the new file lacks one."""
+    """The copied audio tracks: their numbers in the new file and in the source; none if the new file lacks one."""
     copied = [track for track, how in enumerate(planned.sound) if how.becomes == "copy"]
     return list(enumerate(copied)) if len(copied) == len(found.sound) else []
 
 
 def _packet_shift(planned: Plan, found: VideoInfo, file: Path, new: int, old: int) -> Fraction:
-    """How many seconds later the first packet of a sound track is than in the source, both from the start of their file."""
+    """How many seconds later the first packet of a audio track is than in the source, both from the start of their file."""
     return first_packet(file, new) - found.origin - first_packet(planned.source, old) + planned.info.origin
 
 

@@ -116,8 +116,8 @@ def plan(source: Path, info: VideoInfo, target: Path, how: Coding, size: tuple[i
     if info.hdr != HdrMetadata() and how.codec not in HDR:
         notes.append(f"{how.title} holds no HDR metadata; mastering display and light levels are left out")
     if how.aspect != info.pixel_aspect:
-        notes.append(f"the pixel aspect changes from {info.pixel_aspect} to {how.aspect}, so that the picture keeps its shape")
-    for kind, tracks in (("sound track", sound), ("subtitles", subtitles)):
+        notes.append(f"the pixel aspect changes from {info.pixel_aspect} to {how.aspect}, so that the image keeps its shape")
+    for kind, tracks in (("audio track", sound), ("subtitles", subtitles)):
         for number, track in enumerate(tracks, start=1):
             if track.becomes is None:
                 notes.append(f"{kind} {number} ({track.codec}) is left out" + (f": {track.why}" if track.why else ""))
@@ -127,7 +127,7 @@ def plan(source: Path, info: VideoInfo, target: Path, how: Coding, size: tuple[i
     if info.extras.attachments and suffix != ".mkv":
         notes.append(f"{info.extras.attachments} attachments are left out: {suffix} does not hold them, .mkv does")
     if info.extras.covers and suffix not in MP4:
-        notes.append("its cover picture is left out; .mp4 keeps it")
+        notes.append("its cover image is left out; .mp4 keeps it")
     notes += [f"its {what} is left out" for what in info.extras.others]
     return Plan(source, info, how, size, sound, subtitles, tuple(notes))
 
@@ -145,7 +145,7 @@ def notes_of(info: VideoInfo) -> list[str]:
     if info.variable:
         found.append(f"its frame rate varies ({float(info.fps):.3f} per second on average): every frame keeps its own time")
     if info.interlaced:
-        found.append("it is interlaced, and both fields are read as one picture: deinterlace it first")
+        found.append("it is interlaced, and both fields are read as one image: deinterlace it first")
     return found
 
 
@@ -168,7 +168,7 @@ def _sound(source: Path, index: int, track: Sound, suffix: str) -> Track:
 
 
 def _cut(source: Path, index: int, track: Track, suffix: str) -> Track:
-    """What happens to a sound track of a part of a video. It is encoded again, as packets cannot be cut."""
+    """What happens to a audio track of a part of a video. It is encoded again, as packets cannot be cut."""
     encoder = "flac" if suffix == ".mkv" else "aac"
     if track.becomes is None:
         return track
@@ -181,7 +181,7 @@ def _subtitles(source: Path, index: int, codec: str, suffix: str) -> Track:
     if suffix in MOV:
         if codec in _TEXT_SUBTITLES:
             return Track(codec, "copy" if codec == "mov_text" else "mov_text")
-        return Track(codec, None, f"they are pictures, which {suffix} does not hold; .mkv does")
+        return Track(codec, None, f"they are images, which {suffix} does not hold; .mkv does")
     if codec == "mov_text":
         return Track(codec, "subrip")
     if _can_hold(source, f"s:{index}", codec, suffix):

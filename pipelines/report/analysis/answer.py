@@ -14,7 +14,7 @@ from rich.text import Text
 
 from pipelines import metrics
 from pipelines.params import Params, Unpaired
-from pipelines.report.analysis import facts, tables
+from pipelines.report.analysis import facts, tables, titles
 from pipelines.report.analysis.overview import difference
 from pipelines.report.analysis.statistics import LEVEL, Difference, Spread, spread
 from pipelines.report.analysis.statistics import replicates as replicates_of
@@ -41,8 +41,18 @@ class Contender:
         """The name, and the number of seeds if there are several."""
         return f"{self.method} ({self.seeds.n} seeds)" if self.seeds else self.method
 
+    @property
+    def title(self) -> str:
+        """Its name in papers, see `titles.title`."""
+        return titles.title(self.cell)
+
+    @property
+    def named(self) -> str:
+        """The title and the label, as the subject of a sentence."""
+        return f"{self.title}, run as {self.label}," if self.title else self.label
+
     def near(self, best: Contender) -> bool:
-        """Whether the method cannot be told apart from the best one: their difference may be due to the clips or to the seeds."""
+        """Whether its difference from the best method is not significant: it may be due to the clips or to the seeds."""
         deviation = max((one.seeds.deviation or 0 for one in (self, best) if one.seeds), default=0)
         return self.behind is None or self.behind.verdict == "not distinguishable" or abs(self.behind.mean) <= deviation
 
@@ -66,7 +76,7 @@ class Answer:
 
     @property
     def level(self) -> tuple[str, ...]:
-        """The methods that cannot be told apart from the best one."""
+        """The methods whose difference from the best one is not significant."""
         return tuple(one.method for one in self.ranked[1:] if one.near(self.best))
 
 
@@ -162,15 +172,15 @@ def sentence(found: Sequence[Answer]) -> str:
     """The answer on the first pair as a sentence, and the number of pairs on which the same method is best."""
     one = found[0]
     best, metric = one.best, one.metric
-    said = f"{best.label} is best on {one.pair.label} with {_with_unit(metric, metric.write(best.value))}"
+    said = f"{best.named} is best on {one.pair.label} with {_with_unit(metric, metric.write(best.value))}"
     if best.gain:
         said += f", {_with_unit(metric, gained(metric, best.gain))} over {one.reference}"
     if best.cell.timing:
         said += f", at {facts.duration(best.cell.timing.seconds_per_frame)} per frame"
     if one.level:
-        said += f"; {briefly(one.level)} cannot be told apart from it"
+        said += f"; its lead over {briefly(one.level)} is not significant"
     elif one.second.behind:
-        said += f"; {one.second.label} is next, {_with_unit(metric, metric.write(abs(one.second.behind.mean)))} behind"
+        said += f"; {one.second.named} is next, {_with_unit(metric, metric.write(abs(one.second.behind.mean)))} behind"
     same = sum(other.best.method == best.method for other in found)
     return f"{said}." + (f" It is best on {same} of {len(found)} pairs." if len(found) > 1 else "")
 
@@ -208,7 +218,7 @@ def missing(params: Params, cells: Iterable[Cell]) -> str:
 
 def terminal(found: Sequence[Answer], width: int) -> Group | Text:
     """The answers as a table for a terminal of this width: the best method of each pair, and below it the runner-up and any others
-    that cannot be told apart from the best."""
+    whose difference from the best is not significant."""
     if not found:
         return Text("No test pair has results of two methods yet.")
     corpora = {one.pair.corpus for one in found}
@@ -233,7 +243,7 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
     for one in found:
         label = one.pair.degradation if len(corpora) == 1 else one.pair.label
         for place, contender in enumerate((one.best, one.second)):
-            head = label if place == 0 else "  not told apart" if contender.method in one.level else "  told apart"
+            head = label if place == 0 else "  not significant" if contender.method in one.level else "  significant"
             drawn.add_row(
                 Text(head, style="" if place == 0 else "dim"),
                 Text(contender.label, style="bold" if place == 0 else ""),
@@ -242,9 +252,9 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
                 *(write(contender.cell) for _, write in costs),
             )
         if others := [method for method in one.level if method != one.second.method]:
-            drawn.add_row(Text("  not told apart", style="dim"), others[0] if len(others) == 1 else f"{len(others)} others")
+            drawn.add_row(Text("  not significant", style="dim"), others[0] if len(others) == 1 else f"{len(others)} others")
     where = sorted({one.best.cell.timing.place for one in found if one.best.cell.timing})
-    about = f"±: {LEVEL:.0%} confidence interval over the clips."
+    about = f"±: {LEVEL:.0%} confidence interval over the clips. Significant: the lead of the best method."
     about += f" A frame: time of the network per frame, on {'; '.join(where)}." if where else ""
     corpus = f" on {corpora.pop()}" if len(corpora) == 1 else ""
     lines: list[RenderableType] = [

@@ -69,8 +69,8 @@ class Footage:
         """The method to take, and those that may be as good."""
         found, names = self.found, ", ".join(one.name for one in self.clips)
         value = f"{found.metric.write(found.best.value)} {found.metric.unit}"
-        level = f"{answer.briefly(found.level)} cannot be told apart from it" if found.level else "No other method is as good"
-        return f"For footage like {names}, {found.best.label} is best, with {value} on {found.pair.label}. {level}."
+        level = f"Its lead over {answer.briefly(found.level)} is not significant" if found.level else "No other method is as good"
+        return f"For footage like {names}, {found.best.named} is best, with {value} on {found.pair.label}. {level}."
 
     @property
     def columns(self) -> tuple[str, ...]:
@@ -84,7 +84,7 @@ class Footage:
             behind = answer.gained(metric, one.behind) if one.behind else "best"
             timing = one.cell.timing
             times = (facts.duration(timing.seconds_per_frame), facts.duration(timing.delay)) if timing else ("–", "–")
-            yield one.label, metric.write(one.value), behind + (", not told apart" if one.method in level else ""), *times
+            yield one.label, metric.write(one.value), behind + (", not significant" if one.method in level else ""), *times
 
     def clip_rows(self) -> Iterator[tuple[str, ...]]:
         """The clips and the degraded corpus as text, under `CLIP_COLUMNS`."""

@@ -8,6 +8,7 @@ from typing import Literal
 
 from pipelines import metrics as registry
 from pipelines.params import Params
+from pipelines.report.analysis import titles
 from pipelines.report.analysis.statistics import Difference
 from pipelines.report.papers import verdicts
 from pipelines.report.papers.comparable import other_prior, other_profile
@@ -275,7 +276,8 @@ def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
             places.append(Place(entries, None, footnotes(own, notes)))
         partial = any(cell.partial for cell in found if cell)
         tag = "scored on a part of the frames" if partial else deviations(params, found)
-        rows.append(Row(method, _trained_on(found), tuple(places), common, tag, partial))
+        title = next((titles.title(cell) for cell in found if cell), "")
+        rows.append(Row(method, ", ".join(filter(None, (title, _trained_on(found)))), tuple(places), common, tag, partial))
     return Table(key, chosen.title, metrics, pairs, tuple(rows), tuple(notes))
 
 

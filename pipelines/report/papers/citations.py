@@ -146,13 +146,13 @@ class Convention:
     caveat: str = ""
 
 
-_CODED = "the paper states neither how frames were reduced before coding nor the encoder's preset"
+_CODED = "the paper states neither how frames were downscaled before compression nor the encoder's preset"
 
 CONVENTIONS: Mapping[str, Convention] = {
     "bi": Convention("bi_x{scale}", "MATLAB's imresize, bicubic with antialiasing, rounded to 8 bits"),
     "bd": Convention("bd_x{scale}", "Gaussian blur of sigma 1.6, then every fourth pixel, as for BasicVSR"),
     "bd_duf": Convention("bd_duf_x{scale}", "Gaussian blur of sigma 1.6, then every fourth pixel from the first, as for DUF"),
-    **{f"crf{crf}": Convention(f"crf{crf}_x4", f"reduced, then H.264 at CRF {crf}", caveat=_CODED) for crf in (15, 25, 35)},
+    **{f"crf{crf}": Convention(f"crf{crf}_x4", f"downscaled, then H.264 at CRF {crf}", caveat=_CODED) for crf in (15, 25, 35)},
     "aniso_blind": Convention(
         "aniso_x4_t2",
         "anisotropic Gaussian kernels and every second frame, unknown to the method",

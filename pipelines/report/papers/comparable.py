@@ -53,7 +53,7 @@ def comparable(cell: Cell, methods: Methods, protocol: str | None = None) -> tup
     trained = _trained_on(cell)
     chosen = [why for part, why in UNPRINTED.items() if part in cell.network.split("_")]
     made = "the published network and recipe" if not chosen else f"the published network, {chosen[0]}"
-    made = f"published parameters {cell.weights}" if cell.weights else made
+    made = f"pretrained weights {cell.weights}" if cell.weights else made
     made = f"{made}, trained on {trained.replace('/', ' under ')}" if trained else "closed form"
     convention = _convention(cell.degradation)
     return True, "; ".join(filter(None, (made, convention.caveat if convention else "")))
@@ -125,7 +125,7 @@ def _of_the_training(cell: Cell) -> list[str]:
         reasons.append(f"trained under {degraded}")
     if cell.training_precision not in (None, PRECISION):
         reasons.append(f"trained in {cell.training_precision}, not in {PRECISION}")
-    return reasons + [f"its {part} was initialised at random, not with published parameters" for part in cell.random]
+    return reasons + [f"its {part} was initialised at random, not with pretrained weights" for part in cell.random]
 
 
 def _trained_on(cell: Cell) -> str | None:
@@ -137,7 +137,7 @@ def _trained_on(cell: Cell) -> str | None:
 
 
 def other_profile(cell: Cell, methods: Methods) -> str | None:
-    """The profile of a result if it is not the published one. Published parameters have no profile."""
+    """The profile of a result if it is not the published one. Pretrained weights have no profile."""
     if cell.weights or cell.profile is None:
         return None
     corpus = cell.trained_on.partition("/")[0] if cell.trained_on else None

@@ -258,7 +258,7 @@ def read(path: Path, shape: tuple[int, ...] | None = None) -> Picture:
         ) from error
     if shape is not None and picture.shape != shape:
         raise VSRError(
-            f"the sample {path} is {picture.shape[1]}x{picture.shape[0]} but its truth is {shape[1]}x{shape[0]}: "
+            f"the sample {path} is {picture.shape[1]}x{picture.shape[0]} but its ground truth is {shape[1]}x{shape[0]}: "
             f"delete the folder {path.parents[2]} and evaluate again."
         )
     return picture

@@ -247,7 +247,7 @@ def display(graph: Graph, todo: set[str], times: Times, jobs: int) -> LineDispla
     return LineDisplay(graph, todo, times, jobs) if plain else TableDisplay(graph, todo, times, jobs, console)
 
 
-_CLIPS = re.compile(r"(\d+/\d+ clips), (\d+) frames, (\d+) s$")
+_CLIPS = re.compile(r"(\d+/\d+ clips), (\d+)(?:/\d+)? frames, (\d+) s(?:  [\d:]+ left)?$")
 
 
 def _shorten(stage: str, line: str) -> str:

@@ -281,7 +281,7 @@ class MetaTasks(Degraded):
         super().__init__(training, hr)
         if self.scale is None or self.scale != round(self.scale) or training.crop % round(self.scale):
             raise VSRError(
-                f"meta-learning reduces LR crops of `crop` {training.crop} a second time: set `crop` to a multiple of the scale of the "
+                f"meta-learning downscales LR crops of `crop` {training.crop} a second time: set `crop` to a multiple of the scale of the "
                 "`degradation`, which must be a single integer."
             )
 

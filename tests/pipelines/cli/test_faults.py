@@ -145,7 +145,7 @@ def test_recipes_that_cannot_run(vsr: Vsr, tmp_path: Path) -> None:
     told = error(vsr("degrade", tmp_path / "odd", tmp_path / "odd" / "lr", "--recipe", "bi_x4"))
     assert "lies in SRC" in told and "choose another place" in told
     told = error(vsr("degrade", tmp_path / "small", tmp_path / "out", "--recipe", "bi_x4"))
-    assert "frames of 64x3 cannot be reduced by 4" in told
+    assert "frames of 64x3 cannot be downscaled by 4" in told
     assert tree(tmp_path) == before
 
 

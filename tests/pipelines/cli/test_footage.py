@@ -24,7 +24,7 @@ from tests.support.front_door import NTSC, Vsr, cut, error, film, moving, nonsen
 
 
 def pcm(path: Path) -> bytes:
-    """The sound track, decoded."""
+    """The audio track, decoded."""
     return run_ffmpeg("-i", path, "-map", "0:a", "-f", "s16le", "pipe:").stdout
 
 

@@ -73,7 +73,7 @@ def test_bicubic_is_the_rounded_reference(height: int, width: int, scale: Scale,
     frame = np.random.default_rng(seed).integers(0, 256, (height, width, 3), np.uint8)
     y, x = scale if isinstance(scale, tuple) else (scale, scale)
     if height < y or width < x:
-        with pytest.raises(VSRError, match="cannot be reduced"):
+        with pytest.raises(VSRError, match="cannot be downscaled"):
             bicubic(frame, scale)
         return
     out = bicubic(frame, scale)

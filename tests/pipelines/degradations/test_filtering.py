@@ -273,7 +273,7 @@ def test_the_gpu_gives_what_the_cpu_does(name: str) -> None:
 @pytest.mark.parametrize(
     ("call", "message"),
     [
-        (lambda: filtering.bd(random_clip(1, 3, 8, 3), 1.6, 4, "duf"), "frames 3 pixels wide or high cannot be reduced by 4"),
+        (lambda: filtering.bd(random_clip(1, 3, 8, 3), 1.6, 4, "duf"), "frames 3 pixels wide or high cannot be downscaled by 4"),
         (lambda: filtering.bd(random_clip(1, 3, 8, 8), 1.6, 4, "basicvr"), "did you mean 'basicvsr'"),  # type: ignore[arg-type]
         (lambda: filtering.block_kernel(1, 1.0, 1.0, 0.0, 4), "use a larger kernel"),
     ],

@@ -199,7 +199,7 @@ def test_any_recipe(steps: list[dict[str, Any]], count: int, height: int, width:
         lr, drawn = degraded(recipe, frames, clip)
     except VSRError as error:
         few = any(step.window > count for step in times)
-        assert few or "reduced by" in str(error), error
+        assert few or "downscaled by" in str(error), error
         return
     scale = drawn["scale"]
     expected = [math.floor(side / factor + 1e-9) for side, factor in zip((height, width), scale, strict=True)]

@@ -88,8 +88,8 @@ def test_scoring_a_clip() -> None:
 @pytest.mark.parametrize(
     ("hr", "lr", "counted", "message"),
     [
-        (noise(0, 2, 24, 28), noise(0, 2, 5, 7), 2, "'c' frame 0: restored is 28x20 but its truth is 28x24"),
-        (noise(0, 2, 24, 28), noise(0, 2, 6, 8), 2, "restored is 32x24 but its truth is 28x24"),
+        (noise(0, 2, 24, 28), noise(0, 2, 5, 7), 2, "'c' frame 0: restored is 28x20 but its ground truth is 28x24"),
+        (noise(0, 2, 24, 28), noise(0, 2, 6, 8), 2, "restored is 32x24 but its ground truth is 28x24"),
         (noise(0, 3, 24, 28), noise(0, 2, 6, 7), 3, "restored clip ends after 2 frames"),
         (noise(0, 2, 24, 28), noise(0, 2, 6, 7), 3, "'c' has 2 frames instead of 3"),
         ([], [], 0, "clip 'c' has 0 frames: nothing is left to score"),
@@ -320,10 +320,10 @@ def test_results_are_the_same_bytes_every_time(tmp_path: Path) -> None:
 
 
 def test_a_method_that_does_not_apply(tmp_path: Path) -> None:
-    about = ABOUT.model_copy(update={"applicable": False, "reason": "the network enlarges 4 times"})
+    about = ABOUT.model_copy(update={"applicable": False, "reason": "the network upscales 4 times"})
     results.write(tmp_path / "bicubic" / "noise" / "bi_x4", Result(**about.model_dump()), [], {})
     (cell,) = results.load(tmp_path)
-    assert (cell.applicable, cell.reason, cell.protocols) == (False, "the network enlarges 4 times", {})
+    assert (cell.applicable, cell.reason, cell.protocols) == (False, "the network upscales 4 times", {})
     assert [path.name for path in cell.folder.iterdir()] == ["metrics.json"]
     with pytest.raises(ValueError, match="must say why"):
         Restored(**{**ABOUT.model_dump(), "applicable": False})

@@ -62,7 +62,7 @@ def nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.fixture
 def squeeze(shared_weights: Path, nothing: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[np.ndarray, np.ndarray], float]:
-    """LPIPS-Squeeze with the published parameters, found by name as in production."""
+    """LPIPS-Squeeze with the pretrained weights, found by name as in production."""
     monkeypatch.setenv("VSR_WEIGHTS", str(shared_weights))
     if metrics.unavailable(BY_NAME["lpips_squeeze"]):
         pytest.skip("needs the published SqueezeNet")

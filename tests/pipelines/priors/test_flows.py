@@ -43,7 +43,7 @@ def _one_thread() -> Iterator[None]:
 
 @pytest.fixture
 def raft(shared_weights: Path, monkeypatch: pytest.MonkeyPatch) -> params.Raft:
-    """RAFT-small with its published parameters."""
+    """RAFT-small with its pretrained weights."""
     if not (shared_weights / "raft_small_torchvision.pth").exists():
         pytest.skip("needs raft_small_torchvision.pth")
     monkeypatch.setenv("VSR_WEIGHTS", str(shared_weights))

@@ -15,9 +15,10 @@ from scipy.stats import ttest_rel
 
 from pipelines import results as reading
 from pipelines.params import Params
-from pipelines.report.analysis import answer, facts, tables
+from pipelines.report.analysis import answer, facts, tables, titles
 from pipelines.report.render import formats
 from tests.support import choices, fabricated
+from tests.support.networks.tiny_networks import TINY
 
 LONG = {
     "bicubic": "bicubic",
@@ -70,31 +71,30 @@ def test_the_best_and_the_next_are_held_against_bicubic_and_each_other(params: P
     timing = one.best.cell.timing
     assert timing is not None
     assert answer.sentence([one]) == (
-        f"seem_basicvsr_only_bi is best on parallax · bi_x2 with 23.10 dB, +1.10 ± {half:.2f} dB over bicubic, "
+        "BasicVSR with SEEM (small), run as seem_basicvsr_only_bi, "
+        f"is best on parallax · bi_x2 with 23.10 dB, +1.10 ± {half:.2f} dB over bicubic, "
         f"at {facts.duration(timing.seconds_per_frame)} per frame; "
-        "basicvsr_bi and basicvsr_plusplus_metasr cannot be told apart from it."
+        "its lead over basicvsr_bi and basicvsr_plusplus_metasr is not significant."
     )
     same = sum(each.best.method == one.best.method for each in found)
     assert answer.sentence(found).endswith(f" It is best on {same} of 8 pairs.")
 
 
-def test_the_best_is_told_apart_from_all_others_not_only_the_next(
-    tmp_path: Path, params: Params, cells: list[reading.Cell]
-) -> None:
+def test_the_best_is_held_against_all_others_not_only_the_next(tmp_path: Path, params: Params, cells: list[reading.Cell]) -> None:
     """The next method is 0.10 dB behind on every clip, the third one 0.12 dB, but better on one of them."""
     psnr(tmp_path / "results", "basicvsr_bi", "bi_x2", (21.3, 24.7, 23.0))
     psnr(tmp_path / "results", "basicvsr_plusplus_metasr", "bi_x2", (20.8, 25.1, 23.04))
     (one,) = answer.answers(tables.tested_pairs(params)[:1], list(params.tested), reading.load(tmp_path / "results"))
     assert one.second.method == "basicvsr_bi" and one.second.behind is not None
     assert one.second.behind.verdict == "worse" and one.level == ("basicvsr_plusplus_metasr",)
-    assert answer.sentence([one]).endswith("; basicvsr_plusplus_metasr cannot be told apart from it.")
+    assert answer.sentence([one]).endswith("; its lead over basicvsr_plusplus_metasr is not significant.")
     console = Console(file=io.StringIO(), width=80)
     console.print(answer.terminal([one], 80))
     rows = [line.split() for line in console.file.getvalue().splitlines()]  # type: ignore[attr-defined]
-    assert rows[3][:4] == ["told", "apart", "basicvsr_bi", "23.00"]
-    assert rows[4] == ["not", "told", "apart", "basicvsr_plusplus_metasr"]
+    assert rows[3][:3] == ["significant", "basicvsr_bi", "23.00"]
+    assert rows[4] == ["not", "significant", "basicvsr_plusplus_metasr"]
     near = replace(one, ranked=one.ranked[:1] + one.ranked[2:3] * 6)
-    assert answer.sentence([near]).endswith("basicvsr_plusplus_metasr and 3 more cannot be told apart from it.")
+    assert answer.sentence([near]).endswith("basicvsr_plusplus_metasr and 3 more is not significant.")
 
 
 def test_seeds_of_an_experiment_count_as_one_method(tmp_path: Path, params: Params, cells: list[reading.Cell]) -> None:
@@ -113,9 +113,19 @@ def test_seeds_of_an_experiment_count_as_one_method(tmp_path: Path, params: Para
     ]
     assert one.best.seeds is not None and one.best.seeds.deviation == pytest.approx(0.4 / 2**0.5)
     assert one.second.behind is not None and one.second.behind.verdict == "worse" and one.level == ("basicvsr_plusplus_metasr",)
-    assert answer.sentence([one]).startswith("basicvsr_bi (2 seeds) is best on parallax · bi_x2 with 24.80 dB, +2.80")
+    assert answer.sentence([one]).startswith(
+        "BasicVSR (small), run as basicvsr_bi (2 seeds), is best on parallax · bi_x2 with 24.80 dB, +2.80"
+    )
     (other,) = answer.answers(pairs, list(params.tested), reading.load(root), reference="seem_basicvsr_only_bi", replicates=seeds)
     assert other.best.gain is None and other.second.gain is not None
+
+
+def test_methods_have_the_names_of_their_papers(cells: list[reading.Cell]) -> None:
+    assert {*titles.NETWORKS, "bicubic"} == {*TINY, "image", "star"}
+    cell = cells[0].model_copy(update={"network": "basicvsr_plusplus", "profile": "small", "weights": None})
+    assert titles.title(cell) == "BasicVSR++ (small)"
+    assert titles.title(cell.model_copy(update={"profile": "published", "weights": "file"})) == "BasicVSR++ (pretrained)"
+    assert titles.title(cell.model_copy(update={"network": "mine"})) == ""
 
 
 def test_nothing_is_best_of_one(params: Params, cells: list[reading.Cell]) -> None:

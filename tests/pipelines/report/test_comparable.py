@@ -32,7 +32,7 @@ def comparable(cell: Cell, protocol: str | None = None) -> tuple[bool, str]:
 
 
 def _cell(**changes: object) -> Cell:
-    """BasicVSR's published parameters on Vid4, with changes; `clips` and `protocol` make its scores."""
+    """BasicVSR's pretrained weights on Vid4, with changes; `clips` and `protocol` make its scores."""
     clips = changes.pop("clips", ("calendar", "city", "foliage", "walk"))
     protocol = changes.pop("protocol", "vid4")
     assert isinstance(clips, tuple) and isinstance(protocol, str)
@@ -48,7 +48,7 @@ def _cell(**changes: object) -> Cell:
 
 
 def test_published_parameters_on_the_published_set_are_comparable() -> None:
-    assert comparable(_cell()) == (True, "published parameters basicvsr_vimeo90k_bi, trained on vimeo90k under bi_x4")
+    assert comparable(_cell()) == (True, "pretrained weights basicvsr_vimeo90k_bi, trained on vimeo90k under bi_x4")
     assert comparable(_cell(**CLOSED)) == (True, "closed form")
     assert comparable(_cell(**HERE)) == (True, "the published network and recipe, trained on vimeo90k under bi_x4")
     any_scale = {**HERE, "network": "basicvsr_dcgu"}
@@ -121,7 +121,7 @@ def test_papers_train_in_single_precision() -> None:
 def test_what_began_at_random_is_no_published_recipe() -> None:
     assert comparable(_cell(**HERE, random=("spynet",))) == (
         False,
-        "its spynet was initialised at random, not with published parameters",
+        "its spynet was initialised at random, not with pretrained weights",
     )
 
 
@@ -198,7 +198,7 @@ def test_given_flow_is_not_the_published_network() -> None:
         ({"degradation": "bitrate_x4"}, ["none of the papers uses the degradation bitrate_x4"]),
         ({"degradation": "realworld_x4"}, ["random"]),
         ({"degradation": "aniso_x4_t2"}, ["random"]),
-        ({"applicable": False, "reason": "the network enlarges 2 times"}, ["the network enlarges 2 times"]),
+        ({"applicable": False, "reason": "the network upscales 2 times"}, ["the network upscales 2 times"]),
     ],
 )
 def test_another_setting_is_not_comparable_and_says_why(changes: dict[str, object], says: list[str]) -> None:

@@ -116,7 +116,7 @@ def test_stand_ins_and_starts_are_said_openly(params: Params, results: Path, tmp
     _, text = fabricated.page(learned, results, tmp_path)
     assert "a classical method instead" not in text
     assert "sam_vit_b" in text
-    assert "published parameters spynet_published" in text
+    assert "pretrained weights spynet_published" in text
 
 
 def test_the_page_begins_with_the_answer(params: Params, results: Path, tmp_path: Path) -> None:

@@ -382,7 +382,7 @@ def test_damaged_results_are_named(results: Path, params: Params, tmp_path: Path
         page.write(params, reading.load(results), tmp_path / "out", VERSIONS)
     assert not (tmp_path / "out").exists()
     Image.new("RGB", (9, 9)).save(sample)
-    with pytest.raises(VSRError, match="is 9x9 but its truth is 96x72"):
+    with pytest.raises(VSRError, match="is 9x9 but its ground truth is 96x72"):
         page.write(params, reading.load(results), tmp_path / "out", VERSIONS)
 
 

@@ -237,9 +237,9 @@ def test_what_cannot_be_learnt_from(pairs: dict[str, Store]) -> None:
         (
             [frame[:12] for frame in frames],
             {},
-            "frames are 24x12, and adaptation reduces them by 4: give frames of at least 16x16",
+            "frames are 24x12, and adaptation downscales them by 4: give frames of at least 16x16",
         ),
-        (frames, None, "the kernel that reduced the clip is not known: set the `kernel`"),
+        (frames, None, "the kernel that downscaled the clip is not known: set the `kernel`"),
     ):
         with pytest.raises(VSRError, match=words):
             adapted(network, given, LEARNS, drawn=drawn)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import numpy as np
@@ -67,6 +68,7 @@ def test_a_network_of_whole_clips(monkeypatch: pytest.MonkeyPatch, window: int, 
     network = Whole()
     monkeypatch.setattr(measuring.networks, "load", lambda path: network)
     found = measure(Path("checkpoint"), clip(), Passes(window=window, overlap=1), "cpu")
+    assert network.passes.pop(0) == 2  # which shows that the whole clip takes little time
     timed, on_disk = network.passes[-3:], network.passes[WARM_UP["cpu"] : -3]
     assert network.passes[: WARM_UP["cpu"]] == [frames] * WARM_UP["cpu"] and timed == [frames] * 3
     assert found.frames == 3 * frames >= FRAMES["cpu"] and found.window == frames
@@ -78,6 +80,21 @@ def test_a_network_of_whole_clips(monkeypatch: pytest.MonkeyPatch, window: int, 
     assert found.delay == pytest.approx((frames - 1) / 25 + frames * found.seconds_per_frame)
     assert (found.device, found.lr, found.precision) == ("cpu", (8, 13), "float32") and found.hardware
     assert found.threads == torch.get_num_threads()
+
+
+@pytest.mark.parametrize(("per_frame", "passes"), [(2.0, [2, 2, 10, 10]), (100.0, [2, 2, 2])])
+def test_a_slow_network_is_timed_on_fewer_frames(monkeypatch: pytest.MonkeyPatch, per_frame: float, passes: list[int]) -> None:
+    network, timed = Whole(), measuring.call_times
+
+    def clock() -> float:
+        return per_frame * sum(network.passes)
+
+    monkeypatch.setattr(measuring, "call_times", lambda *given: timed(*given[:4], clock=clock))
+    monkeypatch.setattr(measuring, "time", SimpleNamespace(perf_counter=clock))
+    monkeypatch.setattr(measuring.networks, "load", lambda path: network)
+    found = measure(Path("checkpoint"), clip(), Passes(window=100, overlap=1), "cpu")
+    assert network.passes == passes and found.window == found.frames == passes[-1]
+    assert found.seconds_per_frame == pytest.approx(per_frame) and found.delay == pytest.approx(29 / 25 + 30 * per_frame)
 
 
 def peak() -> int | None:
@@ -114,7 +131,9 @@ def test_a_network_of_windows(monkeypatch: pytest.MonkeyPatch) -> None:
     found = measure(Path("checkpoint"), clip(), Passes(window=100, overlap=10), "cpu")
     assert set(network.passes) == {5} and found.frames == 120
     assert found.seconds_per_frame <= found.seconds_p95 <= found.seconds_p99 <= found.seconds_max
-    assert len(network.passes) == 30 * (WARM_UP["cpu"] + 1 + 4)  # to warm up, from disk to disk, and timed
+    assert len(network.passes) == 5 + 30 * (
+        WARM_UP["cpu"] + 1 + 4
+    )  # to see that it is fast, to warm up, from disk to disk, and timed
     assert found.delay_frames == 2 and found.delay == pytest.approx(2 / 25 + found.seconds_per_frame)
 
 
@@ -139,7 +158,7 @@ def test_a_network_with_priors_is_given_some(monkeypatch: pytest.MonkeyPatch) ->
 
     monkeypatch.setattr(measuring.networks, "load", lambda path: Guided())
     measure(Path("checkpoint"), clip(), Passes(window=100, overlap=10), "cpu")
-    assert set(seen) == {(1, 30, 64, 8, 13)}
+    assert set(seen) == {(1, 2, 64, 8, 13), (1, 30, 64, 8, 13)}
 
 
 @pytest.mark.parametrize(("network", "frames"), [(Whole(), 9), (Middle(), 2), (models.create("bicubic"), 0)])

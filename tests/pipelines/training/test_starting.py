@@ -257,7 +257,7 @@ def test_a_folder_without_a_network(tmp_path: Path) -> None:
         begin_with(models.create("basicvsr", **BASICVSR), tmp_path)
 
 
-# ---------------------------------------------------------------- published parameters
+# ---------------------------------------------------------------- pretrained weights
 
 
 @pytest.fixture

@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import os
 from collections.abc import Callable, Iterable
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -60,8 +61,17 @@ class Noise:
 
 def _create(name: str, **options: Any) -> Network:
     torch.manual_seed(0)
-    network = models.create(name, **TINY[name], **options)
+    network = _of_spandrel() if name == "image" else models.create(name, **TINY[name], **options)
     liven(network)
+    return network
+
+
+def _of_spandrel() -> Network:
+    """The network `image`, which has no layers without a checkpoint."""
+    from spandrel.architectures.ESRGAN import ESRGAN
+
+    network = models.create("image")
+    network.load_state_dict(network.build(ESRGAN(num_filters=8, num_blocks=1, scale=4).state_dict()))
     return network
 
 
@@ -70,8 +80,8 @@ def _stored(state: State) -> State:
 
 
 def _difference(one: State, other: State) -> float:
-    ours, theirs = (final_weights(_stored(state)) for state in (one, other))
-    return max(float((ours[name].float() - theirs[name].float()).abs().max()) for name in ours)
+    ours, theirs = (torch.cat([part.cpu().float().flatten() for part in final_weights(state).values()]) for state in (one, other))
+    return float((ours - theirs).abs().max())
 
 
 def _train_and_resume(build: Callable[[], loop.Task], chosen: params.Schedule, **options: Any) -> tuple[int, float]:
@@ -80,7 +90,7 @@ def _train_and_resume(build: Callable[[], loop.Task], chosen: params.Schedule, *
     counts: list[int] = []
 
     def keep(step: int, state: State) -> None:
-        states.append(_stored(state))
+        states.append(state if states else _stored(state))  # only the first is resumed
         syncs.clear()
 
     whole = loop.fit(build(), chosen, device=DEVICE, on_checkpoint=keep, on_log=lambda *_: counts.append(len(syncs)), **options)
@@ -100,6 +110,22 @@ def train(name: str, profile: str) -> tuple[int, float]:
     length = network.window or max(2, network.min_frames)
     chosen = training(groups=(), losses=terms, clip_length=length, recompute=published.training.recompute, **TWO_STEPS)
     return _train_and_resume(lambda: Restoration(_create(name, **options), chosen, Noise(network, length)), chosen)  # type: ignore[arg-type]
+
+
+def train_pretrained(name: str, folder: Path) -> tuple[int, float]:
+    """`_train_and_resume` for STAR, with the frozen parts of a tiny pipeline, or for `image`, with the default loss."""
+    from tests.support.networks import tiny_star
+
+    if name == "star":
+        tiny_star.save_parts(folder)
+        published = METHODS[name]["published"].training
+        assert published is not None
+        create, options = partial(tiny_star.lively, folder), {"losses": published.losses, "recompute": True}
+    else:
+        create, options = partial(_create, name), {}
+    chosen = training(groups=(), clip_length=1, **options, **TWO_STEPS)
+    source = Noise(create(), 1)
+    return _train_and_resume(lambda: Restoration(create(), chosen, source), chosen)  # type: ignore[arg-type]
 
 
 def train_on_clips(kind: str, folder: Path) -> float:
@@ -170,20 +196,24 @@ def on_apple(name: str, *arguments: Any) -> Any:
         return globals()[name](*arguments)
 
 
+def _restored(name: str, size: tuple[int, int], deep: bool, device: torch.device | str = "cpu") -> np.ndarray:
+    network = _create(name)
+    clip = [picture(t, 0, *size) for t in range(max(3, network.min_frames))]
+    clip = [frame.astype(np.uint16) * 257 for frame in clip] if deep else clip
+    priors = {key: [np.ones((kinds.get(key).channels, *size), kinds.get(key).dtype)] * len(clip) for key in network.priors}
+    made = (40, 40) if network.any_scale else None
+    return np.stack(list(restore(network, clip, window=15, overlap=3, device=device, priors=priors, size=made))).astype(int)
+
+
+_restored_on_cpu = cache(_restored)
+
+
 def restore_clip(name: str, size: tuple[int, int] = (SIDE, SIDE), deep: bool = False) -> tuple[float, int]:
     """Returns the syncs per restored frame, and by how many levels the frames differ from those of the CPU; of 16 bits if `deep`."""
 
-    def frames(device: torch.device | str) -> np.ndarray:
-        network = _create(name)
-        clip = [picture(t, 0, *size) for t in range(max(3, network.min_frames))]
-        clip = [frame.astype(np.uint16) * 257 for frame in clip] if deep else clip
-        priors = {key: [np.ones((kinds.get(key).channels, *size), kinds.get(key).dtype)] * len(clip) for key in network.priors}
-        made = (40, 40) if network.any_scale else None
-        return np.stack(list(restore(network, clip, window=15, overlap=3, device=device, priors=priors, size=made))).astype(int)
-
-    expected = frames("cpu")
+    expected = _restored_on_cpu(name, size, deep)
     syncs.clear()
-    found = frames(DEVICE)
+    found = _restored(name, size, deep, DEVICE)
     return len(syncs) / len(found), int(np.abs(found - expected).max())
 
 

@@ -14,7 +14,6 @@ import torchgen
 import yaml
 from torch import Tensor
 from torch._ops import OpOverload
-from torch.utils import _pytree as trees
 
 from tests.support.devices import pretend_device
 from tests.support.devices.pretend_device import OnDevice, aten
@@ -58,7 +57,8 @@ def _compute(compute: Any, operator: OpOverload, *args: Any, **kwargs: Any) -> A
     if pools and any(side % count for side, count in zip(args[0].shape[-2:], args[1], strict=True)):
         raise RuntimeError("Adaptive pool MPS: input sizes must be divisible by output sizes.")
     result = compute(operator, *args, **kwargs)
-    if any(isinstance(leaf, OnDevice) and leaf.dtype in (torch.float64, torch.complex128) for leaf in trees.tree_leaves(result)):
+    results = result if isinstance(result, list | tuple) else [result]
+    if any(isinstance(leaf, OnDevice) and leaf.dtype in (torch.float64, torch.complex128) for leaf in results):
         raise TypeError("Cannot convert a MPS Tensor to float64 dtype as the MPS framework doesn't support float64.")
     return result
 

@@ -11,8 +11,8 @@ from __future__ import annotations
 import itertools
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
-from functools import partial
+from contextlib import contextmanager, nullcontext
+from functools import cache, partial
 from typing import Any, NamedTuple
 
 import torch
@@ -29,6 +29,9 @@ _READING = {aten._local_scalar_dense, aten.equal, aten.nonzero, aten.masked_sele
 _INDEXING = {aten.index, aten.index_put, aten.index_put_, aten._index_put_impl_}
 _FACTORIES = (aten.empty, aten.empty_strided, aten.arange, aten.linspace, aten.eye, aten.randint, aten.randperm)
 _COMPOSITE = torch._C.DispatchKey.CompositeImplicitAutograd
+_COPY, _FILL = aten.copy_.default, aten._copy_from.default
+"""The second is how `torch.tensor` fills what it has made on a device."""
+_CPU = torch.device("cpu")
 
 syncs: list[str] = []
 """The operators that have made the host wait."""
@@ -121,7 +124,8 @@ class OnDevice(Tensor):
     @staticmethod
     def __new__(cls, host: Tensor) -> OnDevice:
         layout = {"strides": host.stride(), "storage_offset": host.storage_offset(), "dtype": host.dtype}
-        with torch.inference_mode(host.is_inference()):
+        inference = host.is_inference()
+        with nullcontext() if inference == torch.is_inference_mode_enabled() else torch.inference_mode(inference):
             tensor = Tensor._make_wrapper_subclass(cls, host.shape, device=DEVICE, **layout)
         tensor.host = host
         if _thread.stream is not _DEFAULT:
@@ -134,7 +138,7 @@ class OnDevice(Tensor):
     @classmethod
     def __torch_dispatch__(cls, operator: OpOverload, types: object, args: Any = (), kwargs: Any = None) -> Any:
         # In inference mode, operators such as `item` and `to` arrive before they are split into those that do their work.
-        if torch._C._dispatch_has_kernel_for_dispatch_key(operator.name(), _COMPOSITE):
+        if _rules(operator).composite:
             return operator._op_dk(_COMPOSITE, *args, **(kwargs or {}))
         return _compute(operator, *args, **(kwargs or {}))
 
@@ -150,65 +154,106 @@ class OnDevice(Tensor):
         return self.cpu().tolist()
 
 
-def _is_on_host(value: object) -> bool:
-    return isinstance(value, Tensor) and not isinstance(value, OnDevice)
+class _Rules(NamedTuple):
+    """What holds for every call of an operator. To ask PyTorch each time would take longer than to compute a tiny tensor."""
+
+    composite: bool
+    mutable: bool
+    inplace_view: bool
+    reads: bool
+    indexes: bool
+    copies: bool
+    takes_numbers: bool
 
 
-def _check(operator: OpOverload, args: tuple[Any, ...], kwargs: dict[str, Any], leaves: list[Any]) -> None:
-    """Refuse what CUDA refuses. It takes single numbers and indices from the host, and copies in both directions."""
+@cache
+def _rules(operator: OpOverload) -> _Rules:
     kind = operator.overloadpacket
+    return _Rules(
+        composite=torch._C._dispatch_has_kernel_for_dispatch_key(operator.name(), _COMPOSITE),
+        mutable=operator._schema.is_mutable,
+        inplace_view=torch.Tag.inplace_view in operator.tags,
+        reads=kind in _READING,
+        indexes=kind in _INDEXING,
+        copies=kind in (aten.copy_, aten._copy_from, aten._has_compatible_shallow_copy_type),
+        takes_numbers=not kind.__name__.startswith("_fused"),  # one kernel reads all tensors of a fused optimiser
+    )
+
+
+def _is_on_host(value: object) -> bool:
+    return isinstance(value, Tensor) and type(value) is not OnDevice
+
+
+def _to_host(value: Any, theirs: list[OnDevice], ours: list[Tensor]) -> Any:
+    """An argument for the CPU. Adds its tensors to those of the device, `theirs`, or those of the host, `ours`."""
+    kind = type(value)
+    if kind is OnDevice:
+        theirs.append(value)
+        return value.host
+    if kind is list or kind is tuple:
+        return [_to_host(each, theirs, ours) for each in value]
+    if kind is torch.device:
+        return _CPU
+    if kind not in (int, float, bool) and isinstance(value, Tensor):
+        ours.append(value)
+    return value
+
+
+def _to_device(result: Any, written: dict[int, OnDevice]) -> Any:
+    if isinstance(result, Tensor):
+        return written[id(result)] if id(result) in written else OnDevice(result)
+    return type(result)([_to_device(each, written) for each in result]) if isinstance(result, list | tuple) else result
+
+
+def _check(
+    operator: OpOverload, args: tuple[Any, ...], kwargs: dict[str, Any], theirs: list[OnDevice], ours: list[Tensor]
+) -> None:
+    """Refuse what CUDA refuses. It takes single numbers and indices from the host, and copies in both directions."""
     if kwargs.get("generator") is not None:
         raise RuntimeError(f"{operator} got a generator of the CPU for the device")
-    for leaf in leaves:
-        if isinstance(leaf, OnDevice) and leaf.made and leaf.made[0] is not _thread.stream:
-            if _thread.stream.seen.get(leaf.made[0], -1) < leaf.made[1]:
+    for tensor in theirs:
+        if tensor.made and tensor.made[0] is not _thread.stream:
+            if _thread.stream.seen.get(tensor.made[0], -1) < tensor.made[1]:
                 raise RuntimeError(f"{operator} got a tensor of another stream without waiting for it")
-            if leaf.recorded is not _thread.stream:
+            if tensor.recorded is not _thread.stream:
                 raise RuntimeError(f"{operator} got a tensor of another stream without `record_stream`")
-    if kind in (aten.copy_, aten._copy_from, aten._has_compatible_shallow_copy_type):
+    if not ours or (rules := _rules(operator)).copies:
         return
-    if kind in _INDEXING:
-        leaves = [args[0], *args[2:]]
-    writes_to_host = operator._schema.is_mutable and _is_on_host(args[0])
-    takes_numbers = not kind.__name__.startswith("_fused")  # one kernel reads all tensors of a fused optimiser
-    if writes_to_host or any(_is_on_host(leaf) and (leaf.dim() or not takes_numbers) for leaf in leaves):
+    if rules.indexes:
+        ours = [value for value in (args[0], *args[2:]) if _is_on_host(value)]
+    if (rules.mutable and _is_on_host(args[0])) or any(tensor.dim() or not rules.takes_numbers for tensor in ours):
         raise RuntimeError(f"{operator} got tensors of both the device and the CPU")
 
 
-def _waits(operator: OpOverload, args: tuple[Any, ...], leaves_device: bool) -> bool:
-    kind = operator.overloadpacket
-    if kind in _INDEXING:
+def _waits(operator: OpOverload, rules: _Rules, args: tuple[Any, ...], leaves_device: bool) -> bool:
+    if rules.indexes:
         return any(isinstance(index, OnDevice) and index.dtype == torch.bool for index in args[1])
-    return kind in _READING or leaves_device or (kind is aten.copy_ and _is_on_host(args[0]))
-
-
-def _to_host(value: Any) -> Any:
-    if isinstance(value, torch.device):
-        return torch.device("cpu")
-    return value.host if isinstance(value, OnDevice) else value
+    fetches = leaves_device and operator.overloadpacket is aten._to_copy
+    return rules.reads or fetches or (operator is _COPY and _is_on_host(args[0]))
 
 
 def _compute(operator: OpOverload, *args: Any, **kwargs: Any) -> Any:
     """Run an operator of the device on the CPU."""
-    if operator is aten._copy_from.default:  # how `torch.tensor` fills what it has made on a device
-        operator, args = aten.copy_.default, (args[1], args[0])
-    leaves, structure = trees.tree_flatten((args, kwargs))
-    _check(operator, args, kwargs, leaves)
-    leaves_device = (kwargs.get("device") or DEVICE).type != DEVICE.type
-    if _waits(operator, args, leaves_device and operator.overloadpacket is aten._to_copy):
+    if operator is _FILL:
+        operator, args = _COPY, (args[1], args[0])
+    rules, theirs, ours = _rules(operator), list[OnDevice](), list[Tensor]()
+    host_args = _to_host(args, theirs, ours)
+    host_kwargs = {name: _to_host(value, theirs, ours) for name, value in kwargs.items()}
+    _check(operator, args, kwargs, theirs, ours)
+    leaves_device = kwargs.get("device") is not None and kwargs["device"].type != DEVICE.type
+    if _waits(operator, rules, args, leaves_device):
         syncs.append(str(operator))
-    if operator is aten.copy_.default and _is_on_host(args[1]):
+    if operator is _COPY and _is_on_host(args[1]):
         pinned = hasattr(args[1], "pinned") and args[2:] == (True,)  # and `non_blocking`
         uploads.append(Upload(args[1].dtype, pinned and _thread.stream is not _DEFAULT))
-    values = [_to_host(leaf) for leaf in leaves]
-    host_args, host_kwargs = trees.tree_unflatten(values, structure)
     result = operator(*host_args, **host_kwargs)
     if leaves_device:
         return result
-    if torch.Tag.inplace_view in operator.tags:
+    if rules.inplace_view:
         return return_and_correct_aliasing(operator, args, kwargs, args[0])
-    written = {id(value): leaf for value, leaf in zip(values, leaves, strict=True)} if operator._schema.is_mutable else {}
-    return trees.tree_map_only(Tensor, lambda tensor: written[id(tensor)] if id(tensor) in written else OnDevice(tensor), result)
+    if not rules.mutable:
+        return _to_device(result, {})
+    return _to_device(result, {id(tensor.host): tensor for tensor in theirs} | {id(tensor): tensor for tensor in ours})
 
 
 def _make(operator: OpOverload, *args: Any, **kwargs: Any) -> Any:

@@ -180,7 +180,7 @@ def test_a_new_frame_shape_keeps_the_shape_of_the_picture(
     run("-i", recording, "-an", "-c", "copy", "-aspect", "24:11", tmp_path / "wide.mp4")
     report = remade(tmp_path / "wide.mp4", tmp_path / "new.mp4", size=size)
     assert video.probe(tmp_path / "new.mp4").pixel_aspect == aspect
-    assert any("so that the picture keeps its shape" in line for line in report["on_purpose"])
+    assert any("so that the image keeps its shape" in line for line in report["on_purpose"])
     remade(tmp_path / "wide.mp4", tmp_path / "new.mkv", size=size)  # which rounds the aspect
 
 

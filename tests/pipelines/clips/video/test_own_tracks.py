@@ -45,7 +45,7 @@ def test_undecodable_sound_is_left_out_and_reported(recording: Path, tmp_path: P
     (tmp_path / "phone.mov").write_bytes(data[:at] + b"apac" + data[at + 4 :])
     report = remade(tmp_path / "phone.mov", tmp_path / "out.mp4")
     assert report["sound"] == ["aac"] and any(
-        "sound track 2 (unknown) is left out: .mp4 does not hold it, and ffmpeg cannot convert it" in line
+        "audio track 2 (unknown) is left out: .mp4 does not hold it, and ffmpeg cannot convert it" in line
         for line in report["on_purpose"]
     )
 
@@ -55,7 +55,7 @@ def test_sound_with_more_channels_than_aac_has(recording: Path, tmp_path: Path) 
         tmp_path / "in.mov")  # fmt: skip
     report = remade(tmp_path / "in.mov", tmp_path / "out.mp4")
     assert report["on_purpose"] == [
-        "sound track 1 (pcm_s16le) is left out: .mp4 does not hold it, and ffmpeg cannot convert it to AAC"
+        "audio track 1 (pcm_s16le) is left out: .mp4 does not hold it, and ffmpeg cannot convert it to AAC"
     ]
     assert remade(tmp_path / "in.mov", tmp_path / "out.mov")["sound"] == ["pcm_s16le"]
 
@@ -72,7 +72,7 @@ def test_a_damaged_sound_packet_is_copied(tmp_path: Path) -> None:
 
 def test_no_sound(recording: Path, tmp_path: Path) -> None:
     assert remade(recording, tmp_path / "out.mp4", silent=True)["sound"] == []
-    assert "sound track 1 (aac) is left out" in remade(recording, tmp_path / "b.mp4", silent=True)["on_purpose"]
+    assert "audio track 1 (aac) is left out" in remade(recording, tmp_path / "b.mp4", silent=True)["on_purpose"]
 
 
 @pytest.mark.parametrize(("suffix", "target"), [(".mkv", ".mkv"), (".mkv", ".mp4"), (".mp4", ".mp4"), (".mp4", ".mkv")])
@@ -156,7 +156,7 @@ def test_cover_pictures(recording: Path, tmp_path: Path) -> None:
     )
     assert remade(tmp_path / "in.mp4", tmp_path / "out.mp4")["on_purpose"] == []
     assert "attached pic" in told(tmp_path / "out.mp4")[1]
-    assert remade(tmp_path / "in.mp4", tmp_path / "out.mkv")["on_purpose"] == ["its cover picture is left out; .mp4 keeps it"]
+    assert remade(tmp_path / "in.mp4", tmp_path / "out.mkv")["on_purpose"] == ["its cover image is left out; .mp4 keeps it"]
 
 
 def test_further_tracks_are_reported(recording: Path, tmp_path: Path) -> None:

@@ -47,7 +47,7 @@ def test_what_the_new_container_does_not_hold_shows_before_the_work(
 ) -> None:
     monkeypatch.setattr(remaking, "_add_tracks", lambda stream, target, planned: shutil.copy(stream, target))
     monkeypatch.setattr(video, "decode", None)
-    with pytest.raises(VSRError, match="the sound is .*, not .*'aac'"):
+    with pytest.raises(VSRError, match="the audio is .*, not .*'aac'"):
         remade(recording, tmp_path / "out.mp4")
     assert not list(tmp_path.iterdir())
 

@@ -1,0 +1,50 @@
+"""The names of methods as papers write them, shown beside their keys in params.yaml."""
+
+from __future__ import annotations
+
+from pipelines.results import Restored
+
+_HEADS = {"dcgu": "DCGU", "liif": "LIIF", "lte": "LTE", "metasr": "Meta-SR"}
+
+NETWORKS = {
+    "ada_ssr": "Ada-VSR's spatial network",
+    "ada_tsr": "Ada-VSR's temporal network",
+    "ada_vsr": "Ada-VSR",
+    "basicvsr": "BasicVSR",
+    "basicvsr_plusplus": "BasicVSR++",
+    **{f"basicvsr_{head}": f"BasicVSR with {name}" for head, name in _HEADS.items()},
+    **{f"basicvsr_plusplus_{head}": f"BasicVSR++ with {name}" for head, name in _HEADS.items()},
+    "cascade": "Interpolation, then upscaling",
+    "dap_128": "DAP-128",
+    "dap_64": "DAP-64",
+    "edvr_l": "EDVR-L",
+    "edvr_m": "EDVR-M",
+    "iconvsr": "IconVSR",
+    "image": "Single-image network",
+    "rdg": "RDG",
+    "rdg_s": "RDG-s",
+    "realbasicvsr": "RealBasicVSR",
+    "realesr_animevideo": "Real-ESRGAN for anime video",
+    "realesr_general": "Real-ESRGAN general",
+    "realesrgan": "Real-ESRGAN",
+    "resized": "Fixed scale, then resizing",
+    "safmn": "SAFMN",
+    "sdatc": "SDATC",
+    "sdatc_mini": "SDATC",
+    "seem_basicvsr": "BasicVSR with SEEM",
+    "seem_edvr": "EDVR with SEEM",
+    "smfanet": "SMFANet",
+    "star": "STAR",
+    "star_mini": "STAR",
+    "temporal_profile": "Temporal profiles",
+    "zooming_slowmo": "Zooming Slow-Mo",
+}
+"""By the name of the network. Bicubic, the user's own networks and other tools are known by their keys alone."""
+
+
+def title(result: Restored) -> str:
+    """A name such as `BasicVSR++ (small)`; empty if the key says all there is."""
+    if result.network not in NETWORKS:
+        return ""
+    small = (result.profile or "").startswith("small") or result.network.endswith("_mini")
+    return NETWORKS[result.network] + (" (small)" if small else " (pretrained)" if result.weights else "")

@@ -27,7 +27,7 @@ def run(arguments: Namespace) -> None:
         if network.needs_weights:
             raise VSRError(f"params.yaml: baselines.{name} has no parameters: set its `weights`, or make it an experiment.")
         note = "closed form, nothing trained"
-    record = {
+    record: saved_network.Record = {
         "name": name,
         "method": baseline.method,
         "run_key": stage.run_key,

@@ -29,7 +29,12 @@ def run(arguments: Namespace) -> None:
     if (start.training is None) == (start.weights is None):
         raise VSRError(f"params.yaml: starts.{name} needs either `training` or `weights`: set exactly one of them.")
     chosen = start.model_dump(exclude={"sha256"})
-    record = {"name": name, "method": start.network, "trained_on": None, "params": saved_network.flat(chosen)}
+    record: saved_network.Record = {
+        "name": name,
+        "method": start.network,
+        "trained_on": None,
+        "params": saved_network.flat(chosen),
+    }
     out = data("trained", name)
     if start.training and start.network != PIPELINE:
         network = networks.create(start.network, **start.options)

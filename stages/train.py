@@ -7,7 +7,7 @@ from argparse import Namespace
 from collections.abc import Callable, Container
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from models import Network
 from models.diffusion.prompted import Prompted
@@ -26,6 +26,9 @@ from pipelines.training.starting import begin_with
 from pipelines.training.tasks import restoration_task
 from stages.common import begin, data, end, main, prior_store
 from stages.ray_train import train
+
+OF_TRAINING = ("corpus", "degradation", "trained_on", "precision", "device", "frozen")
+"""What a network that is taken as it is keeps of the record of its start."""
 
 
 def run(arguments: Namespace) -> None:
@@ -52,13 +55,13 @@ def run(arguments: Namespace) -> None:
     choices: dict[str, Any] = {"start": experiment.start, "profile": experiment.profile}
     for part, source in network.frozen_sources.items():
         choices[f"pretrained.{part}"] = {"sha256": source.sha256, "licence": source.licence}
-    record = {
+    record: saved_network.Record = {
         "name": name,
         "method": experiment.method,
         "corpus": experiment.corpus,
         **facts,
         **adaptation(profile),
-        "random": beginning.random,
+        "random": list(beginning.random),
         "precision": training.precision,
         "frozen": frozen,
         "notes": notes,
@@ -93,7 +96,7 @@ def _adopt_start(stage: Stage, name: str, experiment: Experiment, profile: Profi
         "random": [],
         "notes": [f"{experiment.start} as it is", *adaptation_note(profile), *source.get("notes", [])],
         **adaptation(profile),
-        **{key: source[key] for key in ("corpus", "degradation", "trained_on", "precision", "device", "frozen") if key in source},
+        **cast(saved_network.Record, {key: value for key, value in source.items() if key in OF_TRAINING}),
         "params": {
             **inherited,
             **saved_network.flat({"start": experiment.start, "profile": experiment.profile, **described(profile)}),
@@ -109,7 +112,7 @@ def described(profile: Profile) -> dict[str, Any]:
     return {key: value for key, value in profile.model_dump().items() if value is not None}
 
 
-def adaptation(profile: Profile) -> dict[str, Any]:
+def adaptation(profile: Profile) -> saved_network.Record:
     """The record's entry `adaptation`, for networks that adapt to every clip."""
     return {"adaptation": profile.adaptation.model_dump()} if profile.adaptation else {}
 
@@ -135,7 +138,7 @@ def profile_note(profiles: Container[str], experiment: Experiment) -> list[str]:
 
 def task_builder(
     loaded: params.Params, experiment: Experiment, profile: Profile, training: Training, start: Path
-) -> tuple[Callable[[], Task], dict[str, Any]]:
+) -> tuple[Callable[[], Task], saved_network.Record]:
     """A function that builds the training task in a worker, and the entries of the network's record about its data.
 
     Args:
@@ -150,7 +153,10 @@ def task_builder(
         build = partial(restoration_task, method, options, training, hr, None, start)
         return build, {"trained_on": f"{experiment.corpus}/{degradation}"}
     lr = data("lr", experiment.corpus, experiment.degradation)
-    facts: dict[str, Any] = {"degradation": experiment.degradation, "trained_on": f"{experiment.corpus}/{experiment.degradation}"}
+    facts: saved_network.Record = {
+        "degradation": experiment.degradation,
+        "trained_on": f"{experiment.corpus}/{experiment.degradation}",
+    }
     priors = {}
     if experiment.prior != NO_PRIOR:
         store = prior_store(experiment.prior, f"lr/{experiment.corpus}/{experiment.degradation}")

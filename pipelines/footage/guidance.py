@@ -19,7 +19,7 @@ from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
     from pipelines import params
-    from pipelines.training.saved_network import Record
+    from pipelines.training.saved_network import PriorRecord, Record
 
 
 class Clip(Protocol):
@@ -148,13 +148,13 @@ def _record(weights: Path | None) -> Record | None:
     return saved_network.read(weights.parent)
 
 
-def _trained_prior(weights: Path | None) -> Record | None:
+def _trained_prior(weights: Path | None) -> PriorRecord | None:
     """The prior in the training record beside a file of parameters, None if there is none."""
     record = _record(weights)
     return record.get("prior") if record else None
 
 
-def _check_prior(trained: Record | None, name: str, model: params.MaskModel | params.FlowModel) -> None:
+def _check_prior(trained: PriorRecord | None, name: str, model: params.MaskModel | params.FlowModel) -> None:
     """Check that a prior is the same as in training, whatever its name.
 
     Raises:
@@ -165,7 +165,7 @@ def _check_prior(trained: Record | None, name: str, model: params.MaskModel | pa
     found = weights.provenance(model)
     if trained is None or trained["model"] == found:
         return
-    wanted, given = (", ".join(f"{key} {value}" for key, value in model.items()) for model in (trained["model"], found))
+    wanted, given = (", ".join(f"{key} {value}" for key, value in (model or {}).items()) for model in (trained["model"], found))
     raise VSRError(
         f"the network was trained with the prior {trained['name']} ({wanted}), but {name} is another one ({given}): choose the first with --prior."
     )

@@ -7,7 +7,7 @@ import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypedDict, cast
 
 from safetensors import safe_open
 
@@ -24,15 +24,54 @@ RECORD = "model.json"
 VERSION = 2
 """Of the format of a record, which states it as `version`. In a join, each of the `parts` does."""
 
-Record = dict[str, Any]
-"""The record of a network has `name`, `method`, `network`, `run_key`, `sha256` (of the weights), `trained_on` (a pair or null), `precision`
-and `device` (of the training), `frozen` (the sha256 of pretrained networks in its losses, by name), `random` (subnetworks with random initial weights),
-`notes` and `params` (flat).
 
-`scale`, `time_scale`, `any_scale` and `priors` are those of `models.Network` and decide which pairs it can be tested on. `adaptation`
-(`params.Adaptation`) is there if the network adapts to every clip before restoring it. `pretrained` has the location, sha256 and licence of
-each frozen part, if there are any, and `latents` the pair whose latents are stored beside the network. A join and `scratch` have `parts` instead: the records
-of their networks, each with its `file`."""
+class PriorRecord(TypedDict):
+    """The prior that a network was trained with: its kind, its name in params.yaml, and the provenance of the model that computed it."""
+
+    kind: str
+    name: str
+    model: dict[str, Any] | None
+
+
+class Record(TypedDict, total=False):
+    """The model card of a network, as `model.json` holds it. `write` adds what the network itself tells, from `network` to `sha256`."""
+
+    name: str
+    method: str
+    run_key: str
+    notes: list[str]
+    params: dict[str, Any]
+    """All that params.yaml and the recipes say of it, see `flat`."""
+    corpus: str | None
+    degradation: str | None
+    trained_on: str | None
+    precision: str
+    device: str | None
+    """Of the training, as is `precision`."""
+    frozen: dict[str, str]
+    """The SHA-256 of pretrained networks in its losses, by name."""
+    random: list[str]
+    """The subnetworks that began with random weights."""
+    prior: PriorRecord
+    adaptation: dict[str, Any]
+    """`params.Adaptation`, if the network adapts to every clip before restoring it."""
+    prompt: str
+    """What the network was told that its training clips show."""
+    latents: str
+    """The pair whose latents are stored beside the network."""
+    network: str
+    scale: float
+    time_scale: int
+    any_scale: bool
+    priors: list[str]
+    """These four are those of `models.Network`, and decide which pairs it can be tested on."""
+    pretrained: dict[str, dict[str, str | None]]
+    """The location, SHA-256 and licence of each frozen part."""
+    sha256: str
+    version: int
+    parts: list[Record]
+    """Of a join and of `scratch`, in place of most of the above: the records of their networks, each with its `file`."""
+    file: str
 
 
 @dataclass(frozen=True)
@@ -59,7 +98,7 @@ def write(folder: Path, network: Network, record: Record) -> Record:
     import models
 
     of_network: Record = {"network": network.name, "priors": list(network.priors)}
-    of_network |= {name: getattr(network, name) for name in ("scale", "time_scale", "any_scale")}
+    of_network |= {"scale": network.scale, "time_scale": network.time_scale, "any_scale": network.any_scale}
     if sources := {name: asdict(source) for name, source in network.frozen_sources.items()}:
         of_network["pretrained"] = sources
     with atomic_folder(folder) as building:
@@ -80,10 +119,10 @@ def read(folder: Path) -> Record:
         record = json.loads(files.local(folder / RECORD).read_text())
     except (OSError, ValueError) as error:
         raise VSRError(f"{folder} holds no trained network ({error}): run its stage, or `dvc pull {folder}`.") from error
-    return _current(record, folder / RECORD)
+    return cast(Record, _current(record, folder / RECORD))
 
 
-def _current(record: Record, path: Path) -> Record:
+def _current(record: dict[str, Any], path: Path) -> dict[str, Any]:
     check_version("record of a network", path, record.get("version"), VERSION)
     if "parts" in record:
         return {**record, "parts": [_current(part, path) for part in record["parts"]]}
@@ -123,5 +162,6 @@ def origins(folder: Path) -> list[Origin]:
         VSRError: as `read`.
     """
     record = read(folder)
-    found = record.get("parts", [{**record, "file": WEIGHTS}])
+    alone: Record = {**record, "file": WEIGHTS}
+    found = record.get("parts", [alone])
     return [Origin(part["name"], part["notes"][0], folder / part["file"], tuple(part.get("random", ()))) for part in found]

@@ -20,7 +20,7 @@ EXPERIMENT = "vsr/priors"
 """An MLflow experiment of its own, because the runs of methods are compared with each other."""
 
 
-def learnt_with(name: str, store: Path, params: Params) -> dict[str, Any]:
+def learnt_with(name: str, store: Path, params: Params) -> saved_network.PriorRecord:
     """The entry for a prior in the record of a network trained with it: its `name`, `kind` and the `model` that computed it."""
     kind = RENDERED if name == RENDERED else computed.kind_of(params.priors[name])
     return {"kind": kind, "name": name, "model": kinds.provenance(Store(store))}

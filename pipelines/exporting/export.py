@@ -176,7 +176,9 @@ def _trace_free(call: Call, arguments: tuple[Tensor, ...]) -> torch.export.Expor
         shapes[argument] = dict.fromkeys((2, 3), torch.export.Dim.DYNAMIC)
     # Otherwise a side that is 1 in this example, such as that of a pooled level, is taken to be 1 always.
     with torch.fx.experimental._config.patch(backed_size_oblivious=True):  # type: ignore[attr-defined]
-        return torch.export.export(call.module, arguments, dynamic_shapes=shapes, strict=False)
+        return torch.export.export(
+            call.module, arguments, dynamic_shapes=shapes.dynamic_shapes(call.module, arguments), strict=False
+        )
 
 
 def _not_free(network: Network, reason: str) -> VSRError:

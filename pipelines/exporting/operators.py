@@ -3,6 +3,9 @@
 Specification: ONNX, operators of opset 20 (DeformConv, MatMul, Gather, ReduceMax, Resize).
 """
 
+# onnxscript declares its operators on types of tensors, but the exporter passes them values of a graph.
+# mypy: disable-error-code="type-var, arg-type, return-value"
+
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence

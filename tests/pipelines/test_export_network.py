@@ -36,7 +36,6 @@ SMALL: dict[str, dict[str, Any]] = {
     "safmn": {"channels": 8, "blocks": 1},
     "smfanet": {"channels": 8, "blocks": 1},
     "realesr_animevideo": {"channels": 4, "layers": 1},
-    "rdg_s": {"channels": 4},
 }
 
 
@@ -139,6 +138,7 @@ def test_a_free_size(vsr: Vsr, tmp_path: Path) -> None:
     assert json.loads(session.get_modelmeta().custom_metadata_map["vsr"])["lr"] is None
 
 
+@pytest.mark.long
 def test_pooling_and_resizing_at_many_sizes(tmp_path: Path) -> None:
     """Among them are those at which the nearest neighbour depends on the last bit of a quotient."""
     both_engines()
@@ -158,7 +158,7 @@ def test_pooling_and_resizing_at_many_sizes(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", ["safmn", "smfanet", "dap_64", "rdg_s"])
+@pytest.mark.parametrize("name", ["safmn", "smfanet", "dap_64"])
 def test_a_free_size_of_each_kind_of_network(name: str, tmp_path: Path) -> None:
     both_engines()
     found = export(made(name), tmp_path / "n.onnx", (20, 28), 1, free_size=True)

@@ -22,6 +22,7 @@ NAMES = (
     "deform",
     "upsamplers",
     "engines",
+    "engines.priors",
     "report",
 )
 

@@ -15,9 +15,11 @@ from torch.nn import functional as F
 
 from models.backbones.online import OnlineNetwork, State
 from models.common.base import add_base, optional_base_upsampler
+from models.common.pooling import energy
 from models.common.priors import check_prior
 from models.common.registry import check_positive, unknown_name
 from models.common.warp import flow_warp
+from models.native.fused import fused
 
 MULTIPLE = 4
 """Frames are padded to multiples of this: the coarsest level has a quarter of the resolution."""
@@ -90,7 +92,8 @@ class CCM(nn.Module):
         self.fn = nn.Sequential(nn.Conv2d(channels, 2 * channels, 3, padding=1), nn.GELU(), nn.Conv2d(2 * channels, channels, 1))
 
     def forward(self, x: Tensor) -> Tensor:
-        return self.fn(x)
+        widen, _, narrow = self.fn
+        return fused(narrow, fused(widen, x, gelu=True))
 
 
 class DFM(nn.Module):
@@ -118,7 +121,7 @@ class DFM(nn.Module):
     def forward(self, x: Tensor) -> Tensor:
         gate, context = self.proj_in(x).chunk(2, dim=1)
         context = self.mlp_w(self.mlp_h(context)) if self.released else self.mlp(context)
-        return self.proj_out(F.gelu(gate) * self.merge(torch.cat([x, context], dim=1)))
+        return self.proj_out(fused(self.merge, x, context, gate=F.gelu(gate)))
 
 
 class HFB(nn.Module):
@@ -137,7 +140,7 @@ class HFB(nn.Module):
     def forward(self, x: Tensor, guide: Tensor) -> Tensor:
         """Features (N, channels, H, W) and normals with albedo (N, 6, H, W) to (N, channels, H, W)."""
         features, details = self.conv_x(x), self.conv_g(guide)
-        return self.proj_out(torch.cat([features * F.gelu(details), details * F.gelu(features)], dim=1))
+        return fused(self.proj_out, features * F.gelu(details), details * F.gelu(features))
 
 
 class CTR(nn.Module):
@@ -169,10 +172,11 @@ class CTR(nn.Module):
         """
         query, current = self.to_q(x).chunk(2, dim=1)
         key, value = self.to_kv(previous).chunk(2, dim=1)
+        query, key = (part / energy(part).clamp_min(1e-12) for part in (query, key))
         query, key, value = (part.flatten(2).unflatten(1, (HEADS, -1)) for part in (query, key, value))
-        scores = F.normalize(query, dim=-1) @ F.normalize(key, dim=-1).transpose(-1, -2)
+        scores = query @ key.transpose(-1, -2)
         attended = (torch.softmax(scores, dim=-1) @ value).flatten(1, 2).unflatten(2, x.shape[-2:])
-        return self.proj_out(torch.cat([attended, current, depth], dim=1))
+        return fused(self.proj_out, attended, current, depth)
 
 
 class EncodeLayer(nn.Module):

@@ -9,10 +9,11 @@ from collections.abc import Callable
 
 import torch
 import torch.nn.functional as F
-from torch import Tensor, nn
+from torch import Tensor
 from torchvision.models import optical_flow
-from torchvision.models.optical_flow.raft import CorrBlock
+from torchvision.models.optical_flow.raft import CorrBlock, make_coords_grid, upsample_flow
 
+from models.native.convolution import use_native
 from pipelines import params, weights
 from pipelines.support.errors import VSRError
 
@@ -38,20 +39,20 @@ def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tenso
     network.load_state_dict(torch.load(path, map_location="cpu", weights_only=True))
     network.eval().to(device)
     network.corr_block = Correlation(num_levels=network.corr_block.num_levels, radius=network.corr_block.radius)
-    _encode_once(network.feature_encoder, 2)
-    _encode_once(network.context_encoder, 1)
+    layout = torch.channels_last if device == "cpu" else torch.contiguous_format
+    network.to(memory_format=layout)
+    if device == "cpu":
+        use_native(network)
 
     def estimate(frames: Tensor) -> tuple[Tensor, Tensor]:
         left, right, top, bottom = _padding(*frames.shape[-2:])
         x = F.pad(frames / 127.5 - 1, (left, right, top, bottom), mode="replicate")
-        first, second = x[:-1], x[1:]
         try:
-            # Both directions in one batch. The last of the iteratively refined flows is the best.
-            flows = network(torch.cat([first, second]), torch.cat([second, first]), num_flow_updates=model.updates)[-1]
+            flows = _both_ways(network, x.contiguous(memory_format=layout), model.updates)
         except torch.OutOfMemoryError as error:
             height, width = frames.shape[-2:]
             raise VSRError(
-                f"{device} runs out of memory for RAFT on {len(first)} pairs of {width}x{height}, with enlarge {model.enlarge}: "
+                f"{device} runs out of memory for RAFT on {len(frames) - 1} pairs of {width}x{height}, with enlarge {model.enlarge}: "
                 "lower `batch` or `enlarge` of this prior in params.yaml."
             ) from error
         flows = flows[..., top : flows.shape[-2] - bottom, left : flows.shape[-1] - right]
@@ -61,23 +62,29 @@ def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tenso
     return estimate
 
 
-def _encode_once(encoder: nn.Module, rounds: int) -> None:
-    """Make an encoder of RAFT process every frame only once.
+def _both_ways(network: optical_flow.RAFT, frames: Tensor, updates: int) -> Tensor:
+    """torchvision's `RAFT.forward`, but every frame is encoded once, and only the last of the refined flows is upsampled.
 
-    For flow in both directions between P + 1 neighbouring frames, torchvision passes most frames several times: the context encoder
-    gets the first and the second frames of all pairs (`rounds` 1), the feature encoder also the second and the first ones (`rounds` 2).
+    Args:
+        network: in evaluation mode.
+        frames: P + 1 neighbours, (P + 1, 3, H, W) in [-1, 1]; H and W are multiples of 8.
+        updates: refinements of the flow.
+
+    Returns:
+        (2 P, 2, H, W): the flow from each frame to the next, then the flows back.
     """
-
-    def unique_frames(_: nn.Module, inputs: tuple[Tensor]) -> Tensor:
-        pairs = len(inputs[0]) // (2 * rounds)
-        return torch.cat([inputs[0][:pairs], inputs[0][2 * pairs - 1 : 2 * pairs]])
-
-    def repeat(_: nn.Module, __: tuple[Tensor], maps: Tensor) -> Tensor:
-        first, second = maps[:-1], maps[1:]
-        return torch.cat([first, second, second, first][: 2 * rounds])
-
-    encoder.register_forward_pre_hook(unique_frames)
-    encoder.register_forward_hook(repeat)
+    features, context = network.feature_encoder(frames), network.context_encoder(frames)
+    network.corr_block.build_pyramid(torch.cat([features[:-1], features[1:]]), torch.cat([features[1:], features[:-1]]))
+    context, width = torch.cat([context[:-1], context[1:]]), network.update_block.hidden_state_size
+    hidden, context = context[:, :width].tanh(), context[:, width:].relu()
+    grid = make_coords_grid(len(hidden), *hidden.shape[-2:]).to(frames.device)
+    positions = grid
+    for _ in range(updates):
+        hidden, change = network.update_block(hidden, context, network.corr_block.index_pyramid(positions), positions - grid)
+        positions = positions + change
+    mask = None if network.mask_predictor is None else network.mask_predictor(hidden).contiguous()
+    flows: Tensor = upsample_flow((positions - grid).contiguous(), mask)
+    return flows
 
 
 def _padding(height: int, width: int) -> tuple[int, int, int, int]:

@@ -304,7 +304,7 @@ def test_too_little_memory_is_told(
     def full(*_: object, **__: object) -> None:
         raise torch.OutOfMemoryError("CUDA out of memory")
 
-    monkeypatch.setattr(optical_flow.RAFT, "forward", full)
+    monkeypatch.setattr(optical_flow.raft.UpdateBlock, "forward", full)
     with pytest.raises(
         VSRError, match="runs out of memory for RAFT on 2 pairs of 272x192, with enlarge 2: lower `batch` or `enlarge`"
     ):

@@ -13,9 +13,8 @@ from rich.text import Text
 from pipelines.diagnosis import compression, severity
 from pipelines.diagnosis.severity import Severity
 from pipelines.params import Diagnosed, Params, Step
-from pipelines.report.analysis import answer, facts, tables
+from pipelines.report.analysis import answer, facts, samples, tables
 from pipelines.report.analysis.statistics import replicates
-from pipelines.report.render import pictures
 from pipelines.results import Cell, Timing
 
 METRIC = "psnr"
@@ -151,7 +150,7 @@ def reproduced(cells: Iterable[Cell], recipe: Sequence[Step]) -> Severity | None
         recipe: of the degradation, which says how it was coded.
     """
     folders = next((found for cell in cells if (found := cell.samples())), {})
-    return severity.of_degraded([pictures.read(folder / "lr.png") for folder in folders.values()], recipe)
+    return severity.of_degraded([samples.read(folder / "lr.png") for folder in folders.values()], recipe)
 
 
 def rate_factor(steps: Sequence[Step]) -> float | None:

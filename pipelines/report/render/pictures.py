@@ -12,9 +12,9 @@ import numpy as np
 from numpy.typing import NDArray
 from PIL import Image
 
+from pipelines.report.analysis.samples import read
 from pipelines.report.analysis.tables import Pair
 from pipelines.results import Cell
-from pipelines.support.errors import VSRError
 
 Picture = NDArray[np.uint8]
 """`(H, W, 3)` RGB."""
@@ -241,27 +241,6 @@ def enlarge(picture: Picture, height: int, width: int) -> Picture:
     rows = (2 * np.arange(height) + 1) * picture.shape[0] // (2 * height)
     columns = (2 * np.arange(width) + 1) * picture.shape[1] // (2 * width)
     return picture[rows[:, None], columns]
-
-
-def read(path: Path, shape: tuple[int, ...] | None = None) -> Picture:
-    """A picture of a result's samples, (H, W, 3) uint8 RGB.
-
-    Raises:
-        VSRError: it is missing, damaged, or not of this shape.
-    """
-    try:
-        with Image.open(path) as image:
-            picture = np.asarray(image.convert("RGB"))
-    except (OSError, SyntaxError) as error:
-        raise VSRError(
-            f"the sample {path} is missing or damaged: delete the folder {path.parents[2]} and evaluate again."
-        ) from error
-    if shape is not None and picture.shape != shape:
-        raise VSRError(
-            f"the sample {path} is {picture.shape[1]}x{picture.shape[0]} but its ground truth is {shape[1]}x{shape[0]}: "
-            f"delete the folder {path.parents[2]} and evaluate again."
-        )
-    return picture
 
 
 def _lossless(picture: Picture) -> str:

@@ -351,7 +351,7 @@ def test_bad_input_is_one_sentence(vsr: Vsr, tmp_path: Path) -> None:
     picture = next((tmp_path / "one").iterdir())
     before = tree(tmp_path)
     for name, words in (
-        (picture, "is a picture"),
+        (picture, "is an image"),
         (tmp_path / "one", "a single frame"),
         (tmp_path / "black", "is black"),
         (tmp_path / "empty.mp4", "is empty"),

@@ -468,7 +468,7 @@ def test_a_stage_waits_until_a_killed_one_has_left_its_work_folder(root: Path, c
     (root / "hr_one").write_text("one")
     stage = lineage.stage("degrade@one-x2", root)
     code = (
-        "import shutil, sys, time; from pathlib import Path; from pipelines.runtime import fingerprints, lineage\n"
+        "import shutil, sys, time; from pathlib import Path; from pipelines.runtime.dvc import lineage\n"
         "stage = lineage.stage('degrade@one-x2', Path.cwd()); lineage.start_work(stage); print('working', flush=True)\n"
         "time.sleep(0.5); shutil.rmtree(stage.work); (stage.root / 'left').touch()"
     )

@@ -6,6 +6,7 @@ The commands of the stages call `python`, whichever the shell finds. If that one
 
 from __future__ import annotations
 
+import gc
 import importlib.util
 import os
 import sys
@@ -25,3 +26,4 @@ if sys.argv[0] == "-m":  # Python is about to import the stage: report errors of
     from pipelines.support.exits import set_hooks
 
     set_hooks()
+    gc.disable()  # until `common.main`: imports leave little garbage, and looking for it takes a fifth of their time

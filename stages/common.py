@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import gc
 import shutil
 from collections.abc import Callable
 from pathlib import Path
@@ -22,6 +23,8 @@ def main(work: Callable[[argparse.Namespace], None], *arguments: str, about: str
 
     If the user can fix an error, prints one sentence and exits with status 1, see `translate_errors`.
     """
+    gc.freeze()  # what is imported stays, so collections need not look at it
+    gc.enable()
     parser = argparse.ArgumentParser(description=about)
     for argument in arguments:
         parser.add_argument(f"--{argument}", required=True, metavar="NAME")
@@ -29,6 +32,7 @@ def main(work: Callable[[argparse.Namespace], None], *arguments: str, about: str
         given = parser.parse_args()
         checkout.use_networks(params.workspace() / checkout.NETWORKS)
         work(given)
+    gc.freeze()  # nor need the last one, which takes up to a second with torch
 
 
 def begin(name: str) -> tuple[lineage.Stage, params.Params]:

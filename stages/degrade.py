@@ -8,9 +8,9 @@ from functools import partial
 from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.degradations import recipes
+from pipelines.runtime import placing
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
-from pipelines.runtime.ray.cluster import connect
 from stages.common import begin, data, end, main
 
 
@@ -23,11 +23,18 @@ def degrade(arguments: Namespace) -> None:
     hr = Store(data("hr", corpus))
     jobs = {clip: recipes.ClipJob(hr.path, clip) for clip in hr.clips}
     out = data("lr", corpus, degradation)
-    with connect():
+    with placing.placed(placing.PIXEL * placing.pixels(hr)) as place:
         factory = partial(recipes.Degrade, recipe, degradation)
         label = f"degrade {corpus} {degradation}"
         store_builder.build(
-            jobs, factory, {"lr": (out, None)}, stage.work, label=label, lengths=hr.lengths(), verify=partial(verify, stage)
+            jobs,
+            factory,
+            {"lr": (out, None)},
+            stage.work,
+            label=label,
+            lengths=hr.lengths(),
+            verify=partial(verify, stage),
+            here=place.here,
         )
     end(stage)
 

@@ -8,9 +8,9 @@ from functools import partial
 from pipelines import params, weights
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.priors import flows, picture
+from pipelines.runtime import placing
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
-from pipelines.runtime.ray.cluster import connect, place
 from pipelines.runtime.tracking.priors import tracked
 from stages.common import begin, data, end, main, prior_store
 
@@ -27,11 +27,12 @@ def estimate(arguments: Namespace) -> None:
     provenance = weights.provenance(model)  # fails here if the weights are missing
     frames, out = Store(data(entry.frames)), prior_store(entry.prior, entry.frames)
     label = f"flows {name} ({model.backend})"
+    network = isinstance(model, params.Raft)
+    seconds = None if network else placing.PIXEL * placing.pixels(frames) * model.enlarge**2
     with tracked(stage, "flow", entry, provenance, loaded.corpora) as run:
-        with connect():
-            device, share = place(stage.work, network=isinstance(model, params.Raft))
+        with placing.placed(seconds, stage.work, network) as place:
             jobs = {clip: (frames.path, clip) for clip in frames.clips}
-            factory = partial(flows.Flows, model, device)
+            factory = partial(flows.Flows, model, place.device)
             outputs: dict[str, store_builder.Output] = {"flows": (out, None)}
             store_builder.build(
                 jobs,
@@ -41,7 +42,8 @@ def estimate(arguments: Namespace) -> None:
                 label=label,
                 lengths=frames.lengths(),
                 scales=flows.SCALES,
-                gpus=share,
+                gpus=place.gpus,
+                here=place.here,
                 verify=partial(verify, stage),
             )
         estimated = Store(out)

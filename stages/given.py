@@ -9,7 +9,9 @@ from pipelines import params
 from pipelines.clips import readers
 from pipelines.clips.ingest import Ingest, lengths
 from pipelines.clips.store import assemble
+from pipelines.runtime import placing
 from pipelines.runtime.dvc.lineage import verify
+from pipelines.runtime.ray import store_builder
 from stages.common import ROOT, begin, data, end, main
 
 
@@ -20,11 +22,8 @@ def run(arguments: Namespace) -> None:
     clips = readers.list_given(params.entry("corpus", loaded.corpora, name), ROOT)
     out = data("lr", name, params.GIVEN)
     if clips:
-        from pipelines.runtime.ray import store_builder  # Ray takes seconds to import
-        from pipelines.runtime.ray.cluster import connect
-
         jobs = {clip.name: clip for clip in clips}
-        with connect():
+        with placing.placed(placing.reading(lengths(clips))) as place:
             store_builder.build(
                 jobs,
                 Ingest,
@@ -33,6 +32,7 @@ def run(arguments: Namespace) -> None:
                 label=f"given {name}",
                 lengths=lengths(clips),
                 verify=partial(verify, stage),
+                here=place.here,
             )
     else:
         assemble(stage.work, [], out)

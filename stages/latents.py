@@ -9,9 +9,9 @@ from functools import partial
 
 from pipelines import networks, params
 from pipelines.clips.store import Store
+from pipelines.runtime import placing
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
-from pipelines.runtime.ray.cluster import connect, place
 from pipelines.support.atomic import atomic_folder
 from pipelines.training import saved_network
 from pipelines.training.batches.latents import LATENTS, Sampler, two_stages
@@ -27,16 +27,15 @@ def run(arguments: Namespace) -> None:
     two_stages(networks.load(start / saved_network.WEIGHTS))
     lr, prior = Store(data(frames)), prior_store(loaded.experiments[entry.start].prior, frames)
     store = stage.work / "store"
-    with connect():
-        device, share = place(stage.work, network=True)
+    with placing.placed(None, stage.work, network=True) as place:
         store_builder.build(
             {clip.name: clip.name for clip in lr.split("train")},
-            partial(Sampler, start / saved_network.WEIGHTS, lr.path, prior, device),
+            partial(Sampler, start / saved_network.WEIGHTS, lr.path, prior, place.device),
             {LATENTS: (store, None)},
             stage.work,
             label=f"latents {name}",
             lengths=lr.lengths(),
-            gpus=share,
+            gpus=place.gpus,
             verify=partial(verify, stage),
         )
     record = {**saved_network.read(start), LATENTS: f"{entry.corpus}/{entry.degradation}"}

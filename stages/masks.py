@@ -8,9 +8,9 @@ from functools import partial
 from pipelines import params, weights
 from pipelines.clips.store import Store
 from pipelines.priors import masks, picture
+from pipelines.runtime import placing
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
-from pipelines.runtime.ray.cluster import connect, place
 from pipelines.runtime.tracking.priors import tracked
 from stages.common import begin, data, end, main, prior_store
 
@@ -25,11 +25,12 @@ def segment(arguments: Namespace) -> None:
     provenance = weights.provenance(model)  # fails here if the weights are missing
     frames, out = Store(data(entry.frames)), prior_store(entry.prior, entry.frames)
     label = f"masks {name} ({model.backend})"
+    network = isinstance(model, params.Sam)
+    seconds = None if network else placing.PIXEL * placing.pixels(frames)
     with tracked(stage, "masks", entry, provenance, loaded.corpora) as run:
-        with connect():
-            device, share = place(stage.work, network=isinstance(model, params.Sam))
+        with placing.placed(seconds, stage.work, network) as place:
             jobs = {clip: (frames.path, clip) for clip in frames.clips}
-            factory = partial(masks.Masks, model, device)
+            factory = partial(masks.Masks, model, place.device)
             store_builder.build(
                 jobs,
                 factory,
@@ -37,7 +38,8 @@ def segment(arguments: Namespace) -> None:
                 stage.work,
                 label=label,
                 lengths=frames.lengths(),
-                gpus=share,
+                gpus=place.gpus,
+                here=place.here,
                 verify=partial(verify, stage),
             )
         segmented = Store(out)

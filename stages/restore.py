@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import json
 from argparse import Namespace
+from functools import partial
 from pathlib import Path
 
 from pipelines import params
 from pipelines.clips import fit
 from pipelines.clips.store import Store, assemble
+from pipelines.restoring.clips import Restore
 from pipelines.results import Restored
+from pipelines.runtime import placing
 from pipelines.runtime.dvc.lineage import Stage, verify
+from pipelines.runtime.ray import devices_used, store_builder
 from pipelines.training import saved_network
 from stages.common import ROOT, begin, data, end, main
 
@@ -56,7 +60,7 @@ def run(arguments: Namespace) -> None:
     else:
         if record.get("pretrained"):
             _announce(name, test.passes, lr, clips)
-        _restore(about, test.passes, stage, out, lr, clips, prior, saved_network.adaptation(record))
+        _restore(about, test.passes, stage, out, lr, clips, prior)
     end(stage)
 
 
@@ -86,23 +90,15 @@ def _restore(
     lr: Store,
     clips: list[str],
     prior: Path | None,
-    adaptation: params.Adaptation | None,
 ) -> None:
     """Restore the clips in parallel."""
-    # Imported here, because Ray and torch take seconds and pairs that cannot be restored do not need them.
-    from functools import partial
-
-    from pipelines.restoring.clips import Restore
-    from pipelines.runtime.ray import devices_used, store_builder
-    from pipelines.runtime.ray.cluster import connect, place
-
-    with connect():
-        device, share = place(stage.work, network=saved_network.has_weights(data("trained", about.method)))
+    checkpoint = data("trained", about.method) / saved_network.WEIGHTS
+    record, network = saved_network.read(checkpoint.parent), saved_network.has_weights(checkpoint.parent)
+    with placing.placed(_seconds(record, checkpoint, placing.pixels(lr, clips)), stage.work, network) as place:
         about = about.model_copy(update={"device": devices_used.of(stage.work)})
-        checkpoint = data("trained", about.method) / saved_network.WEIGHTS
         prompt = _guide(about.method, about.corpus, about.degradation).get("prompt")
-        factory = partial(Restore, checkpoint, lr.path, passes, device, prior, adaptation, prompt)
-        time_scale = saved_network.read(checkpoint.parent)["time_scale"]
+        factory = partial(Restore, checkpoint, lr.path, passes, place.device, prior, saved_network.adaptation(record), prompt)
+        time_scale = record["time_scale"]
         store_builder.build(
             {clip: clip for clip in clips},
             factory,
@@ -110,11 +106,21 @@ def _restore(
             stage.work,
             label=f"restore {about.method} {about.corpus} {about.degradation}",
             lengths={clip: time_scale * (frames - 1) + 1 for clip, frames in lr.lengths().items()},
-            gpus=share,
+            gpus=place.gpus,
+            here=place.here,
+            native=network,
             compress=True,
             about=about.model_dump(mode="json"),
             verify=partial(verify, stage),
         )
+
+
+def _seconds(record: saved_network.Record, checkpoint: Path, pixels: int) -> float | None:
+    """The estimated work for so many LR pixels; None for a network that adapts to each clip, or whose file lacks its frozen parts."""
+    if record.get("adaptation") or record.get("pretrained"):
+        return None
+    parameters = checkpoint.stat().st_size / 4
+    return pixels * record["time_scale"] * (placing.PARAMETER * parameters + placing.PIXEL * record["scale"] ** 2)
 
 
 def _misfit(record: saved_network.Record, hr: Store, lr: Store, clips: list[str]) -> str | None:

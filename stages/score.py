@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from argparse import Namespace
 from collections.abc import Mapping, Sequence
+from functools import partial
 
 from pipelines import metrics, params, results
 from pipelines.clips import fit, video
@@ -15,14 +16,23 @@ from pipelines.evaluation.pictures import pictured
 from pipelines.evaluation.score import available, metrics_by_protocol
 from pipelines.metrics import consistency
 from pipelines.results import Restored, Result
+from pipelines.runtime import placing, workers
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.ray import devices_used
+from pipelines.runtime.ray.saved_results import SavedResults
+from pipelines.runtime.tracking import tracked
+from pipelines.runtime.tracking.ahead import Call, importing_ahead
 from pipelines.support.errors import VSRError
 from stages.common import ROOT, begin, data, end, main
 
 
 def run(arguments: Namespace) -> None:
     """Make `results/<method>/<corpus>/<degradation>`."""
+    with importing_ahead() as log:
+        _run(arguments, log)
+
+
+def _run(arguments: Namespace, log: Call) -> None:
     name, corpus, degradation = arguments.method, arguments.corpus, arguments.degradation
     stage, loaded = begin(params.load().stage("score", name, corpus, degradation))
     test = params.entry("tested corpus", loaded.tests.corpora, corpus)
@@ -60,9 +70,7 @@ def run(arguments: Namespace) -> None:
     for metric, reason in skipped.items():
         print(f"{label}: skipped {metric}, {reason}")
     print(f"{label}: {_shown(found.lead.metrics)} ({found.lead_protocol}, {len(clips)} clips)")
-    from pipelines.runtime.tracking import tracked  # MLflow takes seconds to import
-
-    tracked.scores(stage, found, out, loaded)
+    log(tracked.scores, stage, found, out, loaded)
     end(stage)
 
 
@@ -88,22 +96,22 @@ def _score(
     label: str,
 ) -> list[ClipResult]:
     """Score the clips in parallel, except those whose scores are already in the work folder."""
-    from functools import partial
-
-    from pipelines.runtime.ray import pool
-    from pipelines.runtime.ray.cluster import connect, place
-    from pipelines.runtime.ray.saved_results import SavedResults
-
     video.check_encoder("libx264")  # for the sample videos
     kept: SavedResults[ClipResult] = SavedResults(stage.work / "scored", lambda one: one.frames)
     todo = {clip: clip for clip in clips if not kept.has(clip)}
     if todo:
-        with connect():
-            device, share = place(stage.work, network=runs_network(measured))
+        network = runs_network(measured)
+        seconds = None if network else placing.PIXEL * placing.pixels(restored, todo) * len(measured)
+        with placing.placed(seconds, stage.work, network) as place:
             worker = ScoreIncomplete if is_incomplete(restored, hr) else Score
-            factory = partial(worker, restored.path, hr.path, lr.path, chosen, measured, device, pictured(clips))
+            factory = partial(worker, restored.path, hr.path, lr.path, chosen, measured, place.device, pictured(clips))
             try:
-                pool.run(todo, factory, kept, label=label, gpus=share, lengths=restored.lengths())
+                if place.here:
+                    workers.run_here(todo, factory, kept, label=label, lengths=restored.lengths())
+                else:
+                    from pipelines.runtime.ray import pool  # Ray takes a second to import
+
+                    pool.run(todo, factory, kept, label=label, gpus=place.gpus, lengths=restored.lengths())
             except VSRError:
                 _show_scored(kept.results(clips))
                 raise

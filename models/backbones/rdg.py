@@ -91,9 +91,9 @@ class CCM(nn.Module):
         super().__init__()
         self.fn = nn.Sequential(nn.Conv2d(channels, 2 * channels, 3, padding=1), nn.GELU(), nn.Conv2d(2 * channels, channels, 1))
 
-    def forward(self, x: Tensor) -> Tensor:
+    def forward(self, x: Tensor, skip: Tensor | None = None) -> Tensor:
         widen, _, narrow = self.fn
-        return fused(narrow, fused(widen, x, gelu=True))
+        return fused(narrow, fused(widen, x, gelu=True), skip=skip)
 
 
 class DFM(nn.Module):
@@ -118,10 +118,11 @@ class DFM(nn.Module):
         self.merge = nn.Conv2d(2 * channels, channels, 1)
         self.proj_out = nn.Conv2d(channels, channels, 1)
 
-    def forward(self, x: Tensor) -> Tensor:
+    def forward(self, x: Tensor, skip: Tensor | None = None) -> Tensor:
         gate, context = self.proj_in(x).chunk(2, dim=1)
+        gate = gate.clone() if gate.is_cpu else gate  # GELU is eight times as slow there on a slice of the channels
         context = self.mlp_w(self.mlp_h(context)) if self.released else self.mlp(context)
-        return self.proj_out(fused(self.merge, x, context, gate=F.gelu(gate)))
+        return fused(self.proj_out, fused(self.merge, x, context, gate=F.gelu(gate)), skip=skip)
 
 
 class HFB(nn.Module):
@@ -137,10 +138,10 @@ class HFB(nn.Module):
         self.conv_x = nn.Conv2d(channels, channels, 3, padding=1)
         self.proj_out = nn.Conv2d(2 * channels, channels, 1)
 
-    def forward(self, x: Tensor, guide: Tensor) -> Tensor:
+    def forward(self, x: Tensor, guide: Tensor, skip: Tensor | None = None) -> Tensor:
         """Features (N, channels, H, W) and normals with albedo (N, 6, H, W) to (N, channels, H, W)."""
         features, details = self.conv_x(x), self.conv_g(guide)
-        return fused(self.proj_out, features * F.gelu(details), details * F.gelu(features))
+        return fused(self.proj_out, features * F.gelu(details), details * F.gelu(features), skip=skip)
 
 
 class CTR(nn.Module):
@@ -159,24 +160,25 @@ class CTR(nn.Module):
         # Part of the released checkpoints, where it is zero and unused.
         self.alpha = nn.Parameter(torch.zeros(1, 1, channels // HEADS, 2 * channels // HEADS), requires_grad=False)
 
-    def forward(self, x: Tensor, depth: Tensor, previous: Tensor) -> Tensor:
+    def forward(self, x: Tensor, depth: Tensor, previous: Tensor, skip: Tensor | None = None) -> Tensor:
         """Compute the residual for the current features.
 
         Args:
             x: (N, channels, H, W).
             depth: (N, 1, H, W).
             previous: (N, channels, H, W), features of the previous frame, warped to the current one.
+            skip: like the result, and added to it.
 
         Returns:
             (N, channels, H, W).
         """
         query, current = self.to_q(x).chunk(2, dim=1)
         key, value = self.to_kv(previous).chunk(2, dim=1)
-        query, key = (part / energy(part).clamp_min(1e-12) for part in (query, key))
-        query, key, value = (part.flatten(2).unflatten(1, (HEADS, -1)) for part in (query, key, value))
-        scores = query @ key.transpose(-1, -2)
+        parts = query, key, value, energy(query).clamp_min(1e-12), energy(key).clamp_min(1e-12)
+        query, key, value, of_query, of_key = (part.flatten(2).unflatten(1, (HEADS, -1)) for part in parts)
+        scores = query @ key.mT / (of_query * of_key.mT)  # cheaper than to normalise every pixel
         attended = (torch.softmax(scores, dim=-1) @ value).flatten(1, 2).unflatten(2, x.shape[-2:])
-        return fused(self.proj_out, attended, current, depth)
+        return fused(self.proj_out, attended, current, depth, skip=skip)
 
 
 class EncodeLayer(nn.Module):
@@ -188,8 +190,8 @@ class EncodeLayer(nn.Module):
         self.ffn = CCM(channels)
 
     def forward(self, x: Tensor) -> Tensor:
-        x = x + self.dfm(x)
-        return x + self.ffn(x)
+        x = self.dfm(x, skip=x)
+        return self.ffn(x, skip=x)
 
 
 class DecodeLayer(nn.Module):
@@ -211,9 +213,9 @@ class DecodeLayer(nn.Module):
             motion: (N, 2, h, w), (right, down) in pixels of this level.
         """
         guide, depth = (_resize_like(part, x) for part in (guide, depth))
-        x = x + self.hfb(x, guide)
-        x = x + self.ctr(x, depth, x if previous is None else flow_warp(previous, motion))
-        return x + self.ffn(x)
+        x = self.hfb(x, guide, skip=x)
+        x = self.ctr(x, depth, x if previous is None else flow_warp(previous, motion), skip=x)
+        return self.ffn(x, skip=x)
 
 
 class Upsampling(nn.Module):

@@ -27,6 +27,18 @@ _OPENMP = ctypes.CDLL(torch._C.__file__)
 
 _AVAILABLE = LANES > 0 and hasattr(_OPENMP, BARRIER)
 _compiling, _of_thread = Lock(), local()
+_added = 0
+
+
+def add_threads(count: int) -> None:
+    """Give the routines of this process so many threads more than PyTorch's operators, whose results would change with their threads."""
+    global _added
+    _added = count
+
+
+def threads() -> int:
+    """The number of threads that run a routine."""
+    return torch.get_num_threads() + _added
 
 
 def supported(*tensors: Tensor) -> bool:
@@ -87,7 +99,7 @@ class Routine:
             else:
                 words += each.data_ptr(), *each.stride(), *each.shape
         shared = array("q", words)
-        _OPENMP.GOMP_parallel(self._compiled[key], ctypes.c_void_p(shared.buffer_info()[0]), torch.get_num_threads(), 0)
+        _OPENMP.GOMP_parallel(self._compiled[key], ctypes.c_void_p(shared.buffer_info()[0]), threads(), 0)
 
     def _source(self, lanes: int, arguments: Sequence[Tensor | float], constants: dict[str, object]) -> str:
         code = Code(lanes)

@@ -12,11 +12,10 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import product
 
 import numpy as np
-import torch
 from torch import Tensor
 
 from models.native.code import Array, Code, Value, Variable, weighted_sum
-from models.native.routine import LANES, Routine, channels_last, empty_features, workspace
+from models.native.routine import LANES, Routine, channels_last, empty_features, threads, workspace
 
 TILE = {3: 4, 7: 2}
 """Side of a tile of the output, by the side of the kernels. Larger ones would lose precision."""
@@ -71,7 +70,7 @@ def convolve(
     # Kernels are transformed in every call: weights may change, and kept ones would be four times as much to read from memory.
     shared = -(-outputs // LANES) * _span(size) ** 2 * (inputs + 1) * LANES
     own = (PANEL + max(PANEL, -(-inputs // LANES))) * _span(size) ** 2 * PLACE
-    memory = workspace(shared + own * torch.get_num_threads())
+    memory = workspace(shared + own * threads())
     shift, added = memory if bias is None else bias.contiguous(), out if skip is None else channels_last(skip)
     switches = transposed, gelu, bias is not None, skip is not None
     _convolve(channels_last(x), weight, shift, added, target, memory, shared, own, gap, float(slope), *switches, size=size)

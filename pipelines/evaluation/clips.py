@@ -12,7 +12,7 @@ from pipelines.clips import fit
 from pipelines.clips.images import encode_png
 from pipelines.clips.store import Store
 from pipelines.evaluation import protocols as registry
-from pipelines.evaluation.pictures import HALLUCINATION_MAP, ClipPictures
+from pipelines.evaluation.pictures import FILMED, HALLUCINATION_MAP, ClipPictures
 from pipelines.evaluation.profiles import most_active_row
 from pipelines.evaluation.protocols import Protocol, with_parts
 from pipelines.evaluation.redegrade import hallucination_map, redegrade
@@ -47,6 +47,8 @@ class Clip:
     """The row that the temporal profiles show; None to take no pictures."""
     time_scale: int = 1
     """There is an LR frame for every `time_scale`-th restored frame; the frames in between were interpolated."""
+    filmed: bool = True
+    """Whether its pictures include a video."""
 
 
 class Score:
@@ -57,7 +59,7 @@ class Score:
         protocols: names of protocols.
         metrics: names of metrics that are available on this machine. `metrics_by_protocol` assigns them to the protocols.
         device: where neural networks of metrics run, `cpu` or `cuda`.
-        pictured: the clips to take pictures of; None for all.
+        pictured: the clips to take pictures of; None for all. The first `FILMED` of them by name get a video, too.
 
     Raises:
         VSRError: a store cannot be read, or a protocol or metric is unknown.
@@ -79,6 +81,7 @@ class Score:
         self._restored, self._hr, self._lr = Store(restored), Store(hr), Store(lr)
         self._device = device
         self._pictured = pictured
+        self._filmed = None if pictured is None else sorted(pictured)[:FILMED]
 
     def __call__(self, name: str) -> Iterator[ClipResult]:
         """Score the clip of that name; yields one result."""
@@ -96,6 +99,7 @@ class Score:
             hr.fps,
             most_active_row(self._hr.frames(name)) if self._pictured is None or name in self._pictured else None,
             time_scale,
+            self._filmed is None or name in self._filmed,
         )
         protocols = with_parts(self._protocols, time_scale)
         applicable = [protocol for protocol in protocols if protocol.applies_to(hr.parameters)]
@@ -142,7 +146,7 @@ def score(
         Scorer(clip.name, clip.frames, protocol, metrics[protocol.name], device, clip.time_scale, lenient)
         for protocol in protocols
     ]
-    pictures = None if clip.row is None else ClipPictures(clip.frames, clip.row)
+    pictures = None if clip.row is None else ClipPictures(clip.frames, clip.row, clip.filmed)
     pairs = frame_pairs(clip.restored, clip.truth, clip.name)
     lr_frames = (lr for lr in clip.lr for _ in range(clip.time_scale))  # interpolated frames are shown with the LR frame before
     for index, ((restored, truth), lr) in enumerate(zip(pairs, lr_frames, strict=clip.time_scale == 1)):
@@ -157,7 +161,7 @@ def score(
     if pictures is None:
         return ClipResult(clip.name, scores, clip.frames, {})
     files = {f"{name}.png": encode_png(picture) for name, picture in pictures.pictures().items()}
-    return ClipResult(clip.name, scores, clip.frames, {**files, VIDEO: pictures.video(clip.fps)})
+    return ClipResult(clip.name, scores, clip.frames, files | ({VIDEO: pictures.video(clip.fps)} if clip.filmed else {}))
 
 
 def combine(

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import numpy as np
+from PIL import Image
 
 from pipelines.clips import video
 
@@ -18,6 +19,9 @@ HALLUCINATION_MAP = "invented"
 
 CLIPS = 16
 """Maximum number of clips of a test pair with pictures. They take 0.8 MB per clip, and test sets have up to thousands of clips."""
+
+FILMED = 1
+"""Clips of a test pair with a video, the first ones by name. Encoding one takes as long as scoring it, and a report has room for few."""
 
 VIDEO_FRAMES = 24
 PANE_HEIGHT, PANE_WIDTH = 240, 320
@@ -35,12 +39,13 @@ class ClipPictures:
     Args:
         frames: number of frames of the clip.
         row: the row that the temporal profiles show.
+        filmed: whether to collect the frames of `video`.
     """
 
-    def __init__(self, frames: int, row: int) -> None:
+    def __init__(self, frames: int, row: int, filmed: bool = True) -> None:
         self._middle = frames // 2
         first = max(0, self._middle - VIDEO_FRAMES // 2)
-        self._in_video = range(first, min(frames, first + VIDEO_FRAMES))
+        self._in_video = range(first, min(frames, first + VIDEO_FRAMES)) if filmed else [self._middle]
         self._row = row
         self._video: list[np.ndarray] = []
         self._rows: tuple[list[np.ndarray], list[np.ndarray]] = [], []
@@ -76,13 +81,13 @@ class ClipPictures:
 
 
 def _upsampled(lr: np.ndarray, size: tuple[int, ...]) -> np.ndarray:
-    """An LR frame enlarged by bicubic interpolation, (H, W, 3) uint8."""
-    # Importing torch takes seconds, and only the workers need it.
-    from models.common.resize import imresize_to
-    from pipelines.clips.levels import to_frame, to_tensor
-
-    height, width = size
-    return to_frame(imresize_to(to_tensor(lr), (height, width)))
+    """An LR frame enlarged as by the method `bicubic`, (H, W, 3) uint8, but without torch, which takes seconds to import. Pillow has the same
+    kernel, and mirrored edges give it the same border."""
+    height, width = lr.shape[:2]
+    planes = np.pad(np.moveaxis(lr, 2, 0).astype(np.float32), ((0, 0), (2, 2), (2, 2)), "symmetric")
+    box = (2, 2, width + 2, height + 2)
+    enlarged = [np.asarray(Image.fromarray(plane).resize((size[1], size[0]), Image.Resampling.BICUBIC, box)) for plane in planes]
+    return np.stack([(plane + 0.5).clip(0, 255).astype(np.uint8) for plane in enlarged], axis=2)
 
 
 def _pane(frame: np.ndarray) -> np.ndarray:

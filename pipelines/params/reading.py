@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import copy
 import os
 import re
 from collections.abc import Sequence
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -42,13 +44,7 @@ def read(path: Path) -> dict[str, Any]:
     try:
         if path.stat().st_size > _BYTES_PER_VALUE * most:
             raise VSRError(f"{path} has more than {_BYTES_PER_VALUE * most:,} bytes: if that is intended, raise {LIMIT}.")
-        loader = _Loader(path.read_text(encoding="utf-8"))
-        node = loader.get_single_node()
-        if node is not None and _values(node, {}, most) > most:
-            raise VSRError(
-                f"{path} has more than {most:,} values with its aliases written out: if that is intended, raise {LIMIT}."
-            )
-        tree = None if node is None else loader.construct_document(node)
+        tree = copy.deepcopy(_parse(path.read_text(encoding="utf-8"), path, most))
     except FileNotFoundError as error:
         raise VSRError(f"{path} does not exist: restore it, e.g. from a new workspace that `vsr init DIR` makes.") from error
     except UnicodeDecodeError as error:
@@ -67,6 +63,15 @@ def read(path: Path) -> dict[str, Any]:
     if not isinstance(tree, dict):
         raise VSRError(f"{path} is not a mapping: it needs the same top-level keys as the one that `vsr init` writes.")
     return tree
+
+
+@lru_cache(maxsize=8)  # a stage reads each file three times
+def _parse(text: str, path: Path, most: int) -> object:
+    loader = _Loader(text)
+    node = loader.get_single_node()
+    if node is not None and _values(node, {}, most) > most:
+        raise VSRError(f"{path} has more than {most:,} values with its aliases written out: if that is intended, raise {LIMIT}.")
+    return None if node is None else loader.construct_document(node)
 
 
 def typed(path: Path, location: Sequence[int | str]) -> tuple[str, int] | None:

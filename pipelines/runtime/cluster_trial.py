@@ -27,7 +27,8 @@ from pipelines.params import Optimiser, Schedule
 from pipelines.restoring.restore import restore
 from pipelines.runtime.doctor import Check
 from pipelines.runtime.ray import dvc_remote, gpus, trainer
-from pipelines.runtime.ray.cluster import connect, positive_integer
+from pipelines.runtime.ray.cluster import connect
+from pipelines.runtime.resources import positive_integer
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import Batch, to_device
 from pipelines.training.learners import Learner

@@ -142,7 +142,6 @@ def _content(params: Params, methods: Sequence[str], cells: Sequence[Cell], vers
         "room": {
             "pictures": pictures.PICTURES // 1_000_000,
             "videos": pictures.VIDEOS // 1_000_000,
-            "filmed": pictures.FILMED,
             "covered": pictures.COVERED,
         },
         "costly": costly,

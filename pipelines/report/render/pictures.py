@@ -12,6 +12,7 @@ import numpy as np
 from numpy.typing import NDArray
 from PIL import Image
 
+from pipelines.evaluation.pictures import FILMED
 from pipelines.report.analysis.samples import read
 from pipelines.report.analysis.tables import Pair
 from pipelines.results import Cell
@@ -29,8 +30,6 @@ VIDEOS = 4_500_000
 """The same for all videos."""
 COVERED = 32
 """Difference from LR, in 8-bit levels, at which a pixel is fully red on a map of invented detail."""
-FILMED = 2
-"""Clips per test pair with videos."""
 
 
 @dataclass(frozen=True)

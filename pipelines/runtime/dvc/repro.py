@@ -31,6 +31,7 @@ from pipelines.runtime.dvc import readiness, workspace_lock
 from pipelines.runtime.dvc.display import LineDisplay, display
 from pipelines.runtime.dvc.plan import MEASURE, Graph, Times, keys, kind, summary
 from pipelines.runtime.dvc.stage_graph import StageGraph
+from pipelines.runtime.placing import OWN_CLUSTER
 from pipelines.runtime.shortcuts.fork_server import STAGE_MODULES, TRAINING_MODULES, forked_python, forked_workers, preload
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError, unknown
@@ -376,5 +377,5 @@ def _environment(jobs: int) -> dict[str, str]:
     pythons = [python.parent for python in (forked_python(), Path(sys.executable)) if python]
     environment["PATH"] = os.pathsep.join([*map(str, pythons), environment.get("PATH", "")])
     if ray.is_initialized():
-        environment["RAY_ADDRESS"] = ray.get_runtime_context().gcs_address
+        environment["RAY_ADDRESS"] = environment[OWN_CLUSTER] = ray.get_runtime_context().gcs_address
     return environment

@@ -19,12 +19,14 @@ import ray
 from ray.exceptions import RayError, RayTaskError
 
 from pipelines.runtime import shortcuts
-from pipelines.runtime.ray import devices_used, gpus
+from pipelines.runtime.ray import gpus
 from pipelines.runtime.ray.driver import Driver
+from pipelines.runtime.resources import cores
+from pipelines.runtime.resources import parallel_stages as parallel_stages  # offered here by earlier releases
+from pipelines.runtime.resources import positive_integer as positive_integer
 from pipelines.runtime.shortcuts.fork_server import ADDRESS as FORK_SERVER
 from pipelines.runtime.shortcuts.fork_server import forked_workers
 from pipelines.support.checkout import CODE
-from pipelines.support.computing import usable_cores
 from pipelines.support.errors import VSRError
 
 T = TypeVar("T")
@@ -183,39 +185,6 @@ def preflight() -> None:
         ) from error
 
 
-def cores() -> int:
-    """Cores of a local cluster: `VSR_WORKERS`, else all that this process may use.
-
-    Raises:
-        VSRError: `VSR_WORKERS` is not a positive whole number.
-    """
-    setting = os.environ.get("VSR_WORKERS")
-    if not setting:
-        return usable_cores()
-    if not setting.isdigit() or int(setting) < 1:
-        raise VSRError(f"VSR_WORKERS is {setting!r}: set it to a whole number of cores, at least 1.")
-    return int(setting)
-
-
-def parallel_stages() -> int:
-    """Stages that share the cluster: `VSR_PARALLEL_STAGES`, which `vsr repro` sets, else 1. Raises as `positive_integer`."""
-    return positive_integer("VSR_PARALLEL_STAGES") or 1
-
-
-def positive_integer(variable: str) -> int | None:
-    """The value of an environment variable, None if it is not set.
-
-    Raises:
-        VSRError: it is not a positive whole number.
-    """
-    value = os.environ.get(variable)
-    if not value:
-        return None
-    if not value.isdigit() or int(value) < 1:
-        raise VSRError(f"{variable} is {value!r}: set it to a whole number, at least 1.")
-    return int(value)
-
-
 def gpu_share() -> float:
     """Share of a GPU for each worker of a pool that runs a network: `VSR_GPU_SHARE`, 1 by default; 0 if networks run on the CPU. Waits
     for the first GPU if `VSR_GPUS` wants some. Requires a connection to Ray.
@@ -231,19 +200,6 @@ def gpu_share() -> float:
     if not 0 < share <= 1:
         raise VSRError(f"VSR_GPU_SHARE is {setting!r}: set it to a number above 0 and at most 1.")
     return share if gpus.available() else 0.0
-
-
-def place(work: Path, network: bool) -> tuple[str, float]:
-    """The device of a pool's workers and their share of a GPU. Raises as `gpu_share`.
-
-    Args:
-        work: the run's work folder, where the device is noted, see `devices_used`.
-        network: whether the workers run a neural network. Others never take a GPU, which would limit them to one worker per GPU.
-    """
-    share = gpu_share() if network else 0.0
-    device = "cuda" if share else "cpu"
-    devices_used.note(work, device)
-    return device, share
 
 
 def on_gpu(function: Callable[[], T]) -> T:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import socket
 import sys
 import time
@@ -12,6 +11,8 @@ from contextlib import contextmanager
 import ray
 from ray.util.placement_group import placement_group, placement_group_table, remove_placement_group
 
+from pipelines.runtime.resources import wanted_gpus as wanted
+from pipelines.runtime.resources import whole_number
 from pipelines.support.errors import VSRError
 
 LOCAL = "vsr/local"
@@ -21,15 +22,6 @@ _WAIT_SECONDS = 1200
 """The default of `VSR_GPU_WAIT`. A new node has to boot and to download the image."""
 _POLL_SECONDS = 0.5
 _REMINDER_SECONDS = 60.0
-
-
-def wanted() -> int | None:
-    """`VSR_GPUS`: the number of GPUs that a stage with a network wants, 0 for the CPU. None if it takes those that the cluster has.
-
-    Raises:
-        VSRError: it is not a whole number.
-    """
-    return _whole_number("VSR_GPUS", "GPUs, or to 0 for the CPU")
 
 
 def present() -> int:
@@ -63,7 +55,7 @@ def wait_for(count: int, say: Callable[[str], None] = _report) -> None:
         if not present():
             raise _none_here()
     else:
-        seconds = _whole_number("VSR_GPU_WAIT", "seconds")
+        seconds = whole_number("VSR_GPU_WAIT", "seconds")
         _wait(count, _WAIT_SECONDS if seconds is None else seconds, say)
     if (found := present()) < count:
         say(f"the cluster has {found} of the {count} GPUs that are wanted: continuing with {found}")
@@ -127,10 +119,3 @@ def _none_here() -> VSRError:
     return VSRError(
         f"VSR_GPUS is {wanted()}, but this machine has no GPU: set RAY_ADDRESS to a cluster that has one, or VSR_GPUS=0 to use the CPU."
     )
-
-
-def _whole_number(variable: str, of: str) -> int | None:
-    value = os.environ.get(variable)
-    if value and not value.isdecimal():
-        raise VSRError(f"{variable} is {value!r}: set it to a whole number of {of}.")
-    return int(value) if value else None

@@ -17,27 +17,21 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Generic, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Generic, cast
 
 import ray
 from ray import ObjectRef, ObjectRefGenerator
 from ray.actor import ActorHandle, ActorMethod
 from ray.exceptions import ActorDiedError, OutOfMemoryError, RayError, RayTaskError
 
-from pipelines.runtime.ray.cluster import parallel_stages
 from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.ray.gpus import device_here, wanted
+from pipelines.runtime.resources import parallel_stages
+from pipelines.runtime.workers import ClipCount, Job, Result, Sink, Worker, failed, reason
 from pipelines.support.atomic import write
 from pipelines.support.computing import keep_freed_memory
-from pipelines.support.errors import VSRError, mistake
+from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress, listening
-
-Job = TypeVar("Job")
-Result = TypeVar("Result")
-Received = TypeVar("Received", contravariant=True)
-
-Worker = Callable[[Job], Iterator[Result]]
-"""Makes one clip from its job and yields results as they are ready."""
 
 _MAX_ATTEMPTS = 3
 """Attempts to make a clip whose actor dies, and to start an actor. An actor that is killed for memory while others run does not count."""
@@ -56,22 +50,6 @@ _SHARING_SECONDS = 10.0
 
 _COUNT_SECONDS = 1.0
 """How often an actor notes the frames that it has made of its clip, and the driver reads these notes."""
-
-
-class Sink(Protocol[Received]):
-    """Receives the results on the driver."""
-
-    def receive(self, clip: str, value: Received) -> int:
-        """Take one result of a clip; returns the number of frames in it."""
-        ...
-
-    def done(self, clip: str) -> None:
-        """The clip is finished."""
-        ...
-
-    def drop(self, clip: str) -> None:
-        """The clip failed or starts again: discard its results."""
-        ...
 
 
 @dataclass(frozen=True)
@@ -110,13 +88,19 @@ class _Count:
 class _Actor(Generic[Job, Result]):
     """Runs one worker, which is built for the first clip, so that an error in building it is reported like any other."""
 
-    def __init__(self, factory: Callable[[], Worker[Job, Result]], direct: Direct[Job, Result] | None, driver: Driver) -> None:
+    def __init__(
+        self, factory: Callable[[], Worker[Job, Result]], direct: Direct[Job, Result] | None, driver: Driver, cores: int
+    ) -> None:
         import cv2  # imported here to keep the driver's start short
         import torch
 
         # A single thread fixes the order of summation, so results do not depend on the machine.
         torch.set_num_threads(1)
         cv2.setNumThreads(1)
+        if cores > 1:
+            from models.native import routine
+
+            routine.add_threads(cores - 1)  # the bits of native code do not depend on its threads
         keep_freed_memory()
         driver.join()
         self._factory, self._direct, self._driver = factory, direct, driver
@@ -175,6 +159,7 @@ def run(
     gpus: float = 0.0,
     lengths: Mapping[str, int] | None = None,
     direct: Direct[Job, Result] | None = None,
+    native: bool = False,
 ) -> None:
     """Make every clip of `jobs`.
 
@@ -187,6 +172,7 @@ def run(
         lengths: the frames of every clip, if they are known. The longest clips then start first, so that no worker ends long after
             the others, and the progress lines show the time that is left. A finished clip counts as its length.
         direct: lets workers write their clips themselves. With it, the frames that any worker reports to `progress.made` are counted.
+        native: whether the workers spend their time in native code on a CPU. If there are fewer clips than cores, it gets the others.
 
     Raises:
         VSRError: some clips failed; lists them with their reasons, after all others are finished.
@@ -194,8 +180,9 @@ def run(
     if not jobs:
         return
     size = _pool_size(len(jobs), gpus)
+    cores = _cores_each(size) if native and not gpus else 1
     with Progress(label, len(jobs), sum(lengths[clip] for clip in jobs) if lengths else None) as progress:
-        pool = _Pool(jobs, factory, sink, progress, size, gpus, lengths or {}, direct)
+        pool = _Pool(jobs, factory, sink, progress, size, gpus, cores, lengths or {}, direct)
         while pool.running or pool.waiting:
             pool.start_actors()
             ready, _ = ray.wait([*pool.starting, *pool.running], num_returns=1, timeout=1.0, fetch_local=True)
@@ -206,7 +193,7 @@ def run(
                     pool.receive(each)
             pool.read_counts()
     if pool.failures:
-        raise _failed(label, pool.failures, len(jobs))
+        raise failed(label, pool.failures, len(jobs))
 
 
 @dataclass
@@ -217,7 +204,8 @@ class _Attempt:
         number: unique in the pool.
         writes: whether the actor writes the clip itself.
         alone: whether the pool has had no other actor meanwhile.
-        received, counted: frames that the sink has got, and that the progress lines show.
+        count: its frames in the progress lines.
+        received: frames that the sink has got.
     """
 
     clip: str
@@ -225,8 +213,8 @@ class _Attempt:
     actor: _Handle
     writes: bool
     alone: bool
+    count: ClipCount
     received: int = 0
-    counted: int = 0
 
 
 class _Pool(Generic[Job, Result]):
@@ -243,6 +231,7 @@ class _Pool(Generic[Job, Result]):
         progress: Progress,
         size: int,
         gpus: float,
+        cores: int,
         lengths: Mapping[str, int],
         direct: Direct[Job, Result] | None,
     ) -> None:
@@ -252,8 +241,8 @@ class _Pool(Generic[Job, Result]):
         self.failures: dict[str, str] = {}
         self._jobs, self._factory, self._sink, self._progress = jobs, factory, sink, progress
         self._lengths, self._direct = lengths, direct
-        self._actor_class = ray.remote(_Actor).options(num_cpus=1, num_gpus=gpus, max_restarts=0)
-        self._driver = Driver.this()
+        self._actor_class = ray.remote(_Actor).options(num_cpus=cores, num_gpus=gpus, max_restarts=0)
+        self._driver, self._cores = Driver.this(), cores
         self._max_actors = size
         self._share = max(1, int(ray.cluster_resources().get("CPU", 0)) // parallel_stages())
         self._first_start: float | None = None
@@ -312,7 +301,7 @@ class _Pool(Generic[Job, Result]):
             if attempt.writes:
                 self._finish(attempt)
             else:
-                self._count(attempt, attempt.received)
+                attempt.count.reach(attempt.received)
                 self.running[call] = attempt
 
     def read_counts(self) -> None:
@@ -322,27 +311,20 @@ class _Pool(Generic[Job, Result]):
         self._counts_read = time.monotonic()
         for attempt in self.running.values():
             with suppress(FileNotFoundError):
-                self._count(attempt, int(_count_file(self._direct.folder, attempt.number).read_bytes()))
-
-    def _count(self, attempt: _Attempt, frames: int) -> None:
-        """Show that at least so many frames of a clip are made."""
-        frames = min(frames, self._lengths.get(attempt.clip, frames))
-        if frames > attempt.counted:
-            self._progress.frames(frames - attempt.counted)
-            attempt.counted = frames
+                attempt.count.reach(int(_count_file(self._direct.folder, attempt.number).read_bytes()))
 
     def _finish(self, attempt: _Attempt) -> None:
         self._sink.done(attempt.clip)
-        self._close_count(attempt, self._lengths.get(attempt.clip, attempt.received))
-        self._progress.clip()
+        attempt.count.finish(attempt.received)
+        self._remove_count(attempt)
         self._assign(attempt.actor, attempt.writes)
 
     def _drop(self, attempt: _Attempt) -> None:
         self._sink.drop(attempt.clip)
-        self._close_count(attempt, 0)
+        attempt.count.drop()
+        self._remove_count(attempt)
 
-    def _close_count(self, attempt: _Attempt, frames: int) -> None:
-        self._progress.frames(frames - attempt.counted)
+    def _remove_count(self, attempt: _Attempt) -> None:
         if self._direct is not None:
             _count_file(self._direct.folder, attempt.number).unlink(missing_ok=True)
 
@@ -352,13 +334,15 @@ class _Pool(Generic[Job, Result]):
     def _start_actor(self) -> None:
         for attempt in self.running.values():
             attempt.alone = False
-        actor = cast("_Handle", self._actor_class.remote(self._factory, self._direct, self._driver))
+        actor = cast("_Handle", self._actor_class.remote(self._factory, self._direct, self._driver, self._cores))
         self.starting[actor.started.remote()] = actor
 
     def _assign(self, actor: _Handle, writes: bool) -> None:
         """Give the next clip to an actor. Without a clip or room for it, the actor ends, as its last handle is released."""
         if self.waiting and self._actors() < self._max_actors:
-            attempt = _Attempt(self.waiting.popleft(), next(self._numbers), actor, writes, alone=not self._actors())
+            clip = self.waiting.popleft()
+            count = ClipCount(self._progress, self._lengths.get(clip))
+            attempt = _Attempt(clip, next(self._numbers), actor, writes, not self._actors(), count)
             job = self._jobs[attempt.clip]
             if writes:
                 call = actor.write.remote(attempt.clip, job, attempt.number)
@@ -399,12 +383,12 @@ class _Pool(Generic[Job, Result]):
             if out_of_memory and alone:
                 time.sleep(_RETRY_SECONDS * 2 ** (self._failed_starts - 1))
         elif alone:
-            reason = (
+            why = (
                 _out_of_memory(str(out_of_memory))
                 if out_of_memory
                 else f"{_MAX_ATTEMPTS} workers failed to start; the last error was {_summary(error)}"
             )
-            self.failures |= dict.fromkeys(self.waiting, reason)
+            self.failures |= dict.fromkeys(self.waiting, why)
             self.waiting.clear()
         else:
             self._max_actors = self._actors()
@@ -429,6 +413,13 @@ def _pool_size(jobs: int, gpus: float) -> int:
             f"the Ray cluster has no room for a worker with 1 CPU and {gpus:g} GPU: add a node, or lower VSR_GPU_SHARE."
         )
     return size
+
+
+def _cores_each(workers: int) -> int:
+    """The most cores that each of so many workers can have on a node, within the stage's share of the cluster."""
+    nodes = [int(node["Resources"].get("CPU", 0)) for node in ray.nodes() if node["Alive"]]
+    even = sum(nodes) // parallel_stages() // workers
+    return next((cores for cores in range(even, 1, -1) if sum(node // cores for node in nodes) >= workers), 1)
 
 
 def _raised_by_worker(error: RayError) -> bool:
@@ -462,14 +453,4 @@ def _out_of_memory(message: str) -> str:
 def _reason(error: RayError) -> str:
     """The message that the worker raised, without Ray's traceback."""
     cause = error.cause if isinstance(error, RayTaskError) and isinstance(error.cause, Exception) else error
-    return str(cause) if isinstance(cause, VSRError) else mistake(cause, str(error))
-
-
-def _failed(label: str, failures: Mapping[str, str], total: int) -> VSRError:
-    finished = f"{total - len(failures)} of {total} finished"
-    if len(set(failures.values())) == 1:
-        clip, reason = next(iter(failures.items()))
-        which = f"clip {clip!r}" if len(failures) == 1 else f"{len(failures)} clips"
-        return VSRError(f"{label}: {which} failed ({finished}): {reason}")
-    reasons = "\n".join(f"  {clip}: {reason}" for clip, reason in sorted(failures.items()))
-    return VSRError(f"{label}: {len(failures)} clips failed ({finished}):\n{reasons}")
+    return reason(cause, str(error))

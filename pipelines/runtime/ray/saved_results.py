@@ -34,16 +34,16 @@ class SavedResults(Generic[T]):
         return [pickle.loads(self._path(clip).read_bytes()) for clip in clips if self.has(clip)]
 
     def receive(self, clip: str, value: T) -> int:
-        """See `pool.Sink`."""
+        """See `workers.Sink`."""
         self._received[clip] = value
         return self._frames(value)
 
     def done(self, clip: str) -> None:
-        """See `pool.Sink`."""
+        """See `workers.Sink`."""
         write(self._path(clip), pickle.dumps(self._received.pop(clip)))
 
     def drop(self, clip: str) -> None:
-        """See `pool.Sink`."""
+        """See `workers.Sink`."""
         self._received.pop(clip, None)
 
     def _path(self, clip: str) -> Path:

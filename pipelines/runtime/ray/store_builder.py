@@ -8,8 +8,6 @@ but still runs changes nothing that is used.
 from __future__ import annotations
 
 import shutil
-import sys
-from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -17,15 +15,9 @@ from pathlib import Path
 from typing import Generic
 from uuid import uuid4
 
-import ray
-from ray import ObjectRef
-from ray.exceptions import RayError, RayTaskError
-from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
-
 from pipelines.clips.storage import writing
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame
-from pipelines.runtime.ray import pool
-from pipelines.runtime.ray.pool import Job
+from pipelines.runtime.workers import Job, Worker, run_here
 from pipelines.support import progress
 
 Output = tuple[Path, Sequence[str] | None]
@@ -39,7 +31,7 @@ _DRAFTS = ".drafts"
 
 def build(
     jobs: Mapping[str, Job],
-    factory: Callable[[], pool.Worker[Job, Part]],
+    factory: Callable[[], Worker[Job, Part]],
     outputs: Mapping[str, Output],
     work: Path,
     *,
@@ -50,6 +42,8 @@ def build(
     compress: bool = False,
     about: Mapping[str, object] | None = None,
     verify: Callable[[], None] | None = None,
+    here: bool = False,
+    native: bool = False,
 ) -> None:
     """Make every clip and assemble them into stores, in the order of `jobs`.
 
@@ -65,6 +59,8 @@ def build(
         compress: see `ClipWriter`.
         about: metadata of the stores, see `assemble`.
         verify: called before the stores are published; raises if they are outdated, see `lineage.verify`.
+        here: make the clips in this process, which then needs no connection to Ray, see `placing`.
+        native: see `pool.run`.
 
     Raises:
         VSRError: a clip failed; the others stay in `work`.
@@ -79,11 +75,17 @@ def build(
     try:
         for folder in (drafts, *(work / name for name in outputs)):
             folder.mkdir(parents=True, exist_ok=True)
-        direct = pool.Direct[Job, Part | _Draft | OSError](drafts, partial(_Drafter, factory, stores, drafts))
-        pool.run(todo, factory, sink, label=label, gpus=gpus, lengths=lengths, direct=direct)
+        join: Callable[[writing.Shards], None] = writing.join
+        if here:
+            run_here(todo, factory, sink, label=label, lengths=lengths)
+        else:
+            from pipelines.runtime.ray import joining, pool  # Ray takes a second to import
+
+            direct = pool.Direct[Job, Part | _Draft | OSError](drafts, partial(_Drafter, factory, stores, drafts))
+            pool.run(todo, factory, sink, label=label, gpus=gpus, lengths=lengths, direct=direct, native=native)
+            join = partial(joining.join, nodes=list(sink.nodes.values()), drafts=drafts, label=label)
         if verify is not None:
             verify()
-        join = partial(_join, nodes=list(sink.nodes.values()), drafts=drafts, label=label)
         for name, (out, _) in outputs.items():
             folder = work / name
             clips = [clip for clip in jobs if name == stores.main or writing.is_finished(folder, clip)]
@@ -155,7 +157,9 @@ class _Draft:
 class _Drafter(Generic[Job]):
     """Runs a worker and writes its clips to a folder of its own in `drafts`."""
 
-    def __init__(self, factory: Callable[[], pool.Worker[Job, Part]], stores: _Stores, drafts: Path) -> None:
+    def __init__(self, factory: Callable[[], Worker[Job, Part]], stores: _Stores, drafts: Path) -> None:
+        import ray
+
         self._worker, self._stores, self._drafts = factory(), stores, drafts
         self._name, self._node = uuid4().hex, ray.get_runtime_context().get_node_id()
 
@@ -214,33 +218,3 @@ class _StoreSink:
         """Discard unfinished clips."""
         while self._streamed:
             self._streamed.popitem()[1].discard()
-
-
-def _join(shards: writing.Shards, nodes: Sequence[str], drafts: Path, label: str) -> None:
-    """Write shards in Ray tasks, one at a time for each entry of `nodes`. The driver writes them if there is no node, or only one shard.
-
-    The tasks reserve no core: a finished stage would otherwise wait for one behind a training that has taken them meanwhile.
-    """
-    waiting, idle = deque(shards), list(nodes) if len(shards) > 1 else []
-    running: dict[ObjectRef[None], tuple[Path, Path, str]] = {}
-    task = ray.remote(writing.join)
-    while running or (waiting and idle):
-        while waiting and idle:
-            shard, draft, node = waiting.popleft(), drafts / f"{uuid4().hex}.arrow", idle.pop()
-            there = NodeAffinitySchedulingStrategy(node, soft=False)
-            call = task.options(num_cpus=0, max_retries=0, scheduling_strategy=there).remote({draft: shards[shard]})
-            running[call] = shard, draft, node
-        (call,), _ = ray.wait(list(running))
-        shard, draft, node = running.pop(call)
-        try:
-            ray.get(call)
-        except RayError as error:
-            if isinstance(error, RayTaskError) and isinstance(error.cause, OSError):
-                raise error.cause from error
-            print(f"{label}: a worker was lost ({type(error).__name__}): writing {shard.name} again", file=sys.stderr)
-            draft.unlink(missing_ok=True)
-            waiting.append(shard)
-        else:
-            shutil.move(draft, shard)
-            idle.append(node)
-    writing.join({shard: shards[shard] for shard in waiting})

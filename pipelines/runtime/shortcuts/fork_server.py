@@ -41,6 +41,10 @@ WORKER_MODULES = (
     "cv2",
     "pandas",
     "pyarrow.parquet",
+    "pyarrow.compute",
+    "pyarrow.pandas_compat",
+    "ffmpeg",
+    "safetensors.torch",
     "av",
     "rich.progress",
     "requests",
@@ -60,6 +64,17 @@ STAGE_MODULES = (
     "dvc.parsing",
     "dvc.repo.datasets",
     "dvc.repo.fetch",
+    "dvc.repo.reproduce",
+    "dvc.repo.experiments",
+    "dvc.repo.metrics",
+    "dvc.repo.params",
+    "dvc.repo.plots",
+    "dvc.repo.stage",
+    "dvc.stage.cache",
+    "dvc_render",
+    "ruamel.yaml",
+    "scmrepo.git.backend.dulwich",
+    "sqlalchemy.dialects.sqlite",
     "pyparsing",
     "scmrepo.git",
     "tabulate",
@@ -220,6 +235,8 @@ def _preload(modules: Iterable[str]) -> None:
     for name in modules:
         with suppress(ImportError):
             importlib.import_module(name)
+    if orm := sys.modules.get("sqlalchemy.orm"):
+        orm.configure_mappers()  # of MLflow's tables, which every stage would do at its first query
     gc.freeze()  # otherwise garbage collection would copy the memory into every child
     gc.enable()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # children that end from now on leave no zombies

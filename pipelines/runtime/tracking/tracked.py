@@ -14,8 +14,7 @@ import hashlib
 import json
 from collections.abc import Mapping
 from pathlib import Path
-
-import pandas as pd
+from typing import TYPE_CHECKING
 
 from pipelines import metrics, results
 from pipelines.clips.images import read_picture
@@ -25,6 +24,9 @@ from pipelines.runtime import tracking
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.support.spreadsheets import as_text
 from pipelines.training.saved_network import Record
+
+if TYPE_CHECKING:  # importing pandas takes a second
+    import pandas as pd
 
 METHODS = "vsr/methods"
 EVALUATIONS = "vsr/evaluations"
@@ -313,6 +315,8 @@ def _costs(cost: Cost | None, timing: Timing) -> dict[str, float]:
 
 def _clips(result: Result) -> pd.DataFrame:
     """A table with one row per clip and protocol."""
+    import pandas as pd
+
     return pd.DataFrame(
         {"clip": as_text(clip), "protocol": protocol, **one.metrics, "frames": one.frames, "lossless": one.lossless}
         for protocol, means in result.protocols.items()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import time
 from collections.abc import Iterator
@@ -17,7 +18,7 @@ from ray.util.placement_group import placement_group_table
 
 import models
 from pipelines import metrics, params
-from pipelines.runtime import doctor
+from pipelines.runtime import doctor, placing
 from pipelines.runtime.ray import cluster, devices_used, gpus, pool, trainer
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.support.errors import VSRError
@@ -86,8 +87,10 @@ def test_a_cluster_whose_gpu_comes_late(head: Cluster, tmp_path: Path, monkeypat
         assert reserved() == 1 and len(groups("PENDING")) == 1
 
     monkeypatch.delenv("VSR_GPUS")
-    assert cluster.place(tmp_path, network=runs_network(["psnr", "ssim"])) == ("cpu", 0)
-    assert cluster.place(tmp_path, network=runs_network(["psnr", "lpips_alex"])) == ("cuda", 1)
+    monkeypatch.setattr(cluster, "connect", contextlib.nullcontext)
+    for metric, wanted in ("ssim", ("cpu", 0)), ("lpips_alex", ("cuda", 1)):
+        with placing.placed(None, tmp_path, runs_network(["psnr", metric])) as place:
+            assert (place.device, place.gpus) == wanted
     assert [pool._pool_size(1000, share) for share in (0, 1)] == [65, 1]
     assert devices_used.of(tmp_path) == "cpu+cuda"
 

@@ -17,7 +17,7 @@ import ray
 
 from pipelines.clips.storage import writing
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
-from pipelines.runtime.ray import pool, store_builder
+from pipelines.runtime.ray import joining, pool, store_builder
 from pipelines.support import progress
 from pipelines.support.errors import VSRError
 
@@ -251,7 +251,7 @@ def test_a_worker_that_was_given_up_changes_no_clip(tmp_path: Path) -> None:
 def test_the_driver_writes_the_shards_of_a_lost_node(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     wanted, _ = _written_here({"a": {"seed": 0}, "b": {"seed": 1}}, tmp_path)
     shards = dict.fromkeys([tmp_path / "one", tmp_path / "two"], sorted((tmp_path / "parts").glob("*.arrow")))
-    store_builder._join(shards, [ray.NodeID.from_random().hex()], tmp_path, "paint")
+    joining.join(shards, [ray.NodeID.from_random().hex()], tmp_path, "paint")
     assert [shard.read_bytes() for shard in shards] == [wanted] * 2
     assert "paint: a worker was lost" in capsys.readouterr().err
 

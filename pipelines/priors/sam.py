@@ -1,0 +1,187 @@
+"""Automatic mask generation by Segment Anything 1 or 2, with the networks of transformers."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Callable
+from typing import Any
+
+import numpy as np
+import torch
+import torch.nn.functional as F
+from torch import Tensor
+
+from pipelines import params, weights
+from pipelines.support.errors import VSRError
+
+
+def segmenter(model: params.Sam, device: str) -> Callable[[np.ndarray], tuple[np.ndarray, np.ndarray]]:
+    """A `masks.Segmenter` that works as the authors' generator does without crops.
+
+    The network is prompted with a grid of points and predicts one or three masks for each. A mask is kept if its predicted IoU is
+    above `pred_iou_threshold` and its stability, |logits > 1| / |logits > -1|, is at least `stability_threshold`. Non-maximum suppression
+    of the bounding boxes, by predicted IoU, removes duplicates.
+
+    The `mask-generation` pipeline of transformers differs: it needs a stability strictly above the threshold, and for SAM 2, which
+    stretches frames to a square, it places the points as if the aspect ratio were kept.
+
+    Sources: Kirillov et al., "Segment Anything", ICCV 2023, Sec. 5 and App. B; Ravi et al., "SAM 2: Segment Anything in Images and
+    Videos", 2024.
+    """
+    from torchvision.ops import masks_to_boxes, nms
+
+    network, processor = _load(model)
+    network.to(device)
+    side = network.config.prompt_encoder_config.image_size
+    cells = (torch.arange(model.points_per_side) + 0.5) / model.points_per_side
+    grid = torch.stack(torch.meshgrid(cells, cells, indexing="xy"), -1).reshape(-1, 1, 2)
+
+    def candidates(decoder: _Decoder, points: Tensor, sizes: dict[str, Tensor]) -> tuple[Tensor, Tensor]:
+        """The masks (K, H, W) bool of points (P, 1, 2) that pass both thresholds, and their predicted IoU."""
+        predict = decoder.three_each if model.masks_per_point > 1 else decoder.one_each
+        logits, scores = predict(points[None].to(device), model.pred_iou_threshold)
+        if not len(scores):
+            return torch.zeros(0, *sizes["original_sizes"][0].tolist(), dtype=torch.bool), torch.zeros(0)
+        logits = processor.post_process_masks([logits[None]], **sizes, binarize=False)[0][0]
+        stable = (logits > 1).sum((1, 2)) / (logits > -1).sum((1, 2)) >= model.stability_threshold
+        return (logits[stable] > 0).cpu(), scores[stable].cpu()
+
+    @torch.inference_mode()
+    def segment(frame: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+        inputs = processor(images=torch.tensor(frame).permute(2, 0, 1), input_data_format="channels_first", return_tensors="pt")
+        pixels = inputs.pop("pixel_values")
+        # SAM pads the frame to a square, SAM 2 stretches it.
+        height, width = inputs["reshaped_input_sizes"][0].tolist() if "reshaped_input_sizes" in inputs else (side, side)
+        # With TensorFloat-32 the edges of masks would differ from those computed on a CPU.
+        with torch.backends.cudnn.flags(enabled=True, deterministic=True, allow_tf32=False):
+            decoder = _Decoder(network, pixels.to(device))
+            points = (grid * torch.tensor([width, height])).split(model.batch)
+            masks, scores = map(torch.cat, zip(*(candidates(decoder, batch, inputs) for batch in points), strict=True))
+        kept = nms(masks_to_boxes(masks), scores, model.nms_threshold)
+        return masks[kept].numpy(), scores[kept].numpy()
+
+    return segment
+
+
+class _Decoder:
+    """Predicts masks for points in one frame, `pixels` (1, 3, side, side).
+
+    Both methods take points (1, P, 1, 2) as (x, y) in these pixels. They return the logits (K, side / 4, side / 4) of the masks whose
+    predicted IoU is above a threshold, and that IoU (K,).
+    """
+
+    def __init__(self, network: Any, pixels: Tensor) -> None:
+        self._network, self._embeddings = network, network.get_image_embeddings(pixels)
+        *finer, coarse = (
+            self._embeddings if isinstance(self._embeddings, list) else [self._embeddings]
+        )  # only SAM 2 has finer ones
+        coarse = coarse + network.prompt_encoder.no_mask_embed.weight.view(1, -1, 1, 1)
+        maps = coarse, network.get_image_wide_positional_embeddings(), *finer
+        self._image, self._positions, *self._finer = (each.contiguous(memory_format=torch.channels_last) for each in maps)
+
+    def one_each(self, points: Tensor, threshold: float) -> tuple[Tensor, Tensor]:
+        """By the network's own forward pass: SAM 2 chooses that mask, and so its IoU, by looking at all of a point's masks."""
+        out = self._network(
+            image_embeddings=self._embeddings, input_points=points, input_labels=_labels(points), multimask_output=False
+        )
+        likely = out.iou_scores > threshold
+        return out.pred_masks[likely], out.iou_scores[likely]
+
+    def three_each(self, points: Tensor, threshold: float) -> tuple[Tensor, Tensor]:
+        """The steps of the network's mask decoder, in less than half its time on a CPU: features stay channels-last and are not copied for
+        each point, and only points with a likely mask are upscaled."""
+        decoder, count = self._network.mask_decoder, points.shape[1]
+        prompts, _ = self._network.prompt_encoder(
+            input_points=points, input_labels=_labels(points), input_boxes=None, input_masks=None
+        )
+        learnt = [decoder.obj_score_token] if self._finer else []
+        first_mask = len(learnt) + 1
+        outputs = torch.cat([token.weight for token in (*learnt, decoder.iou_token, decoder.mask_tokens)])
+        tokens, image = decoder.transformer(
+            point_embeddings=torch.cat([outputs.expand(1, count, -1, -1), prompts], dim=2),
+            image_embeddings=self._image.expand(count, -1, -1, -1),
+            image_positional_embeddings=self._positions,
+            attention_similarity=None,
+        )
+        scores = decoder.iou_prediction_head(tokens[0, :, first_mask - 1])[:, 1:]  # the first is that of `one_each`
+        likely = scores > threshold
+        kept = likely.any(1)
+        if not kept.any():
+            return scores[likely].view(0, 1, 1), scores[likely]
+        x = decoder.upscale_conv1(image[kept, 0].unflatten(1, self._image.shape[2:]).permute(0, 3, 1, 2))
+        x = decoder.upscale_conv2(decoder.activation(decoder.upscale_layer_norm(x + self._finer[1] if self._finer else x)))
+        x = decoder.activation(x + self._finer[0] if self._finer else x)
+        _, *layers = enumerate(decoder.output_hypernetworks_mlps, first_mask)
+        filters = torch.stack([layer(tokens[0, kept, index]) for index, layer in layers], dim=1)
+        return (filters @ x.flatten(2)).unflatten(2, x.shape[2:])[likely[kept]], scores[likely]
+
+
+def _labels(points: Tensor) -> Tensor:
+    """All points lie on what they ask for."""
+    return torch.ones(points.shape[:3], dtype=torch.int64, device=points.device)
+
+
+def _load(model: params.Sam) -> tuple[Any, Any]:
+    """The network in single precision, and its image processor.
+
+    Raises:
+        VSRError: the weights cannot be read, or are incomplete.
+    """
+    from safetensors import SafetensorError
+    from transformers import Sam2ImageProcessor, Sam2Model, SamImageProcessor, SamModel
+    from transformers.utils import logging
+
+    logging.disable_progress_bar()
+    logging.set_verbosity_error()  # SAM 2 is published as a video model; single frames do not need its memory weights
+    folder = weights.resolve(model.weights)
+    kind: Any = SamModel if model.backend == "sam" else Sam2Model
+    options: dict[str, Any] = {
+        "local_files_only": True,
+        "use_safetensors": True,
+        "dtype": torch.float32,
+        "output_loading_info": True,
+    }
+    try:
+        network, loaded = kind.from_pretrained(folder, **options)
+    except (OSError, ValueError, RuntimeError, SafetensorError) as error:
+        reason = " ".join(str(error).split())[:200]
+        raise VSRError(f"the weights in {folder} cannot be read as {kind.__name__} ({reason}): download them again.") from error
+    if missing := sorted(loaded["missing_keys"]):
+        raise VSRError(
+            f"{folder / 'model.safetensors'} lacks {len(missing)} of the parameters of {kind.__name__}, first {missing[0]}: "
+            "download it again, or use a folder with all parameters."
+        )
+    if model.side not in (None, network.config.prompt_encoder_config.image_size):
+        network = _for_side(network, model)
+    side = network.config.prompt_encoder_config.image_size
+    square = {"height": side, "width": side}
+    if model.backend == "sam":
+        return network.eval(), SamImageProcessor(size={"longest_edge": side}, pad_size=square)
+    return network.eval(), Sam2ImageProcessor(size=square)
+
+
+def _for_side(network: Any, model: params.Sam) -> Any:
+    """The network for frames that are resized to `model.side`. SAM's learnt positions are interpolated, as for any vision transformer
+    (Dosovitskiy et al., ICLR 2021, Sec. 3.2); SAM 2 interpolates its own."""
+    config, side = copy.deepcopy(network.config), model.side
+    assert side
+    vision, prompts = config.vision_config, config.prompt_encoder_config
+    if model.backend == "sam":
+        vision.image_size, prompts.image_embedding_size = side, side // prompts.patch_size
+    else:
+        vision.backbone_feature_sizes = [
+            [length * side // prompts.image_size for length in size] for size in vision.backbone_feature_sizes
+        ]
+    prompts.image_size = side
+    resized, state = type(network)(config), network.state_dict()
+    for name, wanted in resized.state_dict().items():
+        if wanted.shape == state[name].shape:
+            continue
+        if wanted.dim() == 4:  # absolute positions, (1, H, W, C)
+            state[name] = F.interpolate(state[name].movedim(3, 1), wanted.shape[1:3], mode="bicubic", antialias=True).movedim(
+                1, 3
+            )
+        else:  # relative ones, (2 H - 1, C)
+            state[name] = F.interpolate(state[name].T[None], len(wanted), mode="linear", align_corners=True)[0].T
+    resized.load_state_dict(state)
+    return resized

@@ -1,0 +1,62 @@
+"""The cores and GPUs that the environment gives a stage."""
+
+from __future__ import annotations
+
+import os
+
+from pipelines.support.computing import usable_cores
+from pipelines.support.errors import VSRError
+
+
+def cores() -> int:
+    """Cores of a local cluster: `VSR_WORKERS`, else all that this process may use.
+
+    Raises:
+        VSRError: `VSR_WORKERS` is not a positive whole number.
+    """
+    setting = os.environ.get("VSR_WORKERS")
+    if not setting:
+        return usable_cores()
+    if not setting.isdigit() or int(setting) < 1:
+        raise VSRError(f"VSR_WORKERS is {setting!r}: set it to a whole number of cores, at least 1.")
+    return int(setting)
+
+
+def parallel_stages() -> int:
+    """Stages that share the cluster: `VSR_PARALLEL_STAGES`, which `vsr repro` sets, else 1. Raises as `positive_integer`."""
+    return positive_integer("VSR_PARALLEL_STAGES") or 1
+
+
+def positive_integer(variable: str) -> int | None:
+    """The value of an environment variable, None if it is not set.
+
+    Raises:
+        VSRError: it is not a positive whole number.
+    """
+    value = os.environ.get(variable)
+    if not value:
+        return None
+    if not value.isdigit() or int(value) < 1:
+        raise VSRError(f"{variable} is {value!r}: set it to a whole number, at least 1.")
+    return int(value)
+
+
+def wanted_gpus() -> int | None:
+    """`VSR_GPUS`: the number of GPUs that a stage with a network wants, 0 for the CPU. None if it takes those that the cluster has.
+
+    Raises:
+        VSRError: it is not a whole number.
+    """
+    return whole_number("VSR_GPUS", "GPUs, or to 0 for the CPU")
+
+
+def whole_number(variable: str, of: str) -> int | None:
+    """The value of an environment variable that counts `of`, None if it is not set.
+
+    Raises:
+        VSRError: it is not a whole number.
+    """
+    value = os.environ.get(variable)
+    if value and not value.isdecimal():
+        raise VSRError(f"{variable} is {value!r}: set it to a whole number of {of}.")
+    return int(value) if value else None

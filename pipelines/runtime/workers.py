@@ -1,0 +1,145 @@
+"""Workers, which make one clip after another, and how they run in the current process. `ray/pool.py` runs them on a cluster."""
+
+from __future__ import annotations
+
+import os
+import sys
+import traceback
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from functools import cache
+from typing import Protocol, TypeVar
+from unittest.mock import patch
+
+from pipelines.support.computing import importing_torch, prepare_process
+from pipelines.support.errors import VSRError, mistake
+from pipelines.support.progress import Progress, listening
+
+Job = TypeVar("Job")
+Result = TypeVar("Result")
+Received = TypeVar("Received", contravariant=True)
+
+Worker = Callable[[Job], Iterator[Result]]
+"""Makes one clip from its job and yields results as they are ready."""
+
+
+class Sink(Protocol[Received]):
+    """Receives the results on the driver."""
+
+    def receive(self, clip: str, value: Received) -> int:
+        """Take one result of a clip; returns the number of frames in it."""
+        ...
+
+    def done(self, clip: str) -> None:
+        """The clip is finished."""
+        ...
+
+    def drop(self, clip: str) -> None:
+        """The clip failed or starts again: discard its results."""
+        ...
+
+
+def run_here(
+    jobs: Mapping[str, Job],
+    factory: Callable[[], Worker[Job, Result]],
+    sink: Sink[Result],
+    *,
+    label: str,
+    lengths: Mapping[str, int] | None = None,
+) -> None:
+    """Make every clip in this process, with the same results, progress lines and errors as `pool.run`, which has the arguments."""
+    if not jobs:
+        return
+    prepare_process()
+    failures: dict[str, str] = {}
+
+    @cache
+    def worker() -> Worker[Job, Result]:
+        with importing_torch():
+            return factory()
+
+    def results(job: Job) -> Iterator[Result]:
+        try:
+            yield from worker()(job)
+        except Exception as error:  # whereas an `OSError` of the sink, such as a full disk, ends the stage
+            raise VSRError(reason(error, traceback.format_exc())) from error
+
+    with _one_thread(), Progress(label, len(jobs), sum(lengths[clip] for clip in jobs) if lengths else None) as progress:
+        for clip, job in jobs.items():
+            count, received = ClipCount(progress, (lengths or {}).get(clip)), 0
+            try:
+                with listening(count.reach):
+                    for value in results(job):
+                        received += sink.receive(clip, value)
+                        count.reach(received)
+            except VSRError as error:
+                sink.drop(clip)
+                count.drop()
+                failures[clip] = str(error)
+            else:
+                sink.done(clip)
+                count.finish(received)
+    if failures:
+        raise failed(label, failures, len(jobs))
+
+
+class ClipCount:
+    """The frames of one clip in the progress lines. `length` is their final number, if it is known."""
+
+    def __init__(self, progress: Progress, length: int | None) -> None:
+        self._progress, self._length, self._shown = progress, length, 0
+
+    def reach(self, frames: int) -> None:
+        """Show that at least so many frames are made."""
+        frames = frames if self._length is None else min(frames, self._length)
+        if frames > self._shown:
+            self._show(frames)
+
+    def finish(self, received: int) -> None:
+        """Count the clip, with its length or else the frames that the sink has got."""
+        self._show(received if self._length is None else self._length)
+        self._progress.clip()
+
+    def drop(self) -> None:
+        """Take back the frames of a clip that failed or starts again."""
+        self._show(0)
+
+    def _show(self, frames: int) -> None:
+        self._progress.frames(frames - self._shown)
+        self._shown = frames
+
+
+@contextmanager
+def _one_thread() -> Iterator[None]:
+    """Compute as a worker on Ray does. That fixes the order of summation, also in libraries that are imported during the block."""
+    import cv2
+
+    with ExitStack() as stack:
+        stack.callback(cv2.setNumThreads, cv2.getNumThreads())
+        cv2.setNumThreads(1)
+        if "torch" in sys.modules:
+            from models.common.threads import limit_threads
+
+            stack.enter_context(limit_threads(1))
+        if os.environ.get("OMP_NUM_THREADS") != "1":
+            from threadpoolctl import threadpool_limits
+
+            stack.enter_context(threadpool_limits(1, "blas"))
+        stack.enter_context(patch.dict(os.environ, OMP_NUM_THREADS="1", MKL_NUM_THREADS="1", OPENBLAS_NUM_THREADS="1"))
+        yield
+
+
+def reason(error: Exception, trace: str) -> str:
+    """Why a worker failed, in one line. `trace` is the text of the error's traceback."""
+    return str(error) if isinstance(error, VSRError) else mistake(error, trace)
+
+
+def failed(label: str, failures: Mapping[str, str], total: int) -> VSRError:
+    """The error for the clips that failed, given with their reasons, of `total` clips."""
+    finished = f"{total - len(failures)} of {total} finished"
+    if len(set(failures.values())) == 1:
+        clip, why = next(iter(failures.items()))
+        which = f"clip {clip!r}" if len(failures) == 1 else f"{len(failures)} clips"
+        return VSRError(f"{label}: {which} failed ({finished}): {why}")
+    reasons = "\n".join(f"  {clip}: {why}" for clip, why in sorted(failures.items()))
+    return VSRError(f"{label}: {len(failures)} clips failed ({finished}):\n{reasons}")

@@ -17,12 +17,17 @@ NAMES = (
     "starting",
     "pool",
     "stages",
+    "pipeline.overhead",
+    "pipeline.scaling",
+    "pipeline.cores",
+    "film",
     "flows",
     "convolution",
     "deform",
     "upsamplers",
     "engines",
     "engines.priors",
+    "engines.sam",
     "report",
 )
 

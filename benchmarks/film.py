@@ -1,9 +1,9 @@
-"""`vsr restore` from file to file, compared with its network alone, called on the same passes as tensors.
+"""`vsr restore` from file to file, compared with its network alone, called on each frame once.
 
-`python -m benchmarks.film VIDEO [--weights FILE | --method basicvsr]`; without a file, parameters are random. Both restore the whole video
-once, so take one of some hundred frames. Memory holds its frames. They take turns, so a machine whose speed varies slows both alike.
-The time of `vsr restore` includes its start; that of the network does not. `vsr restore` also decodes, rounds and encodes
-frames, but estimates the flow that two passes share only once. In the background, run it under `nohup`.
+`python -m benchmarks.film [VIDEO] [--weights FILE | --method basicvsr]`; without a file, parameters are random, and without a video, 300
+frames of 96x54 are rendered. Both restore the whole video once, and memory holds its frames. They take turns, so a machine whose speed varies
+slows both alike. Only `vsr restore` has to start, to decode, round and encode frames, to look for cuts and to overlap its passes.
+In the background, run it under `nohup`.
 """
 
 from __future__ import annotations
@@ -24,22 +24,26 @@ from benchmarks.support import restoring
 from benchmarks.support.timing import in_turns
 from pipelines.clips import footage
 from pipelines.clips.levels import to_tensor
+from pipelines.clips.video import encode
 from pipelines.restoring.restore import Runner, windows
 from pipelines.restoring.speed import PLAIN, accelerate
 from pipelines.support.errors import VSRError
 
 
-def main(video: Path, weights: Path | None, method: str) -> None:
-    """Print the frames per second of both.
+def main(video: Path | None = None, weights: Path | None = None, method: str = "basicvsr") -> dict[str, float]:
+    """Print the frames per second of both, and return the time of `vsr restore` relative to that of the network.
 
     Raises:
         VSRError: the video or the weights cannot be read, or the network cannot restore it.
     """
-    (clip,) = footage.open_source(video).values()
     network = restoring.network(method, weights)
     if not network.skips or network.priors:
         raise VSRError(f"{network.name} is not a recurrent network without priors: choose one like basicvsr.")
     with tempfile.TemporaryDirectory() as folder:
+        if video is None:
+            encode(restoring.clip(300, 54, 96), video := Path(folder, "rendered.mp4"), 25)
+        (clip,) = footage.open_source(video).values()
+        count, (height, width) = clip.count, clip.size
         file, spawning = Path(folder, "network.safetensors"), multiprocessing.get_context("spawn")
         models.save(network, file)
         ready = spawning.Event()
@@ -55,11 +59,11 @@ def main(video: Path, weights: Path | None, method: str) -> None:
         raise VSRError(
             f"`vsr restore` ended with status {command.returncode}, the network alone with {bare.exitcode}: run again."
         )
-    height, width = clip.size
     print(
-        f"  {clip.count} frames of {width}x{height}, x{network.scale}: {clip.count / whole:.3f} frames/s from file to file, "
-        f"{clip.count / alone:.3f} by the network alone, ratio {alone / whole:.3f}"
+        f"  {count} frames of {width}x{height}, x{network.scale}: {count / whole:.3f} frames/s from file to file, "
+        f"{count / alone:.3f} by the network alone, {whole / alone:.3f} times its time"
     )
+    return {network.name: whole / alone}
 
 
 def _network_alone(video: Path, weights: Path, ready: Event) -> None:
@@ -69,14 +73,14 @@ def _network_alone(video: Path, weights: Path, ready: Event) -> None:
     finally:
         ready.set()
     runner = Runner(network, torch.device("cpu"), PLAIN, mirrored=False)
-    for inputs, first, last in windows(frames, window=30, overlap=5):
+    for inputs, first, last in windows(frames, window=100, overlap=0):
         runner.forward(torch.stack(inputs)[None], {}, None, range(first, last))
     os._exit(0)  # the interpreter's teardown is not the network's time
 
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("video", type=Path)
+    parser.add_argument("video", type=Path, nargs="?")
     parser.add_argument("--weights", type=Path, metavar="FILE")
     parser.add_argument("--method", default="basicvsr")
     options = parser.parse_args()

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from pipelines.params import ROOT
 
-WAITING, SECONDS = 32, 5
+WAITING, SECONDS = 12, 5
 DONE = 200
 PIPELINE = """
 stages:

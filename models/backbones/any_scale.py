@@ -97,5 +97,5 @@ class AnyScaleNetwork(RecurrentFeatures, Network):
         to_next, to_previous = self.flows(clip, flow)
         kept = kept or range(clip.shape[1])
         # Heads may need the frames before `kept`, too.
-        residuals = self.head.frames(self.features(clip, to_next, to_previous, range(kept.stop)), to_previous, size)
+        residuals = self.head.frames(self.counted(self.features(clip, to_next, to_previous, range(kept.stop))), to_previous, size)
         return torch.stack([self.upsample_base(clip[:, t], size) + x for t, x in enumerate(residuals) if t in kept], dim=1)

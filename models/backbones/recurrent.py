@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import torch
 from torch import Tensor, nn
@@ -25,6 +25,7 @@ class RecurrentFeatures(nn.Module):
 
     name: str
     priors: tuple[str, ...]
+    on_frame: Callable[[int], None] | None
     channels: int
 
     def add_flow(self, flow: str) -> None:
@@ -56,6 +57,13 @@ class RecurrentFeatures(nn.Module):
             The features of one frame of `kept` after the other, (N, channels, H, W).
         """
         raise NotImplementedError
+
+    def counted(self, features: Iterator[Tensor]) -> Iterator[Tensor]:
+        """Yield the features of each frame, and tell `on_frame` when it has been upsampled."""
+        for count, of_frame in enumerate(features, 1):
+            yield of_frame
+            if self.on_frame:
+                self.on_frame(count)
 
     def flows(self, clip: Tensor, flow: Tensor | None = None) -> tuple[Tensor, Tensor]:
         """Optical flow between neighbouring frames, in both directions.
@@ -114,4 +122,4 @@ class RecurrentNetwork(RecurrentFeatures, SubPixelNetwork):
 
     def restore(self, features: Iterator[Tensor], clip: Tensor, kept: range) -> Tensor:
         """Upsample the features of the frames `kept` and add them to these frames, upsampled."""
-        return torch.stack([self.upsample(x, clip[:, t]) for t, x in zip(kept, features, strict=True)], dim=1)
+        return torch.stack([self.upsample(x, clip[:, t]) for t, x in zip(kept, self.counted(features), strict=True)], dim=1)

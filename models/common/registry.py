@@ -48,6 +48,7 @@ class Network(nn.Module):
         discriminator: class of the discriminator for adversarial training. The network's own file imports it, so that DVC
             tracks its code.
         frozen: the parts of a pretrained pipeline that it uses, by name. They are not among its parameters.
+        on_frame: if set, a recurrent network calls it with the number of frames that its current pass has made so far.
     """
 
     name: str
@@ -68,6 +69,7 @@ class Network(nn.Module):
     restores: bool = True
     discriminator: type[Network] | None = None
     frozen: Mapping[str, Frozen] = MappingProxyType({})
+    on_frame: Callable[[int], None] | None = None
 
     def output_frames(self, frames: int) -> int:
         """Number of output frames for a clip of `frames` frames."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import fields as fields_of
 from pathlib import Path
 from typing import Annotated
 
@@ -159,20 +158,25 @@ def restore(
     `vsr restore - -` restores a stream frame by frame as it arrives: YUV4MPEG2 (ffmpeg's -f yuv4mpegpipe) from standard input
     to standard output. Networks that need the whole clip get one --window at a time.
     """
-    given = locals()
-    options = FileOptions(**{field.name: given[field.name] for field in fields_of(FileOptions)})
+    options = FileOptions(
+        scale=scale, size=size, height=height, width=width,
+        prior=prior, masks=masks, adapt=adapt, protocol=protocol, cuts=cuts,
+        window=window, overlap=overlap, tile=tile, tile_overlap=tile_overlap,
+        raw=raw, matrix=matrix, levels=levels, alpha=alpha, exclude=exclude,
+        start=start, end=end, deinterlace=deinterlace, fields=fields,
+        codec=codec, crf=crf, fps=fps, no_sound=no_sound, report=report,
+    )  # fmt: skip
     if stream := live.is_stream(source, destination):
         others = [option for option in context.command.params if option.name not in OF_STREAMS]
         if unfit := [option.opts[0] for option in others if context.params[option.name] not in (option.default, ())]:
             raise VSRError(f"{' and '.join(unfit)} cannot be applied to a stream: leave them out, or restore a file.")
     prepare_process()
     with importing_torch():
-        from pipelines.clips.footage import open_source
         from pipelines.footage.model import load
-        from pipelines.footage.restoring import restore_files
+        from pipelines.footage.restoring import check_source, restore_files
 
-    if weights is None and method is None and not stream and not source.exists():
-        open_source(source)  # which says so, before the default is downloaded
+    if weights is None and method is None and not stream:
+        check_source(source)  # before the default is downloaded
     speed = {"fast": fast, "compiled": compile_network, "channels_last": channels_last}
     model = load(weights, method=method, device=device, precision=precision, prompt=prompt, **speed)
     if model.device == "cpu":

@@ -90,6 +90,16 @@ def restore_files(
     return in_order
 
 
+def check_source(source: Path) -> None:
+    """Check that SRC exists, without reading it.
+
+    Raises:
+        VSRError: it does not.
+    """
+    if not source.exists():
+        footage.open_source(source)  # which says so
+
+
 def _identity(model: Model, options: FileOptions) -> dict[str, object]:
     """All that the restored frames depend on besides their source. Only work with the same identity is resumed."""
     values = {name: value for name, value in asdict(options).items() if name not in UNCHANGED_FRAMES}

@@ -3,16 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, cast
 
 import numpy as np
-from torch import Tensor
 
 from models import Network
 from pipelines.support import progress
-
-if TYPE_CHECKING:  # a real import would make the frames of all networks stale when that file changes
-    from models.backbones.recurrent import RecurrentFeatures
 
 
 def reported(network: Network, frames: Iterator[np.ndarray], mirrored: bool) -> Iterator[np.ndarray]:
@@ -26,21 +21,11 @@ def reported(network: Network, frames: Iterator[np.ndarray], mirrored: bool) -> 
         frames: from `restore` with this network, without tiles and not yet started.
         mirrored: whether passes are mirrored, so that every frame is made twice.
     """
-    if not any(parent.__name__ == "RecurrentFeatures" for parent in type(network).__mro__):
-        yield from frames
-        return
-    recurrent = cast("RecurrentFeatures", network)
     delivered = 0
-
-    def features(clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range) -> Iterator[Tensor]:
-        for count, of_frame in enumerate(type(recurrent).features(recurrent, clip, to_next, to_previous, kept), 1):
-            yield of_frame
-            progress.made(delivered + count // (2 if mirrored else 1))
-
-    vars(network)["features"] = features
+    network.on_frame = lambda count: progress.made(delivered + count // (2 if mirrored else 1))
     try:
         for frame in frames:
             delivered += 1
             yield frame
     finally:
-        vars(network).pop("features", None)
+        network.on_frame = None

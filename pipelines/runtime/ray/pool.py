@@ -416,10 +416,12 @@ def _pool_size(jobs: int, gpus: float) -> int:
 
 
 def _cores_each(workers: int) -> int:
-    """The most cores that each of so many workers can have on a node, within the stage's share of the cluster."""
+    """The most cores that each of so many workers can have on a node, within the stage's share of the cluster. Ray does not say
+    where the busy cores are, so every node is taken to have them all: otherwise a worker might wait for the end of a training."""
     nodes = [int(node["Resources"].get("CPU", 0)) for node in ray.nodes() if node["Alive"]]
-    even = sum(nodes) // parallel_stages() // workers
-    return next((cores for cores in range(even, 1, -1) if sum(node // cores for node in nodes) >= workers), 1)
+    busy = sum(nodes) - int(ray.available_resources().get("CPU", 0))
+    within_share = range(sum(nodes) // parallel_stages() // workers, 1, -1)
+    return next((cores for cores in within_share if sum(max(0, node - busy) // cores for node in nodes) >= workers), 1)
 
 
 def _raised_by_worker(error: RayError) -> bool:

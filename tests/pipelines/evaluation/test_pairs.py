@@ -219,10 +219,19 @@ def test_workers_at_any_scale(
         [metrics.psnr(a.astype(float), b.astype(float)) for a, b in zip(enlarged, cropped, strict=True)]
     )
     assert all(picture(found, name).shape[:2] == crop for name in ("bicubic", "restored", "truth"))
+    differing = np.abs(picture(found, "bicubic").astype(int) - picture(found, "restored"))
+    assert differing.max() <= 1 and differing.mean() < 0.01  # of two implementations, in values near a half
     (tmp_path / "film.mp4").write_bytes(found.pictures["clip.mp4"])
     info = video.probe(tmp_path / "film.mp4")
     pane = min(crop[0], 240) // 2 * 2, min(crop[1], 320) // 2 * 2
     assert (info.frames, info.height, info.width) == (3, pane[0], 3 * pane[1])
+
+
+def test_only_the_first_clip_with_pictures_has_a_video(tmp_path: Path) -> None:
+    store = make_store(tmp_path / "hr", {name: noise(1, 2, 16, 16) for name in "cba"})
+    worker = Score(store, store, store, ["rgb"], ["psnr"], pictured=["c", "b"])
+    a, b, c = (set(next(worker(name)).pictures) for name in "abc")
+    assert not a and "truth.png" in c and b - c == {"clip.mp4"}
 
 
 def test_a_worker_needs_to_know_what_lr_was_made_of(tmp_path: Path) -> None:

@@ -26,4 +26,4 @@ def test_every_frame_is_reported_before_its_pass_ends(window: int, mirrored: boo
         assert counts[-1] == first_pass
         assert np.array_equal([first, *frames], list(restored()))
     assert sorted(counts) == counts and set(counts) - {0} == {1, 2, 3, 4, 5, 6}
-    assert "features" not in vars(network)
+    assert network.on_frame is None

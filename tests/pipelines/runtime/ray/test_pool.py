@@ -18,6 +18,7 @@ import ray
 from pipelines.clips.storage import writing
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
 from pipelines.runtime.ray import joining, pool, store_builder
+from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.support import progress
 from pipelines.support.errors import VSRError
 
@@ -76,6 +77,65 @@ def test_short_work_keeps_to_its_share_of_two_cores(
     with patch.object(pool._Pool, "_start_actor", autospec=True, side_effect=pool._Pool._start_actor) as start:
         _build({f"clip{seed}": {"seed": seed} for seed in range(4)}, tmp_path)
     assert start.call_count == actors
+
+
+@pytest.mark.parametrize(
+    "nodes, free, stages, workers, cores",
+    [
+        ([16], 16, 1, 4, 4),
+        ([16], 16, 2, 4, 2),
+        ([16], 9, 1, 4, 2),
+        ([2], 2, 1, 2, 1),
+        ([4, 32], 36, 1, 1, 32),
+        ([8, 8], 8, 1, 1, 1),
+    ],
+)
+def test_workers_share_the_cores_that_are_surely_free(monkeypatch, nodes, free, stages, workers, cores):
+    monkeypatch.setattr(ray, "nodes", lambda: [{"Alive": True, "Resources": {"CPU": count}} for count in nodes])
+    monkeypatch.setattr(ray, "available_resources", lambda: {"CPU": free})
+    monkeypatch.setenv("VSR_PARALLEL_STAGES", str(stages))
+    assert pool._cores_each(workers) == cores
+
+
+class Convolving:
+    """Gives the threads of PyTorch and of native code, and the bits of a convolution."""
+
+    def __call__(self, job):
+        import torch
+
+        from models.native import routine, winograd
+
+        torch.manual_seed(0)
+        x, weight = torch.randn(1, 16, 64, 64), torch.randn(16, 16, 3, 3)
+        yield (
+            torch.get_num_threads(),
+            routine.threads(),
+            winograd.convolve(x, weight).numpy().tobytes() if routine.supported() else b"",
+        )
+
+
+def test_a_single_clip_gets_both_cores_and_keeps_its_bits(tmp_path, monkeypatch):
+    monkeypatch.setattr(ray, "available_resources", ray.cluster_resources)  # the actors of other tests may still be ending
+    kept = SavedResults(tmp_path, lambda result: 1)
+    for clip, native in ("one", False), ("both", True):
+        pool.run({clip: None}, Convolving, kept, label="convolve", native=native)
+    one, both = kept.results(["one", "both"])
+    assert (one[:2], both[:2]) == ((1, 1), (1, 2)) and one[2] == both[2]
+
+
+def test_the_own_process_makes_the_bytes_and_errors_of_the_pool(tmp_path, capsys):
+    jobs = {f"clip{seed}": {"seed": seed} for seed in range(3)}
+    faulty = {**jobs, "clip1": {"seed": 1, "raise": "frame 2 is truncated."}, "clip2": {}}
+    said = []
+    for here in (False, True):
+        outputs = {"out": (tmp_path / f"store{here}", None)}
+        with pytest.raises(VSRError) as failure:
+            store_builder.build(faulty, Paint, outputs, tmp_path / f"work{here}", label="paint", here=here)
+        said.append(str(failure.value))
+        store_builder.build(jobs, Paint, outputs, tmp_path / f"work{here}", label="paint", here=here)
+        assert "paint: 2/2 clips, 8 frames" in capsys.readouterr().err
+    assert said[0] == said[1] and "clip1: frame 2 is truncated.\n  clip2: KeyError: 'seed' (" in said[0]
+    assert _bytes(tmp_path / "storeFalse") == _bytes(tmp_path / "storeTrue")
 
 
 def test_a_killed_worker_costs_only_its_clip(tmp_path: Path) -> None:

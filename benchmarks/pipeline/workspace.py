@@ -37,7 +37,7 @@ joins: {{}}
 experiments: {{}}
 baselines:
   bicubic: {{method: bicubic, profile: published, prior: none}}
-  network: {{method: basicvsr, profile: small, prior: none, weights: network.safetensors, sha256: "{sha256}"}}
+  network: {{method: basicvsr, profile: small, prior: none, weights: ./network.safetensors, sha256: "{sha256}"}}
 externals: {{}}
 tests:
   corpora:

@@ -11,6 +11,7 @@ from models.backbones.shared_flow import estimate_once
 from models.common.blocks import SubPixelNetwork, run_in_batches
 from models.common.priors import FLOW_CHANNELS, check_prior
 from models.common.registry import unknown_name
+from models.native.recycling import recycling
 from models.spynet import SPyNet
 
 FLOWS = ("own", "dis", "given")
@@ -122,4 +123,6 @@ class RecurrentNetwork(RecurrentFeatures, SubPixelNetwork):
 
     def restore(self, features: Iterator[Tensor], clip: Tensor, kept: range) -> Tensor:
         """Upsample the features of the frames `kept` and add them to these frames, upsampled."""
-        return torch.stack([self.upsample(x, clip[:, t]) for t, x in zip(kept, self.counted(features), strict=True)], dim=1)
+        with recycling():
+            frames = [self.upsample(x, clip[:, t]) for t, x in zip(kept, self.counted(features), strict=True)]
+        return torch.stack(frames, dim=1)

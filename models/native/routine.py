@@ -15,6 +15,7 @@ from torch import Tensor, nn
 
 from models.native import compiler
 from models.native.code import BARRIER, COUNTERS, FLOAT, INTEGER, POINTER, Array, Code, Value
+from models.native.recycling import recycled
 
 LANES = {"AVX512": 16, "AVX2": 8}.get(torch.backends.cpu.get_cpu_capability(), 0)
 """Floats in a vector register; 0 on processors that the routines are not made for. `ATEN_CPU_CAPABILITY` can lower it."""
@@ -64,6 +65,9 @@ def channels_last(x: Tensor) -> Tensor:
 
 def empty_features(*shape: int) -> Tensor:
     """(N, C, H, W) float32, channels-last."""
+    count, channels, height, width = shape
+    if (memory := recycled(count * channels * height * width)) is not None:
+        return memory.view(count, height, width, channels).permute(0, 3, 1, 2)
     return torch.empty(shape, dtype=torch.float32, device="cpu", memory_format=torch.channels_last)
 
 

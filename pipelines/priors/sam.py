@@ -44,7 +44,7 @@ def segmenter(model: params.Sam, device: str) -> Callable[[np.ndarray], tuple[np
             return torch.zeros(0, *sizes["original_sizes"][0].tolist(), dtype=torch.bool), torch.zeros(0)
         logits = processor.post_process_masks([logits[None]], **sizes, binarize=False)[0][0]
         stable = (logits > 1).sum((1, 2)) / (logits > -1).sum((1, 2)) >= model.stability_threshold
-        return (logits[stable] > 0).cpu(), scores[stable].cpu()
+        return (logits[stable] > 0).cpu(), scores[stable.cpu()]
 
     @torch.inference_mode()
     def segment(frame: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
@@ -67,7 +67,7 @@ class _Decoder:
     """Predicts masks for points in one frame, `pixels` (1, 3, side, side).
 
     Both methods take points (1, P, 1, 2) as (x, y) in these pixels. They return the logits (K, side / 4, side / 4) of the masks whose
-    predicted IoU is above a threshold, and that IoU (K,).
+    predicted IoU is above a threshold, and that IoU (K,) on the CPU.
     """
 
     def __init__(self, network: Any, pixels: Tensor) -> None:
@@ -85,7 +85,7 @@ class _Decoder:
             image_embeddings=self._embeddings, input_points=points, input_labels=_labels(points), multimask_output=False
         )
         likely = out.iou_scores > threshold
-        return out.pred_masks[likely], out.iou_scores[likely]
+        return out.pred_masks[likely], out.iou_scores[likely].cpu()
 
     def three_each(self, points: Tensor, threshold: float) -> tuple[Tensor, Tensor]:
         """The steps of the network's mask decoder, in less than half its time on a CPU: features stay channels-last and are not copied for
@@ -103,17 +103,18 @@ class _Decoder:
             image_positional_embeddings=self._positions,
             attention_similarity=None,
         )
-        scores = decoder.iou_prediction_head(tokens[0, :, first_mask - 1])[:, 1:]  # the first is that of `one_each`
+        scores = decoder.iou_prediction_head(tokens[0, :, first_mask - 1])[:, 1:].cpu()  # the first is that of `one_each`
         likely = scores > threshold
-        kept = likely.any(1)
-        if not kept.any():
+        some = likely.any(1)
+        kept, chosen = (mask.flatten().nonzero()[:, 0].to(points.device) for mask in (some, likely[some]))
+        if not len(kept):
             return scores[likely].view(0, 1, 1), scores[likely]
         x = decoder.upscale_conv1(image[kept, 0].unflatten(1, self._image.shape[2:]).permute(0, 3, 1, 2))
         x = decoder.upscale_conv2(decoder.activation(decoder.upscale_layer_norm(x + self._finer[1] if self._finer else x)))
         x = decoder.activation(x + self._finer[0] if self._finer else x)
         _, *layers = enumerate(decoder.output_hypernetworks_mlps, first_mask)
         filters = torch.stack([layer(tokens[0, kept, index]) for index, layer in layers], dim=1)
-        return (filters @ x.flatten(2)).unflatten(2, x.shape[2:])[likely[kept]], scores[likely]
+        return (filters @ x.flatten(2)).view(-1, *x.shape[2:])[chosen], scores[likely]
 
 
 def _labels(points: Tensor) -> Tensor:

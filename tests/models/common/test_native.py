@@ -20,12 +20,13 @@ import torch
 from torch import Tensor, nn
 from torch.utils.flop_counter import FlopCounterMode
 
+import models
 from models.common import pooling
 from models.common.blocks import LeakyConv2d, ResidualBlockNoBN
 from models.common.deform import by_gather, by_operator
 from models.common.threads import limit_threads
 from models.common.warp import flow_warp
-from models.native import channelwise, compiler, convolution, filtering, pointwise, sampling, winograd
+from models.native import channelwise, compiler, convolution, filtering, pointwise, recycling, sampling, winograd
 from models.native.convolution import use_native
 from models.native.fused import fused
 from models.native.routine import LANES, supported
@@ -280,6 +281,31 @@ def test_no_access_outside_of_tensors(at_end: bool, monkeypatch: pytest.MonkeyPa
     ):
         monkeypatch.setattr(module, name, lambda *shape: guarded(torch.full(shape, np.nan), at_end))
     assert digest(partial(guarded, at_end=at_end)) == expected
+
+
+@torch.inference_mode()
+def test_memory_is_recycled_only_when_no_tensor_uses_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(recycling, "LARGE", 100)
+    assert recycling.recycled(100) is None
+    with recycling.recycling():
+        assert recycling.recycled(99) is None
+        part = recycling.recycled(200)[50:]
+        address, other = part.data_ptr() - 4 * 50, recycling.recycled(200)
+        assert other.data_ptr() != address
+        del part
+        assert recycling.recycled(150).data_ptr() != address == recycling.recycled(200).data_ptr()
+
+
+@torch.inference_mode()
+def test_recycling_changes_no_bit(monkeypatch: pytest.MonkeyPatch) -> None:
+    network, clip = (
+        models.create("basicvsr", channels=16, blocks=1, upsample_channels=16, flow="dis"),
+        torch.rand(1, 4, 3, 20, 24),
+    )
+    use_native(network)
+    plain = network(clip)
+    monkeypatch.setattr(recycling, "LARGE", 1)
+    assert torch.equal(network(clip), plain)
 
 
 def test_threads_change_no_bit() -> None:

@@ -1,0 +1,58 @@
+"""Reuses the memory of large features. The C library returns blocks above 32 MB to the system, which has to clear every page again for the
+next tensor: at 720p, that can take longer than the convolution that fills it."""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from threading import local
+
+import numpy as np
+import torch
+from torch import Tensor
+
+LARGE = 32 * 2**20 // 4
+"""Floats."""
+
+_of_thread = local()
+
+
+@dataclass
+class _Block:
+    """`lent` is the view that the storage of a tensor keeps alive."""
+
+    memory: np.ndarray
+    lent: weakref.ref[np.ndarray] | None = None
+
+    def is_free(self) -> bool:
+        return self.lent is None or self.lent() is None
+
+
+@contextmanager
+def recycling() -> Iterator[None]:
+    """Keep the memory of large features until the block ends, for a loop that makes the same ones for frame after frame. It only has an
+    effect in inference mode."""
+    if torch.compiler.is_compiling() or not torch.is_inference_mode_enabled() or hasattr(_of_thread, "blocks"):
+        yield
+        return
+    _of_thread.blocks = []
+    try:
+        yield
+    finally:
+        del _of_thread.blocks
+
+
+def recycled(floats: int) -> Tensor | None:
+    """So many floats that no other tensor uses; None if they are few, or outside of `recycling`."""
+    blocks: list[_Block] | None = getattr(_of_thread, "blocks", None)
+    if blocks is None or floats < LARGE:
+        return None
+    # Only one of the same size: a small tensor that is kept for long must not hold a large block.
+    block = next((block for block in blocks if len(block.memory) == floats and block.is_free()), None)
+    if block is None:
+        blocks.append(block := _Block(torch.empty(floats, dtype=torch.float32, device="cpu").numpy()))
+    view = block.memory[:]
+    block.lent = weakref.ref(view)
+    return torch.from_numpy(view)

@@ -1,6 +1,6 @@
 """Restoring as `vsr restore` does, compared with the exported network in ONNX Runtime and OpenVINO, all in float32.
 
-`python -m benchmarks.engines.runtimes [NETWORK …] [--lr 180x320] [--threads 1 2] [--frames 3] [--rounds 3]`
+`python -m benchmarks.engines.runtimes [NETWORK …] [--lr 180x320] [--threads 1 2] [--frames 3] [--rounds 8]`
 
 The parameters are the published ones whose files lie anywhere below the folder `VSR_WEIGHTS`, else random. The graphs have a fixed size,
 which lets the engines plan the most. One thread is timed by the CPU time of the process, and more by the clock, which needs a quiet machine.
@@ -53,7 +53,7 @@ def main(
     lr: calls.Size = (180, 320),
     threads: Sequence[int] = (1, 2),
     frames: int = 3,
-    rounds: int = 3,
+    rounds: int = 8,
 ) -> dict[str, float]:
     """Print the table. Return our times relative to that of the faster engine.
 
@@ -62,7 +62,7 @@ def main(
         lr: (h, w) of the frames.
         threads: the numbers of threads to compare on.
         frames: length of BasicVSR's clip. The others take one step, with the state of the step before.
-        rounds: calls of each, of which the fastest counts.
+        rounds: calls of each, of which the fastest counts; at most two of a whole clip.
 
     Raises:
         VSRError: a network is unknown, or an engine is not installed.
@@ -86,7 +86,9 @@ def main(
             for count in threads:
                 candidates = {engine: partial(start(file, count), inputs) for engine, start in engines.ENGINES.items()}
                 with limit_threads(count):
-                    seconds, levels = _compare({**candidates, OURS: _ours(call, arguments)}, count, rounds)
+                    seconds, levels = _compare(
+                        {**candidates, OURS: _ours(call, arguments)}, count, min(rounds, 2) if call.frames else rounds
+                    )
                 ratio = min(seconds[engine] for engine in engines.ENGINES) / seconds[OURS]
                 times = "".join(f"{1000 * each / (call.frames or 1):>13.0f}" for each in seconds.values())
                 print(f"  {name:<20}{origin:<11}{count:>7}{times}{ratio:>7.2f}{levels:>8}", flush=True)
@@ -178,7 +180,7 @@ if __name__ == "__main__":
     parser.add_argument("--lr", type=frame_size, default="180x320", metavar="HxW")
     parser.add_argument("--threads", type=int, nargs="+", default=[1, 2])
     parser.add_argument("--frames", type=int, default=3)
-    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--rounds", type=int, default=8)
     try:
         main(**vars(parser.parse_args()))
     except VSRError as error:

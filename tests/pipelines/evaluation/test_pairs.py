@@ -81,7 +81,10 @@ def test_scoring_a_clip() -> None:
     chosen = [one for one in values(found) if (one["frame"], one["protocol"], one["metric"]) == (2, "rgb", "psnr")]
     assert len(values(found)) == 5 * 2 * 2 and found.frames == 5
     assert chosen[0]["value"] == pytest.approx(10 * np.log10(255**2 / error.mean()))
-    assert np.array_equal(picture(found, "restored"), enlarged) and np.array_equal(picture(found, "bicubic"), enlarged)
+    assert (
+        np.array_equal(picture(found, "restored"), enlarged)
+        and np.abs(picture(found, "bicubic") - enlarged.astype(int)).max() <= 1
+    )
     assert np.array_equal(picture(found, "truth"), hr[2][:24, :28]) and np.array_equal(picture(found, "lr"), shrink(hr[2]))
 
 

@@ -98,12 +98,13 @@ def test_viewers_hold_one_region_of_every_picture(tmp_path: Path, monkeypatch: p
 def test_pictures_and_videos_keep_to_their_room(tmp_path: Path) -> None:
     pair, cells = _tested(tmp_path / "results")
     for cell in cells:
-        (cell.folder / "samples" / "city" / "clip.mp4").write_bytes(bytes(3000))
+        for folder in cell.samples().values():
+            (folder / "clip.mp4").write_bytes(bytes(3000))
     (whole,) = pictures.albums([(pair, cells)], videos=8100)
-    (city,) = (viewer for viewer in whole.viewers if viewer.clip == "city")
-    assert [tile.label for tile in city.videos] == ["bicubic", "basicvsr_bi"]
-    assert city.without_video == ("basicvsr_crf25",)
-    weight = sum(len(tile.source) for tile in (*city.tiles, *city.profiles)) + len(city.whole)
+    first, *others = whole.viewers
+    assert [tile.label for tile in first.videos] == ["bicubic", "basicvsr_bi"]
+    assert first.without_video == ("basicvsr_crf25",) and not any(viewer.videos or viewer.without_video for viewer in others)
+    weight = sum(len(tile.source) for tile in (*first.tiles, *first.profiles)) + len(first.whole)
     narrow = pictures.albums([(pair, cells), (pair, cells)], pictures=int(2.5 * weight))
     assert [len(album.viewers) for album in narrow] == [1, 1]
     assert [len(album.left_out) for album in narrow] == [2, 2]

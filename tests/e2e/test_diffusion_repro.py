@@ -1,8 +1,10 @@
 """SDATC and STAR through `dvc repro`, from tiny random pipelines with the classes and the folder layout of the published ones."""
 
 import json
+import os
 import re
 import signal
+from unittest.mock import patch
 
 import numpy as np
 import pytest
@@ -11,10 +13,12 @@ import torch
 
 from pipelines import networks, params, results
 from pipelines.clips.store import Store
+from pipelines.runtime.shortcuts.fork_server import preload
 from pipelines.support import digests
 from pipelines.training import state
 from pipelines.training.batches.latents import LATENTS, WithLatents
 from pipelines.weights import pretrained
+from tests.support import forking
 from tests.support.networks import tiny_star
 from tests.support.networks.tiny_pipelines import SDATC_OPTIONS, save_stable_diffusion
 from tests.support.project import clone, one_cluster, smallest, stage_process, wait_for
@@ -78,6 +82,9 @@ def project(tmp_path_factory):
 
     project = clone(tmp_path_factory.mktemp("project"), edit)
     scores = [f"score@{name}-parallax-bitrate_x4" for name in ("decoder", "star")]
+    project.environment |= forking.variables()
+    with patch.dict(os.environ, forking.variables()):
+        preload(["diffusers.models.autoencoders.autoencoder_kl", "diffusers.models.unets.unet_2d_condition"])
     with one_cluster(project):
         project.run("dvc", "repro", "check", "start@sd", "guide@denoiser")
         process = project.start("dvc", "repro", "--single-item", "train@denoiser", RAY_ADDRESS="")  # a cluster that ends with it

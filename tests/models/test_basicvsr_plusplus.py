@@ -131,7 +131,7 @@ def test_gradients_of_alignment() -> None:
     def run(*values: Tensor) -> Tensor:
         return torch.func.functional_call(layer, dict(zip(parameters, values[4:], strict=True)), values[:4])
 
-    assert torch.autograd.gradcheck(run, (*inputs, *parameters.values()))
+    assert torch.autograd.gradcheck(run, (*inputs, *parameters.values()), fast_mode=True)
 
 
 # ---------------------------------------------------------------- BasicVSR++

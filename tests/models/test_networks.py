@@ -136,7 +136,7 @@ def test_impossible_options(name: str) -> None:
             wrong = {bool: ["yes"], int: [0, -1, 2.5], str: ["nonsense"]}.get(type(parameter.default), [])
             for value in wrong if name != "bicubic" else [0, -1]:
                 with pytest.raises(ValueError, match=f"{option}|'{value}'"):
-                    models.create(name, **{option: value})
+                    models.create(name, **{**TINY[name], option: value})
 
 
 @each(RESTORING)

@@ -110,7 +110,12 @@ def clone(root: Path, edit: Callable[[dict[str, Any]], None]) -> Project:
     for name in filter(None, listed.stdout.split("\0")):
         if (ROOT / name).is_file() and name != "dvc.lock":
             (root / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copyfile(ROOT / name, root / name)
+            shutil.copy2(ROOT / name, root / name)
+    for compiled in (folder for package in ("models", "pipelines", "stages") for folder in (ROOT / package).rglob("__pycache__")):
+        if (root / compiled.parent.relative_to(ROOT)).is_dir():  # still valid, as the sources keep their times
+            shutil.copytree(
+                compiled, root / compiled.relative_to(ROOT), ignore=lambda _, names: [n for n in names if n[-4:] != ".pyc"]
+            )
     project = Project(root)
     choices.put(root, choices.shipped())
     project.change(edit)

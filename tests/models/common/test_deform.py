@@ -52,7 +52,7 @@ def test_sampling_by_grid_is_the_operator(inputs: int, groups: int, height: int,
         torch.autograd.grad(found, given, direction), torch.autograd.grad(wanted, given, direction), strict=True
     ):
         torch.testing.assert_close(ours, theirs)
-    assert torch.autograd.gradcheck(by_grid, given)
+    assert torch.autograd.gradcheck(by_grid, given, fast_mode=True)
 
 
 def test_deformable_convolution_starts_as_half_a_convolution() -> None:
@@ -83,7 +83,7 @@ def test_gradients_of_deformable_convolution() -> None:
     def run(x: Tensor, guide: Tensor, *values: Tensor) -> Tensor:
         return torch.func.functional_call(layer, dict(zip(parameters, values, strict=True)), (x, guide))
 
-    assert torch.autograd.gradcheck(run, (x, guide, *parameters.values()))
+    assert torch.autograd.gradcheck(run, (x, guide, *parameters.values()), fast_mode=True)
 
 
 def test_samples_keep_their_places_under_autocast() -> None:

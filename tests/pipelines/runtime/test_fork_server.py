@@ -17,6 +17,7 @@ import ray
 
 from pipelines.runtime.ray.cluster import connect
 from pipelines.runtime.shortcuts.fork_server import ADDRESS, CLIENT, WORKER_MODULES, forked_python, forked_workers, preload
+from tests.support import forking
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="workers are forked only on Linux")
 
@@ -96,8 +97,9 @@ def test_one_server_forks_the_workers_of_several_clusters() -> None:
 
 
 def servers() -> list[psutil.Process]:
-    """The fork servers of this process, and those of its jobs."""
-    return [process for process in psutil.Process().children(recursive=True) if "fork_server.py" in " ".join(process.cmdline())]
+    """The fork servers of this process, and those of its jobs, without the one that other tests share."""
+    found = [process for process in psutil.Process().children(recursive=True) if "fork_server.py" in " ".join(process.cmdline())]
+    return [process for process in found if not set(forking.addresses) & set(process.cmdline())]
 
 
 def test_a_server_cleans_up_after_a_killed_program(tmp_path: Path) -> None:

@@ -14,6 +14,7 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 import yaml
@@ -27,8 +28,9 @@ from pipelines.runtime.dvc.display import display
 from pipelines.runtime.dvc.plan import Times
 from pipelines.runtime.dvc.repro import Graph, _methods, _reproduce, _run, _startable, repro
 from pipelines.runtime.dvc.stage_graph import StageGraph
-from pipelines.runtime.shortcuts.fork_server import ADDRESS, forked_workers
+from pipelines.runtime.shortcuts.fork_server import ADDRESS
 from pipelines.support.errors import VSRError
+from tests.support import forking
 
 GRAPH = """
 stages:
@@ -114,7 +116,7 @@ def dvc(root: Path, *words: str) -> None:
 @pytest.fixture(scope="module", autouse=True)
 def forked() -> Iterator[None]:
     """Stages start as those of `vsr repro` do."""
-    with forked_workers():
+    with patch.dict(os.environ, forking.variables()):
         yield
 
 

@@ -32,7 +32,8 @@ def main() -> dict[str, float]:
     with tempfile.TemporaryDirectory() as folder:
         waiting = {name: _seconds(command, _project(Path(folder, name), WAITING, SECONDS)) for name, command in COMMANDS.items()}
         done = _project(Path(folder, "done"), DONE, 0)
-        _seconds(COMMANDS["dvc repro"], done)
+        for command in COMMANDS.values():  # the first `vsr repro` in a workspace also analyses the code
+            _seconds(command, done)
         nothing = {name: _seconds(command, done) for name, command in COMMANDS.items()}
     ratios = {}
     for case, seconds in {f"{WAITING} stages of {SECONDS} s": waiting, f"{DONE} stages, nothing to do": nothing}.items():

@@ -16,9 +16,6 @@ from pipelines.support.computing import importing_torch
 SMALL, _SMALL_SECONDS = "VSR_SMALL_SECONDS", 10
 """The variable with the most work, in estimated seconds of one core, that a stage does itself, and its default."""
 
-OWN_CLUSTER = "VSR_OWN_CLUSTER"
-"""The variable with the address of the local cluster that `vsr repro` has started for its stages."""
-
 # Rough costs on a slow core, in seconds. They only choose the place, and results are the same in both.
 _FRAME = 0.1
 """To read or render a frame of unknown size."""
@@ -53,7 +50,7 @@ def placed(seconds: float | None, work: Path | None = None, network: bool = Fals
     resources.cores()  # a wrong setting is reported whatever the size of the work
     most = resources.whole_number(SMALL, "seconds")
     small = seconds is not None and seconds < (_SMALL_SECONDS if most is None else most)
-    local = os.environ.get("RAY_ADDRESS", "") in ("", os.environ.get(OWN_CLUSTER))
+    local = os.environ.get("RAY_ADDRESS", "") in ("", os.environ.get(resources.OWN_CLUSTER))
     if small and local and not (network and _may_use_gpu()):
         yield _noted(Place("cpu", 0.0, here=True), work)
         return

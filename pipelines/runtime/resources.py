@@ -7,6 +7,9 @@ import os
 from pipelines.support.computing import usable_cores
 from pipelines.support.errors import VSRError
 
+OWN_CLUSTER = "VSR_OWN_CLUSTER"
+"""The variable with the address of the local cluster that `vsr repro` has started for its stages."""
+
 
 def cores() -> int:
     """Cores of a local cluster: `VSR_WORKERS`, else all that this process may use.

@@ -16,7 +16,7 @@ import pytest
 from pipelines import results
 from pipelines.clips.store import Store
 from pipelines.params import FILES
-from tests.support import choices, forking
+from tests.support import choices
 from tests.support.project import IDENTITY, Project, clone, one_cluster, stage_process, wait_for
 from tests.support.tiny_workspace import tiny
 
@@ -38,7 +38,6 @@ ALONE = {"RAY_ADDRESS": "", "VSR_WORKERS": "1"}
 def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
     project = clone(tmp_path_factory.mktemp("clone"), tiny)
     project.environment["VSR_TRAIN_CPUS"] = "1"  # as beside another stage; the order of summation depends on it
-    project.environment |= forking.variables()
     project.run("vsr", "repro", "--jobs", "2")
     with one_cluster(project):
         yield project

@@ -31,7 +31,7 @@ from pipelines.runtime.dvc import readiness, workspace_lock
 from pipelines.runtime.dvc.display import LineDisplay, display
 from pipelines.runtime.dvc.plan import MEASURE, Graph, Times, keys, kind, summary
 from pipelines.runtime.dvc.stage_graph import StageGraph
-from pipelines.runtime.placing import OWN_CLUSTER
+from pipelines.runtime.resources import OWN_CLUSTER
 from pipelines.runtime.shortcuts.fork_server import STAGE_MODULES, TRAINING_MODULES, forked_python, forked_workers, preload
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError, unknown

@@ -241,6 +241,7 @@ def test_batches_are_bounded_and_complete() -> None:
     assert [frame["rgb"][0] for batch in lists for frame in batch] == list(range(40))
     assert max(len(batch) for batch in lists) * 2**20 <= BATCH_BYTES + 2**20 and len(lists) == 40 * 2**20 // BATCH_BYTES
     assert [len(batch) for batch in batches([{"rgb": np.zeros(BATCH_BYTES + 1, np.uint8)}] * 2)] == [1, 1]
+    assert [len(batch) for batch in batches([{"rgb": np.zeros(1, np.uint8)}] * 20)] == [8, 8, 4]
 
 
 def test_ingest_of_the_embedded_corpus() -> None:

@@ -11,13 +11,13 @@ import torch
 from threadpoolctl import threadpool_info, threadpool_limits
 
 from models.common.threads import limit_threads
-from pipelines.runtime import placing, workers
+from pipelines.runtime import placing, resources, workers
 from pipelines.runtime.ray import cluster, devices_used
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.support.errors import VSRError
 from tests.support.moving import black_store
 
-OWN = {"RAY_ADDRESS": "127.0.0.1:1", placing.OWN_CLUSTER: "127.0.0.1:1"}
+OWN = {"RAY_ADDRESS": "127.0.0.1:1", resources.OWN_CLUSTER: "127.0.0.1:1"}
 
 
 @pytest.mark.parametrize(
@@ -38,7 +38,7 @@ OWN = {"RAY_ADDRESS": "127.0.0.1:1", placing.OWN_CLUSTER: "127.0.0.1:1"}
     ],
 )
 def test_only_small_work_for_the_cpu_of_this_machine_stays_here(tmp_path, monkeypatch, seconds, variables, network, gpu, here):
-    for name in ("RAY_ADDRESS", "VSR_GPUS", placing.SMALL, placing.OWN_CLUSTER):
+    for name in ("RAY_ADDRESS", "VSR_GPUS", placing.SMALL, resources.OWN_CLUSTER):
         monkeypatch.setenv(name, variables.get(name, ""))
     connections = []
     monkeypatch.setattr(torch.cuda, "is_available", lambda: gpu)

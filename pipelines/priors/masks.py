@@ -25,7 +25,7 @@ Model = params.Sam | params.Felzenszwalb
 class Segmenter(Protocol):
     """Segments a frame (H, W, 3) uint8. Returns masks (K, H, W) bool in any order, and their scores (K,) float32."""
 
-    def __call__(self, frame: np.ndarray) -> tuple[np.ndarray, np.ndarray]: ...
+    def __call__(self, frame: np.ndarray, /) -> tuple[np.ndarray, np.ndarray]: ...
 
 
 class Masks:

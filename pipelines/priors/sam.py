@@ -12,6 +12,7 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from pipelines import params, weights
+from pipelines.priors.sam_decoder import Decoder
 from pipelines.support.errors import VSRError
 
 
@@ -36,7 +37,7 @@ def segmenter(model: params.Sam, device: str) -> Callable[[np.ndarray], tuple[np
     cells = (torch.arange(model.points_per_side) + 0.5) / model.points_per_side
     grid = torch.stack(torch.meshgrid(cells, cells, indexing="xy"), -1).reshape(-1, 1, 2)
 
-    def candidates(decoder: _Decoder, points: Tensor, sizes: dict[str, Tensor]) -> tuple[Tensor, Tensor]:
+    def candidates(decoder: Decoder, points: Tensor, sizes: dict[str, Tensor]) -> tuple[Tensor, Tensor]:
         """The masks (K, H, W) bool of points (P, 1, 2) that pass both thresholds, and their predicted IoU."""
         predict = decoder.three_each if model.masks_per_point > 1 else decoder.one_each
         logits, scores = predict(points[None].to(device), model.pred_iou_threshold)
@@ -54,72 +55,13 @@ def segmenter(model: params.Sam, device: str) -> Callable[[np.ndarray], tuple[np
         height, width = inputs["reshaped_input_sizes"][0].tolist() if "reshaped_input_sizes" in inputs else (side, side)
         # With TensorFloat-32 the edges of masks would differ from those computed on a CPU.
         with torch.backends.cudnn.flags(enabled=True, deterministic=True, allow_tf32=False):
-            decoder = _Decoder(network, pixels.to(device))
+            decoder = Decoder(network, pixels.to(device))
             points = (grid * torch.tensor([width, height])).split(model.batch)
             masks, scores = map(torch.cat, zip(*(candidates(decoder, batch, inputs) for batch in points), strict=True))
         kept = nms(masks_to_boxes(masks), scores, model.nms_threshold)
         return masks[kept].numpy(), scores[kept].numpy()
 
     return segment
-
-
-class _Decoder:
-    """Predicts masks for points in one frame, `pixels` (1, 3, side, side).
-
-    Both methods take points (1, P, 1, 2) as (x, y) in these pixels. They return the logits (K, side / 4, side / 4) of the masks whose
-    predicted IoU is above a threshold, and that IoU (K,) on the CPU.
-    """
-
-    def __init__(self, network: Any, pixels: Tensor) -> None:
-        self._network, self._embeddings = network, network.get_image_embeddings(pixels)
-        *finer, coarse = (
-            self._embeddings if isinstance(self._embeddings, list) else [self._embeddings]
-        )  # only SAM 2 has finer ones
-        coarse = coarse + network.prompt_encoder.no_mask_embed.weight.view(1, -1, 1, 1)
-        maps = coarse, network.get_image_wide_positional_embeddings(), *finer
-        self._image, self._positions, *self._finer = (each.contiguous(memory_format=torch.channels_last) for each in maps)
-
-    def one_each(self, points: Tensor, threshold: float) -> tuple[Tensor, Tensor]:
-        """By the network's own forward pass: SAM 2 chooses that mask, and so its IoU, by looking at all of a point's masks."""
-        out = self._network(
-            image_embeddings=self._embeddings, input_points=points, input_labels=_labels(points), multimask_output=False
-        )
-        likely = out.iou_scores > threshold
-        return out.pred_masks[likely], out.iou_scores[likely].cpu()
-
-    def three_each(self, points: Tensor, threshold: float) -> tuple[Tensor, Tensor]:
-        """The steps of the network's mask decoder, in less than half its time on a CPU: features stay channels-last and are not copied for
-        each point, and only points with a likely mask are upscaled."""
-        decoder, count = self._network.mask_decoder, points.shape[1]
-        prompts, _ = self._network.prompt_encoder(
-            input_points=points, input_labels=_labels(points), input_boxes=None, input_masks=None
-        )
-        learnt = [decoder.obj_score_token] if self._finer else []
-        first_mask = len(learnt) + 1
-        outputs = torch.cat([token.weight for token in (*learnt, decoder.iou_token, decoder.mask_tokens)])
-        tokens, image = decoder.transformer(
-            point_embeddings=torch.cat([outputs.expand(1, count, -1, -1), prompts], dim=2),
-            image_embeddings=self._image.expand(count, -1, -1, -1),
-            image_positional_embeddings=self._positions,
-            attention_similarity=None,
-        )
-        scores = decoder.iou_prediction_head(tokens[0, :, first_mask - 1])[:, 1:].cpu()  # the first is that of `one_each`
-        likely = scores > threshold
-        some = likely.any(1)
-        kept, chosen = (mask.flatten().nonzero()[:, 0].to(points.device) for mask in (some, likely[some]))
-        if not len(kept):
-            return scores[likely].view(0, 1, 1), scores[likely]
-        x = decoder.upscale_conv1(image[kept, 0].unflatten(1, self._image.shape[2:]).permute(0, 3, 1, 2))
-        x = decoder.upscale_conv2(decoder.activation(decoder.upscale_layer_norm(x + self._finer[1] if self._finer else x)))
-        x = decoder.activation(x + self._finer[0] if self._finer else x)
-        _, *layers = enumerate(decoder.output_hypernetworks_mlps, first_mask)
-        filters = torch.stack([layer(tokens[0, kept, index]) for index, layer in layers], dim=1)
-        return (filters @ x.flatten(2)).view(-1, *x.shape[2:])[chosen], scores[likely]
-
-
-def _labels(points: Tensor) -> Tensor:
-    """All points lie on what they ask for."""
-    return torch.ones(points.shape[:3], dtype=torch.int64, device=points.device)
 
 
 def _load(model: params.Sam) -> tuple[Any, Any]:

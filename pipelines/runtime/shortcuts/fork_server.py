@@ -236,7 +236,8 @@ def _preload(modules: Iterable[str]) -> None:
         with suppress(ImportError):
             importlib.import_module(name)
     if orm := sys.modules.get("sqlalchemy.orm"):
-        orm.configure_mappers()  # of MLflow's tables, which every stage would do at its first query
+        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):  # they concern MLflow
+            orm.configure_mappers()  # of its tables, which every stage would do at its first query
     gc.freeze()  # otherwise garbage collection would copy the memory into every child
     gc.enable()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # children that end from now on leave no zombies

@@ -31,8 +31,6 @@ os.environ["VSR_OFFLINE"] = "1"  # no test asks a publisher, except those that l
 
 prepare_process()
 
-from tests.support import forking  # noqa: E402  # it remembers the environment
-
 for number, handler in ((signal.SIGINT, signal.default_int_handler), (signal.SIGHUP, signal.SIG_DFL)):
     if signal.getsignal(number) == signal.SIG_IGN:  # as in the background of a shell or under nohup; commands of tests inherit it
         signal.signal(number, handler)
@@ -41,15 +39,9 @@ LONGEST = (
     "test_repro.py",
     "test_diffusion_repro.py",
     "test_pretend_device.py",
-    "test_workspace.py",
-    "test_migrate.py",
     "test_learners.py",
     "test_trainer.py",
     "test_networks.py",
-    "test_studies.py",
-    "test_orchestration.py",
-    "test_nodes.py",
-    "test_chaos.py",
     "test_outbox.py",
     "test_pool.py",
 )
@@ -212,8 +204,7 @@ def cluster() -> Iterator[None]:
         yield
         return
     with pytest.MonkeyPatch.context() as patch:
-        for name, value in {**forking.variables(), "VSR_WORKERS": "2"}.items():
-            patch.setenv(name, value)
+        patch.setenv("VSR_WORKERS", "2")
         with connect():
             yield
 

@@ -60,7 +60,7 @@ def run(arguments: Namespace) -> None:
     else:
         if record.get("pretrained"):
             _announce(name, test.passes, lr, clips)
-        _restore(about, test.passes, stage, out, lr, clips, prior)
+        _restore(about, record, test.passes, stage, out, lr, clips, prior)
     end(stage)
 
 
@@ -84,6 +84,7 @@ def _announce(method: str, passes: params.Passes, lr: Store, clips: list[str]) -
 
 def _restore(
     about: Restored,
+    record: saved_network.Record,
     passes: params.Passes,
     stage: Stage,
     out: Path,
@@ -93,7 +94,7 @@ def _restore(
 ) -> None:
     """Restore the clips in parallel."""
     checkpoint = data("trained", about.method) / saved_network.WEIGHTS
-    record, network = saved_network.read(checkpoint.parent), saved_network.has_weights(checkpoint.parent)
+    network = saved_network.has_weights(checkpoint.parent)
     with placing.placed(_seconds(record, checkpoint, placing.pixels(lr, clips)), stage.work, network) as place:
         about = about.model_copy(update={"device": devices_used.of(stage.work)})
         prompt = _guide(about.method, about.corpus, about.degradation).get("prompt")

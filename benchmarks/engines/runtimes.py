@@ -14,6 +14,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
 
@@ -30,6 +31,7 @@ from models import Network
 from models.common.threads import limit_threads
 from models.native import routine, winograd
 from models.native.convolution import NativeConv2d
+from models.native.recycling import recycling
 from pipelines.clips.levels import to_frame
 from pipelines.exporting import calls, engines
 from pipelines.exporting.export import write
@@ -85,7 +87,8 @@ def main(
             accelerate(network, PLAIN)
             for count in threads:
                 candidates = {engine: partial(start(file, count), inputs) for engine, start in engines.ENGINES.items()}
-                with limit_threads(count):
+                # `OnlineNetwork.unroll` recycles memory from step to step, as the engines do from call to call.
+                with limit_threads(count), torch.inference_mode(), nullcontext() if call.frames else recycling():
                     seconds, levels = _compare(
                         {**candidates, OURS: _ours(call, arguments)}, count, min(rounds, 2) if call.frames else rounds
                     )

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-import torch
 from torch import Tensor, nn
 
 from models.backbones.recurrent import RecurrentFeatures
@@ -17,6 +16,7 @@ from models.common.blocks import ConvResidualBlocks, concatenate, count_blocks, 
 from models.common.registry import check_positive
 from models.common.threads import run_both
 from models.common.warp import flow_warp
+from models.native.fused import fused
 
 Step = Callable[[str, int, Tensor], tuple[Tensor, Tensor]]
 """One propagation step, `step(direction, t, x)`, with the direction "backward" or "forward" and the frame index t.
@@ -69,7 +69,7 @@ class BasicVSRFeatures(RecurrentFeatures):
         for t, features in enumerate(forward):
             if t in kept:
                 # Popping the backward features frees their memory in inference.
-                yield leaky_relu(self.fusion(torch.cat([backward.pop(), features], dim=1)))
+                yield leaky_relu(fused(self.fusion, backward.pop(), features))
 
     def _propagate(self, direction: str, order: Iterator[int], clip: Tensor, flows: Tensor, step: Step) -> Iterator[Tensor]:
         """The features to fuse of the frames in `order`, with the flow between each and the one before it."""

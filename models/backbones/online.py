@@ -8,6 +8,7 @@ import torch
 from torch import Tensor
 
 from models.common.registry import Network
+from models.native.recycling import recycling
 
 State = tuple[Tensor, ...]
 """Recurrent state. Its size does not depend on the length of the clip."""
@@ -36,7 +37,8 @@ class OnlineNetwork(Network):
         """Run `step` over a clip (N, T, 3, h, w) with priors (N, T, channels, h, w), starting from `state`. Returns the
         restored clip and the last state."""
         outputs = []
-        for t in range(clip.shape[1]):
-            restored, state = self.step(clip[:, t], state, **{name: prior[:, t] for name, prior in priors.items()})
-            outputs.append(restored)
+        with recycling():
+            for t in range(clip.shape[1]):
+                restored, state = self.step(clip[:, t], state, **{name: prior[:, t] for name, prior in priors.items()})
+                outputs.append(restored)
         return torch.stack(outputs, dim=1), state

@@ -11,6 +11,8 @@ from typing import TypeVar
 
 import torch
 
+from models.native.recycling import recycling
+
 Item = TypeVar("Item")
 
 
@@ -45,7 +47,7 @@ def run_both(first: Iterator[Item], second: Iterator[Item], device: torch.device
     interrupted = Event()
 
     def run() -> list[Item]:
-        with limit_threads(threads // 2), torch.inference_mode(), torch.autocast("cpu", precision, enabled=reduced):
+        with limit_threads(threads // 2), torch.inference_mode(), torch.autocast("cpu", precision, enabled=reduced), recycling():
             return list(takewhile(lambda item: not interrupted.is_set(), second))
 
     with ThreadPoolExecutor(1) as other:

@@ -6,7 +6,7 @@ Python's own `for` and `if` are therefore unrolled or decided while the code is 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 from itertools import count, islice
 from typing import Any
@@ -20,6 +20,9 @@ COUNTERS = 3
 
 BARRIER = "GOMP_barrier"
 """OpenMP's function in which threads wait for each other."""
+
+FLUSH = 0x8040
+"""The bits of x86's register MXCSR that turn denormal results and operands into zeros."""
 
 ERF = (1.0, 0.0705230784, 0.0422820123, 0.0092705272, 0.0001520143, 0.0002765672, 0.0000430638)
 """Coefficients of a polynomial p with erf(x) = 1 - p(x)^-16 to within 3e-7 for x >= 0 (Abramowitz and Stegun, 7.1.28)."""
@@ -220,6 +223,10 @@ class Array:
         pointers = builder.inttoptr(addresses.raw, ir.VectorType(POINTER, lanes))
         return self.code.intrinsic("masked.gather", zeros.type, pointers, INT32(4), mask.raw, zeros)
 
+    def prefetch(self) -> None:
+        """Begin to load the cache line of the first float. Any address will do."""
+        self.code.intrinsic("prefetch", VOID, self.start, INT32(0), INT32(3), INT32(1))
+
     def store(self, value: Value, mask: Value | None = None) -> None:
         """Write a scalar or a vector."""
         if mask is None:
@@ -270,6 +277,16 @@ class Code:
     def when(self, condition: Value) -> AbstractContextManager[None]:
         """A block that runs if the condition holds."""
         return self.builder.if_then(condition.raw)
+
+    @contextmanager
+    def flushing(self) -> Iterator[None]:
+        """A block in which floats below 1.2e-38 count as 0. They take ten times as long, and weight decay leaves whole layers of them."""
+        before, during = self.allocate(INT32), self.allocate(INT32)
+        self._call("llvm.x86.sse.stmxcsr", VOID, before)
+        self.builder.store(self.builder.or_(self.builder.load(before), INT32(FLUSH)), during)
+        self._call("llvm.x86.sse.ldmxcsr", VOID, during)
+        yield
+        self._call("llvm.x86.sse.ldmxcsr", VOID, before)
 
     def range(self, start: Index, stop: Index, step: int = 1) -> Iterator[Value]:
         """A loop; `step` is positive."""

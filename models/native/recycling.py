@@ -1,5 +1,5 @@
-"""Reuses the memory of large features. The C library returns blocks above 32 MB to the system, which has to clear every page again for the
-next tensor: at 720p, that can take longer than the convolution that fills it."""
+"""Reuses the memory of large features. The C library returns blocks above 32 MB to the system, and often cannot fit a block that is aligned to
+huge pages into the gap that another has left. The system then clears new pages, which can take longer than the convolution that fills them."""
 
 from __future__ import annotations
 
@@ -13,13 +13,16 @@ import numpy as np
 import torch
 from torch import Tensor
 
-LARGE = 32 * 2**20 // 4
-"""Floats."""
+LARGE = 2 * 2**20 // 4
+"""Floats of a huge page."""
+
+SPARE = 4
+"""Most unused blocks of one size that are kept."""
 
 _of_thread = local()
 
 
-@dataclass
+@dataclass(eq=False)
 class _Block:
     """`lent` is the view that the storage of a tensor keeps alive."""
 
@@ -50,8 +53,12 @@ def recycled(floats: int) -> Tensor | None:
     if blocks is None or floats < LARGE:
         return None
     # Only one of the same size: a small tensor that is kept for long must not hold a large block.
-    block = next((block for block in blocks if len(block.memory) == floats and block.is_free()), None)
-    if block is None:
+    free = [block for block in blocks if len(block.memory) == floats and block.is_free()]
+    for surplus in free[SPARE:]:
+        blocks.remove(surplus)
+    if free:
+        block = free[0]
+    else:
         blocks.append(block := _Block(torch.empty(floats, dtype=torch.float32, device="cpu").numpy()))
     view = block.memory[:]
     block.lent = weakref.ref(view)

@@ -116,6 +116,7 @@ class Routine:
                 return Array(code, read(POINTER).raw, [read() for _ in argument.shape], [read() for _ in argument.shape])
             return read(FLOAT if isinstance(argument, float) else INTEGER)
 
-        self._write(code, *map(read_like, arguments), **constants)
+        with code.flushing():
+            self._write(code, *map(read_like, arguments), **constants)
         code.builder.ret_void()
         return str(code.builder.module)

@@ -29,6 +29,9 @@ JOB = 24
 PLACE = (JOB + 1) * LANES
 """Floats from one place in the transformed tiles of a job to the next. The gap spreads them over the sets of the cache."""
 
+AHEAD = 4
+"""Pixels by which features are fetched ahead of a tile. The processor does not foresee so many rows at once."""
+
 ROWS, PANEL = 12, LANES // 4
 """Most tiles, and most vectors of output channels, whose sums are kept in registers."""
 
@@ -150,6 +153,8 @@ def _convolve(
                     target = out[frame, 0, top, left] + channel + gap.unless(2 * channel < outputs, 0)
                     for row, column, value in _transform_back(code, products[vector, 0, tile], size):
                         with code.when((top + row < height) & (left + column < width)):
+                            target[0, 0, row, column + AHEAD].prefetch()
+                            added[0, 0, row, column + AHEAD].prefetch()
                             shifted, residual = value + shift, added[0, 0, row, column].vector(mask & has_skip)
                             activated = Variable(shifted.at_least(shifted * slope))
                             with code.when(gelu):
@@ -164,13 +169,17 @@ def _transform(code: Code, matrix: np.ndarray, read: Callable[[Value, int], Valu
         used = sorted(np.flatnonzero(factors).tolist(), key=lambda index: factors[index] != 1)
         return weighted_sum([values[index] for index in used], factors[used].tolist())
 
+    def loop(stop: int) -> Iterator[Value]:
+        """Unrolled for 3x3 kernels, whose squares almost fit into the registers."""
+        return map(code.integer, range(stop)) if before <= _span(3) else code.range(0, stop)
+
     after, before = matrix.shape
     half = code.vectors(before, after)
-    for row in code.range(0, before):
+    for row in loop(before):
         values = [read(row, index) for index in range(before)]
         for index, factors in enumerate(matrix):
             half[row, index].store(dot(factors, values))
-    for column in code.range(0, after):
+    for column in loop(after):
         values = [half[index, column].vector() for index in range(before)]
         yield from ((index, column, dot(factors, values)) for index, factors in enumerate(matrix))
 
@@ -199,6 +208,8 @@ def _transform_tile(code: Code, frame: Array, channel: Value, top: Value, left: 
     source, mask = frame[0, 0, top, left] + channel, code.first_lanes(inputs - channel)
 
     def read(row: Value, column: int) -> Value:
+        if column >= size - 1:  # the next tile shares the others with this one
+            source[0, 0, row, column + AHEAD].prefetch()
         return source[0, 0, row, column].vector(mask & (left + column).in_range(width) & (top + row).in_range(height))
 
     for row, column, value in _transform(code, matrices(size)[0], read):

@@ -297,6 +297,23 @@ def test_memory_is_recycled_only_when_no_tensor_uses_it(monkeypatch: pytest.Monk
 
 
 @torch.inference_mode()
+def test_few_unused_blocks_are_kept(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(recycling, "LARGE", 100)
+    with recycling.recycling():
+        used = [recycling.recycled(200).fill_(1) for _ in range(3 * recycling.SPARE)]
+        del used
+        recycling.recycled(200)
+        assert len(recycling._of_thread.blocks) == recycling.SPARE
+
+
+@torch.inference_mode()
+def test_denormal_numbers_are_zeros_within_a_routine_only() -> None:
+    tiny, weight = torch.full((1, 1, 4, 16), 1e-30), torch.full((1, 1, 1, 1), 1e-10)
+    assert not pointwise.convolve([tiny], weight, None).any()
+    assert (tiny * weight).all()
+
+
+@torch.inference_mode()
 def test_recycling_changes_no_bit(monkeypatch: pytest.MonkeyPatch) -> None:
     network, clip = (
         models.create("basicvsr", channels=16, blocks=1, upsample_channels=16, flow="dis"),

@@ -19,7 +19,9 @@ from models.common.pooling import energy
 from models.common.priors import check_prior
 from models.common.registry import check_positive, unknown_name
 from models.common.warp import flow_warp
-from models.native.fused import fused
+from models.native import moving, pointwise
+from models.native.fused import fused, gated
+from models.native.routine import inferring
 
 MULTIPLE = 4
 """Frames are padded to multiples of this: the coarsest level has a quarter of the resolution."""
@@ -70,6 +72,8 @@ class ShiftConv(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         """(N, C, H, W) to (N, C, H, W)."""
+        if inferring(x, self.weight) and x.stride(1) == 1 and x.shape[1] == len(self.order) <= pointwise.MAX_CHANNELS:
+            return pointwise.convolve([moving.shift(x, self.channels)], self.weight, self.bias)
         height, width = x.shape[-2:]
         padded = F.pad(x, [self.largest] * 4)
         period = len(self.channels)  # shifts repeat from channel to channel
@@ -120,9 +124,8 @@ class DFM(nn.Module):
 
     def forward(self, x: Tensor, skip: Tensor | None = None) -> Tensor:
         gate, context = self.proj_in(x).chunk(2, dim=1)
-        gate = gate.clone() if gate.is_cpu else gate  # GELU is eight times as slow there on a slice of the channels
         context = self.mlp_w(self.mlp_h(context)) if self.released else self.mlp(context)
-        return fused(self.proj_out, fused(self.merge, x, context, gate=F.gelu(gate)), skip=skip)
+        return fused(self.proj_out, gated(fused(self.merge, x, context), gate), skip=skip)
 
 
 class HFB(nn.Module):
@@ -141,7 +144,7 @@ class HFB(nn.Module):
     def forward(self, x: Tensor, guide: Tensor, skip: Tensor | None = None) -> Tensor:
         """Features (N, channels, H, W) and normals with albedo (N, 6, H, W) to (N, channels, H, W)."""
         features, details = self.conv_x(x), self.conv_g(guide)
-        return fused(self.proj_out, features * F.gelu(details), details * F.gelu(features), skip=skip)
+        return fused(self.proj_out, gated(features, details), gated(details, features), skip=skip)
 
 
 class CTR(nn.Module):
@@ -361,4 +364,6 @@ def _depthwise(inputs: int, outputs: int) -> nn.Conv2d:
 
 def _resize_like(x: Tensor, like: Tensor) -> Tensor:
     """Resize (N, C, H, W) bilinearly to the size of `like`, (N, ..., h, w)."""
+    if inferring(x) and x.shape[-2:] == like.shape[-2:]:  # a graph of any size cannot ask that
+        return x
     return F.interpolate(x, size=like.shape[-2:], mode="bilinear", align_corners=False)

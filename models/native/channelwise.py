@@ -1,4 +1,4 @@
-"""Operators that treat every channel alone: depthwise convolution, max pooling and moments.
+"""Operators that treat every channel alone: depthwise convolution, gates, max pooling and moments.
 
 They take tensors that are `supported`, have no gradients, and do not check shapes. The lanes of a vector are channels.
 """
@@ -53,6 +53,24 @@ def _depthwise(code: Code, x: Array, taps: Array, out: Array, *, repeats: int) -
                     (out[frame, 0, row, column] + channel).store(total, mask)
                     for down, right in product(range(3), range(2)):
                         kept[right][down].value = window[right + 1][down]
+
+
+def gated(x: Tensor, gate: Tensor) -> Tensor:
+    """`x * F.gelu(gate)`, all (N, C, H, W); the result is channels-last."""
+    out = empty_features(*x.shape)
+    _gated(channels_last(x), channels_last(gate), out)
+    return out
+
+
+@Routine
+def _gated(code: Code, x: Array, gate: Array, out: Array) -> None:
+    frames, channels, height, width = x.shape
+    for job in code.jobs(frames * height):
+        for column in code.range(0, width):
+            for channel in code.range(0, channels, LANES):
+                mask = code.first_lanes(channels - channel)
+                value, factor, target = (each[job // height, 0, job % height, column] + channel for each in (x, gate, out))
+                target.store(value.vector(mask) * factor.vector(mask).gelu(), mask)
 
 
 def max_pool(x: Tensor, size: tuple[int, int]) -> Tensor:

@@ -10,7 +10,7 @@ import torch
 from torch import Tensor, nn
 
 from models.common.blocks import LEAK, LeakyConv2d, ResidualBlockNoBN
-from models.native import channelwise, pointwise
+from models.native import channelwise, moving, pointwise
 from models.native.code import Array, Code, Index, Value, Variable
 from models.native.routine import LANES, Routine, channels_last, inferring, supported, workspace
 from models.native.winograd import ROWS, TILE, convolve
@@ -43,6 +43,9 @@ def use_native(network: nn.Module) -> None:
         elif type(module) is nn.Conv2d and _is_depthwise(module):
             module.__class__ = DepthwiseConv2d
             _load_inference()
+        elif type(module) is nn.PixelShuffle and module.upscale_factor <= moving.MAX_SCALE:
+            module.__class__ = NativePixelShuffle
+            _load_inference()
 
 
 @cache
@@ -55,6 +58,9 @@ def _load_inference() -> None:
             channelwise.convolve(x, x.expand(repeats, 1, 3, 3), None)
         channelwise.max_pool(x, (1, 1))
         channelwise.moments(x)
+        channelwise.gated(x, x)
+        moving.shift(x, {(0, 0): [0]})
+        moving.pixel_shuffle(x, 1)
 
 
 def _is_pointwise(conv: nn.Conv2d) -> bool:
@@ -113,6 +119,15 @@ class DepthwiseConv2d(nn.Conv2d):
     def forward(self, x: Tensor) -> Tensor:
         if inferring(x, self.weight) and x.dim() == 4 and x.shape[1] == self.in_channels:
             return channelwise.convolve(x, self.weight, self.bias)
+        return super().forward(x)
+
+
+class NativePixelShuffle(nn.PixelShuffle):
+    """Pixel shuffle that uses native code for RGB frames in float32 on a CPU while gradients are off, and PyTorch's operator otherwise."""
+
+    def forward(self, x: Tensor) -> Tensor:
+        if inferring(x) and x.dim() == 4 and x.shape[1] == 3 * self.upscale_factor**2:
+            return moving.pixel_shuffle(x, self.upscale_factor)
         return super().forward(x)
 
 

@@ -8,9 +8,16 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from models.native import pointwise, winograd
+from models.native import channelwise, pointwise, winograd
 from models.native.convolution import NativeConv2d, PointwiseConv2d
 from models.native.routine import inferring
+
+
+def gated(x: Tensor, gate: Tensor) -> Tensor:
+    """`x * F.gelu(gate)`, both (N, C, H, W)."""
+    if inferring(x, gate) and x.dim() == 4 and x.shape == gate.shape and x.stride(1) == 1:
+        return channelwise.gated(x, gate)
+    return x * F.gelu(gate.clone() if gate.is_cpu else gate)  # GELU is eight times as slow there on a slice of the channels
 
 
 def fused(

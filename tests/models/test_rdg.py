@@ -149,6 +149,8 @@ def test_shifts_are_a_deformable_convolution_of_constant_offsets(places: list[tu
     layer, x = ShiftConv(places), torch.rand(2, len(places), 9, 11)
     expected = deform_conv2d(x, layer.offset.expand(2, -1, 9, 11).contiguous(), layer.weight, layer.bias)  # type: ignore[operator]
     assert torch.allclose(layer(x), expected, atol=1e-6)
+    with torch.no_grad():  # in native code
+        assert torch.allclose(layer(x.contiguous(memory_format=torch.channels_last)), expected, atol=1e-6)
 
 
 # ---------------------------------------------------------------- published counts and parameters

@@ -26,9 +26,9 @@ from models.common.blocks import LeakyConv2d, ResidualBlockNoBN
 from models.common.deform import by_gather, by_operator
 from models.common.threads import limit_threads
 from models.common.warp import flow_warp
-from models.native import channelwise, compiler, convolution, filtering, pointwise, recycling, sampling, winograd
+from models.native import channelwise, compiler, convolution, filtering, moving, pointwise, recycling, sampling, winograd
 from models.native.convolution import use_native
-from models.native.fused import fused
+from models.native.fused import fused, gated
 from models.native.routine import LANES, supported
 
 pytestmark = pytest.mark.skipif(not supported(), reason="needs a processor with AVX2")
@@ -165,6 +165,20 @@ def test_pooling(height: int, width: int, size: tuple[int, int]) -> None:
     torch.testing.assert_close(pooling.adaptive_max_pool(x, size), expected, rtol=0, atol=0, equal_nan=True)
 
 
+@torch.no_grad()
+def test_a_gate() -> None:
+    x, gate = (LAYOUTS["cropped"](3 * torch.randn(2, 19, 5, 7)) for _ in range(2))
+    assert_close([gated(x, gate)], [x.double() * nn.functional.gelu(gate.double())])
+
+
+@pytest.mark.parametrize("scale", [1, 2, 3, 4, 8])
+@torch.no_grad()
+def test_pixel_shuffle(scale: int) -> None:
+    for layout in LAYOUTS.values():
+        x = layout(torch.randn(2, 3 * scale**2, 5, 7))
+        assert torch.equal(native(nn.PixelShuffle(scale))(x), nn.functional.pixel_shuffle(x, scale))
+
+
 def test_gradients_of_gradients() -> None:
     def second(block: nn.Module, x: Tensor) -> Sequence[Tensor]:
         first = torch.autograd.grad(block(x).square().sum(), [*block.parameters()], create_graph=True)
@@ -262,7 +276,8 @@ def digest(place: Callable[[Tensor], Tensor] = torch.clone) -> str:
     wide = pointwise.convolve([x], random(70, 19, 1, 1), random(70), normalise=True, gelu=True)
     found += [pointwise.convolve([x, small], random(70, 89, 1, 1), None, gate=wide, skip=wide, skip_gate=small)]
     found += [channelwise.convolve(x, random(19 * repeats, 1, 3, 3), None) for repeats in channelwise.REPEATS]
-    found += [channelwise.max_pool(x, (2, 5)), *(moment.float() for moment in channelwise.moments(x))]
+    found += [channelwise.gated(x, x), channelwise.max_pool(x, (2, 5)), *(moment.float() for moment in channelwise.moments(x))]
+    found += [moving.shift(x, {(2, -3): range(0, 19, 2), (-1, 1): range(1, 19, 2)}), moving.pixel_shuffle(random(2, 27, 5, 7), 3)]
     return hashlib.sha256(b"".join(each.numpy().tobytes() for each in found)).hexdigest()
 
 
@@ -278,6 +293,7 @@ def test_no_access_outside_of_tensors(at_end: bool, monkeypatch: pytest.MonkeyPa
         (pointwise, "workspace"),
         (pointwise, "empty_features"),
         (channelwise, "empty_features"),
+        (moving, "empty_features"),
     ):
         monkeypatch.setattr(module, name, lambda *shape: guarded(torch.full(shape, np.nan), at_end))
     assert digest(partial(guarded, at_end=at_end)) == expected

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from argparse import Namespace
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from pipelines import metrics, params, results
-from pipelines.clips import fit, video
+from pipelines.clips import fit
 from pipelines.clips.store import Store
 from pipelines.evaluation import protocols
 from pipelines.evaluation.clips import ClipResult, Score, combine
 from pipelines.evaluation.incomplete import ScoreIncomplete, is_incomplete
-from pipelines.evaluation.pictures import pictured
+from pipelines.evaluation.pictures import FILMED, pictured
 from pipelines.evaluation.score import available, metrics_by_protocol
 from pipelines.metrics import consistency
 from pipelines.results import Restored, Result
@@ -62,11 +63,18 @@ def _run(arguments: Namespace, log: Call) -> None:
         protocol: {metric: skipped[metric] for metric in names if metric in skipped}
         for protocol, names in metrics_by_protocol(chosen, test.metrics).items()
     }
-    scored = _score(stage, clips, restored, hr, lr, test.protocols, measured, label)
+    paths = restored.path, hr.path, lr.path
+    worker = ScoreIncomplete if incomplete else partial(Score, filmed=False)
+    with ThreadPoolExecutor(1) as filming:  # beside the scoring
+        filmed = [] if incomplete else sorted(pictured(clips))[:FILMED]
+        videos = {clip: filming.submit(Score(*paths, [], []).video, clip) for clip in filmed}
+        scored = _score(stage, clips, restored, partial(worker, *paths, test.protocols, measured), measured, label)
+    pictures = {one.clip: one.pictures for one in scored if one.pictures}
+    pictures |= {clip: pictures[clip] | {results.VIDEO: encoded.result()} for clip, encoded in videos.items()}
     found = combine(about, scored, reasons, stage.inputs).model_copy(update={"scoring_device": devices_used.of(stage.work)})
     values = [value for one in scored for score in one.scores for value in score.measured]
     verify(stage)
-    results.write(out, found, values, {one.clip: one.pictures for one in scored if one.pictures})
+    results.write(out, found, values, pictures)
     for metric, reason in skipped.items():
         print(f"{label}: skipped {metric}, {reason}")
     print(f"{label}: {_shown(found.lead.metrics)} ({found.lead_protocol}, {len(clips)} clips)")
@@ -89,22 +97,19 @@ def _score(
     stage: Stage,
     clips: Sequence[str],
     restored: Store,
-    hr: Store,
-    lr: Store,
-    chosen: Sequence[str],
+    worker: Callable[[str, Sequence[str]], workers.Worker[str, ClipResult]],
     measured: Sequence[str],
     label: str,
 ) -> list[ClipResult]:
-    """Score the clips in parallel, except those whose scores are already in the work folder."""
-    video.check_encoder("libx264")  # for the sample videos
+    """Score the clips in parallel, except those whose scores are already in the work folder. `worker` takes the device and the
+    pictured clips."""
     kept: SavedResults[ClipResult] = SavedResults(stage.work / "scored", lambda one: one.frames)
     todo = {clip: clip for clip in clips if not kept.has(clip)}
     if todo:
         network = runs_network(measured)
         seconds = None if network else placing.PIXEL * placing.pixels(restored, todo) * len(measured)
         with placing.placed(seconds, stage.work, network) as place:
-            worker = ScoreIncomplete if is_incomplete(restored, hr) else Score
-            factory = partial(worker, restored.path, hr.path, lr.path, chosen, measured, place.device, pictured(clips))
+            factory = partial(worker, place.device, pictured(clips))
             try:
                 if place.here:
                     workers.run_here(todo, factory, kept, label=label, lengths=restored.lengths())

@@ -57,7 +57,8 @@ class Store:
         if not manifest.is_file():
             raise VSRError(f"{self.path} is not a clip store (no {MANIFEST}): run its stage, or `dvc pull {self.path}`.")
         try:
-            table = pq.read_table(manifest)
+            with pq.ParquetFile(manifest) as file:  # `pq.read_table` would import pandas
+                table = file.read()
         except (pa.ArrowException, OSError) as error:
             raise _damaged(self.path / MANIFEST, manifest, error) from error
         metadata = table.schema.metadata or {}

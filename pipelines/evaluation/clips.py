@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import islice
 from pathlib import Path
 
 import numpy as np
@@ -12,7 +13,7 @@ from pipelines.clips import fit
 from pipelines.clips.images import encode_png
 from pipelines.clips.store import Store
 from pipelines.evaluation import protocols as registry
-from pipelines.evaluation.pictures import FILMED, HALLUCINATION_MAP, ClipPictures
+from pipelines.evaluation.pictures import HALLUCINATION_MAP, ClipPictures
 from pipelines.evaluation.profiles import most_active_row
 from pipelines.evaluation.protocols import Protocol, with_parts
 from pipelines.evaluation.redegrade import hallucination_map, redegrade
@@ -59,7 +60,8 @@ class Score:
         protocols: names of protocols.
         metrics: names of metrics that are available on this machine. `metrics_by_protocol` assigns them to the protocols.
         device: where neural networks of metrics run, `cpu` or `cuda`.
-        pictured: the clips to take pictures of; None for all. The first `FILMED` of them by name get a video, too.
+        pictured: the clips to take pictures of; None for all.
+        filmed: whether their pictures include the `video`.
 
     Raises:
         VSRError: a store cannot be read, or a protocol or metric is unknown.
@@ -74,38 +76,50 @@ class Score:
         metrics: Sequence[str],
         device: str = "cpu",
         pictured: Collection[str] | None = None,
+        filmed: bool = True,
     ) -> None:
         self._protocols = [registry.get(name) for name in protocols]
         self._lr_metrics = [name for name in metrics if registered(name).degraded]
         self._metrics = [name for name in metrics if name not in self._lr_metrics]
         self._restored, self._hr, self._lr = Store(restored), Store(hr), Store(lr)
         self._device = device
-        self._pictured = pictured
-        self._filmed = None if pictured is None else sorted(pictured)[:FILMED]
+        self._pictured, self._filmed = pictured, filmed
 
     def __call__(self, name: str) -> Iterator[ClipResult]:
         """Score the clip of that name; yields one result."""
+        clip = self._clip(name)
+        if self._pictured is None or name in self._pictured:
+            clip = replace(clip, row=most_active_row(self._hr.frames(name)))
+        protocols = with_parts(self._protocols, clip.time_scale)
+        applicable = [protocol for protocol in protocols if protocol.applies_to(self._hr.clips[name].attributes.parameters)]
+        result = score(clip, applicable, metrics_by_protocol(protocols, self._metrics), self._device, lenient=True)
+        lead_applies = applicable[:1] == protocols[:1]
+        yield self._add_lr_metrics(result) if self._lr_metrics and lead_applies else result
+
+    def video(self, name: str) -> bytes:
+        """The sample video of a clip, see `ClipPictures.video`."""
+        clip = self._clip(name)
+        pictures = ClipPictures(clip.frames, 0)
+        for index, frames in enumerate(islice(_aligned(clip), pictures.in_video[-1] + 1)):
+            pictures.add(index, *frames)
+        return pictures.video(clip.fps)
+
+    def _clip(self, name: str) -> Clip:
         for store in (self._restored, self._hr, self._lr):
             if name not in store.clips:
                 raise unknown(f"clip of {store.path}", name, store.clips)
-        hr, lr = self._hr.clips[name].attributes, self._lr.clips[name]
-        time_scale = fit.time_factor(lr)
-        clip = Clip(
+        lr = self._lr.clips[name]
+        return Clip(
             name,
             self._restored.frames(name),
             (self._hr.frame(name, index) for index in fit.spanned(lr)),
             self._lr.frames(name),
             self._restored.clips[name].frames,
-            hr.fps,
-            most_active_row(self._hr.frames(name)) if self._pictured is None or name in self._pictured else None,
-            time_scale,
-            self._filmed is None or name in self._filmed,
+            self._hr.clips[name].attributes.fps,
+            None,
+            fit.time_factor(lr),
+            self._filmed,
         )
-        protocols = with_parts(self._protocols, time_scale)
-        applicable = [protocol for protocol in protocols if protocol.applies_to(hr.parameters)]
-        result = score(clip, applicable, metrics_by_protocol(protocols, self._metrics), self._device, lenient=True)
-        lead_applies = applicable[:1] == protocols[:1]
-        yield self._add_lr_metrics(result) if self._lr_metrics and lead_applies else result
 
     def _add_lr_metrics(self, result: ClipResult) -> ClipResult:
         """Add the metrics that compare redegraded frames with LR frames, by the lead protocol but without its border."""
@@ -147,12 +161,7 @@ def score(
         for protocol in protocols
     ]
     pictures = None if clip.row is None else ClipPictures(clip.frames, clip.row, clip.filmed)
-    pairs = frame_pairs(clip.restored, clip.truth, clip.name)
-    lr_frames = (lr for lr in clip.lr for _ in range(clip.time_scale))  # interpolated frames are shown with the LR frame before
-    for index, ((restored, truth), lr) in enumerate(zip(pairs, lr_frames, strict=clip.time_scale == 1)):
-        height, width = restored.shape[:2]
-        scale = max(height / lr.shape[0], width / lr.shape[1])
-        truth = fit.crop(truth, (height, width), scale, f"clip {clip.name!r} frame {index}")
+    for index, (lr, restored, truth) in enumerate(_aligned(clip)):
         for scorer in scorers:
             scorer.add(restored, truth)
         if pictures:
@@ -162,6 +171,16 @@ def score(
         return ClipResult(clip.name, scores, clip.frames, {})
     files = {f"{name}.png": encode_png(picture) for name, picture in pictures.pictures().items()}
     return ClipResult(clip.name, scores, clip.frames, files | ({VIDEO: pictures.video(clip.fps)} if clip.filmed else {}))
+
+
+def _aligned(clip: Clip) -> Iterator[tuple[np.ndarray, np.ndarray, np.ndarray]]:
+    """For each restored frame: the LR frame, that frame, and the true one at its size."""
+    pairs = frame_pairs(clip.restored, clip.truth, clip.name)
+    lr_frames = (lr for lr in clip.lr for _ in range(clip.time_scale))  # interpolated frames are shown with the LR frame before
+    for index, ((restored, truth), lr) in enumerate(zip(pairs, lr_frames, strict=clip.time_scale == 1)):
+        height, width = restored.shape[:2]
+        scale = max(height / lr.shape[0], width / lr.shape[1])
+        yield lr, restored, fit.crop(truth, (height, width), scale, f"clip {clip.name!r} frame {index}")
 
 
 def combine(

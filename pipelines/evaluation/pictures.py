@@ -45,7 +45,7 @@ class ClipPictures:
     def __init__(self, frames: int, row: int, filmed: bool = True) -> None:
         self._middle = frames // 2
         first = max(0, self._middle - VIDEO_FRAMES // 2)
-        self._in_video = range(first, min(frames, first + VIDEO_FRAMES)) if filmed else [self._middle]
+        self.in_video = range(first, min(frames, first + VIDEO_FRAMES)) if filmed else [self._middle]
         self._row = row
         self._video: list[np.ndarray] = []
         self._rows: tuple[list[np.ndarray], list[np.ndarray]] = [], []
@@ -56,7 +56,7 @@ class ClipPictures:
         row = min(self._row, len(restored) - 1)
         for rows, frame in zip(self._rows, (restored, truth), strict=True):
             rows.append(frame[row].copy())
-        if index not in self._in_video:  # which includes the middle frame
+        if index not in self.in_video:  # which includes the middle frame
             return
         bicubic = _upsampled(lr, restored.shape[:2])
         if index == self._middle:

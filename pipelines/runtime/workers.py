@@ -117,10 +117,9 @@ def _one_thread() -> Iterator[None]:
     with ExitStack() as stack:
         stack.callback(cv2.setNumThreads, cv2.getNumThreads())
         cv2.setNumThreads(1)
-        if "torch" in sys.modules:
-            from models.common.threads import limit_threads
-
-            stack.enter_context(limit_threads(1))
+        if torch := sys.modules.get("torch"):
+            stack.callback(torch.set_num_threads, torch.get_num_threads())
+            torch.set_num_threads(1)
         if os.environ.get("OMP_NUM_THREADS") != "1":
             from threadpoolctl import threadpool_limits
 

@@ -7,6 +7,7 @@ import importlib
 import os
 import signal
 import sys
+import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from multiprocessing import get_context
@@ -64,6 +65,8 @@ def _serve(connection: Connection, other_end: Connection) -> None:
         signal.signal(number, signal.SIG_IGN)
     gc.disable()
     importlib.import_module(_MODULE)
+    with warnings.catch_warnings(action="ignore", category=DeprecationWarning):  # they concern MLflow
+        importlib.import_module("sqlalchemy.orm").configure_mappers()  # or the first query would
     try:
         function, arguments = connection.recv()
     except EOFError:

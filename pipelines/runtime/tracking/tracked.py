@@ -41,7 +41,6 @@ MAX_METRICS = 40
 _COSTS = 8
 """How many of them are needed for the cost, see `_costs`."""
 
-_CLIPS = 3
 _SAMPLES = ("lr", "restored", "truth")
 
 
@@ -68,7 +67,7 @@ def training(record: Record, inputs: Mapping[str, str], params: Params) -> track
 
 
 def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
-    """Log an evaluation: mean scores, frames of some clips and the table of all clips. Calling it again changes nothing.
+    """Log an evaluation: mean scores, frames of the first clip and the table of all clips. Calling it again changes nothing.
 
     Args:
         stage: the stage that scored the result.
@@ -99,9 +98,9 @@ def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
         experiment=EVALUATIONS,
     )
     run.metrics(0, _values(result))
-    shown = list(results.samples(folder).values())[:_CLIPS]
-    names = [name for name in _SAMPLES if all((clip / f"{name}.png").exists() for clip in shown)]  # footage may have no truth
-    run.images(0, {f"{corpus}/{clip.name}/{name}": read_picture(clip / f"{name}.png") for clip in shown for name in names})
+    for clip in list(results.samples(folder).values())[:1]:  # the report has the others
+        files = [file for name in _SAMPLES if (file := clip / f"{name}.png").exists()]  # footage may have no truth
+        run.images(0, {f"{corpus}/{clip.name}/{file.stem}": read_picture(file) for file in files})
     table = stage.work / "clips.csv"
     _clips(result).to_csv(table, index=False)
     run.artifact(table)

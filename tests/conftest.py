@@ -8,6 +8,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -27,6 +28,7 @@ REPOSITORY = Path(__file__).resolve().parent.parent
 # Ray's workers and the commands that tests start import this checkout and the tests' own helpers.
 os.environ["PYTHONPATH"] = os.pathsep.join([str(REPOSITORY), os.environ.get("PYTHONPATH", "")])
 os.environ["DVC_NO_ANALYTICS"] = "1"  # each command in a repository of a test would start a process that reports it
+os.environ["RAY_TRAIN_HEALTH_CHECK_INTERVAL_S"] = "0.5"  # trainings of a second would wait two for their end
 os.environ["VSR_OFFLINE"] = "1"  # no test asks a publisher, except those that lift this
 
 prepare_process()
@@ -39,8 +41,12 @@ LONGEST = (
     "test_repro.py",
     "test_diffusion_repro.py",
     "test_pretend_device.py",
+    "test_workspace.py",
+    "test_orchestration.py",
+    "test_nodes.py",
     "test_learners.py",
     "test_trainer.py",
+    "test_migrate.py",
     "test_networks.py",
     "test_outbox.py",
     "test_pool.py",
@@ -60,8 +66,16 @@ def pytest_collection_finish() -> None:
     gc.enable()
 
 
+@pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """The longest modules first."""
+    """Mark the other cases of `sampled` tests as long, and put the longest modules first."""
+    numbers: Counter[str] = Counter()
+    for item in items:
+        if sampled := item.get_closest_marker("sampled"):
+            test = item.nodeid.partition("[")[0]
+            if numbers[test] % sampled.args[0]:
+                item.add_marker(pytest.mark.long)
+            numbers[test] += 1
     items.sort(key=lambda item: LONGEST.index(item.path.name) if item.path.name in LONGEST else len(LONGEST))
 
 

@@ -1,4 +1,7 @@
-"""SDATC and STAR through `dvc repro`, from tiny random pipelines with the classes and the folder layout of the published ones."""
+"""SDATC and STAR through `dvc repro`, from tiny random pipelines with the classes and the folder layout of the published ones.
+
+The short forms, without DVC, are in test_latent_training.py and test_star_commands.py.
+"""
 
 import json
 import os
@@ -24,7 +27,7 @@ from tests.support.networks.tiny_pipelines import SDATC_OPTIONS, save_stable_dif
 from tests.support.project import clone, one_cluster, smallest, stage_process, wait_for
 
 pytest.importorskip("diffusers")
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 PAIR = {"corpus": "parallax", "degradation": "bitrate_x4"}
 STEPS = 12

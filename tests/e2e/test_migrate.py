@@ -104,6 +104,7 @@ def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path)
     assert contents(root) == after
 
 
+@pytest.mark.long
 def test_outdated_trainings_stay_outdated(tmp_path):
     root = unpack(SECOND, tmp_path)
     edit(root / "recipes/methods.yaml", "iterations: 2, crop: 16", "iterations: 2, crop: 12")
@@ -143,6 +144,7 @@ def test_edited_training_of_the_first_release_is_not_kept(tmp_path):
     assert found.edited == ["train@mine_guided"] and "train@mine" in found.kept
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("release", [FIRST, SECOND])
 def test_what_git_pull_removed_is_added_back(release, tmp_path):
     root = unpack(release, tmp_path)

@@ -16,7 +16,7 @@ import models
 from models.common.registry import network_class
 from pipelines import params
 from tests.support.devices.sync_budgets import FRAME_SYNCS, STEP_SYNCS
-from tests.support.networks.tiny_networks import TINY
+from tests.support.networks.tiny_networks import TINY, case, each
 from tests.support.processes import context
 
 Call = Callable[..., Any]
@@ -54,7 +54,7 @@ def test_no_network_is_left_out() -> None:
     assert TINY.keys() - {name for name, _ in recipes()} == {"bicubic", "cascade", "resized"}  # which have no training
 
 
-@pytest.mark.parametrize(("name", "profile"), recipes())
+@pytest.mark.parametrize(("name", "profile"), [case(*pair) for pair in recipes()])
 def test_a_network_trains_and_resumes(call: Call, name: str, profile: str) -> None:
     recipe = recipes()[name, profile]
     syncs, difference = call("train", name, profile)
@@ -68,17 +68,18 @@ def test_a_pretrained_network_trains_and_resumes(call: Call, name: str, tmp_path
     assert difference == 0 and syncs <= STEP_SYNCS + 1 + (name == "star")
 
 
-@pytest.mark.parametrize("name", [*TINY, "image"])
+@each([*TINY, "image"])
 def test_a_network_restores_what_it_does_on_the_cpu(call: Call, name: str) -> None:
     syncs, levels = call("restore_clip", name)
     assert levels <= 1 and syncs <= FRAME_SYNCS + (name == "realbasicvsr")  # it decides on the host whether to clean again
 
 
-@pytest.mark.parametrize("name", [*TINY, "image"])
+@each([*TINY, "image"])
 def test_a_network_restores_on_apples_gpu(call: Call, name: str) -> None:
     assert call("on_apple", "restore_clip", name)[1] <= 1
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("apple", [False, True])
 @pytest.mark.parametrize("name", ["sdatc", "star"])
 def test_frozen_parts_follow_the_frames_to_the_device(call: Call, name: str, apple: bool, tmp_path: Path) -> None:

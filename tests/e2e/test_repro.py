@@ -169,6 +169,7 @@ def test_a_checkout_of_another_commit_is_refused(project: Project) -> None:
     rerun(project, DEGRADE)
 
 
+@pytest.mark.long
 def test_edits_during_a_training_are_refused(project: Project) -> None:
     undo: list[Callable[[], None]] = []
     root, out = project.root, project.root / "data/trained/seem"
@@ -193,6 +194,7 @@ def test_edits_during_a_training_are_refused(project: Project) -> None:
     assert project.runs() == runs  # the same run of MLflow went on
 
 
+@pytest.mark.long
 def test_edits_during_a_scoring_side_by_side_with_others_are_refused(project: Project) -> None:
     undo: list[Callable[[], None]] = []
     root, out = project.root, project.root / "results/bicubic/parallax/bi_x4"
@@ -255,6 +257,7 @@ def test_a_stage_whose_fingerprint_is_outdated_is_refused(project: Project) -> N
     project.run("dvc", "repro", "adopt@bicubic")
 
 
+@pytest.mark.long
 def test_a_metric_without_weights_and_a_clip_that_fails_are_named(project: Project, tmp_path: Path) -> None:
     stage, path = "score_baseline@bicubic-parallax-bi_x4", project.root / "results/bicubic/parallax/bi_x4/metrics.json"
     params, plain = (project.root / "params.yaml").read_bytes(), json.loads(path.read_text())
@@ -356,7 +359,7 @@ def test_a_killed_degrade_stage_goes_on_and_ends_with_the_same_bytes(project: Pr
 @pytest.mark.long
 @pytest.mark.parametrize("stage", ["restore", "score"])
 def test_a_killed_test_of_a_pair_goes_on_and_ends_with_the_same_bytes(project: Project, stage: str) -> None:
-    """The short form is `test_chaos.py`, and `test_saved_results.py` for what scoring keeps of a clip."""
+    """The short forms are in test_pool.py, and in test_saved_results.py for what scoring keeps of a clip."""
     _ingest_many(project)
     before = (project.root / "params.yaml").read_bytes()
 
@@ -400,6 +403,7 @@ def test_a_killed_training_goes_on_in_the_same_mlflow_run(project: Project) -> N
     assert ("longer", record["run_key"]) in project.runs()
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("edit", "sentence"),
     [

@@ -121,6 +121,7 @@ def test_own_network_on_own_clips_is_reported(workspace):
     assert "clips/a.mp4" not in workspace.run("git", "ls-files") and "dvc.yaml" in workspace.run("git", "ls-files")
 
 
+@pytest.mark.long
 def test_only_an_edit_of_code_makes_stages_stale(workspace):
     network = workspace.root / "networks/mine.py"
     network.write_text(NETWORK.replace("One convolution", "A single convolution") + "# a comment\n")
@@ -132,6 +133,7 @@ def test_only_an_edit_of_code_makes_stages_stale(workspace):
     workspace.run("vsr", "sources")
 
 
+@pytest.mark.long
 def test_the_same_bytes_without_shortcuts(workspace):
     before = workspace.locked()
     for folder in ("data/lr/own/bi_x4", "data/trained/mine_bi", ".dvc/cache"):

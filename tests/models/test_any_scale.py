@@ -177,6 +177,7 @@ def plain_lte(features: np.ndarray, state: State, size: Size) -> np.ndarray:
 PLAIN = {"metasr": plain_metasr, "liif": plain_liif, "lte": plain_lte}
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("size", [(8, 12), (10, 15), (5, 7), (4, 18), (9, 13), (21, 29)])
 @pytest.mark.parametrize("kind", HEADS)
 def test_heads_are_the_plain_ones(kind: str, size: Size) -> None:
@@ -318,6 +319,7 @@ def test_operations_of_heads(kind: str, size: Size, multiplications: int) -> Non
     assert counter.get_total_flops() / 2 == pytest.approx(multiplications, rel=1e-5)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", NAMES)
 def test_networks_restore_at_any_size(name: str) -> None:
     network, clip = small(name), torch.rand(1, 2, 3, 18, 32)
@@ -330,6 +332,7 @@ def test_networks_restore_at_any_size(name: str) -> None:
         assert network(clip[..., :5, :7]).shape[-2:] == (12, 18)  # 12.5 and 17.5, to even ones
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", NAMES)
 def test_clips_of_a_batch_do_not_see_each_other_and_one_frame_is_enough(name: str) -> None:
     network, clips = small(name), torch.rand(3, 3, 3, 12, 14)

@@ -88,11 +88,13 @@ SIZES = [
 ]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("height", "width", "size"), SIZES)
 def test_dcgu_is_the_plain_one(height: int, width: int, size: tuple[int, int]) -> None:
     check_plain({}, height, width, size)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("options", SWITCHES, ids=str)
 def test_switched_dcgu_is_the_plain_one(options: dict[str, Any]) -> None:
     check_plain(options, 5, 4, (9, 10))
@@ -145,6 +147,7 @@ def test_thresholds_leave_points_out() -> None:
     assert len(set(counted.tolist())) > 3
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("options", [{}, *SWITCHES], ids=str)
 @pytest.mark.parametrize("size", [(12, 15), (13, 17)])
 def test_one_result_however_it_is_computed(
@@ -312,6 +315,7 @@ def test_a_still_clip_keeps_what_is_trusted() -> None:
 # ---------------------------------------------------------------- gradients
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("options", [{}, *SWITCHES[:6], SQUARE, DEFORMABLE], ids=str)
 def test_gradients(options: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
     """Against finite differences, except for the matches, which are discrete. The hard gate is replaced by the soft one whose

@@ -45,6 +45,7 @@ def test_checkpoints_of_others_are_recognised(name: str, scale: int, tmp_path: P
         assert (loaded.name, loaded.options) == (name, network.options) and same(network, loaded)
 
 
+@pytest.mark.sampled(3)
 @each
 def test_they_learn_from_degraded_crops(name: str, scale: int, hr: Store) -> None:
     recipe = training(groups=[], degradation=[{"op": "bicubic", "scale": scale}], batch=2)

@@ -231,6 +231,7 @@ def test_parameter_counts_of_the_parts(channels: int, single: int, representatio
     assert [sum(parameter.numel() for parameter in part.parameters()) for part in parts] == [single, representation]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", list(TINY))
 def test_cost_is_that_of_what_is_inside_and_the_layers_added(name: str) -> None:
     """At 180x320, in 10^9 multiply-accumulates per frame, counted by hand."""

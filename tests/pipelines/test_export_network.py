@@ -87,6 +87,7 @@ def test_bicubic_at_any_scale(vsr: Vsr, tmp_path: Path) -> None:
     np.testing.assert_allclose(found, models.create("bicubic")(clip, size=(50, 35)), atol=1e-5)
 
 
+@pytest.mark.long
 def test_deformable_convolution(tmp_path: Path) -> None:
     """EDVR's window of five frames, with ONNX's own operator."""
     there()

@@ -35,6 +35,7 @@ def test_there_is_a_study_for_every_suite_and_paper():
     assert {name for name, study in studies.shipped().items() if not study.embedded} == PAPERS | PRETRAINED
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("name", studies.shipped())
 def test_every_study_has_a_graph(root, name):
     (root / "params.yaml").write_text(creating.params_of([name]).text)
@@ -119,6 +120,7 @@ def test_a_study_that_does_not_fit_changes_nothing(vsr, root):
     assert (root / "params.yaml").read_bytes() == before
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("words", "study", "said"),
     [

@@ -40,6 +40,7 @@ from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.ray.outbox import Outbox
 from pipelines.runtime.ray.repeating import repeating
 from pipelines.runtime.resources import parallel_stages, positive_integer
+from pipelines.runtime.shortcuts.fork_server import TRAINING_MODULES, preload
 from pipelines.support.computing import keep_freed_memory
 from pipelines.support.errors import VSRError, mistake
 from pipelines.training.batches.microbatches import TooLarge, is_out_of_memory
@@ -198,6 +199,7 @@ def run(
     if workers.gpu:
         _check_gpu()
     devices_used.note(folder, "cuda" if workers.gpu else "cpu")
+    preload(TRAINING_MODULES)  # once for all workers and attempts
     # Other stages may occupy the cores for hours, so wait for them.
     os.environ.setdefault("RAY_TRAIN_WORKER_GROUP_START_TIMEOUT_S", "86400")
     if len(ray.nodes()) == 1:  # without other nodes, nothing could continue after a preemption

@@ -105,6 +105,7 @@ def test_time_steps() -> None:
     assert guided_sampling.times(50) == pytest.approx(torch.arange(899, -1, -900 / 51)[:50].tolist(), abs=1e-3)
 
 
+@pytest.mark.sampled(2)
 @torch.no_grad()
 @pytest.mark.parametrize(("steps", "owners"), [("fast", [0, 0]), (6, [0, 0, 0, 2, 2, 3, 3])])
 def test_the_sampler_against_a_slow_one(parts: Path, steps: int | str, owners: list[int]) -> None:

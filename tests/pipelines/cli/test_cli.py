@@ -173,6 +173,7 @@ def test_own_params_are_used(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.Monke
 # ---------------------------------------------------------------- names
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", CRUEL)
 def test_names_are_only_names(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     """File names are never interpreted by a shell or as a pattern, option or markup."""
@@ -230,6 +231,7 @@ def test_progress_of_frames_shows_the_time_that_is_left(
 # ---------------------------------------------------------------- interruptions
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("words", "stop", "code"),
     [

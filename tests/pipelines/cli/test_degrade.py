@@ -22,6 +22,7 @@ def frames_of(folder: Path) -> list[np.ndarray]:
     return [np.asarray(Image.open(path)) for path in sorted(folder.glob("*.png"))]
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("recipe", RECIPES)
 def test_every_recipe(vsr: Vsr, tmp_path: Path, recipe: str) -> None:
     frames = moving(5, 64, 96)

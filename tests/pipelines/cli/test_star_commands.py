@@ -155,6 +155,7 @@ def test_operations_and_memory_of_a_known_network() -> None:
     assert work(Toy(), 2, 10, 10) == (5 * (200 * 3 * 8 + 2 * 2 * 100 * 100 * 8), 2 * 200 * 8 * 4)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", ["star", "sdatc"])
 def test_counting_one_round_of_each_loop_gives_the_operations_of_all(parts: Path, name: str) -> None:
     with torch.device("meta"):

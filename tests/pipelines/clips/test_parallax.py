@@ -108,6 +108,7 @@ def test_misspelt_clip() -> None:
 # ---------------------------------------------------------------- images
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", VARIED)
 def test_exact_flow_warps_one_frame_onto_the_other(name: str) -> None:
     now, after = frames(name)[1:3]
@@ -127,6 +128,7 @@ def test_exact_flow_warps_one_frame_onto_the_other(name: str) -> None:
         assert exact < error(now["flow_forward"] + np.array(shift, np.float32))
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", VARIED)
 def test_image_is_the_average_of_a_finer_one(name: str) -> None:
     """Anti-aliasing: the frame is what averaging a rendering of four times the size gives."""
@@ -200,6 +202,7 @@ def intrinsics(camera: Camera, width: int, height: int) -> np.ndarray:
     return np.array([[camera.focal, 0, (width - 1) / 2], [0, camera.focal, (height - 1) / 2], [0, 0, 1]])
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", VARIED)
 def test_against_rays_cast_by_hand(name: str) -> None:
     scene = parallax.scene(SPEC, name)

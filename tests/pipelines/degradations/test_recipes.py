@@ -56,6 +56,7 @@ def same(one: list[np.ndarray], other: list[np.ndarray]) -> bool:
 # ---------------------------------------------------------------- the shipped recipes
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", SHIPPED)
 def test_shipped_recipe_is_remade_from_its_manifest(name: str) -> None:
     frames = moving(6, 98, 130)  # x4 leaves 24 x 32, and two rows and columns over

@@ -144,6 +144,7 @@ def of(frame: np.ndarray, name: str = "niqe") -> float:
     return value
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", ["niqe", "niqe_matlab"])
 @pytest.mark.parametrize("clip", ["calendar", "walk"])
 def test_sharp_frames_score_lower_than_damaged_ones(name: str, clip: str, shared_data: Path, weights: Path) -> None:

@@ -140,6 +140,7 @@ def test_nothing_is_left_of_a_clip_warped_by_exact_flow(name: str) -> None:
         assert rounded is not None and 0 < rounded < 1000 * (0.5 / 255) ** 2
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", VARIED)
 def test_exact_flow_leaves_no_more_than_interpolation(name: str) -> None:
     """A rendered clip warped by its exact flow has only the error of bilinear interpolation and 8 bits.
@@ -164,6 +165,7 @@ def test_exact_flow_leaves_no_more_than_interpolation(name: str) -> None:
     assert 0 < exact(frames, name) < np.mean(bounds) < 2.5
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", VARIED[::2])
 def test_the_warping_error_rises_with_flicker_and_out_of_order(name: str) -> None:
     truth = [frame["rgb"] for frame in rendered(name)]

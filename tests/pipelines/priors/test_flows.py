@@ -237,6 +237,7 @@ def test_raft_padding(size: tuple[int, int]) -> None:
     assert height - size[0] < 8 or height == 128
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", ["raft_small", "raft_large"])
 @pytest.mark.parametrize("enlarge", [1, 2])
 def test_raft_is_torchvisions_pair_by_pair(

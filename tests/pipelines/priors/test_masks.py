@@ -220,6 +220,7 @@ def close(got: Frame, expected: np.ndarray, scores: np.ndarray) -> None:
     assert np.sort(got["scores"]) == pytest.approx(np.sort(scores), abs=1e-3)
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize(("nms_threshold", "at_least"), [(0.7, 2), (0.97, 4), (1.0, 40)])
 @pytest.mark.parametrize("size", [(47, 64), (60, 33)])
 def test_sam_is_the_papers_mask_generation(

@@ -92,6 +92,7 @@ def test_occlusions_are_red_and_the_rest_is_grey() -> None:
     assert (rest == rest[:, :1]).all()
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("size", "expected"), [((54, 96), (270, 480)), ((480, 640), (480, 640)), ((1080, 1920), (540, 960))])
 def test_frames_are_fitted_by_whole_factors(size: tuple[int, int], expected: tuple[int, int]) -> None:
     image = np.random.default_rng(0).integers(0, 4, (*size, 3), np.uint8)

@@ -94,6 +94,7 @@ def slow_gradient(network: Network, sample: dict[str, Tensor], steps: int, rate:
     return found
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("steps", "order"), [(2, 1), (2, 2)])
 def test_the_meta_gradient_is_that_of_the_outer_loss(hr: Store, steps: int, order: int) -> None:
     """In double precision, against finite differences of the outer loss around an explicit inner loop."""

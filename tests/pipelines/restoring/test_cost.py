@@ -88,6 +88,7 @@ def test_cost_at_any_size() -> None:
         assert cost(Sized(), 6, 7, frames=30, size=size)["gmacs"] == pytest.approx(pixels * 81 / 1e9)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("head", ["metasr", "liif", "lte", "dcgu"])
 def test_networks_for_any_scale_can_be_counted(head: str) -> None:
     """Also networks that sort and search. Tensors have no data, so no operation may depend on values."""

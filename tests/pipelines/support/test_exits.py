@@ -192,6 +192,7 @@ def test_folders_that_cannot_be_used(clone: Path, tmp_path: Path, command: tuple
     assert f"the path of a socket is too long ({long}" in told and "set RAY_TMPDIR" in told
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("command", [STAGE, REPRO], ids=["stage", "command"])
 def test_a_cluster_that_does_not_answer(clone: Path, command: tuple[str, ...]) -> None:
     assert "no Ray cluster answers at RAY_ADDRESS=127.0.0.1:1" in error(clone, command, RAY_ADDRESS="127.0.0.1:1")
@@ -213,6 +214,7 @@ def poor_disk(request: pytest.FixtureRequest, clone: Path) -> Iterator[tuple[Pat
         subprocess.run(["umount", "--lazy", place], check=True)
 
 
+@pytest.mark.sampled(2)
 def test_a_full_or_read_only_disk(poor_disk: tuple[Path, str]) -> None:
     clone, told = poor_disk
     assert told in error(clone, SCRATCH)

@@ -112,6 +112,7 @@ def assert_same(state: State, whole: State) -> None:
         assert (moments - wanted).norm() < 1e-4 * wanted.norm()
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_division_of_a_batch_learns_the_same(folder: Path, kind: str) -> None:
     def alone(microbatch: int | None) -> tuple[State, list[float]]:

@@ -53,6 +53,7 @@ OPTIONS = {
 }
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", OPTIONS)
 def test_initialisation_keeps_zero_layers(name: str) -> None:
     """Layers that start at zero stay so. The first residual is zero, and after a few steps all layers have gradients."""

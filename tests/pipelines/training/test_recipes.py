@@ -311,6 +311,7 @@ def test_a_clip_too_short_to_validate(hr: Store, lr: Store, tmp_path: Path) -> N
 # ---------------------------------------------------------------- recomputed activations
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", TINY)
 def test_recomputed_gradients_are_the_same(name: str) -> None:
     """Bit-identical with fewer stored activations. The moving average calls its own layers."""

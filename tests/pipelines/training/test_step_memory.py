@@ -42,6 +42,7 @@ def test_views_share_memory_and_autograd_keeps_it() -> None:
             assert (allocations.kept, allocations.peak) == (400, 404)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.filterwarnings("ignore:.*Profiler clears events")
 @pytest.mark.parametrize(
     ("method", "changes"), [("basicvsr", {}), ("basicvsr", {"recompute": True}), ("safmn", {"mirror": True})]

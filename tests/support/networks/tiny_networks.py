@@ -98,6 +98,10 @@ the files of its frozen parts (test_star_restoring.py)."""
 
 TWINS = {
     **{f"basicvsr_plusplus_{head}": f"basicvsr_plusplus, and basicvsr_{head}" for head in ("liif", "lte", "dcgu")},
+    "basicvsr_metasr": "basicvsr, and basicvsr_plusplus_metasr",
+    "ada_ssr": "ada_vsr",
+    "ada_tsr": "ada_vsr",
+    "rdg": "rdg_s",
     "dap_128": "dap_64",
     "edvr_l": "edvr_m",
     "realesr_general": "realesr_animevideo",
@@ -106,9 +110,14 @@ TWINS = {
 """Networks made of the same modules as others, which stand for them in the short form."""
 
 
+def case(name: str, *more: object):
+    """The parameters of a test of a network."""
+    return pytest.param(name, *more, marks=[pytest.mark.long] * (name in TWINS))
+
+
 def each(names: Iterable[str]) -> pytest.MarkDecorator:
     """Run a test for every network."""
-    return pytest.mark.parametrize("name", [pytest.param(name, marks=[pytest.mark.long] * (name in TWINS)) for name in names])
+    return pytest.mark.parametrize("name", [*map(case, names)])
 
 
 def small(name: str, **options: object) -> Network:

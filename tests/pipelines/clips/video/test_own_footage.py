@@ -22,6 +22,7 @@ from tests.support.films import picture, remade, run, same_times, told
 # ---------------------------------------------------------------- reading
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("name", "options", "count"),
     [
@@ -278,6 +279,7 @@ def test_unknown_light_levels(tmp_path: Path) -> None:
     remade(tmp_path / "a.mp4", tmp_path / "out.mp4", codec="av1")
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("codec", "suffix"), [("h264", ".mov"), ("hevc", ".m4v"), ("av1", ".mp4"), ("ffv1", ".mkv"), ("prores", ".mov")]
 )
@@ -290,6 +292,7 @@ def test_codecs(recording: Path, tmp_path: Path, codec: str, suffix: str) -> Non
         assert all((ours[::2, ::2] == theirs).all() for ours, theirs in pairs)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("codec", "suffix"), [("av1", ".mkv"), ("av1", ".mp4"), ("ffv1", ".mkv"), ("prores", ".mov")])
 def test_all_codecs_keep_the_pixel_aspect(recording: Path, tmp_path: Path, codec: str, suffix: str) -> None:
     run("-i", recording, "-an", "-vf", "setsar=64/45", "-c:v", "libx264", tmp_path / "pal.mp4")

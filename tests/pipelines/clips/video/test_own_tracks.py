@@ -14,6 +14,7 @@ from pipelines.clips import footage, video
 from tests.support.films import FFMPEG, picture, remade, run, same_times, told
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("name", "options", "target", "codec"),
     [
@@ -99,6 +100,7 @@ def test_subtitles_chapters_titles_and_fonts(recording: Path, tmp_path: Path, su
     assert any("attachments are left out" in line for line in report["on_purpose"]) == (suffix == ".mkv" and target == ".mp4")
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("late", "target"), [("v", ".mp4"), ("v", ".mkv"), ("a", ".mp4"), ("a", ".mkv")])
 def test_late_tracks_stay_late(recording: Path, tmp_path: Path, late: str, target: str) -> None:
     order = ["-itsoffset", 0.25, "-i", recording, "-i", recording, "-map", "0:v", "-map", "1:a"]
@@ -178,6 +180,7 @@ def test_further_tracks_are_reported(recording: Path, tmp_path: Path) -> None:
     assert remade(tmp_path / "in.mov", tmp_path / "out.mov")["on_purpose"] == ["its video track 2 is left out"]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("source", [".mov", ".mkv"])
 @pytest.mark.parametrize("target", [".mov", ".mp4", ".mkv"])
 def test_timecode_and_titles_of_tracks(tmp_path: Path, source: str, target: str) -> None:

@@ -66,6 +66,7 @@ def faster(info: video.VideoInfo) -> video.VideoInfo:
     return info.__class__(**{**info.__dict__, "fps": info.fps * Fraction(101, 100)})
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("slow", "resumed"), [(99.0, [0, 7, 14]), (-1.0, [3, 10, 20])])
 def test_an_interrupted_video_resumes(
     recording: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: float, resumed: list[int]

@@ -360,6 +360,7 @@ def test_rational() -> None:
     assert video.rational(24000 / 1001) == Fraction(24000, 1001)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(
     ("name", "frames", "fps"),
     [("01_dog", 289, Fraction(30000, 1001)), ("02_cups", 300, Fraction(30000, 1001)),

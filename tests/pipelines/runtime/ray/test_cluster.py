@@ -59,6 +59,7 @@ else:
 """
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("gpus", "says"), [("1", "0 False\n"), ("0", "None True\n")])
 def test_a_function_runs_on_a_gpu_of_the_cluster_or_else_here(gpus: str, says: str) -> None:
     environment = {key: value for key, value in os.environ.items() if not key.startswith(("RAY_", "CUDA_"))}

@@ -149,6 +149,7 @@ def test_a_training_whose_controller_is_killed_does_not_wait_for_ever(cluster: N
     assert "resuming at step 4/12" in said and any(line.startswith("a training worker failed (") for line in said)
 
 
+@pytest.mark.long
 def test_a_training_takes_up_resources_that_came_back(cluster: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """One of two workers is killed, and its core seems lost until the next attempt has begun."""
     said: list[str] = []

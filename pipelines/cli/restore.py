@@ -172,11 +172,12 @@ def restore(
             raise VSRError(f"{' and '.join(unfit)} cannot be applied to a stream: leave them out, or restore a file.")
     prepare_process()
     with importing_torch():
+        from pipelines.clips.footage import check_exists
         from pipelines.footage.model import load
-        from pipelines.footage.restoring import check_source, restore_files
+        from pipelines.footage.restoring import restore_files
 
     if weights is None and method is None and not stream:
-        check_source(source)  # before the default is downloaded
+        check_exists(source)  # before the default is downloaded
     speed = {"fast": fast, "compiled": compile_network, "channels_last": channels_last}
     model = load(weights, method=method, device=device, precision=precision, prompt=prompt, **speed)
     if model.device == "cpu":

@@ -11,8 +11,8 @@ from pathlib import Path
 import numpy as np
 
 from models import Network
-from pipelines.clips import editing, footage, video
-from pipelines.clips.footage import Footage, Writing
+from pipelines.clips import footage, video
+from pipelines.clips.footage import Footage, Writing, editing
 from pipelines.clips.transparency import Alpha
 from pipelines.footage import resuming
 from pipelines.footage.folders import check_apart, check_name, each_clip, reading, say
@@ -88,16 +88,6 @@ def restore_files(
                 report.parent.mkdir(parents=True, exist_ok=True)
                 report.write_text(json.dumps(in_order, indent=2, ensure_ascii=False) + "\n")
     return in_order
-
-
-def check_source(source: Path) -> None:
-    """Check that SRC exists, without reading it.
-
-    Raises:
-        VSRError: it does not.
-    """
-    if not source.exists():
-        footage.open_source(source)  # which says so
 
 
 def _identity(model: Model, options: FileOptions) -> dict[str, object]:

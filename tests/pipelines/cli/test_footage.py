@@ -242,7 +242,7 @@ def test_frames_of_another_size_are_not_resumed(vsr: Vsr, tmp_path: Path, monkey
                 raise KeyboardInterrupt
             write_png(path, frame)
 
-        patch.setattr(footage, "write_png", write)
+        patch.setattr(footage.destination, "write_png", write)
         assert vsr("restore", source, tmp_path / "sr", *command, 2).code == 130
     done = vsr("restore", source, tmp_path / "sr", *command, 3)
     assert done.code == 0 and "resumes" not in done.err

@@ -13,9 +13,9 @@ import numpy as np
 import pytest
 from PIL import Image
 
-from pipelines.clips import footage as module
 from pipelines.clips import video
 from pipelines.clips.footage import Writing, check_destination, open_source, write_like
+from pipelines.clips.footage import destination as module
 from pipelines.clips.images import read_picture, write_png
 from pipelines.support.errors import VSRError
 

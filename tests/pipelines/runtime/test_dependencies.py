@@ -98,7 +98,11 @@ def test_all_modules_that_python_imports_are_found() -> None:
     report = "import importlib, json, sys\nfor name in sys.argv[1:]: importlib.import_module(name)\nprint(json.dumps(list(sys.modules)))"
     shown = subprocess.run([sys.executable, "-c", report, *modules], cwd=ROOT, capture_output=True, text=True, check=True).stdout
     loaded = {name for name in json.loads(shown) if name.partition(".")[0] in ("stages", "pipelines", "models")}
-    packages = ["pipelines.clips.video", "pipelines.weights"]  # they import all of their modules, of which a stage uses some
+    packages = [
+        "pipelines.clips.footage",
+        "pipelines.clips.video",
+        "pipelines.weights",
+    ]  # they import all of their modules, of which a stage uses some
     found = {name for module in (*modules, *packages) for name in follow(module, ROOT)}
     of_networks = {name for network in NAMES for name in follow(f"models.{network}", ROOT)}
     assert loaded >= {"stages.train", "pipelines.training.loop", "models.common.registry"}

@@ -11,7 +11,7 @@ import numpy as np
 
 from pipelines.clips import video
 from pipelines.clips.corpora.clips import frame_numbers
-from pipelines.clips.footage import Footage
+from pipelines.clips.footage.source import Footage
 from pipelines.clips.images import to_uint8
 from pipelines.clips.video import fields
 from pipelines.support.errors import VSRError, unknown

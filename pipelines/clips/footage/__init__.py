@@ -1,0 +1,19 @@
+"""Footage on disk, in the order of its way through a command: `source` opens and reads it, `editing` takes a part of it or makes it
+progressive, and `destination` writes new frames."""
+
+from __future__ import annotations
+
+from pipelines.clips.footage.destination import Target, Writing, check_destination, side_multiples, write_like
+from pipelines.clips.footage.source import Footage, Reading, check_exists, open_source
+
+__all__ = [
+    "Footage",
+    "Reading",
+    "Target",
+    "Writing",
+    "check_destination",
+    "check_exists",
+    "open_source",
+    "side_multiples",
+    "write_like",
+]

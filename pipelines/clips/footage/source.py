@@ -1,0 +1,210 @@
+"""The SRC of a command: a video, an image, a folder of frames, or a folder with such clips at any depth."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Generator, Iterator
+from dataclasses import dataclass, replace
+from fractions import Fraction
+from pathlib import Path
+from typing import Literal
+
+import numpy as np
+
+from pipelines.clips import database, finding, video
+from pipelines.clips.corpora import own
+from pipelines.clips.corpora.clips import FRAMES_FPS, Frames
+from pipelines.clips.images import PICTURES, decode_picture
+from pipelines.clips.places import Folder, Place
+from pipelines.clips.read_ahead import read_ahead
+from pipelines.clips.transparency import Alpha, grey_alpha
+from pipelines.clips.video.fields import Fields
+from pipelines.support.errors import VSRError
+
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True)
+class Reading:
+    """What to read of a source.
+
+    Attributes:
+        deep, alpha: what to read besides 8-bit RGB: more than 8 bits per colour, and transparency.
+        side, exclude: which clips of a folder, see `finding.find`.
+        raw: the format of raw videos, instead of the one in their names.
+        matrix, range: of videos without such tags, see `video.with_colours`.
+        partial: accept gaps in the numbers of frames.
+    """
+
+    deep: bool = False
+    alpha: Alpha = "refuse"
+    side: finding.Side | None = None
+    exclude: tuple[str, ...] = ()
+    raw: video.Raw | None = None
+    matrix: str | None = None
+    range: str | None = None
+    partial: bool = False
+
+
+@dataclass(frozen=True)
+class Footage:
+    """A clip on disk.
+
+    Attributes:
+        name, path: of the clip.
+        kind: whether it is a video, or a folder of frames or a single image.
+        size: (height, width).
+        count: the number of frames.
+        fps: the frame rate of a video; None for frames, which have none.
+        alone: whether SRC is the clip itself, not a folder that contains it.
+        deep: whether frames have 16 bits.
+        alpha: how to read transparency; "keep" only if the clip has some.
+        info: the result of `video.probe`; None for frames.
+        files: the picture files; none for a video.
+        place: what holds them, if not the file system.
+        whole, kept, fields: of a clip that `editing` has made, the `info` of its file, the frames of it that are read (None for all),
+            and how they are made progressive.
+    """
+
+    name: str
+    path: Path
+    kind: Literal["video", "frames"]
+    size: tuple[int, int]
+    count: int
+    fps: Fraction | None
+    alone: bool
+    deep: bool = False
+    alpha: Alpha = "refuse"
+    info: video.VideoInfo | None = None
+    files: tuple[Path, ...] = ()
+    place: Place | None = None
+    whole: video.VideoInfo | None = None
+    kept: range | None = None
+    fields: Fields | None = None
+
+    @property
+    def is_image(self) -> bool:
+        """Whether SRC is a single image."""
+        return self.files == (self.path,)
+
+    @property
+    def stored(self) -> tuple[Path, ...]:
+        """The files on disk that the clip is read from."""
+        return (self.place.root / database.DATA,) if isinstance(self.place, database.Database) else self.files or (self.path,)
+
+    @property
+    def rate(self) -> Fraction:
+        """Frames per second: the video's own, or the default for frames."""
+        return self.fps or video.rational(FRAMES_FPS)
+
+    @property
+    def transparent(self) -> bool:
+        """Whether the clip has transparency that is to be restored."""
+        return self.alpha == "keep"
+
+    @property
+    def has_audio(self) -> bool:
+        return self.info is not None and self.info.has_audio
+
+    def frames(self) -> Iterator[np.ndarray]:
+        """Yield the frames: (H, W, 3) RGB, uint8, or uint16 of full scale if `deep`.
+
+        Raises:
+            VSRError: a file is damaged.
+        """
+        return self._read("drop" if self.transparent else self.alpha)
+
+    def alphas(self) -> Iterator[np.ndarray]:
+        """Yield the alpha channel of every frame as a grey picture like those of `frames`.
+
+        Raises:
+            VSRError: a file is damaged.
+        """
+        return map(grey_alpha, self._read("keep"))
+
+    def _read(self, alpha: Alpha) -> Iterator[np.ndarray]:
+        if self.kind == "frames":
+            return read_ahead(self._images(alpha))
+        info = self.whole or self.info
+        return read_ahead(video.decode(self.path, info, deep=self.deep, alpha=alpha, kept=self.kept, fields=self.fields))
+
+    def _images(self, alpha: Alpha) -> Generator[np.ndarray, None, None]:
+        images = (
+            decode_picture((self.place or Folder(file.parent)).read(file.name), str(file), deep=self.deep, alpha=alpha)
+            for file in self.files
+        )
+        # An alpha channel keeps its fields.
+        yield from self.fields.undone_rgb(images) if self.fields and alpha != "keep" else images
+
+
+def check_exists(path: Path) -> None:
+    """Check that SRC exists, without reading it.
+
+    Raises:
+        VSRError: it does not.
+    """
+    if not path.exists():
+        raise VSRError(f"{path} does not exist: give a video, a folder of frames, or a folder of either.")
+
+
+def open_source(path: Path, failures: dict[str, str] | None = None, reading: Reading = Reading()) -> dict[str, Footage]:  # noqa: B008
+    """The clips of SRC by name, in natural order. A warning names what a folder holds besides; see `finding`.
+
+    Args:
+        path: a video, an image, a folder of frames, or a folder with such clips at any depth.
+        failures: receives the reason for every clip of a folder that cannot be opened, by name; without it, the first is raised.
+        reading: what to read of the clips.
+
+    Raises:
+        VSRError: the path is missing, empty, or something else; a clip is damaged, or its frames have a gap or different sizes.
+    """
+    if path.is_file():
+        if path.suffix.lower() in PICTURES:
+            return {path.stem: _open_frames(path.stem, path, Frames(Folder(path.parent), (path.name,)), True, reading)}
+        if not finding.is_video(path.name):
+            raise VSRError(f"{path} does not have the suffix of a video or an image: give one of them, or a folder of clips.")
+        return {path.stem: _open_video(path.stem, path, True, reading)}
+    check_exists(path)
+    if not path.is_dir():
+        raise VSRError(f"{path} is neither a file nor a folder: restore a pipe as a stream, with `vsr restore - -`.")
+    found = finding.find(Folder(path), side=reading.side, exclude=reading.exclude)
+    if not found:
+        raise VSRError(
+            f"{path} has neither frames ({', '.join(sorted(PICTURES))}) nor videos nor folders of frames: give another path."
+        )
+    clips = {}
+    for clip in found.values():
+        name, alone = clip.name or path.resolve().name, not clip.name
+        try:
+            if clip.files is None:
+                clips[name] = _open_video(name, path / clip.path, alone, reading)
+            else:
+                frames = own.frames(clip.place, list(clip.files), reading.partial)
+                clips[name] = _open_frames(name, path / clip.path, frames, alone, reading)
+        except VSRError as error:
+            if failures is None or alone:
+                raise
+            failures.setdefault(name, str(error))
+    return clips
+
+
+def _open_video(name: str, path: Path, alone: bool, reading: Reading) -> Footage:
+    info = video.with_colours(video.probe(path, raw=reading.raw), reading.matrix, reading.range)
+    fields = ["it is interlaced, and both fields are read as one image, except by `vsr restore --deinterlace`"] * info.interlaced
+    for note in (*video.notes_of(replace(info, interlaced=False)), *fields):
+        log.warning("%s: %s.", path, note)
+    video.check_pixels(path, info, deep=reading.deep, alpha=reading.alpha)
+    alpha: Alpha = "drop" if reading.alpha == "keep" and not info.alpha else reading.alpha
+    size = (info.height, info.width)
+    return Footage(name, path, "video", size, info.frames, info.fps, alone, info.depth > 8, alpha, info)
+
+
+def _open_frames(name: str, path: Path, frames: Frames, alone: bool, reading: Reading) -> Footage:
+    headers = frames.headers(deep=reading.deep)
+    files = tuple(Path(str(frames.place)) / file for file in frames.names)
+    deep = reading.deep and any(header.deep for header in headers)
+    place = frames.place if isinstance(frames.place, database.Database) else None
+    clip = Footage(name, path, "frames", headers[0].size, len(files), None, alone, deep, reading.alpha, None, files, place)
+    if clip.transparent and all(alpha.min() == np.iinfo(alpha.dtype).max for alpha in clip.alphas()):
+        return replace(clip, alpha="drop")
+    return clip

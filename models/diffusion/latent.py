@@ -8,13 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
 
 from models.common.frozen import INSTALL as INSTALL
+
+if TYPE_CHECKING:
+    from diffusers import AutoencoderKL, UNet2DConditionModel
+    from diffusers.models.autoencoders.vae import Decoder, Encoder
 
 
 def check_widths(network: str, option: str, value: Sequence[int]) -> tuple[int, ...]:
@@ -28,7 +32,7 @@ def check_widths(network: str, option: str, value: Sequence[int]) -> tuple[int, 
     return tuple(value)
 
 
-def autoencoder(channels: tuple[int, ...], layers: int, latents: int, groups: int, attention: bool) -> Any:
+def autoencoder(channels: tuple[int, ...], layers: int, latents: int, groups: int, attention: bool) -> AutoencoderKL:
     """Create an `AutoencoderKL`.
 
     Args:
@@ -59,7 +63,7 @@ def autoencoder(channels: tuple[int, ...], layers: int, latents: int, groups: in
 
 def denoiser(
     channels: tuple[int, ...], attention: Sequence[bool], layers: int, latents: int, context: int, head: int, groups: int
-) -> Any:
+) -> UNet2DConditionModel:
     """Create a `UNet2DConditionModel`, which predicts the noise in latents.
 
     Args:
@@ -128,7 +132,7 @@ def recomputing(block: Callable[..., Any], *arguments: Any) -> Any:
     return checkpoint(block, *arguments, use_reentrant=False) if torch.is_grad_enabled() else block(*arguments)
 
 
-def encode(encoder: Any, frames: Tensor, run: Run = plainly) -> tuple[Tensor, list[Tensor]]:
+def encode(encoder: Encoder, frames: Tensor, run: Run = plainly) -> tuple[Tensor, list[Tensor]]:
     """Run the encoder of an `AutoencoderKL` on frames (N, 3, H, W) in [-1, 1].
 
     Returns:
@@ -144,7 +148,7 @@ def encode(encoder: Any, frames: Tensor, run: Run = plainly) -> tuple[Tensor, li
     return encoder.conv_out(encoder.conv_act(encoder.conv_norm_out(x))), features
 
 
-def decode(decoder: Any, latents: Tensor, after_block: AfterBlock, after_level: AfterLevel, run: Run = plainly) -> Tensor:
+def decode(decoder: Decoder, latents: Tensor, after_block: AfterBlock, after_level: AfterLevel, run: Run = plainly) -> Tensor:
     """Run the decoder of an `AutoencoderKL` on latents, to (N, 3, H, W).
 
     Args:
@@ -160,7 +164,7 @@ def decode(decoder: Any, latents: Tensor, after_block: AfterBlock, after_level: 
 
 
 def predict_noise(
-    unet: Any,
+    unet: UNet2DConditionModel,
     noisy: Tensor,
     times: Tensor,
     context: Tensor,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import textwrap
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, TypedDict
 
 import typer
 
@@ -70,7 +70,21 @@ def weights(
     print(f"\n{sum(facts['path'] is not None for facts in rows.values())} of {len(rows)} are on this machine.")
 
 
-def _facts(name: str) -> dict[str, Any]:
+class _Facts(TypedDict):
+    """Of pretrained weights. `published` has the figures by test pair and metric, and `fault` says what is wrong with the file."""
+
+    network: str | None
+    licence: str
+    url: str | None
+    parameters: int | None
+    bytes: int | None
+    trained_on: str | None
+    published: dict[str, dict[str, str]]
+    path: str | None
+    fault: str | None
+
+
+def _facts(name: str) -> _Facts:
     import torch
 
     from pipelines import networks
@@ -91,23 +105,23 @@ def _facts(name: str) -> dict[str, Any]:
         "licence": known.licence,
         "url": known.address(next(iter(known.files))),
         "parameters": parameters,
-        "bytes": path and sum(file.stat().st_size for file in (files_below(path) if path.is_dir() else [path])),
+        "bytes": sum(file.stat().st_size for file in (files_below(path) if path.is_dir() else [path])) if path else None,
         "trained_on": known.trained_on,
         "published": of_weights(name),
-        "path": path and str(path),
+        "path": str(path) if path else None,
         "fault": fault,
     }
 
 
-def _lines(facts: dict[str, Any]) -> list[str]:
+def _lines(facts: _Facts) -> list[str]:
     from pipelines.support.downloading import format_size
 
     count, stored = facts["parameters"], facts["bytes"]
-    size = format_size(stored) if stored else count and f"about {format_size(4 * count)}"
+    size = format_size(stored) if stored else f"about {format_size(4 * count)}" if count else None
     about = [
         facts["licence"],
         size,
-        count and f"{count:,} parameters",
+        f"{count:,} parameters" if count else None,
         facts["trained_on"] and f"trained on {facts['trained_on']}",
     ]
     figures = [f"{pair} {' / '.join(values.values())}".replace(" ", "\xa0") for pair, values in facts["published"].items()]

@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Any
 
 import numpy as np
 
@@ -16,6 +15,7 @@ from pipelines.diagnosis import coding, compression, estimator, frames, noise
 from pipelines.diagnosis.estimate import Estimate, Unknown, plain
 from pipelines.diagnosis.halos import halos
 from pipelines.diagnosis.look import Look, look
+from pipelines.diagnosis.records import Degraded, Facts, Findings, Noise
 from pipelines.diagnosis.severity import Severity
 from pipelines.diagnosis.spectra import luma, spectra
 
@@ -42,16 +42,16 @@ class Diagnosis:
     """
 
     name: str
-    facts: dict[str, Any]
-    found: dict[str, Any]
+    facts: Facts
+    found: Findings
     seen: Look = field(repr=False)
-    measured: Any = field(repr=False)
+    measured: np.ndarray | None = field(repr=False)
     stream: quantisers.Stream | None = field(repr=False)
     compressed: bool = False
 
     def estimate(self, *path: str) -> Estimate | None:
         """An estimate by its path, e.g. `blur`, `sigma_x`; None if unknown."""
-        value: Any = self.found
+        value: object = self.found
         for key in path:
             value = value.get(key) if isinstance(value, dict) else None
         return value if isinstance(value, Estimate) else None
@@ -59,12 +59,12 @@ class Diagnosis:
     @property
     def severity(self) -> Severity | None:
         """The severity of the degradation; None if the blur cannot be estimated."""
-        across, along, sigma = self.estimate("blur", "sigma_x"), self.estimate("blur", "sigma_y"), self.estimate("noise", "sigma")
-        if across is None or along is None or sigma is None:
+        across, along = self.estimate("blur", "sigma_x"), self.estimate("blur", "sigma_y")
+        if across is None or along is None or self.noise is None:
             return None
         factor, quality = self.estimate("crf"), self.estimate("jpeg")
         factors = [estimate.value for estimate in (factor, quality and compression.of_jpeg(quality.value)) if estimate]
-        in_luma = sigma.value * (1.0 if self.found["noise"]["grey"] else estimator.COLOUR)
+        in_luma = self.noise["sigma"].value * (1.0 if self.noise["grey"] else estimator.COLOUR)
         return Severity(
             math.sqrt(across.value * along.value),
             in_luma,
@@ -81,7 +81,12 @@ class Diagnosis:
             reasons |= {key: each.reason for key, each in parts.items() if isinstance(each, Unknown)}
         return reasons
 
-    def as_json(self) -> dict[str, Any]:
+    @property
+    def noise(self) -> Noise | None:
+        """None if it is unknown."""
+        return None if isinstance(found := self.found["noise"], Unknown) else found
+
+    def as_json(self) -> dict[str, object]:
         return {**self.facts, **{name: plain(value) for name, value in self.found.items()}, "unknown": self.unknown}
 
 
@@ -99,7 +104,7 @@ def diagnose(clip: Footage, counted: Counted = iter) -> Diagnosis:
     seen = look(map(to_uint8, counted(clip.frames())), clip.count, str(clip.path))
     measured = spectra(luma(frame) for frame in seen.kept)
     factor = coding.crf(stream)
-    found: dict[str, Any] = {
+    found: Findings = {
         "crf": factor,
         "quantiser": coding.quantiser(stream),
         **degraded(measured, seen, factor.value if isinstance(factor, Estimate) else None),
@@ -119,19 +124,19 @@ def diagnose(clip: Footage, counted: Counted = iter) -> Diagnosis:
     return Diagnosis(clip.name, _facts(clip, stream), found, seen, measured, stream, isinstance(shown, Unknown))
 
 
-def _facts(clip: Footage, stream: quantisers.Stream | None) -> dict[str, Any]:
+def _facts(clip: Footage, stream: quantisers.Stream | None) -> Facts:
     """What the file says about itself."""
     info = clip.info
-    base = {"frames": clip.count, "size": list(clip.size)}
     if info is None or stream is None:
-        return {"codec": None, "fps": None, "variable_rate": False, **base}
+        return {"codec": None, "fps": None, "variable_rate": False, "frames": clip.count, "size": list(clip.size)}
     return {
         "container": stream.container,
         "codec": info.codec,
         "bit_rate": stream.bit_rate,
         "fps": round(float(info.fps), 4),
         "variable_rate": info.variable,
-        **base,
+        "frames": clip.count,
+        "size": list(clip.size),
         "pixel_aspect": str(info.pixel_aspect),
         "pixels": info.pixels,
         "bits": info.depth,
@@ -141,7 +146,7 @@ def _facts(clip: Footage, stream: quantisers.Stream | None) -> dict[str, Any]:
     }
 
 
-def degraded(measured: Any, seen: Look, crf: float | None) -> dict[str, Any]:
+def degraded(measured: np.ndarray | None, seen: Look, crf: float | None) -> Degraded:
     """Estimate blur, noise and enlargement.
 
     Args:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
 
 from pipelines.diagnosis.estimate import Unknown
 from pipelines.diagnosis.look import DARK, Look
+from pipelines.diagnosis.records import Interlacing
 from pipelines.restoring.scenes import cuts_of
 
 AROUND = 4
@@ -48,7 +47,7 @@ def doubled(seen: Look) -> list[int] | Unknown:
     return found
 
 
-def fields(seen: Look) -> dict[str, Any] | Unknown:
+def fields(seen: Look) -> Interlacing | Unknown:
     """Whether frames consist of two fields of different times: `interlaced`, `telecine` (two or three of every five frames) or `progressive`."""
     told = np.isfinite(seen.combs)
     if told.sum() < 2:

@@ -93,8 +93,8 @@ def _noise(found: Sequence[Diagnosis]) -> list[dict[str, Any]]:
     sure = any(value.low > VISIBLE / 4 for one in found if (value := one.estimate("noise", "sigma")))
     if not told or max(sigma for _, sigma in told) < VISIBLE or not sure:
         return []
-    grey = sum(bool(one.found["noise"]["grey"]) for one, _ in told) / len(told)
-    if 2 * sum(one.found["noise"]["kind"] == "shot" for one, _ in told) > len(told):
+    grey = sum(one.noise["grey"] for one, _ in told if one.noise) / len(told)
+    if 2 * sum(one.noise["kind"] == "shot" for one, _ in told if one.noise) > len(told):
         # In recipes, shot noise has the variance level * scale^2, in levels.
         scales = [sigma / math.sqrt(max(_mean(one), 1.0)) for one, sigma in told]
         return [{"op": "poisson_noise", "scale": _range(scales), "grey": round(grey, 3)}]

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
-from typing import Any
 
 from pipelines.diagnosis.diagnose import Diagnosis
 from pipelines.diagnosis.estimate import Estimate, Unknown
 from pipelines.diagnosis.halos import SHARPENED
+from pipelines.diagnosis.records import Interlacing, Noise
 
 ENLARGED = 1.3
 """Minimum factor to report a clip as enlarged. The estimate has a deviation of about 0.1."""
@@ -29,7 +29,7 @@ def rows(one: Diagnosis) -> list[tuple[str, str]]:
         told.append(("encoder", facts["encoder"] or "unknown"))
     told.append(("CRF of x264", _text(found["crf"])))
     told.append(("quantiser", _text(found["quantiser"])))
-    told.append(("blur", _blur(found["blur"], one)))
+    told.append(("blur", _blur(found["blur"])))
     told.append(("noise", _noise(found["noise"])))
     told.append(("halos", _halos(found["halos"])))
     told.append(("JPEG", _text(found["jpeg"], "quality ")))
@@ -45,7 +45,7 @@ def rows(one: Diagnosis) -> list[tuple[str, str]]:
     return told
 
 
-def _text(value: Any, before: str = "") -> str:
+def _text(value: object, before: str = "") -> str:
     return f"unknown: {value.reason}" if isinstance(value, Unknown) else f"{before}{value}"
 
 
@@ -58,14 +58,14 @@ def _list(value: list[int] | Unknown) -> str:
     return f"{len(value)}: frames {shown}{', …' if len(value) > 12 else ''}"
 
 
-def _fields(fields: Any) -> str:
+def _fields(fields: Interlacing | Unknown) -> str:
     if isinstance(fields, Unknown):
         return _text(fields)
     advice = "" if fields["kind"] == "progressive" else ": restore it with --deinterlace"
     return f"{fields['kind']} ({fields['share']:.0%} of frames combed){advice}"
 
 
-def _blur(blur: Any, one: Diagnosis) -> str:
+def _blur(blur: dict[str, Estimate | Unknown] | Unknown) -> str:
     if isinstance(blur, Unknown):
         return _text(blur)
     theta = blur["theta"]
@@ -73,7 +73,7 @@ def _blur(blur: Any, one: Diagnosis) -> str:
     return f"σ {blur['sigma_x']} by {blur['sigma_y']} pixels of the clip{turned}"
 
 
-def _noise(noise: Any) -> str:
+def _noise(noise: Noise | Unknown) -> str:
     if isinstance(noise, Unknown):
         return _text(noise)
     kind = "of unknown kind" if isinstance(noise["kind"], Unknown) else noise["kind"]
@@ -88,7 +88,7 @@ def _halos(share: float | Unknown) -> str:
     )
 
 
-def _enlarged(factor: Any) -> str:
+def _enlarged(factor: Estimate | Unknown) -> str:
     if isinstance(factor, Unknown):
         return _text(factor)
     return f"{factor} times" if factor.value >= ENLARGED else "no"

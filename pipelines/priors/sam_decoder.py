@@ -8,11 +8,16 @@ Source: Kirillov et al., "Segment Anything", ICCV 2023, App. A, Fig. 14.
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
+
+if TYPE_CHECKING:
+    from transformers import Sam2Model, SamModel
+    from transformers.models.sam.modeling_sam import SamAttention
+    from transformers.models.sam2.modeling_sam2 import Sam2Attention
 
 
 class Decoder:
@@ -22,7 +27,7 @@ class Decoder:
     predicted IoU is above a threshold, and that IoU (K,) on the CPU.
     """
 
-    def __init__(self, network: Any, pixels: Tensor) -> None:
+    def __init__(self, network: SamModel | Sam2Model, pixels: Tensor) -> None:
         self._network, self._layers, self._embeddings = network, network.mask_decoder, network.get_image_embeddings(pixels)
         *finer, coarse = self._embeddings if isinstance(self._embeddings, list) else [self._embeddings]
         self._size = height, width = coarse.shape[2:]
@@ -81,14 +86,14 @@ class Decoder:
         attended = self._from_image(transformer.final_attn_token_to_image, tokens + prompts, image)
         return transformer.layer_norm_final_attn(tokens + attended), image
 
-    def _from_image(self, attention: Any, queries: Tensor, image: Tensor) -> Tensor:
+    def _from_image(self, attention: SamAttention | Sam2Attention, queries: Tensor, image: Tensor) -> Tensor:
         """Tokens (P, T, C) attend to pixels (N, C) or (P, N, C); gives (P, T, C)."""
         weights = self._similarities(attention, attention.q_proj(queries), attention.k_proj, image).softmax(3)
         mixed = (weights.flatten(1, 2) @ image).unflatten(1, weights.shape[1:3])
         values = torch.einsum("phtc,hdc->pthd", mixed, attention.v_proj.weight.unflatten(0, (weights.shape[1], -1)))
         return _output(attention)(values.flatten(2) + attention.v_proj.bias)
 
-    def _from_tokens(self, attention: Any, keys: Tensor, values: Tensor, image: Tensor) -> Tensor:
+    def _from_tokens(self, attention: SamAttention | Sam2Attention, keys: Tensor, values: Tensor, image: Tensor) -> Tensor:
         """Pixels attend to tokens; gives (P, N, C)."""
         weights = self._similarities(attention, attention.k_proj(keys), attention.q_proj, image).softmax(2)
         heads, output = (weights.shape[1], -1), _output(attention)
@@ -96,7 +101,7 @@ class Decoder:
         values[:, 0] += output.bias  # the weights of a head add up to 1
         return weights.flatten(1, 2).mT @ values.flatten(1, 2)
 
-    def _similarities(self, attention: Any, tokens: Tensor, projection: nn.Linear, image: Tensor) -> Tensor:
+    def _similarities(self, attention: SamAttention | Sam2Attention, tokens: Tensor, projection: nn.Linear, image: Tensor) -> Tensor:
         """The scaled products (P, heads, T, N) of projected tokens (P, T, D) and `projection(image + positions)`."""
         heads = attention.num_attention_heads, -1
         if projection not in self._projected:
@@ -115,7 +120,7 @@ class Decoder:
         return layers.activation((x @ second).add_(self._added[1])).view(len(image), -1, second.shape[1] // 4)
 
 
-def _output(attention: Any) -> nn.Linear:
+def _output(attention: SamAttention | Sam2Attention) -> nn.Linear:
     """The last projection, which SAM and SAM 2 name differently."""
     return attention.o_proj if hasattr(attention, "o_proj") else attention.out_proj
 

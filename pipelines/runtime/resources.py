@@ -17,12 +17,7 @@ def cores() -> int:
     Raises:
         VSRError: `VSR_WORKERS` is not a positive whole number.
     """
-    setting = os.environ.get("VSR_WORKERS")
-    if not setting:
-        return usable_cores()
-    if not setting.isdigit() or int(setting) < 1:
-        raise VSRError(f"VSR_WORKERS is {setting!r}: set it to a whole number of cores, at least 1.")
-    return int(setting)
+    return _number("VSR_WORKERS", 1, " of cores, at least 1") or usable_cores()
 
 
 def parallel_stages() -> int:
@@ -36,12 +31,7 @@ def positive_integer(variable: str) -> int | None:
     Raises:
         VSRError: it is not a positive whole number.
     """
-    value = os.environ.get(variable)
-    if not value:
-        return None
-    if not value.isdigit() or int(value) < 1:
-        raise VSRError(f"{variable} is {value!r}: set it to a whole number, at least 1.")
-    return int(value)
+    return _number(variable, 1, ", at least 1")
 
 
 def wanted_gpus() -> int | None:
@@ -59,7 +49,11 @@ def whole_number(variable: str, of: str) -> int | None:
     Raises:
         VSRError: it is not a whole number.
     """
+    return _number(variable, 0, f" of {of}")
+
+
+def _number(variable: str, least: int, hint: str) -> int | None:
     value = os.environ.get(variable)
-    if value and not value.isdecimal():
-        raise VSRError(f"{variable} is {value!r}: set it to a whole number of {of}.")
+    if value and not (value.isdecimal() and int(value) >= least):
+        raise VSRError(f"{variable} is {value!r}: set it to a whole number{hint}.")
     return int(value) if value else None

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 from torch import Tensor, nn
 
 from models.diffusion import latent
 from models.diffusion.tiling import InTiles
+
+if TYPE_CHECKING:
+    from diffusers import AutoencoderKLTemporalDecoder
 
 GROUP = 3
 """Frames that STAR decodes together."""
@@ -22,7 +25,7 @@ class TemporalAutoencoder:
         recomputes: whether the decoder saves memory for its gradients by computing whole frames twice.
     """
 
-    def __init__(self, vae: Any, tile: int | None, recomputes: bool = False) -> None:
+    def __init__(self, vae: AutoencoderKLTemporalDecoder, tile: int | None, recomputes: bool = False) -> None:
         self._vae, self._tile, self._recomputes = vae, tile, recomputes
         self.reduction: int = 2 ** (len(vae.config.block_out_channels) - 1)
 

@@ -18,6 +18,7 @@ from typing import IO, Any, Literal, cast
 
 import imageio_ffmpeg
 import numpy as np
+from ffmpeg.nodes import OutputStream
 
 from pipelines.support.errors import VSRError
 
@@ -122,7 +123,7 @@ def url(path: Path) -> str:
     return found
 
 
-def arguments_of(output: Any, level: str = "error") -> list[str]:
+def arguments_of(output: OutputStream, level: str = "error") -> list[str]:
     """The command line, without the program, of an output that ffmpeg-python describes."""
     return ["-hide_banner", "-v", level, "-xerror", "-y", "-filter_complex_threads", "1", *output.get_args()]
 

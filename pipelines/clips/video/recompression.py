@@ -12,6 +12,7 @@ from typing import Any
 
 import ffmpeg
 import numpy as np
+from ffmpeg.nodes import FilterableStream
 
 from pipelines.clips.video.frames import (
     SWSCALE,
@@ -107,7 +108,7 @@ def _check_settings(
         raise VSRError(f"x264 cannot aim at {bit_rate} bits per second, it counts in kbit/s: give a bit_rate of 1000 or more.")
 
 
-def _to_yuv(picture: Any, pixel_format: PixelFormat) -> Any:
+def _to_yuv(picture: FilterableStream, pixel_format: PixelFormat) -> FilterableStream:
     """RGB converted to YUV, BT.601 limited, and tagged as that."""
     scaled = picture.filter("scale", out_color_matrix="smpte170m", out_range="tv", flags=SWSCALE).filter("format", pixel_format)
     return scaled.filter("setparams", range="tv", colorspace="smpte170m")

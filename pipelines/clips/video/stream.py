@@ -12,10 +12,11 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from fractions import Fraction
-from typing import IO, Any, Literal
+from typing import IO, Literal
 
 import ffmpeg
 import numpy as np
+from ffmpeg.nodes import FilterableStream
 
 from pipelines.clips import limits
 from pipelines.clips.video.frames import SWSCALE, raw_input
@@ -260,5 +261,5 @@ def _to_yuv(header: Header, matrix: Matrix) -> list[str]:
     return _raw_output(picture.filter("format", header.chroma.pixels))
 
 
-def _raw_output(picture: Any) -> list[str]:
+def _raw_output(picture: FilterableStream) -> list[str]:
     return arguments_of(ffmpeg.output(picture, "pipe:", format="rawvideo", fps_mode="passthrough", **SINGLE_THREAD))

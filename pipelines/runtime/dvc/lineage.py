@@ -24,12 +24,15 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dependencies.imports import PACKAGES
 from pipelines.runtime.shortcuts.dvc_reading import cached_params, defined_stage
 from pipelines.support.errors import VSRError
+
+if TYPE_CHECKING:
+    from dvc.stage import PipelineStage
 
 _STAGE_FILE = "stage"
 """File in a work folder with the name of its stage."""
@@ -131,7 +134,7 @@ def run_keys(root: Path) -> tuple[set[str], set[str]]:
     return keys, unknown
 
 
-def _identity(name: str, found: Any) -> tuple[dict[str, dict[str, Any]], dict[str, str], str]:
+def _identity(name: str, found: PipelineStage) -> tuple[dict[str, dict[str, Any]], dict[str, str], str]:
     """The params, hashes and run key of a DVC stage."""
     params: dict[str, dict[str, Any]] = {}
     hashes: dict[str, str] = {}
@@ -180,7 +183,7 @@ def stage_of(work: Path) -> str | None:
 
 
 @functools.lru_cache(maxsize=1)
-def _defined(name: str, root: Path, files: bytes) -> Any:
+def _defined(name: str, root: Path, files: bytes) -> PipelineStage:
     """DVC's stage of that name, cached by the contents of dvc.yaml and params.yaml (`files`)."""
     return defined_stage(name, root)
 

@@ -7,12 +7,16 @@ import os
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING
 
 from pipelines.datasets.finding import how_to_get
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.shortcuts.dvc_reading import read_at_once
 from pipelines.support.errors import VSRError
+
+if TYPE_CHECKING:
+    from dvc.repo import Repo
+    from dvc.stage import PipelineStage
 
 
 class StageGraph:
@@ -102,7 +106,7 @@ class StageGraph:
             raise VSRError(f"DVC cannot read the stages of {self._root}: {' '.join(str(error).split())}{mend}.") from error
 
 
-def _remove_damaged_locks(repo: Any) -> None:
+def _remove_damaged_locks(repo: Repo) -> None:
     """Remove DVC's list of locked files if DVC was killed while it wrote the list."""
     locks = Path(repo.tmp_dir, "rwlock")
     try:
@@ -113,6 +117,6 @@ def _remove_damaged_locks(repo: Any) -> None:
         locks.unlink()
 
 
-def _name(stage: Any) -> str:
+def _name(stage: PipelineStage) -> str:
     """The name in dvc.yaml, or DVC's address of a stage from a .dvc file."""
     return str(getattr(stage, "name", None) or stage.addressing)

@@ -5,13 +5,17 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from functools import reduce
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pipelines.clips import store
 from pipelines.params import RENDERED, Params
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.migration import lockfile
 from pipelines.runtime.migration.lockfile import Entries, Entry
+
+if TYPE_CHECKING:
+    from dvc.output import Output
+    from dvc.stage import PipelineStage
 
 _KEPT = ("ingest", "degrade", "masks", "flows", "start", "join", "adopt", "train")
 """The stages whose outputs count as today's. The others are cheap, or write more today."""
@@ -56,7 +60,7 @@ def moves(loaded: Params, root: Path) -> dict[str, str]:
     return {old: new for old, new in places.items() if (root / old).is_dir() and not (root / new).exists()}
 
 
-def convert(entries: Entries, stages: Mapping[str, Any], kept: Collection[str]) -> Entries:
+def convert(entries: Entries, stages: Mapping[str, PipelineStage], kept: Collection[str]) -> Entries:
     """All entries, with those of version 1 converted or left out. The fingerprints must be up to date.
 
     Args:
@@ -69,7 +73,7 @@ def convert(entries: Entries, stages: Mapping[str, Any], kept: Collection[str]) 
     return others | {name: _converted(old[name], stages[name]) for name in kept if name in old and name in stages}
 
 
-def complete(entries: Entries, stages: Mapping[str, Any], kept: Collection[str]) -> None:
+def complete(entries: Entries, stages: Mapping[str, PipelineStage], kept: Collection[str]) -> None:
     """Add the placeholders, which exist by now, to the dependencies in converted entries."""
     for name in (name for name in kept if name in entries and name in stages):
         recorded = lockfile.by_path(entries[name], "deps")
@@ -77,7 +81,7 @@ def complete(entries: Entries, stages: Mapping[str, Any], kept: Collection[str])
         entries[name]["deps"] += map(_as_it_is, new)
 
 
-def _converted(entry: Entry, stage: Any) -> Entry:
+def _converted(entry: Entry, stage: PipelineStage) -> Entry:
     recorded, made = lockfile.by_path(entry, "deps"), lockfile.by_path(entry, "outs")
     deps, values, outs = [], {}, []
     for dep in stage.deps:
@@ -105,5 +109,5 @@ def _is_placeholder(path: str) -> bool:
     return any(Path(path).match(pattern) for pattern in _PLACEHOLDERS)
 
 
-def _as_it_is(file: Any) -> dict[str, Any]:
+def _as_it_is(file: Output) -> dict[str, Any]:
     return lockfile.item(file.def_path, file.get_hash().value)

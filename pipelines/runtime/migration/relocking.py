@@ -8,11 +8,16 @@ import sys
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING
 
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.migration import lock1, lock2, lockfile
 from pipelines.support.errors import VSRError
+
+if TYPE_CHECKING:
+    from dvc.repo import Repo
+    from dvc.stage import PipelineStage
+    from networkx import DiGraph
 
 _PLACEHOLDERS = ("scratch", "in_step", "guide")
 """Stages that take no time but that trainings depend on, each of which can depend on those before it."""
@@ -59,17 +64,17 @@ def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> l
         return sorted(each.name for each in trainings if each.name in entries and changed & _upstream(needs, each))
 
 
-def _stages(repo: Any) -> dict[str, Any]:
+def _stages(repo: Repo) -> dict[str, PipelineStage]:
     return {stage.name: stage for stage in repo.index.stages if getattr(stage, "name", None)}
 
 
-def _upstream(graph: Any, stage: Any) -> set[str]:
+def _upstream(graph: DiGraph, stage: PipelineStage) -> set[str]:
     """The names of a stage and of all those in dvc.yaml that it depends on."""
     own = {stage.name} if getattr(stage, "name", None) else set()
     return own.union(*(_upstream(graph, need) for need in graph.successors(stage)))
 
 
-def _cache_outputs(repo: Any) -> None:
+def _cache_outputs(repo: Repo) -> None:
     """Put outputs into DVC's cache if they are as recorded and missing there, for which DVC would run their stages again."""
     for out in (out for stage in repo.index.stages for out in stage.outs):
         if out.use_cache and out.hash_info and out.exists and out.changed_cache() and not out.changed_checksum():
@@ -87,7 +92,7 @@ def _reproduce(root: Path, stages: list[str]) -> None:
 
 
 @contextmanager
-def _repository(root: Path) -> Iterator[Any]:
+def _repository(root: Path) -> Iterator[Repo]:
     """DVC's view of the workspace as it is now, locked against its other commands."""
     from dvc.exceptions import DvcException
     from dvc.repo import Repo

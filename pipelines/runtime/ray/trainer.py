@@ -19,7 +19,7 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypedDict, cast
 
 import ray
 import ray.train.torch
@@ -119,6 +119,21 @@ class Workers:
         return _most_workers(batch, min(self.count, self.room(), running + more)) > running
 
 
+class _Config(TypedDict):
+    """What every worker gets. With `grows`, the training ends after a checkpoint as soon as more workers fit."""
+
+    driver: Driver
+    build: Callable[[], Task]
+    schedule: Schedule
+    tracker: Tracker | None
+    workers: Workers
+    microbatch: int | None
+    checkpoint_at: int | None
+    grows: bool
+    log: Path
+    checkpoint: Path
+
+
 class _MoreWorkersFit(Exception):
     """Ends the workers of a training after a checkpoint, to resume with more."""
 
@@ -204,7 +219,7 @@ def run(
     os.environ.setdefault("RAY_TRAIN_WORKER_GROUP_START_TIMEOUT_S", "86400")
     if len(ray.nodes()) == 1:  # without other nodes, nothing could continue after a preemption
         os.environ.setdefault("RAY_TRAIN_ENABLE_PREEMPTION_WATCHER", "0")
-    config = {
+    config: _Config = {
         "driver": Driver.this(),
         "build": build,
         "schedule": schedule,
@@ -246,7 +261,7 @@ def run(
     return final
 
 
-def _attempt(config: dict[str, Any], workers: Workers, name: str, storage: Path) -> Exception | None:
+def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exception | None:
     """Train once; returns the reason for another attempt, if there is one.
 
     Raises:
@@ -311,19 +326,20 @@ def _remove_reservations() -> None:
             remove_placement_group(PlacementGroup(ray.PlacementGroupID(bytes.fromhex(group))))
 
 
-def _work(config: dict[str, Any]) -> None:
+def _work(given: dict[str, object]) -> None:
     """Train in the worker of one rank."""
-    workers: Workers = config["workers"]
+    config = cast(_Config, given)
+    workers = config["workers"]
     torch.set_num_threads(workers.cpus)
     keep_freed_memory()
-    driver: Driver = config["driver"]
+    driver = config["driver"]
     driver.join()
     context = ray.train.get_context()
     rank, world = context.get_world_rank(), context.get_world_size()
-    schedule: Schedule = config["schedule"]
+    schedule = config["schedule"]
     # Under autocast, convolutions that stay in float32 may round to TF32, which has a mantissa of ten bits.
     torch.backends.cudnn.allow_tf32 = schedule.precision != "float32"
-    checkpoint: Path = config["checkpoint"]
+    checkpoint = config["checkpoint"]
     append = partial(_append, config["log"])
     say = partial(driver.call, append)
     outbox = Outbox(config["tracker"], checkpoint.with_name(UNSENT), append) if config["tracker"] else None

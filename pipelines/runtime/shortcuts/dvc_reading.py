@@ -6,10 +6,15 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, nullcontext
 from functools import lru_cache, partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from unittest.mock import patch
 
 from pipelines.runtime import shortcuts
+
+if TYPE_CHECKING:
+    from dvc.repo import Repo
+    from dvc.stage import PipelineStage
+    from dvc_data.hashfile.hash_info import HashInfo
 
 
 @contextmanager
@@ -31,7 +36,7 @@ def _parse(text: str, path: str) -> Any:
     return parse_yaml(text, path)
 
 
-def defined_stage(name: str, root: Path) -> Any:
+def defined_stage(name: str, root: Path) -> PipelineStage:
     """DVC's stage of that name, which may lack its entry of dvc.lock: that file is slow to read."""
     from dvc.repo import Repo
 
@@ -47,7 +52,7 @@ def defined_stage(name: str, root: Path) -> Any:
 
 
 @contextmanager
-def read_at_once(repo: Any, stages: Iterable[Any]) -> Iterator[None]:
+def read_at_once(repo: Repo, stages: Iterable[PipelineStage]) -> Iterator[None]:
     """Within the block, DVC locks the files of all stages together, hashes each of them once, and reads params.yaml once, instead of doing
     so for every stage."""
     if not shortcuts.enabled("dvc"):
@@ -58,7 +63,7 @@ def read_at_once(repo: Any, stages: Iterable[Any]) -> Iterator[None]:
 
     hashed, hashes = Output.get_hash, {}
 
-    def get_hash(output: Output) -> Any:
+    def get_hash(output: Output) -> HashInfo:
         place = output.protocol, output.fs_path
         if place not in hashes:
             hashes[place] = hashed(output)

@@ -28,7 +28,7 @@ SCALE = 4
 
 
 def main(
-    lr: tuple[int, int] = (180, 320), rounds: int = 2, threads: int = 2, device: str = "cpu", heads: Sequence[str] = HEADS
+    lr: tuple[int, int] = (180, 320), rounds: int = 1, threads: int = 2, device: str = "cpu", heads: Sequence[str] = HEADS
 ) -> dict[str, float]:
     """Print the table. Return the time of each upsampler relative to pixel shuffle, or to the first where that is left out."""
     before = torch.get_num_threads()
@@ -93,7 +93,7 @@ def _now(device: str) -> float:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--lr", type=frame_size, default="180x320", metavar="HxW")
-    parser.add_argument("--rounds", type=int, default=2)
+    parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--device", default="cuda" if torch.cuda.is_available() else "cpu")
     parser.add_argument("--heads", nargs="+", default=HEADS, choices=HEADS)

@@ -13,9 +13,9 @@ from pydantic import TypeAdapter
 
 from pipelines import metrics, networks, params
 from pipelines.clips.footage import Footage
+from pipelines.clips.images import to_uint8
 from pipelines.degradations import recipes
 from pipelines.diagnosis.diagnose import Diagnosis
-from pipelines.diagnosis.look import eight
 from pipelines.diagnosis.picture import save
 from pipelines.diagnosis.recipe import steps
 from pipelines.footage.guidance import InMemory, adapting, guiding
@@ -70,7 +70,7 @@ def compare(path: Path, clip: Footage, found: Diagnosis, methods: Iterable[str],
         VSRError: none of the methods can restore the clip.
     """
     begin = max(0, (clip.count - FRAMES) // 2)
-    frames = [eight(frame) for frame in islice(clip.frames(), begin, begin + FRAMES)]
+    frames = [to_uint8(frame) for frame in islice(clip.frames(), begin, begin + FRAMES)]
     middle = len(frames) // 2
     left, top, width, height = detail_region(frames[middle])
     around = slice(max(0, top - MARGIN), top + height + MARGIN), slice(max(0, left - MARGIN), left + width + MARGIN)

@@ -101,7 +101,9 @@ class Decoder:
         values[:, 0] += output.bias  # the weights of a head add up to 1
         return weights.flatten(1, 2).mT @ values.flatten(1, 2)
 
-    def _similarities(self, attention: SamAttention | Sam2Attention, tokens: Tensor, projection: nn.Linear, image: Tensor) -> Tensor:
+    def _similarities(
+        self, attention: SamAttention | Sam2Attention, tokens: Tensor, projection: nn.Linear, image: Tensor
+    ) -> Tensor:
         """The scaled products (P, heads, T, N) of projected tokens (P, T, D) and `projection(image + positions)`."""
         heads = attention.num_attention_heads, -1
         if projection not in self._projected:

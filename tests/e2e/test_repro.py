@@ -246,7 +246,9 @@ def test_stale_is_what_an_edit_can_change(project: Project) -> None:
     project.run("dvc", "repro", "code")
 
 
+@pytest.mark.long
 def test_a_stage_whose_fingerprint_is_outdated_is_refused(project: Project) -> None:
+    """The short form is in test_orchestration.py."""
     undo = replace_text(project.root / "models/bicubic.py", "import math\n", "import math\n\nimport models.backbones.cleaning\n")
     output = project.run("dvc", "repro", "--force", "--no-run-cache", "--single-item", "adopt@bicubic", status=255)
     assert "models/bicubic.py and " in output and "changed after the stage `code` ran: run `dvc repro` without" in output

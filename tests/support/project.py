@@ -7,19 +7,23 @@ import shutil
 import sqlite3
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import cache
 from pathlib import Path
 from typing import Any
 
 import psutil
 import yaml
 
+from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
 from tests.support import choices
 
 ROOT = Path(__file__).resolve().parents[2]
+ANALYSES = ".vsr/syntax.json"
 IDENTITY = ("-c", "user.name=test", "-c", "user.email=test@example.org")
 
 
@@ -102,6 +106,19 @@ class Project:
             return sorted(database.execute(query).fetchall())
 
 
+@cache
+def _analyses() -> bytes:
+    with tempfile.TemporaryDirectory() as folder:
+        fingerprints.write(Path(folder))
+        return Path(folder, ANALYSES).read_bytes()
+
+
+def recall_analyses(root: Path) -> None:
+    """Give a workspace the analysis of the code, on which its first command would spend seconds."""
+    (root / ANALYSES).parent.mkdir(exist_ok=True)
+    (root / ANALYSES).write_bytes(_analyses())
+
+
 def clone(root: Path, edit: Callable[[dict[str, Any]], None]) -> Project:
     """The files of this checkout, committed in a repository of their own, with edited params."""
     listed = subprocess.run(
@@ -116,6 +133,7 @@ def clone(root: Path, edit: Callable[[dict[str, Any]], None]) -> Project:
             shutil.copytree(
                 compiled, root / compiled.relative_to(ROOT), ignore=lambda _, names: [n for n in names if n[-4:] != ".pyc"]
             )
+    recall_analyses(root)
     project = Project(root)
     choices.put(root, choices.shipped())
     project.change(edit)

@@ -44,7 +44,7 @@ def publish(params: Params, root: Path) -> list[Cell]:
 
 
 @dataclass(frozen=True)
-class Titled:
+class Chart:
     """A chart with its title.
 
     `shows` names the axes. `of` holds the corpus, degradation and metric that the chart belongs to, by which the page filters.
@@ -58,7 +58,7 @@ class Titled:
 
 
 @dataclass(frozen=True)
-class Shown:
+class Section:
     """Everything that the page shows for one test pair."""
 
     anchor: str
@@ -68,7 +68,11 @@ class Shown:
     album: pictures.Album
     overviews: list[overview.Overview]
     tables: list[tables.ClipTable]
-    frames: list[Titled]
+    frames: list[Chart]
+
+
+Titled, Shown = Chart, Section
+"""Their names in release d887e7c."""
 
 
 def write(params: Params, results: Iterable[Cell], out: Path, versions: dict[str, str]) -> None:
@@ -119,7 +123,7 @@ def _content(params: Params, methods: Sequence[str], cells: Sequence[Cell], vers
         for pair in pairs
     ]
     found, judged = next(iter(answer.by_metric(params, cells)), []), verdicts.of_results(params, cells)
-    costly, costs = _costly(tested, styles), facts.costs(methods, cells)
+    costly, costs = _cost_charts(tested, styles), facts.costs(methods, cells)
     return {
         "about": answer.QUESTION,
         "footage": footage.answers(params, cells),
@@ -146,8 +150,8 @@ def _content(params: Params, methods: Sequence[str], cells: Sequence[Cell], vers
         },
         "costly": costly,
         "leading": _leading(found, costly),
-        "perceived": _perceived(tested, styles),
-        "robust": _robust(params, cells, styles),
+        "perceived": _perception_charts(tested, styles),
+        "robust": _robustness_charts(params, cells, styles),
         "shown": [
             _shown(f"pair-{index}", params, pair, on_pair, cells, styles, album)
             for index, ((pair, on_pair), album) in enumerate(zip(tested, pictures.albums(tested), strict=True))
@@ -207,7 +211,7 @@ def _write(path: Path, text: str) -> None:
     path.write_text(text, encoding="utf-8", newline="\n")
 
 
-def _drawn(found: Iterable[Titled]) -> list[Titled]:
+def _drawn(found: Iterable[Chart]) -> list[Chart]:
     return [one for one in found if one.chart is not None]
 
 
@@ -215,11 +219,11 @@ def _of(pair: tables.Pair) -> dict[str, str]:
     return {"corpus": pair.corpus, "degradation": pair.degradation}
 
 
-def _costly(tested: Tested, styles: Sequence[charts.Series]) -> list[list[Titled]]:
+def _cost_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[list[Chart]]:
     """PSNR against each cost: a list of charts per cost, one chart per test pair."""
     drawn = [
         [
-            Titled(
+            Chart(
                 pair.label,
                 f"PSNR against {said}",
                 _of(pair),
@@ -232,10 +236,10 @@ def _costly(tested: Tested, styles: Sequence[charts.Series]) -> list[list[Titled
     return [some for each in drawn if (some := _drawn(each))]
 
 
-def _perceived(tested: Tested, styles: Sequence[charts.Series]) -> list[Titled]:
+def _perception_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[Chart]:
     """Perception against distortion, one chart per test pair."""
     return _drawn(
-        Titled(
+        Chart(
             pair.label,
             "PSNR against perceptual quality",
             _of(pair),
@@ -245,15 +249,15 @@ def _perceived(tested: Tested, styles: Sequence[charts.Series]) -> list[Titled]:
     )
 
 
-def _leading(found: Sequence[answer.Answer], costly: list[list[Titled]]) -> Titled | None:
+def _leading(found: Sequence[answer.Answer], costly: list[list[Chart]]) -> Chart | None:
     """The chart of quality against the first cost for the first answered pair, removed from `costly`, which is shown further down."""
     place = next((i for i, each in enumerate(costly[0]) if found and each.of == _of(found[0].pair)), None) if costly else None
     return None if place is None else costly[0].pop(place)
 
 
-def _robust(params: Params, cells: Sequence[Cell], styles: Sequence[charts.Series]) -> list[Titled]:
+def _robustness_charts(params: Params, cells: Sequence[Cell], styles: Sequence[charts.Series]) -> list[Chart]:
     """The suites' metrics against the setting in which the tested degradations of each family differ."""
-    drawn: list[Titled] = []
+    drawn: list[Chart] = []
     for corpus, test in params.tests.corpora.items():
         for family in families.families(params.recipes, params.tests.degradations):
             metrics = dict.fromkeys(
@@ -264,7 +268,7 @@ def _robust(params: Params, cells: Sequence[Cell], styles: Sequence[charts.Serie
             for metric in tables.headings(metrics):
                 chart = charts.robustness(corpus, test.protocols[0], family, metric, cells, styles, f"robust-{len(drawn)}")
                 of = {"corpus": corpus, "metric": metric.name}
-                drawn.append(Titled(corpus, f"{metric.label} against {family.label}", of, chart))
+                drawn.append(Chart(corpus, f"{metric.label} against {family.label}", of, chart))
     return _drawn(drawn)
 
 
@@ -276,17 +280,17 @@ def _shown(
     cells: Sequence[Cell],
     styles: Sequence[charts.Series],
     album: pictures.Album,
-) -> Shown:
+) -> Section:
     methods = [one.method for one in styles]
     clips = pictures.few(sorted({clip for cell in found for scores in cell.protocols.values() for clip in scores.clips}))
     frames = {cell.method: cell.frames() for cell in found}
     drawn = [
-        Titled(
+        Chart(
             clip, "PSNR over the frames", {}, charts.quality_over_frames(pair, clip, frames, styles, f"{anchor}-frames-{place}")
         )
         for place, clip in enumerate(clips)
     ]
-    return Shown(
+    return Section(
         anchor,
         pair,
         tables.missing(params, pair, cells),

@@ -15,6 +15,7 @@ from PIL import Image
 from pipelines.evaluation.pictures import FILMED
 from pipelines.report.analysis.samples import read
 from pipelines.report.analysis.tables import Pair
+from pipelines.report.analysis.titles import title
 from pipelines.results import Cell
 
 Picture = NDArray[np.uint8]
@@ -34,11 +35,12 @@ COVERED = 32
 
 @dataclass(frozen=True)
 class Tile:
-    """A picture or video of a method. `psnr` is that of the whole clip, by the pair's protocol."""
+    """A picture or video of a method. `psnr` is that of the whole clip, by the pair's protocol, and `title` the name beside its key."""
 
     label: str
     source: str
     psnr: float | None = None
+    title: str = ""
 
 
 @dataclass(frozen=True)
@@ -130,7 +132,7 @@ def highlight(pair: Pair, cells: Sequence[Cell]) -> Highlight | None:
     top, left = busiest_window([truth, *frames], side)
     window = np.s_[top : top + side, left : left + side]
     tiles = [
-        Tile(cell.method, _lossless(frame[window]), one[clip].metrics["psnr"])
+        Tile(cell.method, _lossless(frame[window]), one[clip].metrics["psnr"], title(cell))
         for cell, frame, one in zip(cells, frames, scores, strict=True)
     ]
     return Highlight(clip, (*tiles, Tile("truth", _lossless(truth[window]))))
@@ -169,13 +171,14 @@ def _viewer(pair: Pair, clip: str, samples: Mapping[Path, Cell], room: int, film
                 without.append(cell.method)
                 continue
             room -= len(source)
-            videos.append(Tile(cell.method, source))
+            videos.append(Tile(cell.method, source, title=title(cell)))
+    titles = {cell.method: title(cell) for cell in cells}
     viewer = Viewer(
         clip,
         _thumbnail(truth[rows, columns]),
         (columns.stop - columns.start, rows.stop - rows.start),
         (left - columns.start, top - rows.start, side),
-        tuple(Tile(label, _lossless(picture[rows, columns]), psnr) for label, picture, psnr in frames),
+        tuple(Tile(label, _lossless(picture[rows, columns]), psnr, titles.get(label, "")) for label, picture, psnr in frames),
         tuple(_profiles(samples)),
         tuple(_invented(samples, rows, columns)),
         tuple(videos),
@@ -188,7 +191,7 @@ def _profiles(samples: Mapping[Path, Cell]) -> Iterator[Tile]:
     """The saved x-t slices: those of the methods, then that of the ground truth."""
     found = [(folder, cell) for folder, cell in samples.items() if (folder / "profile.png").is_file()]
     for folder, cell in found:
-        yield Tile(cell.method, _lossless(read(folder / "profile.png")))
+        yield Tile(cell.method, _lossless(read(folder / "profile.png")), title=title(cell))
     if found:
         yield Tile("truth", _lossless(read(found[0][0] / "profile_truth.png")))
 
@@ -199,7 +202,7 @@ def _invented(samples: Mapping[Path, Cell], rows: slice, columns: slice) -> Iter
         if (folder / "invented.png").is_file():
             frame = read(folder / "restored.png")
             doubt = enlarge(read(folder / "invented.png"), *frame.shape[:2])
-            yield Tile(cell.method, _encode(overlay(frame, doubt)[rows, columns], "webp", quality=80))
+            yield Tile(cell.method, _encode(overlay(frame, doubt)[rows, columns], "webp", quality=80), title=title(cell))
 
 
 def overlay(frame: Picture, doubt: Picture) -> Picture:

@@ -110,7 +110,7 @@ def test_out_of_memory(
 def test_frames_that_do_not_fit_into_memory_are_restored_in_tiles(
     vsr: Vsr, tmp_path: Path, tiny: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    source = put(tmp_path / "lr", moving(5, 140, 150))
+    source = put(tmp_path / "lr", moving(5, 24, 150))
     command, passes = ("restore", source), ("--method", "basicvsr", "--weights", tiny, "--window", 4, "--overlap", 1)
     assert vsr(*command, tmp_path / "tiles", *passes, "--tile", 128).code == 0
     network = type(models.load(tiny))

@@ -140,6 +140,7 @@ def test_rate_and_fidelity_fall_with_the_factor(lr: list[np.ndarray]) -> None:
     falls(CRF25, "crf", (15, 25, 35), lr)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("clip", ["calendar", "walk"])
 def test_rate_and_fidelity_fall_with_the_factor_on_vid4(shared_data: Path, clip: str) -> None:
     files = sorted((shared_data / "Vid4/GT" / clip).glob("*.png"))

@@ -74,6 +74,7 @@ def test_viewers_hold_one_region_of_every_picture(tmp_path: Path, monkeypatch: p
     assert [viewer.clip for viewer in album.viewers] == sorted(CLIPS)
     for viewer in album.viewers:
         assert [tile.label for tile in viewer.tiles] == ["LR", *METHODS, "truth"]
+        assert {tile.title.partition(" ")[0] for tile in viewer.tiles if tile.label.startswith("basicvsr")} == {"BasicVSR"}
         assert viewer.size == (64, 48)
         left, top, side = viewer.lens
         assert 0 <= left <= 64 - side and 0 <= top <= 48 - side

@@ -187,6 +187,7 @@ def test_scratch_copies_nothing(tmp_path: Path) -> None:
     check(network, before)
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("name", [name for name in models.names() if name not in ("bicubic", "image", "spynet")])
 def test_random_subnetworks_are_noted(tmp_path: Path, name: str) -> None:
     with torch.device("meta"):

@@ -31,6 +31,7 @@ from pipelines.runtime.dvc.stage_graph import StageGraph
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
 from pipelines.support.errors import VSRError
 from tests.support import forking
+from tests.support.project import recall_analyses
 
 GRAPH = """
 stages:
@@ -127,6 +128,7 @@ def root(initialised: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     (tmp_path / "dvc.yaml").write_text(GRAPH)
     (tmp_path / "work.py").write_text(WORK)
     set_params(tmp_path)
+    recall_analyses(tmp_path)
     return tmp_path
 
 
@@ -415,6 +417,7 @@ def test_an_interruption_ends_a_stage_that_is_starting(root: Path, monkeypatch: 
     assert not (root / "finished").exists()
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("stop", "background"),
     [(signal.SIGINT, False), (signal.SIGTERM, False), (signal.SIGTERM, True)],

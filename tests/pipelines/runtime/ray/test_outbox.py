@@ -119,6 +119,7 @@ def test_the_error_that_ended_a_run_is_told(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture
 ) -> None:
     """Also where MLflow does not answer any more."""
+    monkeypatch.setenv("MLFLOW_HTTP_REQUEST_MAX_RETRIES", "0")
     run = Run(f"http://127.0.0.1:{free_port()}", "abc")
     with pytest.raises(VSRError, match="the clip is damaged"), run.working():
         raise VSRError("the clip is damaged")

@@ -118,7 +118,18 @@ def write_manifest(clips: Sequence[Clip], about: Mapping[str, object], path: Pat
         ],
         metadata={ABOUT: json.dumps(about, sort_keys=True)} if about else None,
     )
-    pq.write_table(pa.Table.from_pylist(rows, schema=schema), path)
+    columns = [arrow_array([row[column.name] for row in rows], column.type) for column in schema]
+    pq.write_table(pa.Table.from_arrays(columns, schema=schema), path)
+
+
+def arrow_array(values: Sequence[object], kind: pa.DataType) -> pa.Array:
+    """`pa.array` of strings, int32 or float64 without nulls. That would import pandas, which takes longer than some stages."""
+    if kind == pa.string():
+        encoded = [str(value).encode() for value in values]
+        buffers = [np.cumsum([0, *map(len, encoded)], dtype=np.int32).tobytes(), b"".join(encoded)]
+    else:
+        buffers = [np.array(values, {pa.int32(): np.int32, pa.float64(): np.float64}[kind]).tobytes()]
+    return pa.Array.from_buffers(kind, len(values), [None, *map(pa.py_buffer, buffers)])
 
 
 def from_row(row: Mapping[str, Any]) -> Clip:

@@ -15,7 +15,7 @@ from types import TracebackType
 import numpy as np
 import pyarrow as pa
 
-from pipelines.clips.storage.layout import MANIFEST, Clip, ClipAttributes, Frame, differences, write_manifest
+from pipelines.clips.storage.layout import MANIFEST, Clip, ClipAttributes, Frame, arrow_array, differences, write_manifest
 from pipelines.support.atomic import atomic_folder, file_name, write
 from pipelines.support.errors import VSRError
 
@@ -82,7 +82,10 @@ class ClipWriter:
             self._hash.update(f"{name} {dtype} {shape}".encode())
             self._hash.update(raw.data)
             stored = differences(raw) if self._predicted(dtype) else raw
-            columns += [_binary(stored), pa.array([list(shape)], pa.list_(pa.int32()))]
+            columns += [
+                _binary(stored),
+                pa.ListArray.from_arrays(arrow_array([0, len(shape)], pa.int32()), arrow_array(shape, pa.int32())),
+            ]
         self._writer.write_batch(pa.record_batch(columns, schema=self._schema))
         self.frames += 1
 

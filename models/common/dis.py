@@ -77,7 +77,7 @@ def search(frames: Tensor, preset: str) -> tuple[Tensor, Tensor]:
 
 def _sparse_flow(first: np.ndarray, second: np.ndarray) -> np.ndarray:
     """The flow of LR frames from enlarged ones, with a quarter of the patches of the preset and about half of its iterations. Networks
-    restore as well with that (docs/performance.md)."""
+    restore as well with that (docs/priors.md)."""
     searcher = _create("medium")
     searcher.setFinestScale(0)
     searcher.setPatchStride(6)

@@ -45,7 +45,7 @@ _MP4 = frozenset({".mp4", ".m4v", ".mov", ".mkv"})
 _YUV420 = ("yuv420p", "yuv420p10le")
 
 _X264 = {"preset": "faster", "refs": 1, "partitions": "i8x8", "subq": 2, "trellis": 0, "threads": 4}
-"""Half the work of the preset. At so low a rate factor, that hardly changes size or quality (docs/performance.md)."""
+"""Half the work of the preset. At so low a rate factor, that hardly changes size or quality (docs/footage.md)."""
 
 CODECS: dict[str, Codec] = {
     "h264": Codec("H.264", "libx264", _X264, _YUV420, _MP4, (12, 51)),

@@ -51,6 +51,7 @@ def test_all_stages_leave_their_results(project: Project) -> None:
     for method in METHODS:
         metrics = json.loads((project.root / "results" / method / "parallax/bi_x4/metrics.json").read_text())
         assert metrics["applicable"] and metrics["protocols"]["y"]["frames"] == 6, method
+        assert len(list((project.root / "results" / method).rglob("clip.mp4"))) == 1
         assert f'<tr data-method="{method}">' in page
     evaluated = [f"{method} bi_x4" for method in METHODS]
     networks, priors = (

@@ -231,11 +231,11 @@ def test_workers_at_any_scale(
     assert (info.frames, info.height, info.width) == (3, pane[0], 3 * pane[1])
 
 
-def test_only_the_first_clip_with_pictures_has_a_video(tmp_path: Path) -> None:
-    store = make_store(tmp_path / "hr", {name: noise(1, 2, 16, 16) for name in "cba"})
-    worker = Score(store, store, store, ["rgb"], ["psnr"], pictured=["c", "b"])
-    a, b, c = (set(next(worker(name)).pictures) for name in "abc")
-    assert not a and "truth.png" in c and b - c == {"clip.mp4"}
+def test_a_video_is_the_same_if_it_is_made_apart_from_the_scores(tmp_path: Path) -> None:
+    store = make_store(tmp_path / "hr", {name: noise(1, 30, 16, 16) for name in "ab"})
+    together, apart = (Score(store, store, store, ["rgb"], ["psnr"], pictured=["b"], filmed=filmed) for filmed in (True, False))
+    assert not next(together("a")).pictures
+    assert next(together("b")).pictures == next(apart("b")).pictures | {"clip.mp4": apart.video("b")}
 
 
 def test_a_worker_needs_to_know_what_lr_was_made_of(tmp_path: Path) -> None:

@@ -126,7 +126,9 @@ def test_the_page_begins_with_the_answer(params: Params, results: Path, tmp_path
     assert "".join(root.find(".//p[@id='answer']").itertext()) == said  # type: ignore[union-attr]
     assert said in (tmp_path / "report.md").read_text()
     assert text.index(said) < text.index('class="answer"') < text.index('class="suite"')
-    labels = [found.text for found in root.iterfind(".//div[@class='crops']//b")]
+    captions = root.findall(".//div[@class='crops']//span")
+    labels = [caption.findtext("small") or caption.findtext("b") for caption in captions]
+    assert "BasicVSR (small)" in [caption.findtext("b") for caption in captions]
     first = answer.answers(tables.tested_pairs(params), list(params.tested), cells)[0]
     assert labels == [*dict.fromkeys(("bicubic", first.second.method, first.best.method)), "truth"]
 

@@ -119,10 +119,10 @@ def test_a_repeated_evaluation_is_one_run(client: MlflowClient, tmp_path: Path) 
     (restored,) = (
         file.path
         for file in client.list_artifacts(run.info.run_id, "images")
-        if file.path.startswith("images/parallax~city~restored+step+0+") and file.path.endswith(".png")
+        if "~restored+step+0+" in file.path and file.path.endswith(".png")
     )
     logged = read_picture(Path(client.download_artifacts(run.info.run_id, restored, str(tmp_path))))
-    assert np.array_equal(logged, read_picture(cell.folder / "samples" / "city" / "restored.png"))
+    assert np.array_equal(logged, read_picture(next(iter(cell.samples().values())) / "restored.png"))
 
 
 def test_a_run_never_has_too_many_metrics() -> None:

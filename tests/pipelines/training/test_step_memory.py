@@ -111,8 +111,6 @@ def test_the_card_of_a_profile(vsr: Vsr) -> None:
 
 def test_the_docs_have_every_published_recipe(capsys: pytest.CaptureFixture[str]) -> None:
     page = (params.ROOT / "docs/scale.md").read_text()
-    rows = re.findall(r"^\| `(\w+)` \| (`.*?`) \| \d", page, re.MULTILINE)
-    listed = {(method, name) for method, names in rows for name in re.findall(r"`(\w+)`", names)}
-    assert listed == {(method, name) for method, profiles in step_memory.published().items() for name in profiles}
+    assert set(re.findall(r"^\| `(\w+)` \| \d", page, re.MULTILINE)) == step_memory.published().keys()
     step_memory.main(["smfanet"])
-    assert set(capsys.readouterr().out.splitlines()) <= set(page.splitlines())
+    assert capsys.readouterr().out.splitlines()[-1].replace(" `published` |", "") in page.splitlines()

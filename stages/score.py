@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from pipelines import metrics, params, results
-from pipelines.clips import fit
+from pipelines.clips import fit, video
 from pipelines.clips.store import Store
 from pipelines.evaluation import protocols
 from pipelines.evaluation.clips import ClipResult, Score, combine
@@ -63,6 +63,7 @@ def _run(arguments: Namespace, log: Call) -> None:
         protocol: {metric: skipped[metric] for metric in names if metric in skipped}
         for protocol, names in metrics_by_protocol(chosen, test.metrics).items()
     }
+    video.check_encoder("libx264")  # before the work: the thread's error would only show after it
     paths = restored.path, hr.path, lr.path
     worker = ScoreIncomplete if incomplete else partial(Score, filmed=False)
     with ThreadPoolExecutor(1) as filming:  # beside the scoring

@@ -41,11 +41,8 @@ def _shift(code: Code, x: Array, distances: Array, chosen: Array, out: Array) ->
             for index in code.range(0, distances.shape[0]):
                 down, right = row + distances[index, 0].index(), distances[index, 1].index()
                 mask = (chosen[index] + channel).vector(code.first_lanes(channels - channel)) > 0.0
-                source, target, inside = (
-                    x[frame, 0, down, right] + channel,
-                    out[frame, 0, row] + channel,
-                    mask & down.in_range(height),
-                )
+                source, target = x[frame, 0, down, right] + channel, out[frame, 0, row] + channel
+                inside = mask & down.in_range(height)
                 for column in code.range(0, width):
                     target[0, 0, 0, column].store(source[0, 0, 0, column].vector(inside & (column + right).in_range(width)), mask)
 

@@ -96,8 +96,8 @@ class DeformableAttention(nn.Module):
 def _sample(features: Tensor, offsets: Tensor) -> Tensor:
     """Features (N, C, H, W) at offsets (N, 2 * samples, H, W), as (N, samples, H, W, C)."""
     flows = offsets.unflatten(1, (-1, 2))
-    repeated = features[:, None].expand(-1, flows.shape[1], -1, -1, -1)
-    return flow_warp(repeated.flatten(0, 1), flows.flatten(0, 1), "border").permute(0, 2, 3, 1).unflatten(0, flows.shape[:2])
+    repeated = features.permute(0, 2, 3, 1)[:, None].expand(-1, flows.shape[1], -1, -1, -1).flatten(0, 1).permute(0, 3, 1, 2)
+    return flow_warp(repeated, flows.flatten(0, 1), "border").permute(0, 2, 3, 1).unflatten(0, flows.shape[:2])
 
 
 class IMDB(nn.Module):
@@ -203,9 +203,27 @@ class DAP(OnlineNetwork):
         if state is None:
             state = (*current, frame.new_zeros(len(frame), self.channels, *frame.shape[-2:]))
         *previous, hidden = state
-        aligned = self.fuse(current[0], previous[0], hidden, self.predict_offsets(current, previous))
-        x = self.body(F.leaky_relu(self.body_in(concatenate(frame, current[0], aligned)), LEAK))
-        return add_base(F.pixel_shuffle(self.head_img(x), 4), frame, self.upsample_base), (*current, self.head_h(x))
+        x = self._reconstruct(frame, current[0], previous[0], self.predict_offsets(current, previous), hidden)
+        return self._upsample(x, frame), (*current, self.head_h(x))
+
+    def learn(self, clip: Tensor, **inputs: Tensor) -> dict[str, Tensor]:
+        """See `Network`. What does not depend on the hidden state is computed for all frames in one batch."""
+        count, frames = len(clip), clip.transpose(0, 1).flatten(0, 1)
+        current = self.enc(frames)
+        previous = [torch.cat([level[:count], level[:-count]]) for level in current]
+        hidden, features = frames.new_zeros(count, self.channels, *frames.shape[-2:]), []
+        batches = frames, current[0], previous[0], self.predict_offsets(current, previous)
+        for frame, now, before, offsets in zip(*(batch.split(count) for batch in batches), strict=True):
+            features.append(self._reconstruct(frame, now, before, offsets, hidden))
+            hidden = self.head_h(features[-1])
+        return {"restored": self._upsample(torch.cat(features), frames).unflatten(0, (-1, count)).transpose(0, 1)}
+
+    def _reconstruct(self, frame: Tensor, current: Tensor, previous: Tensor, offsets: Tensor, hidden: Tensor) -> Tensor:
+        aligned = self.fuse(current, previous, hidden, offsets)
+        return self.body(F.leaky_relu(self.body_in(concatenate(frame, current, aligned)), LEAK))
+
+    def _upsample(self, features: Tensor, frame: Tensor) -> Tensor:
+        return add_base(F.pixel_shuffle(self.head_img(features), 4), frame, self.upsample_base)
 
     def predict_offsets(self, current: list[Tensor], previous: list[Tensor]) -> Tensor:
         """The offsets (right, down) of the samples of every pixel, (N, 2 * samples, H, W).

@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from models.backbones.shared_flow import estimate_once
-from models.common.blocks import SubPixelNetwork, run_in_batches
+from models.common.blocks import BATCH_PIXELS, SubPixelNetwork, run_in_batches
 from models.common.priors import FLOW_CHANNELS, check_prior
 from models.common.registry import unknown_name
 from models.native.recycling import recycling
@@ -123,6 +123,10 @@ class RecurrentNetwork(RecurrentFeatures, SubPixelNetwork):
 
     def restore(self, features: Iterator[Tensor], clip: Tensor, kept: range) -> Tensor:
         """Upsample the features of the frames `kept` and add them to these frames, upsampled."""
+        learning = self.training and torch.is_grad_enabled() and not self.recomputes
+        if learning and clip[:, :, 0].numel() * self.scale**2 <= BATCH_PIXELS:  # on small crops, calls cost as much as arithmetic
+            restored = self.upsample(torch.cat([*features]), clip[:, kept.start : kept.stop].transpose(0, 1).flatten(0, 1))
+            return restored.unflatten(0, (len(kept), -1)).transpose(0, 1)
         with recycling():
             frames = [self.upsample(x, clip[:, t]) for t, x in zip(kept, self.counted(features), strict=True)]
         return torch.stack(frames, dim=1)

@@ -25,7 +25,7 @@ def flow_warp(x: Tensor, flow: Tensor, padding: str = "zeros") -> Tensor:
     height, width = flow.shape[-2:]
     # Along a side of one pixel, `grid_sample` ignores the flow.
     if sampling.fits(x, flow) and min(height, width) > 1:
-        return sampling.sample(x, flow.flip(1), border=padding == "border")
+        return sampling.sample(x, flow, border=padding == "border", flow=True)
     # Half precision cannot represent sub-pixel positions, so the grid has at least float32.
     exact = torch.promote_types(flow.dtype, torch.float32)
     columns = torch.arange(width, device=flow.device, dtype=exact)

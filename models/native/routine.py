@@ -26,6 +26,9 @@ _PROCESSORS = {16: "skylake-avx512", 8: "haswell"}
 _OPENMP = ctypes.CDLL(torch._C.__file__)
 """Has the functions of the OpenMP library that PyTorch uses. Threads of our own would compete with its threads, which spin between operators."""
 
+Context = Any
+"""What the two passes of a `torch.autograd.Function` share. PyTorch's type for it lacks the attributes that they read."""
+
 _AVAILABLE = LANES > 0 and hasattr(_OPENMP, BARRIER)
 _compiling, _of_thread = Lock(), local()
 _added = 0

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any
+from typing import TypedDict, Unpack
 
 import torch
 from torch import Tensor
 from torch.autograd.function import once_differentiable
 
 from models.native.code import Array, Code, Value, Variable, weighted_sum
-from models.native.routine import Routine, channels_last, empty_features, supported
+from models.native.routine import Context, Routine, channels_last, empty_features, supported
 
 LANES = 8
 """Channels at a time, as many as a deformable group usually has. Their sums have the same order on every processor."""
@@ -27,7 +27,16 @@ def fits(x: Tensor, *others: Tensor, groups: int = 1) -> bool:
     return supported(x, *others) and x.shape[1] % (groups * LANES) == 0
 
 
-def sample(x: Tensor, offset: Tensor, mask: Tensor | None = None, *, size: int = 1, top: int = 0, border: bool = False) -> Tensor:
+def sample(
+    x: Tensor,
+    offset: Tensor,
+    mask: Tensor | None = None,
+    *,
+    size: int = 1,
+    top: int = 0,
+    border: bool = False,
+    flow: bool = False,
+) -> Tensor:
     """Sample G groups of channels at the displaced taps of a kernel around every pixel. `fits` must hold.
 
     Args:
@@ -37,6 +46,7 @@ def sample(x: Tensor, offset: Tensor, mask: Tensor | None = None, *, size: int =
         size: side of the kernel.
         top: the row of `x` that the first row of `offset` belongs to.
         border: whether the pixels at the edges continue outside the frame. Otherwise it is 0 there.
+        flow: whether the displacements are (right, down) instead, as optical flow is.
 
     Returns:
         (N, size² * C, h, w), channels-last: all channels of one tap after the other.
@@ -51,27 +61,37 @@ def sample(x: Tensor, offset: Tensor, mask: Tensor | None = None, *, size: int =
     if rest or x.dim() != 4 or len(x) != count or x.shape[1] % (groups * LANES) or mask.shape != factors:
         shapes = ", ".join(str(tuple(each.shape)) for each in (x, offset, mask))
         raise ValueError(f"features, offsets and masks of the shapes {shapes} do not fit a kernel of {size}x{size}.")
-    return _Sampling.apply(x, offset, mask, top, {"size": size, "border": border, "lanes": LANES})
+    return _Sampling.apply(x, offset, mask, top, {"size": size, "border": border, "flow": flow})
+
+
+class _Constants(TypedDict):
+    """The arguments of `sample` that routines are compiled for."""
+
+    size: int
+    border: bool
+    flow: bool
 
 
 class _Sampling(torch.autograd.Function):
     @staticmethod
-    def forward(ctx: Any, x: Tensor, offset: Tensor, mask: Tensor, top: int, constants: dict[str, Any]) -> Tensor:
+    def forward(ctx: Context, x: Tensor, offset: Tensor, mask: Tensor, top: int, constants: _Constants) -> Tensor:
         count, _, height, width = offset.shape
         x, out = channels_last(x), empty_features(count, constants["size"] ** 2 * x.shape[1], height, width)
         if x.stride(2) != x.shape[3] * x.stride(3):  # pixels are found by their number
             x = x.clone(memory_format=torch.channels_last)
-        _gather(x, offset, mask, out, top, **constants)
+        _gather(x, offset, mask, out, top, lanes=LANES, **constants)
         ctx.save_for_backward(x, offset, mask)
         ctx.top, ctx.constants = top, constants
         return out
 
     @staticmethod
     @once_differentiable
-    def backward(ctx: Any, gradient: Tensor) -> tuple[Tensor | None, ...]:
+    def backward(ctx: Context, gradient: Tensor) -> tuple[Tensor | None, ...]:
         x, offset, mask = ctx.saved_tensors
         of_x, of_offset, of_mask = (empty_features(*each.shape) for each in (x, offset, mask))
-        _scatter(x, offset, mask, channels_last(gradient), of_x.zero_(), of_offset, of_mask, ctx.top, **ctx.constants)
+        _scatter(
+            x, offset, mask, channels_last(gradient), of_x.zero_(), of_offset, of_mask, ctx.top, lanes=LANES, **ctx.constants
+        )
         return of_x, of_offset, of_mask, None, None
 
 
@@ -120,7 +140,9 @@ class _Sample:
         return [frame[0, 0, 0, pixel] for pixel in self.pixels]
 
 
-def _samples(code: Code, x: Array, offset: Array, mask: Array, row: Value, size: int, border: bool) -> Iterator[_Sample]:
+def _samples(
+    code: Code, x: Array, offset: Array, mask: Array, row: Value, size: int, border: bool, flow: bool
+) -> Iterator[_Sample]:
     """A loop over the samples of the row at which `offset` and `mask` start. Weights are computed for a vector of pixels at a time."""
     _, channels, height, width = x.shape
     share = channels * size**2 // mask.shape[1]
@@ -128,7 +150,7 @@ def _samples(code: Code, x: Array, offset: Array, mask: Array, row: Value, size:
         count = (mask.shape[3] - left).at_most(LANES)
         for index in code.range(0, mask.shape[1]):
             group, tap = index // size**2, index % size**2
-            planes = offset[0, 2 * index], offset[0, 2 * index + 1], mask[0, index]
+            planes = offset[0, 2 * index + int(flow)], offset[0, 2 * index + int(not flow)], mask[0, index]
             down, right, factor = (plane[0, 0, 0, left].gather(plane.strides[3], code.first_lanes(count)) for plane in planes)
             rows = _Neighbours(down + (row + tap // size - size // 2).to_float(), height, border)
             columns = _Neighbours(code.ramp() + (left + tap % size - size // 2).to_float() + right, width, border)
@@ -151,7 +173,7 @@ def _outer(rows: list[Value], columns: list[Value]) -> list[Value]:
 
 
 @Routine
-def _gather(code: Code, x: Array, offset: Array, mask: Array, out: Array, top: Value, **constants: Any) -> None:
+def _gather(code: Code, x: Array, offset: Array, mask: Array, out: Array, top: Value, **constants: Unpack[_Constants]) -> None:
     for job in code.jobs(out.shape[0] * out.shape[2]):
         frame, row = job // out.shape[2], job % out.shape[2]
         for each in _samples(code, x, offset[frame, 0, row], mask[frame, 0, row], top + row, **constants):
@@ -171,7 +193,7 @@ def _scatter(
     of_offset: Array,
     of_mask: Array,
     top: Value,
-    **constants: Any,
+    **constants: Unpack[_Constants],
 ) -> None:
     """The gradients. Threads do not share a frame, as any sample may add to any of its pixels."""
     for frame in code.jobs(x.shape[0]):
@@ -185,6 +207,6 @@ def _scatter(
                         total.add_product(error, (source + channel).vector())
                         (target + channel).store((target + channel).vector().add_product(error, weight))
                 totals, moved = [total.value for total in sums], of_offset[frame, 2 * each.index, row, each.column]
-                moved.store(weighted_sum(totals, each.by_down).sum())
-                moved[0, 1].store(weighted_sum(totals, each.by_right).sum())
+                moved[0, int(constants["flow"])].store(weighted_sum(totals, each.by_down).sum())
+                moved[0, int(not constants["flow"])].store(weighted_sum(totals, each.by_right).sum())
                 of_mask[frame, each.index, row, each.column].store(weighted_sum(totals, each.by_mask).sum())

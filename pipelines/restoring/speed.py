@@ -78,7 +78,7 @@ def load_native() -> None:
         for size in winograd.TILE:
             winograd.convolve(x, x.expand(-1, -1, size, size))
         for size, border in (1, False), (1, True), (3, False):
-            sampling.sample(x, torch.zeros(1, 2 * size**2, 1, 1), size=size, border=border)
+            sampling.sample(x, torch.zeros(1, 2 * size**2, 1, 1), size=size, border=border, flow=size == 1)
         one = torch.zeros(1, 1, 1)
         filtering.filter_candidates(one, one[0], one, one, one[0].long(), [[0]])
 

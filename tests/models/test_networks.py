@@ -15,9 +15,10 @@ from torch.nn import functional as F
 import models
 from models import Network
 from models.backbones.basicvsr import BasicVSRFeatures
+from models.backbones.dap import DAP
 from models.backbones.edvr import EDVR
 from models.backbones.framewise import FramewiseNetwork
-from models.backbones.recurrent import RecurrentFeatures
+from models.backbones.recurrent import RecurrentFeatures, RecurrentNetwork
 from models.common.blocks import SubPixelNetwork
 from models.common.deform import SecondOrderDeformAlignment
 from models.common.registry import network_class
@@ -290,6 +291,15 @@ def test_a_network_without_its_own_flow_is_saved_and_counted(name: str, tmp_path
 
 
 # ---------------------------------------------------------------- learning
+
+
+@each(of_kind(RecurrentNetwork, DAP))
+def test_learning_in_batches_restores_as_frame_by_frame(name: str) -> None:
+    network = small(name)
+    clip, *priors = inputs = example(network, count=2)
+    expected = run(network, inputs)
+    restored = network.train().learn(clip, **dict(zip(network.priors, priors, strict=True)))["restored"]
+    assert restored.requires_grad and torch.allclose(restored, expected, rtol=0, atol=1e-12)
 
 
 @each([name for name in RESTORING if name != "bicubic"])

@@ -26,7 +26,18 @@ from models.common.blocks import LeakyConv2d, ResidualBlockNoBN
 from models.common.deform import by_gather, by_operator
 from models.common.threads import limit_threads
 from models.common.warp import flow_warp
-from models.native import channelwise, compiler, convolution, filtering, moving, pointwise, recycling, sampling, winograd
+from models.native import (
+    channelwise,
+    compiler,
+    convolution,
+    filtering,
+    gradients,
+    moving,
+    pointwise,
+    recycling,
+    sampling,
+    winograd,
+)
 from models.native.convolution import use_native
 from models.native.fused import fused, gated
 from models.native.routine import LANES, supported
@@ -79,7 +90,7 @@ def test_convolution(size: int, inputs: int, outputs: int, frames: int, height: 
     plain = nn.Conv2d(inputs, outputs, size, padding=size // 2, bias=layout != "cropped")
     plain.weight.data = LAYOUTS[layout](plain.weight.data)
     ours, x = native(plain), LAYOUTS[layout](torch.randn(frames, inputs, height, width))
-    assert ours(x).grad_fn.name() == "_ConvolutionBackward"
+    assert ours(x).grad_fn.name() == "ConvolutionBackward"
     assert_close(with_gradients(ours, x), with_gradients(plain.double(), x.double()))
 
 
@@ -98,7 +109,7 @@ def test_a_residual_block(side: int) -> None:
 def test_leaky_relu_and_pixel_shuffle(outputs: int, shuffle: bool, in_one: bool, frames: int, height: int, width: int) -> None:
     plain, x = LeakyConv2d(5, outputs, shuffle), torch.randn(frames, 5, height, width)
     ours = native(plain)
-    assert (ours(x).grad_fn.name() == "_ConvolutionBackward") == in_one
+    assert (ours(x).grad_fn.name() == "ConvolutionBackward") == in_one
     assert torch.equal(ours(x), LeakyConv2d.forward(ours, x))  # type: ignore[arg-type]
     assert_close(with_gradients(ours, x), with_gradients(plain.double(), x.double()))
 
@@ -288,7 +299,7 @@ def test_no_access_outside_of_tensors(at_end: bool, monkeypatch: pytest.MonkeyPa
     for module, name in (
         (winograd, "workspace"),
         (winograd, "empty_features"),
-        (convolution, "workspace"),
+        (gradients, "workspace"),
         (sampling, "empty_features"),
         (pointwise, "workspace"),
         (pointwise, "empty_features"),

@@ -7,14 +7,13 @@ Parameter names match the published checkpoints.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from torch import Tensor
 
 from models.backbones.basicvsr import BasicVSRFeatures, feature_options
 from models.backbones.recurrent import RecurrentNetwork
 from models.common.blocks import upsampler_options
-from models.common.registry import register
+from models.common.registry import Options, register
 from models.common.weights import basicsr, measured, openmmlab
 
 SOURCE = "mmagic, configs/basicvsr/README.md"
@@ -91,12 +90,12 @@ class BasicVSR(BasicVSRFeatures, RecurrentNetwork):
         self.add_upsampler(channels, upsample_channels, base, scale)
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         # RealBasicVSR has the same parameters and a cleaning module.
         return None if "image_cleaning.1.weight" in state else BasicVSR.features_of(state)
 
     @staticmethod
-    def features_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def features_of(state: Mapping[str, Tensor]) -> Options | None:
         """The options that match a checkpoint of BasicVSR or of a network that extends it; None for any other checkpoint."""
         try:
             return {**feature_options(state), **upsampler_options(state)}

@@ -7,7 +7,6 @@ Parameter names match the published checkpoints.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from torch import Tensor, nn
 from torch.nn import functional as F
@@ -16,7 +15,7 @@ from models.backbones.basicvsr_plusplus import BasicVSRPlusPlusFeatures, feature
 from models.backbones.recurrent import RecurrentNetwork
 from models.common.blocks import LEAK, ConvResidualBlocks, check_scale, count_blocks, upsampler_options
 from models.common.priors import FLOW_CHANNELS, check_prior
-from models.common.registry import register
+from models.common.registry import Options, register
 from models.common.weights import measured, openmmlab
 
 SOURCE = "mmagic, configs/basicvsr_pp/README.md"
@@ -109,7 +108,7 @@ class BasicVSRPlusPlus(BasicVSRPlusPlusFeatures, RecurrentNetwork):
         return restored[..., : clip.shape[-2], : clip.shape[-1]]
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         strided = "feat_extract.4.main.0.weight" in state
         plain = {key.replace("feat_extract.4.", "feat_extract."): value for key, value in state.items()}
         try:

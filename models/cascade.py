@@ -3,14 +3,12 @@ methods."""
 
 from __future__ import annotations
 
-from typing import Any
-
 from torch import Tensor
 
 from models.bicubic import Bicubic
 from models.common.interpolation import interpolate_along_flow, interpolate_frames
 from models.common.priors import FLOW_CHANNELS, check_prior
-from models.common.registry import Network, create, register, unknown_name
+from models.common.registry import Network, Options, create, register, unknown_name
 
 INTERPOLATIONS = {"linear": 1, "cubic": 2, "flow": 1}
 """Number of future frames that an interpolated frame depends on, by method."""
@@ -32,7 +30,7 @@ class Cascade(Network):
     time_scale = 2
     min_frames = 2
 
-    def __init__(self, interpolate: str = "linear", network: str = "bicubic", options: dict[str, Any] | None = None) -> None:
+    def __init__(self, interpolate: str = "linear", network: str = "bicubic", options: Options | None = None) -> None:
         super().__init__()
         if interpolate not in INTERPOLATIONS:
             raise ValueError(unknown_name("value of interpolate of cascade", str(interpolate), INTERPOLATIONS))

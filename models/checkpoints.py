@@ -23,7 +23,7 @@ from torch import Tensor
 
 from models.common import formats, inert
 from models.common.frozen import Source
-from models.common.registry import Network, create, names, network_class, unknown_name, weights
+from models.common.registry import Network, Options, create, names, network_class, unknown_name, weights
 
 METADATA = "vsr"
 """The only metadata key. The order of several keys in the file would differ from run to run."""
@@ -135,11 +135,11 @@ def load(path: Path | str, expect: str | None = None) -> Network:
     return network.eval()
 
 
-Identity = tuple[str, dict[str, Any]]
+Identity = tuple[str, Options]
 """The name and the options of a network."""
 
 
-def _search(path: Path, content: Any, expect: str | None) -> tuple[dict[str, Tensor], Identity | None]:
+def _search(path: Path, content: object, expect: str | None) -> tuple[dict[str, Tensor], Identity | None]:
     """The parameters in a file of others and their network; if none is recognised, the likeliest parameters and None.
 
     Raises:
@@ -171,7 +171,7 @@ def _search(path: Path, content: Any, expect: str | None) -> tuple[dict[str, Ten
     return max((state for _, state in reversed(candidates)), key=lambda state: (bool(_family(state)), len(state))), None
 
 
-def _identity(stored: Mapping[str, Any], path: Path) -> tuple[str, dict[str, Any]]:
+def _identity(stored: Mapping[str, Any], path: Path) -> tuple[str, Options]:
     """The name and options of the network in a file of this project, from its metadata."""
     version = stored.get("version")
     if version is not None and version not in range(1, VERSION + 1):
@@ -185,13 +185,13 @@ def _identity(stored: Mapping[str, Any], path: Path) -> tuple[str, dict[str, Any
     return name, options
 
 
-def _tensors(content: Any) -> dict[str, Tensor]:
+def _tensors(content: object) -> dict[str, Tensor]:
     """The tensors of a mapping, by name."""
     items = content.items() if isinstance(content, Mapping) else ()
     return {key: value for key, value in items if isinstance(key, str) and isinstance(value, Tensor)}
 
 
-def _unwrap(content: Any, keys: tuple[str, ...], seen: set[int]) -> Iterator[tuple[tuple[str, ...], dict[str, Tensor]]]:
+def _unwrap(content: object, keys: tuple[str, ...], seen: set[int]) -> Iterator[tuple[tuple[str, ...], dict[str, Tensor]]]:
     """Yield the candidates for the parameters with the keys that lead to them, renamed to the names of this project: the content
     itself, what it holds under `WRAPPERS`, and then under other keys. `seen` are the containers that were searched."""
     if not isinstance(content, Mapping | list | tuple) or len(keys) > MAX_NESTING or id(content) in seen:
@@ -214,7 +214,7 @@ def _unwrap(content: Any, keys: tuple[str, ...], seen: set[int]) -> Iterator[tup
         yield from _unwrap(nested[key], (*keys, key), set() if key in prefixed else seen)
 
 
-def _describe(content: Any) -> str:
+def _describe(content: object) -> str:
     """Describe the content of a file without parameters."""
     if isinstance(content, inert.Inert):
         return f"a pickled {content.origin}"
@@ -247,7 +247,7 @@ def _family(state: Mapping[str, Tensor]) -> str | None:
     return next((name for name, keys in SIGNATURES.items() if all(key in state for key in keys)), None)
 
 
-def _recognise(state: Mapping[str, Tensor], candidates: Iterable[str]) -> tuple[str, dict[str, Any]] | None:
+def _recognise(state: Mapping[str, Tensor], candidates: Iterable[str]) -> tuple[str, Options] | None:
     """The first network whose pretrained weights match, with its options."""
     for name in candidates:
         options = network_class(name).options_of(state)
@@ -256,7 +256,7 @@ def _recognise(state: Mapping[str, Tensor], candidates: Iterable[str]) -> tuple[
     return None
 
 
-def _published_options(path: Path, name: str) -> Mapping[str, Any]:
+def _published_options(path: Path, name: str) -> Mapping[str, object]:
     """The options of a published file of a network. Its parameters do not determine all of them."""
     known = [published for published in weights(name).values() if published.options]
     sha256 = hashlib.sha256(path.read_bytes()).hexdigest() if known else ""

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import partialmethod
-from typing import Any
 
 from torch import Tensor
 
 from models.backbones import edvr
-from models.common.registry import register
+from models.common.registry import Options, register
 from models.common.weights import basicsr, measured, openmmlab
 
 SOURCE = "mmagic, configs/edvr/README.md"
@@ -56,6 +55,6 @@ class EDVRL(edvr.EDVR):
     __init__ = partialmethod(edvr.EDVR.__init__, channels=128, reconstruction_blocks=40)
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         options = edvr.options_of(state)
         return options if options and options["channels"] > edvr.MEDIUM else None

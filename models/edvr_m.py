@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from torch import Tensor
 
 from models.backbones import edvr
-from models.common.registry import register
+from models.common.registry import Options, register
 from models.common.weights import basicsr, measured, openmmlab
 
 SOURCE = "mmagic, configs/edvr/README.md"
@@ -53,6 +52,6 @@ class EDVRM(edvr.EDVR):
     """`models.backbones.edvr.EDVR` with its default width and depth."""
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         options = edvr.options_of(state)
         return options if options and options["channels"] <= edvr.MEDIUM else None

@@ -7,7 +7,6 @@ Parameter names match the published checkpoints.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -16,7 +15,7 @@ from models.backbones.edvr import MULTIPLE, EDVRFeatures, feature_options
 from models.backbones.recurrent import RecurrentNetwork
 from models.common.blocks import ConvResidualBlocks, concatenate, count_blocks, pad_to_multiple
 from models.common.priors import FLOW_CHANNELS, check_prior, pad_flow
-from models.common.registry import check_positive, register
+from models.common.registry import Options, check_positive, register
 from models.common.threads import run_both
 from models.common.warp import flow_warp
 from models.common.weights import measured, openmmlab
@@ -100,7 +99,7 @@ class IconVSR(RecurrentNetwork):
         self.add_upsampler(channels, upsample_channels, base)
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         try:
             window = feature_options(state, "edvr.")
             return {

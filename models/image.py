@@ -14,7 +14,7 @@ import torch
 from torch import Tensor
 
 from models.backbones.framewise import FramewiseNetwork
-from models.common.registry import register
+from models.common.registry import Options, register
 
 INSTALL = "networks of single images need spandrel, which is not installed: `pip install 'vsr[image]'`."
 
@@ -71,7 +71,7 @@ class Image(FramewiseNetwork):
         return torch.cat([call(self.descriptor, frame[None]) for frame in frames])
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         try:
             from spandrel import MAIN_REGISTRY, canonicalize_state_dict
         except ImportError:

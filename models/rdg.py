@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from torch import Tensor
 
 from models.backbones import rdg
-from models.common.registry import register
+from models.common.registry import Options, register
 
 
 @register("rdg")
@@ -16,6 +15,6 @@ class RDG(rdg.RDG):
     """`models.backbones.rdg.RDG` with the width of RDG."""
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         options = rdg.options_of(state)
         return options if options and options["channels"] > rdg.SMALL else None

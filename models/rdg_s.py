@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import partialmethod
-from typing import Any
 
 from torch import Tensor
 
 from models.backbones import rdg
-from models.common.registry import register
+from models.common.registry import Options, register
 from models.common.weights import Published, measured
 
 WEIGHTS = {
@@ -32,6 +31,6 @@ class RDGS(rdg.RDG):
     __init__ = partialmethod(rdg.RDG.__init__, channels=rdg.SMALL)
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         options = rdg.options_of(state)
         return options if options and options["channels"] <= rdg.SMALL else None

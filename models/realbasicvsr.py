@@ -15,7 +15,7 @@ from torch import Tensor
 from models.backbones.cleaning import Cleaning
 from models.basicvsr import BasicVSR
 from models.common.blocks import count_blocks, run_in_batches
-from models.common.registry import check_positive, register
+from models.common.registry import Options, check_positive, register
 from models.common.weights import openmmlab
 from models.unet_discriminator import UNetDiscriminator
 
@@ -108,7 +108,7 @@ class RealBasicVSR(BasicVSR):
         return frames
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         if "image_cleaning.1.weight" not in state:
             return None
         options = BasicVSR.features_of(state)

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from torch import Tensor
 
 from models.backbones.srvgg import CompactNetwork, published_options
-from models.common.registry import register
+from models.common.registry import Options, register
 from models.common.weights import Published
 from models.unet_discriminator import UNetDiscriminator
 
@@ -46,5 +45,5 @@ class RealESRGeneral(CompactNetwork):
         self.add_layers(channels, layers, scale, base)
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         return published_options(state, LAYERS)

@@ -8,7 +8,6 @@ the published checkpoints.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from torch import Tensor, nn
 from torch.nn import functional as F
@@ -17,7 +16,7 @@ from models.backbones.framewise import FramewiseNetwork
 from models.backbones.rrdb import ResidualInResidual, leaky
 from models.common.base import add_base, optional_base_upsampler
 from models.common.blocks import pad_to_multiple, run_in_batches
-from models.common.registry import check_positive, register
+from models.common.registry import Options, check_positive, register
 from models.common.weights import Published
 from models.unet_discriminator import UNetDiscriminator
 
@@ -102,7 +101,7 @@ class RealESRGAN(FramewiseNetwork):
         return self.conv_last(leaky(self.conv_hr(x)))
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         try:
             channels, inputs = state["conv_first.weight"].shape[:2]
             growth = state["body.0.rdb1.conv1.weight"].shape[0]

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import torch
 from torch import Tensor
 
 from models.backbones.framewise import FramewiseNetwork
 from models.backbones.online import OnlineNetwork
-from models.common.registry import Network, create, register
+from models.common.registry import Network, Options, create, register
 from models.common.resize import imresize_to
 
 
@@ -27,7 +25,7 @@ class Resized(Network):
 
     any_scale = True
 
-    def __init__(self, network: str = "bicubic", options: dict[str, Any] | None = None) -> None:
+    def __init__(self, network: str = "bicubic", options: Options | None = None) -> None:
         super().__init__()
         self.restorer = create(network, **(options or {}))
         # The state of an online network would be lost between passes of one frame.

@@ -7,7 +7,6 @@ authors' entry to the NTIRE 2023 challenge on efficient super-resolution. Parame
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -15,7 +14,7 @@ from torch.nn import functional as F
 
 from models.backbones.framewise import FeatureNetwork, feature_options
 from models.common.pooling import adaptive_max_pool, energy
-from models.common.registry import check_positive, register, unknown_name
+from models.common.registry import Options, check_positive, register, unknown_name
 from models.common.weights import Published
 from models.native.fused import fused
 
@@ -69,7 +68,7 @@ class SAFMN(FeatureNetwork):
         return self.feats(self.norm(shallow)) if self.is_entry else super().features(shallow)
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         if "feats.0.safm.aggr.weight" not in state:
             return None
         try:

@@ -7,14 +7,13 @@ ECCV 2024, Sec. 3. Parameter names match the published checkpoints.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 import torch
 from torch import Tensor, nn
 
 from models.backbones.framewise import FeatureNetwork, feature_options
 from models.common.pooling import adaptive_max_pool, variance
-from models.common.registry import check_positive, register
+from models.common.registry import Options, check_positive, register
 from models.common.weights import Published
 from models.native.fused import fused
 
@@ -54,7 +53,7 @@ class SMFANet(FeatureNetwork):
         self.add_layers(channels, [Block(channels) for _ in range(blocks)], base)
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         try:
             return feature_options(state) if "feats.0.smfa.alpha" in state else None
         except KeyError:

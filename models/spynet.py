@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Mapping
-from typing import Any
 
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.common.blocks import full_precision
-from models.common.registry import Network, register
+from models.common.registry import Network, Options, register
 from models.common.warp import flow_warp
 from models.common.weights import Published, openmmlab
 
@@ -72,7 +71,7 @@ class SPyNet(Network):
         self.register_buffer("std", torch.tensor([0.229, 0.224, 0.225]).view(1, 3, 1, 1))
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         return {} if "basic_module.0.basic_module.0.weight" in state else None
 
     def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:

@@ -10,7 +10,6 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Any
 
 import torch
 from torch import Tensor
@@ -18,7 +17,7 @@ from torch.nn import functional as F
 
 from models.common.base import bilinear
 from models.common.frozen import Frozen
-from models.common.registry import Network, check_positive, register, unknown_name
+from models.common.registry import Network, Options, check_positive, register, unknown_name
 from models.common.repeats import alike
 from models.diffusion import chunks, noise
 from models.diffusion.colour import adain
@@ -119,7 +118,7 @@ class STAR(ControlledVideoUNet, Network, Prompted):
         self.chunk, self.overlap, self.tile, self.seed = chunk, overlap, tile, seed
         self.schedule = noise.shifted_cosine()
         self.frozen = {part: star_release.Part(part) for part in star_release.SOURCES}
-        self._embedded: dict[tuple[Any, ...], Tensor] = {}
+        self._embedded: dict[tuple[object, ...], Tensor] = {}
         if learns == "control":
             for name, parameter in self.named_parameters():
                 parameter.requires_grad_(name.startswith("VideoControlNet.") or star_release.is_gate(name))
@@ -235,7 +234,7 @@ class STAR(ControlledVideoUNet, Network, Prompted):
         return star_release.from_venhancer(state, self.state_dict())
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         return star_release.options_of(state)
 
     def _autoencoder(self, like: Tensor, tile: int | None) -> TemporalAutoencoder:

@@ -21,6 +21,7 @@ from pipelines.clips.footage import open_source
 from pipelines.degradations import recipes
 from pipelines.evaluation.score import ClipScore, score_clip, summarise
 from pipelines.footage import scoring
+from pipelines.footage.announcing import announce
 from pipelines.footage.degrading import degrade_files, steps_of
 from pipelines.footage.folders import say
 from pipelines.footage.guidance import InMemory
@@ -71,7 +72,7 @@ def restore(model: Model, frames: Iterable[np.ndarray], options: Options | None 
     sizes = restorer.sizes(clip)
     for note in sizes.notes:
         say(f"{note}.")
-    restorer.announce([(clip.count, clip.size)])
+    announce(model, [(clip.count, clip.size)], restorer.divider.asked)
     return np.stack(list(restorer.frames(clip, sizes, Cuts(), say)))
 
 

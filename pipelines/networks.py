@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
 import torch
 from torch import nn
@@ -25,7 +24,7 @@ def _locate(part: str, source: frozen.Source, whole: bool) -> Path:
 frozen.locate_with(_locate)
 
 
-def create(name: str, **options: Any) -> Network:
+def create(name: str, **options: object) -> Network:
     """`models.create`.
 
     Raises:
@@ -63,7 +62,7 @@ def load(path: Path, expect: str | None = None) -> Network:
         raise VSRError(str(error).replace(str(here), str(path))) from error
 
 
-def load_as(path: Path, name: str, options: Mapping[str, Any]) -> Network:
+def load_as(path: Path, name: str, options: Mapping[str, object]) -> Network:
     """Load a checkpoint of a network with the given options.
 
     Raises:

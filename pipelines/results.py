@@ -322,7 +322,7 @@ def _result(found: dict[str, Any], folder: Path) -> Result:
     return _parse(Result, found, folder, METRICS)
 
 
-def _measured_by_version_1(found: Mapping[str, Any], folder: Path) -> tuple[Cost, Timing | None]:
+def _measured_by_version_1(found: Mapping[str, object], folder: Path) -> tuple[Cost, Timing | None]:
     """The cost in the content of a `metrics.json`, and the timing beside it."""
     cost = _parse(Cost, found["cost"], folder, METRICS)
     if not (folder / TIMING).is_file():
@@ -349,7 +349,7 @@ def _cell(path: Path) -> Cell:
     return Cell(**result.model_dump(), cost=cost, timing=timing, folder=folder)
 
 
-def _read(folder: Path, name: str) -> dict[str, Any]:
+def _read(folder: Path, name: str) -> dict[str, object]:
     try:
         found = json.loads((folder / name).read_text(encoding="utf-8"))
     except (OSError, ValueError) as error:

@@ -7,7 +7,7 @@ from argparse import Namespace
 from collections.abc import Callable, Container
 from functools import partial
 from pathlib import Path
-from typing import Any, cast
+from typing import cast
 
 from models import Network
 from models.diffusion.prompted import Prompted
@@ -21,7 +21,7 @@ from pipelines.runtime.tracking.priors import learnt_with
 from pipelines.support.errors import VSRError
 from pipelines.training import objective, saved_network
 from pipelines.training.checking import check_discriminator
-from pipelines.training.loop import Task
+from pipelines.training.restoration import Restoration
 from pipelines.training.starting import begin_with
 from pipelines.training.tasks import restoration_task
 from stages.common import begin, data, end, main, prior_store
@@ -52,7 +52,7 @@ def run(arguments: Namespace) -> None:
     beginning = begin_with(network, start)
     notes += [beginning.note] if beginning.note else []
     notes += [*adaptation_note(profile), *profile_note(loaded.methods[experiment.method], experiment)]
-    choices: dict[str, Any] = {"start": experiment.start, "profile": experiment.profile}
+    choices: dict[str, object] = {"start": experiment.start, "profile": experiment.profile}
     for part, source in network.frozen_sources.items():
         choices[f"pretrained.{part}"] = {"sha256": source.sha256, "licence": source.licence}
     record: saved_network.Record = {
@@ -71,7 +71,7 @@ def run(arguments: Namespace) -> None:
     end(stage)
 
 
-def prompted(build: Callable[[], Any], prompt: str) -> Task:
+def prompted(build: Callable[[], Restoration], prompt: str) -> Restoration:
     """Build a restoration task whose network is told what the clips of the corpus show."""
     task = build()
     tell(task.network, prompt, "the `prompt` of the corpus")
@@ -107,7 +107,7 @@ def _adopt_start(stage: Stage, name: str, experiment: Experiment, profile: Profi
     end(stage)
 
 
-def described(profile: Profile) -> dict[str, Any]:
+def described(profile: Profile) -> dict[str, object]:
     """The settings of a profile for the record, without those that are null."""
     return {key: value for key, value in profile.model_dump().items() if value is not None}
 
@@ -138,7 +138,7 @@ def profile_note(profiles: Container[str], experiment: Experiment) -> list[str]:
 
 def task_builder(
     loaded: params.Params, experiment: Experiment, profile: Profile, training: Training, start: Path
-) -> tuple[Callable[[], Task], saved_network.Record]:
+) -> tuple[Callable[[], Restoration], saved_network.Record]:
     """A function that builds the training task in a worker, and the entries of the network's record about its data.
 
     Args:

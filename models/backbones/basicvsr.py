@@ -7,13 +7,12 @@ Parameter names match the published checkpoints.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any
 
 from torch import Tensor, nn
 
 from models.backbones.recurrent import RecurrentFeatures
 from models.common.blocks import ConvResidualBlocks, concatenate, count_blocks, leaky_relu
-from models.common.registry import check_positive
+from models.common.registry import Options, check_positive
 from models.common.threads import run_both
 from models.common.warp import flow_warp
 from models.native.fused import fused
@@ -81,7 +80,7 @@ class BasicVSRFeatures(RecurrentFeatures):
             yield features
 
 
-def feature_options(state: Mapping[str, Tensor]) -> dict[str, Any]:
+def feature_options(state: Mapping[str, Tensor]) -> Options:
     """Infer the options of `BasicVSRFeatures` from the names and shapes of its parameters.
 
     Raises:

@@ -7,7 +7,6 @@ Parameter names match the published checkpoints.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -15,7 +14,7 @@ from torch import Tensor, nn
 from models.backbones.recurrent import RecurrentFeatures
 from models.common.blocks import ConvResidualBlocks, count_blocks, run_in_batches
 from models.common.deform import PREDICTED_CHANNELS, SecondOrderDeformAlignment
-from models.common.registry import check_positive
+from models.common.registry import Options, check_positive
 from models.common.warp import flow_warp
 
 BRANCHES = ("backward_1", "forward_1", "backward_2", "forward_2")
@@ -103,7 +102,7 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
             feature1, feature2 = state, feature1
 
 
-def feature_options(state: Mapping[str, Tensor]) -> dict[str, Any]:
+def feature_options(state: Mapping[str, Tensor]) -> Options:
     """Infer the options of `BasicVSRPlusPlusFeatures` from the names and shapes of its parameters.
 
     Raises:

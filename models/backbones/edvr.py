@@ -7,7 +7,6 @@ match the published checkpoints. The PreDeblur module is not implemented.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -15,7 +14,7 @@ from torch.nn import functional as F
 
 from models.common.blocks import SubPixelNetwork, count_blocks, leaky_relu, pad_to_multiple, residual_blocks
 from models.common.deform import PREDICTED_CHANNELS, GuidedDeformConv
-from models.common.registry import check_booleans, check_positive
+from models.common.registry import Options, check_booleans, check_positive
 
 MULTIPLE = 4
 """Frames are padded to multiples of this, so that the pyramid halves them exactly twice."""
@@ -264,7 +263,7 @@ class EDVR(EDVRFeatures, SubPixelNetwork):
         return self.upsample(features, window[:, window.shape[1] // 2])[..., : 4 * height, : 4 * width]
 
 
-def feature_options(state: Mapping[str, Tensor], prefix: str = "") -> dict[str, Any]:
+def feature_options(state: Mapping[str, Tensor], prefix: str = "") -> Options:
     """Infer the options of `EDVRFeatures` from the names, after `prefix`, and shapes of its parameters.
 
     Raises:
@@ -282,7 +281,7 @@ def feature_options(state: Mapping[str, Tensor], prefix: str = "") -> dict[str, 
     }
 
 
-def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+def options_of(state: Mapping[str, Tensor]) -> Options | None:
     """Infer the options of `EDVR`, see `Network.options_of`."""
     try:
         return {

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from torch import Tensor, nn
 
 from models.backbones.online import OnlineNetwork, State
 from models.common.base import add_base, optional_base_upsampler
 from models.common.blocks import run_in_batches
+from models.common.registry import Options
 
 
 class FramewiseNetwork(OnlineNetwork):
@@ -68,7 +68,7 @@ class FeatureNetwork(FramewiseNetwork):
         return add_base(restored, frames, self.upsample_base)
 
 
-def feature_options(state: Mapping[str, Tensor]) -> dict[str, Any]:
+def feature_options(state: Mapping[str, Tensor]) -> Options:
     """Infer `channels` and `blocks` of a ×4 `FeatureNetwork` from the names and shapes of its parameters.
 
     Raises:

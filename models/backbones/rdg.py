@@ -7,7 +7,6 @@ Parameter names and the variant "release" follow the authors' code.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -17,7 +16,7 @@ from models.backbones.online import OnlineNetwork, State
 from models.common.base import add_base, optional_base_upsampler
 from models.common.pooling import energy
 from models.common.priors import check_prior
-from models.common.registry import check_positive, unknown_name
+from models.common.registry import Options, check_positive, unknown_name
 from models.common.warp import flow_warp
 from models.native import moving, pointwise
 from models.native.fused import fused, gated
@@ -349,7 +348,7 @@ class RDG(OnlineNetwork):
         return resized if self.variant == "release" else resized * (like.shape[-1] / motion.shape[-1])
 
 
-def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+def options_of(state: Mapping[str, Tensor]) -> Options | None:
     """Infer the options of `RDG`, see `Network.options_of`."""
     try:
         variant = "release" if "encoders.0.0.dfm.mlp_h.weight" in state else "paper"

@@ -6,14 +6,13 @@ Source: Real-ESRGAN, releases v0.2.5 and later; there is no paper. Parameter nam
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.backbones.framewise import FramewiseNetwork
 from models.common.base import add_base, optional_base_upsampler
-from models.common.registry import check_positive
+from models.common.registry import Options, check_positive
 
 
 class CompactNetwork(FramewiseNetwork):
@@ -53,7 +52,7 @@ class CompactNetwork(FramewiseNetwork):
         return add_base(restored, frames, self.upsample_base)
 
 
-def published_options(state: Mapping[str, Tensor], layers: int) -> dict[str, Any] | None:
+def published_options(state: Mapping[str, Tensor], layers: int) -> Options | None:
     """Infer the options of a published network with this number of layers; None if the parameters belong to another network."""
     last = 2 * (layers + 1)
     if not all(key in state for key in ("body.0.weight", "body.1.weight", f"body.{last}.weight")):

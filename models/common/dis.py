@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 
 import cv2
 import numpy as np
@@ -67,8 +66,8 @@ def search(frames: Tensor, preset: str) -> tuple[Tensor, Tensor]:
         (T-1, 2, H, W) each, float32 in pixels, (right, down), on the CPU.
     """
 
-    def flow(first: Any, second: Any) -> Any:
-        return _create(preset).calc(first, second, None)
+    def flow(first: np.ndarray, second: np.ndarray) -> np.ndarray:
+        return _calc(_create(preset), first, second)
 
     grey = np.stack([cv2.cvtColor(cv2.merge([*_levels(frame)]), cv2.COLOR_RGB2GRAY) for frame in frames])
     forward, backward = _search_pairs(grey, flow)
@@ -83,7 +82,7 @@ def _sparse_flow(first: np.ndarray, second: np.ndarray) -> np.ndarray:
     searcher.setPatchStride(6)
     searcher.setGradientDescentIterations(12)
     searcher.setVariationalRefinementIterations(3)
-    flow = searcher.calc(first, second, None)
+    flow = _calc(searcher, first, second)
     return cv2.resize(flow, None, fx=1 / ENLARGE, fy=1 / ENLARGE, interpolation=cv2.INTER_AREA) / ENLARGE
 
 
@@ -96,8 +95,12 @@ def _search_pairs(frames: np.ndarray, flow: Callable[[np.ndarray, np.ndarray], n
     return torch.stack(flows).unflatten(0, (2, -1))
 
 
-def _create(preset: str) -> Any:
+def _create(preset: str) -> cv2.DISOpticalFlow:
     return cv2.DISOpticalFlow.create(PRESETS[preset])
+
+
+def _calc(searcher: cv2.DISOpticalFlow, first: np.ndarray, second: np.ndarray) -> np.ndarray:
+    return searcher.calc(first, second, None)  # type: ignore[call-overload]  # its stub does not allow for no initial flow
 
 
 def _levels(planes: Tensor) -> np.ndarray:

@@ -7,7 +7,6 @@ import re
 import warnings
 import zipfile
 from pathlib import Path
-from typing import Any
 
 import safetensors
 import torch
@@ -54,7 +53,7 @@ _LEGACY = b"\x8a\x0a\x6c\xfc\x9c\x46\xf9\x20\x6a\xa8\x50\x19"
 """The pickled number that files of `torch.save` began with before PyTorch 1.6."""
 
 
-def read(path: Path) -> tuple[Any, dict[str, str]]:
+def read(path: Path) -> tuple[object, dict[str, str]]:
     """The content of a checkpoint and the metadata of safetensors. Objects other than tensors and containers are `inert.Inert`.
 
     Raises:
@@ -93,7 +92,7 @@ def _other_kind(path: Path, head: bytes) -> str | None:
     return next(by_content, _BY_SUFFIX.get(path.suffix.lower()))
 
 
-def _safetensors(path: Path) -> tuple[Any, dict[str, str]]:
+def _safetensors(path: Path) -> tuple[object, dict[str, str]]:
     try:
         with safetensors.safe_open(path, framework="pt") as file:
             return {key: file.get_tensor(key) for key in file.keys()}, file.metadata() or {}  # noqa: SIM118 - not a mapping
@@ -101,7 +100,7 @@ def _safetensors(path: Path) -> tuple[Any, dict[str, str]]:
         raise ValueError(f"{path} cannot be read as safetensors ({error}): download it again.") from error
 
 
-def _pickled(path: Path) -> Any:
+def _pickled(path: Path) -> object:
     try:
         with path.open("rb") as file, warnings.catch_warnings():
             warnings.simplefilter("ignore")  # about protocols and the source code of classes

@@ -160,7 +160,7 @@ class Frozen:
             _loaded.pop((self.part, self.source), None)
 
 
-def read_config(path: Path) -> dict[str, Any]:
+def read_config(path: Path) -> dict[str, object]:
     """Read a configuration.
 
     Raises:
@@ -183,7 +183,7 @@ def contents(part: str, folder: Path) -> list[Path] | None:
     return next((files for files in sets if all(file.is_file() for file in files)), None)
 
 
-def _create(part: str, config: Mapping[str, Any]) -> nn.Module:
+def _create(part: str, config: Mapping[str, object]) -> nn.Module:
     name, known = class_of(config), LAYOUTS[part].classes
     if name not in known:
         raise ValueError(f"the {part} is a {name or 'model of no named class'}: choose a pipeline with a {' or '.join(known)}.")

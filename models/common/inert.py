@@ -28,7 +28,7 @@ class Inert(dict[Any, Any], metaclass=_Sealed):
     origin = "object"
     """The name of its class in the file."""
 
-    def __init__(self, *arguments: Any, **keywords: Any) -> None:
+    def __init__(self, *arguments: object, **keywords: object) -> None:
         super().__init__()
 
     def __hash__(self) -> int:  # type: ignore[override]  # it may be a key, as the member of an enumeration
@@ -37,33 +37,33 @@ class Inert(dict[Any, Any], metaclass=_Sealed):
     def __eq__(self, other: object) -> bool:
         return self is other
 
-    def __setstate__(self, state: Any) -> None:
+    def __setstate__(self, state: object) -> None:
         for part in state if isinstance(state, tuple) else (state,):
             if isinstance(part, dict):
                 self.update(part)
 
-    def __call__(self, *arguments: Any) -> Inert:
+    def __call__(self, *arguments: object) -> Inert:
         return Inert()
 
-    def append(self, item: Any) -> None:
+    def append(self, item: object) -> None:
         self[len(self)] = item
 
     add = append
 
-    def extend(self, items: Iterable[Any]) -> None:
+    def extend(self, items: Iterable[object]) -> None:
         for item in items:
             self.append(item)
 
 
-def _data(tensor: Tensor, *ignored: Any) -> Tensor:
+def _data(tensor: Tensor, *ignored: object) -> Tensor:
     return tensor
 
 
-def _tensor(storage: Any, offset: int, size: tuple[int, ...], stride: tuple[int, ...], *ignored: Any) -> Tensor:
+def _tensor(storage: object, offset: int, size: tuple[int, ...], stride: tuple[int, ...], *ignored: object) -> Tensor:
     return torch._utils._rebuild_tensor(storage, offset, size, stride)
 
 
-_MAKERS: Mapping[str, Callable[..., Any]] = {
+_MAKERS: Mapping[str, Callable[..., object]] = {
     "collections.OrderedDict": collections.OrderedDict,
     "builtins.set": set,
     "__builtin__.set": set,
@@ -77,10 +77,10 @@ _MAKERS: Mapping[str, Callable[..., Any]] = {
 class Unpickler(pickle.Unpickler):
     """Hands out sealed classes only, so that a file gets hold of no function or module."""
 
-    def find_class(self, module: str, name: str) -> Any:
+    def find_class(self, module: str, name: str) -> object:
         origin = f"{module}.{name}"
         maker = _MAKERS.get(origin)
-        members: dict[str, Any] = {"origin": origin}
+        members: dict[str, object] = {"origin": origin}
         if maker is not None:
             members["__new__"] = lambda cls, *arguments: maker(*arguments)
         return _Sealed(f"pickled {origin}", (Inert,), members)

@@ -22,6 +22,9 @@ from torch import Tensor, nn
 from models.common.frozen import Frozen, Source
 from models.common.weights import Published
 
+Options = dict[str, Any]
+"""The keyword arguments of a network's class. They are JSON values, whose types differ from class to class."""
+
 
 class Network(nn.Module):
     """Base class of all registered networks.
@@ -52,7 +55,7 @@ class Network(nn.Module):
     """
 
     name: str
-    options: dict[str, Any]
+    options: Options
     scale: float = 1
     time_scale: int = 1
     min_frames: int = 1
@@ -129,7 +132,7 @@ class Network(nn.Module):
         return state
 
     @staticmethod
-    def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+    def options_of(state: Mapping[str, Tensor]) -> Options | None:
         """Infer the options from the names and shapes of pretrained weights; None if they belong to another network."""
         return None
 
@@ -200,7 +203,7 @@ def weights(name: str) -> Mapping[str, Published]:
     return getattr(importlib.import_module(network_class(name).__module__), "WEIGHTS", {})
 
 
-def create(name: str, **options: Any) -> Network:
+def create(name: str, **options: object) -> Network:
     """Create a network. Options that are not given keep their published defaults.
 
     Raises:
@@ -218,7 +221,7 @@ def create(name: str, **options: Any) -> Network:
     return network
 
 
-def check_positive(network: str, **options: Any) -> None:
+def check_positive(network: str, **options: object) -> None:
     """Check that options are positive integers.
 
     Raises:
@@ -229,7 +232,7 @@ def check_positive(network: str, **options: Any) -> None:
             raise ValueError(f"option {option!r} of {network} is {value!r}: give a positive integer.")
 
 
-def check_booleans(network: str, **options: Any) -> None:
+def check_booleans(network: str, **options: object) -> None:
     """Check that options are booleans.
 
     Raises:

@@ -28,7 +28,7 @@ class Published:
     sha256: str
     licence: str
     source: str
-    options: Mapping[str, Any] = field(default_factory=dict)
+    options: Mapping[str, object] = field(default_factory=dict)
     trained_on: str | None = None
     differs: str | None = None
     reported: Mapping[str, Mapping[str, float]] = field(default_factory=dict)

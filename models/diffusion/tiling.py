@@ -57,7 +57,7 @@ class InTiles:
     def __init__(self, side: int, width: int, device: torch.device) -> None:
         self._side, self._width, self._device = side, width, device
 
-    def __call__(self, block: nn.Module, x: Tensor, *arguments: Any) -> Tensor:
+    def __call__(self, block: nn.Module, x: Tensor, *arguments: object) -> Tensor:
         """`block(x, *arguments)`. Arguments with four axes are feature maps like `x`, (N, C, H, W), and are cut with it."""
         if getattr(block, "sees_whole_frames", False):
             place = _place(x.nbytes, self._device)

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 import torch
 from torch import Tensor
 from torch.autograd.function import once_differentiable
 
 from models.native.filtering import filter_candidates
-from models.native.routine import supported
+from models.native.routine import Context, supported
 
 
 class SpatialFilter(torch.autograd.Function):
@@ -34,7 +33,7 @@ class SpatialFilter(torch.autograd.Function):
 
     @staticmethod
     def forward(
-        ctx: Any,
+        ctx: Context,
         candidates: Tensor,
         centre: Tensor,
         weights: Tensor,
@@ -56,7 +55,7 @@ class SpatialFilter(torch.autograd.Function):
 
     @staticmethod
     @once_differentiable
-    def backward(ctx: Any, gradient: Tensor) -> tuple[Tensor | None, ...]:
+    def backward(ctx: Context, gradient: Tensor) -> tuple[Tensor | None, ...]:
         candidates, centre, weights, filters, phases = ctx.saved_tensors
         d_candidates, d_weights, d_filters = torch.zeros_like(candidates), torch.zeros_like(weights), torch.zeros_like(filters)
         gradient = gradient.contiguous()

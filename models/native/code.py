@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 from itertools import count, islice
-from typing import Any
 
 from llvmlite import ir
 
@@ -41,7 +40,7 @@ class Value:
     """An integer, a float32 or a truth value, or a vector of them. The right operand of an operator is broadcast to the left one."""
 
     code: Code
-    raw: Any
+    raw: ir.Value
 
     __add__ = __radd__ = _operator("add", "fadd")
     __sub__ = _operator("sub", "fsub")
@@ -181,7 +180,7 @@ class Array:
     read or written."""
 
     code: Code
-    start: Any
+    start: ir.Value
     strides: Sequence[Index]
     shape: Sequence[Value] = ()
 
@@ -252,7 +251,7 @@ class Code:
         self.thread = self._take(self._counters.pop())
         """The number of the thread, from 0."""
 
-    def allocate(self, kind: Any) -> Any:
+    def allocate(self, kind: ir.Type) -> ir.Value:
         """Memory on the stack."""
         with self.builder.goto_entry_block():  # once, and only there can it become a register
             return self.builder.alloca(kind)
@@ -270,7 +269,7 @@ class Code:
         """A mask of the first `count` lanes, or of all."""
         return self.ramp(INT32) < count
 
-    def ramp(self, kind: Any = FLOAT) -> Value:
+    def ramp(self, kind: ir.Type = FLOAT) -> Value:
         """The vector 0, 1, 2, …"""
         return Value(self, ir.VectorType(kind, self.lanes)([*range(self.lanes)]))
 
@@ -308,7 +307,7 @@ class Code:
         counter = self._counters.pop()
         return self._loop(self._take(counter), stop, lambda _: self._take(counter))
 
-    def _take(self, counter: Any) -> Value:
+    def _take(self, counter: ir.Value) -> Value:
         return Value(self, self.builder.atomic_rmw("add", counter, INTEGER(1), "monotonic"))
 
     def _loop(self, start: Value, stop: Index, advance: Callable[[Value], Value]) -> Iterator[Value]:
@@ -325,11 +324,11 @@ class Code:
         self.builder.branch(test)
         self.builder.position_at_end(end)
 
-    def intrinsic(self, name: str, result: Any, *arguments: Any) -> Value:
+    def intrinsic(self, name: str, result: ir.Type, *arguments: ir.Value) -> Value:
         """Call `llvm.<name>`."""
         # LLVM corrects the suffix, which tells overloads apart.
         return self._call(f"llvm.{name}.{getattr(result, 'count', 1)}", result, *arguments)
 
-    def _call(self, name: str, result: Any, *arguments: Any) -> Value:
+    def _call(self, name: str, result: ir.Type, *arguments: ir.Value) -> Value:
         module, kind = self.builder.module, ir.FunctionType(result, [argument.type for argument in arguments])
         return Value(self, self.builder.call(module.globals.get(name) or ir.Function(module, kind, name), arguments))

@@ -11,6 +11,7 @@ from threading import Lock, local
 from typing import Any
 
 import torch
+from llvmlite import ir
 from torch import Tensor, nn
 
 from models.native import compiler
@@ -111,7 +112,7 @@ class Routine:
     def _source(self, lanes: int, arguments: Sequence[Tensor | float], constants: dict[str, object]) -> str:
         code = Code(lanes)
 
-        def read(kind: Any = INTEGER) -> Value:
+        def read(kind: ir.Type = INTEGER) -> Value:
             return Value(code, code.builder.load(next(code.words), typ=kind))
 
         def read_like(argument: Tensor | float) -> Array | Value:

@@ -49,7 +49,8 @@ def restore(model: Model, options: FileOptions) -> None:
         SystemExit: the reader of standard output has ended.
     """
     from pipelines.clips import video
-    from pipelines.footage.restorer import announce, default_passes
+    from pipelines.footage.announcing import announce
+    from pipelines.footage.pieces import Pieces, default_passes
     from pipelines.restoring.live import live, lookahead
     from pipelines.restoring.restore import TooLarge
     from pipelines.restoring.sizes import Wanted
@@ -72,7 +73,7 @@ def restore(model: Model, options: FileOptions) -> None:
     sizes = wanted.of(network, (header.height, header.width))
     for note in sizes.notes:
         typer.echo(f"{note}.", err=True)
-    announce(model, [(passes.window, (header.height, header.width))])
+    announce(model, [(passes.window, (header.height, header.width))], Pieces(window=None))
     frames = sizes.resized(live(network, source.frames(), passes, device=model.device, size=sizes.asked, speed=model.speed))
     began = time.monotonic()
     try:

@@ -240,7 +240,7 @@ class Bucket:
     def _key(self, name: str) -> str:
         return f"{self.prefix}/{name}" if self.prefix else name
 
-    def _keys(self, **options: Any) -> Iterator[str]:
+    def _keys(self, **options: object) -> Iterator[str]:
         """Yield the names below the prefix. With the option `Delimiter="/"`, folders are listed too, with a slash at the end."""
         below = f"{self.prefix}/" if self.prefix else ""
         with _faults(self):
@@ -255,7 +255,7 @@ class Bucket:
                         raise VSRError(f"{self} has the key {key!r}, which is not a valid path: rename that object.")
                     yield name
 
-    def _get(self, name: str, **options: Any) -> bytes:
+    def _get(self, name: str, **options: str) -> bytes:
         from botocore.exceptions import ClientError, HTTPClientError, IncompleteReadError
 
         left = _ATTEMPTS
@@ -322,7 +322,7 @@ def _client() -> Any:
 
 
 @lru_cache(maxsize=1)
-def _connect(process: int, settings: tuple[tuple[str, str], ...]) -> Any:
+def _connect(process: int, settings: tuple[tuple[str, str], ...]) -> object:
     """A client for a process and its AWS settings; a forked process or a changed endpoint gets a new one."""
     import boto3  # imported here because it is slow, and most corpora are folders
     from botocore.config import Config

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 from pipelines import params, weights
 from pipelines.params import Baseline, Params
@@ -23,11 +22,11 @@ class Candidates:
     the weights that cannot be had."""
 
     methods: list[str] = field(default_factory=list)
-    entries: dict[str, dict[str, dict[str, Any]]] = field(default_factory=dict)
+    entries: dict[str, dict[str, Mapping[str, object]]] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
     missing: list[str] = field(default_factory=list)
 
-    def add(self, place: str, name: str, entry: dict[str, Any]) -> None:
+    def add(self, place: str, name: str, entry: Mapping[str, object]) -> None:
         self.entries.setdefault(place, {})[name] = entry
 
 

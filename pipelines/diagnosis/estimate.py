@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
 
 @dataclass(frozen=True)
@@ -34,7 +33,7 @@ class Unknown:
     reason: str
 
 
-def plain(value: Any) -> Any:
+def plain(value: object) -> object:
     """Estimates and mappings of estimates as JSON values; None for `Unknown`."""
     if isinstance(value, Estimate):
         return value.as_json()

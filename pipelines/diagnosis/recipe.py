@@ -87,7 +87,7 @@ def _arc(angles: Sequence[float]) -> list[float]:
     return min(turned, key=lambda values: max(values) - min(values))
 
 
-def _noise(found: Sequence[Diagnosis]) -> list[dict[str, Any]]:
+def _noise(found: Sequence[Diagnosis]) -> list[dict[str, object]]:
     """The noise step, of the kind that most clips have; empty without noise."""
     told = [(one, value.value) for one in found if (value := one.estimate("noise", "sigma"))]
     sure = any(value.low > VISIBLE / 4 for one in found if (value := one.estimate("noise", "sigma")))
@@ -217,9 +217,9 @@ def _with_suite(path: Path, name: str, methods: list[str], corpora: list[str], f
     return editing.with_entry(text, ("suites",), "\n".join(lines))
 
 
-def _diagnosed(one: Diagnosis) -> dict[str, Any]:
+def _diagnosed(one: Diagnosis) -> dict[str, object]:
     """A diagnosis as `params.Diagnosed` has it."""
-    kept: dict[str, Any] = {"size": list(one.facts["size"])}
+    kept: dict[str, object] = {"size": list(one.facts["size"])}
     if severity := one.severity:
         kept |= {"blur": round(severity.blur, 3), "noise": round(severity.noise, 3)}
     if factor := one.estimate("crf"):

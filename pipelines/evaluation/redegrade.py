@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
 
 import numpy as np
 
 
-def redegrade(parameters: Mapping[str, Any], restored: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
+def redegrade(parameters: Mapping[str, object], restored: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
     """Apply the drawn recipe of an LR clip to restored frames.
 
     Args:

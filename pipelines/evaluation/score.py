@@ -50,7 +50,7 @@ class ClipScore:
     """All values of frames and of the clip."""
     values: dict[str, float]
     """The value of the clip by metric."""
-    set_parts: dict[str, Any]
+    set_parts: dict[str, object]
     """The contribution of the clip to metrics of the whole test set, by metric."""
     frames: int
     """Number of scored frames."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any
 
+import numpy as np
 import torch
 from torch import Tensor, nn
 
@@ -44,7 +44,7 @@ class Clip(nn.Module):
     def __init__(self, network: Network, size: Size | None) -> None:
         super().__init__()
         self.network = network
-        self.keywords: dict[str, Any] = {} if size is None else {"size": size}
+        self.keywords: dict[str, object] = {} if size is None else {"size": size}
 
     def forward(self, clip: Tensor, *priors: Tensor) -> Tensor:
         restored: Tensor = self.network(clip, **dict(zip(self.network.priors, priors, strict=True)), **self.keywords)
@@ -118,5 +118,5 @@ def rendered_clip(network: Network, frames: int, lr: Size) -> tuple[Tensor, list
     return clip, [torch.from_numpy(np.stack(list(_planes(name, rendered))))[None].float() for name in network.priors]
 
 
-def _planes(name: str, frames: Sequence[dict[str, Any]]) -> Iterator[Any]:
+def _planes(name: str, frames: Sequence[dict[str, np.ndarray]]) -> Iterator[np.ndarray]:
     return (kinds.planes(kinds.get(name), frame) for frame in frames)

@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 import torch
 import torch.fx.experimental._config
@@ -258,5 +257,5 @@ def _reason(error: BaseException) -> str:
     """The first line of the original error."""
     while error.__cause__ is not None:
         error = error.__cause__
-    line: Any = next((line.strip() for line in str(error).splitlines() if line.strip()), "")
+    line = next((line.strip() for line in str(error).splitlines() if line.strip()), "")
     return f"{type(error).__name__} ({line[:200].rstrip('.')})"

@@ -28,11 +28,11 @@ MARGIN = 2
 
 
 def deform_conv2d(
-    x: Any,
-    weight: Any,
-    offset: Any,
-    mask: Any,
-    bias: Any,
+    x: onnx_ir.Value,
+    weight: onnx_ir.Value,
+    offset: onnx_ir.Value,
+    mask: onnx_ir.Value,
+    bias: onnx_ir.Value,
     stride_h: int,
     stride_w: int,
     pad_h: int,
@@ -42,7 +42,7 @@ def deform_conv2d(
     groups: int,
     offset_groups: int,
     use_mask: bool,
-) -> Any:
+) -> onnx_ir.Value:
     """torchvision's deformable convolution, which equals ONNX's DeformConv."""
     return op.DeformConv(
         x,
@@ -58,18 +58,17 @@ def deform_conv2d(
     )
 
 
-def imresize(x: Any, scales: Sequence[float], size: Sequence[int]) -> Any:
+def imresize(x: onnx_ir.Value, scales: Sequence[float], size: Sequence[int]) -> onnx_ir.Value:
     """`models.common.resize.imresize` as a product of three matrices: row weights, image, column weights."""
-    height, width = (int(side) for side in x.shape[-2:])
+    height, width = _size(x)
     rows, columns = weight_matrix(height, scales[0], size[0]), weight_matrix(width, scales[1], size[1]).T
     return op.MatMul(op.MatMul(_constant(rows.astype(np.float32)), x), _constant(columns.astype(np.float32)))
 
 
-def adaptive_max_pool2d(x: Any, size: Sequence[int]) -> tuple[Any, Any]:
+def adaptive_max_pool2d(x: onnx_ir.Value, size: Sequence[int]) -> tuple[onnx_ir.Value, onnx_ir.Value]:
     """The maximum of every area. Along an axis, area i reaches from floor(i h / H) to ceil((i + 1) h / H). The second result stands for the
     indices of the maxima, which no network uses."""
-    lengths = [int(length) for length in x.shape[2:]]
-    for axis, length, side in zip((2, 3), lengths, size, strict=True):
+    for axis, length, side in zip((2, 3), _size(x), size, strict=True):
         begins, ends = np.arange(side) * length // side, -(-(np.arange(side) + 1) * length // side)
         reach = np.arange((ends - begins).max())
         seen = np.minimum(begins[:, None] + reach, ends[:, None] - 1)  # shorter areas repeat their last pixel
@@ -142,12 +141,18 @@ def _integer(number: Side) -> onnx_ir.Value:
     return _constant(np.array(number, np.int64)) if isinstance(number, int) else op.Squeeze(number)
 
 
-def _constant(values: np.ndarray) -> Any:
+def _size(x: onnx_ir.Value) -> list[int]:
+    """Height and width, which are fixed in the graph."""
+    assert x.shape is not None
+    return [int(side) for side in x.shape[-2:]]
+
+
+def _constant(values: np.ndarray) -> onnx_ir.Value:
     value: Any = onnx_ir.tensor(np.array(values, order="C"))  # accepts arrays, unlike its type says
     return op.Constant(value=value)
 
 
-TABLE: dict[Callable[..., Any], Callable[..., Any]] = {
+TABLE: dict[Callable[..., object], Callable[..., object]] = {
     torch.ops.torchvision.deform_conv2d.default: deform_conv2d,
     torch.ops.vsr.imresize.default: imresize,
     torch.ops.aten.adaptive_max_pool2d.default: adaptive_max_pool2d,

@@ -12,7 +12,8 @@ from pipelines.clips import footage
 from pipelines.clips.images import write_png
 from pipelines.degradations import recipes
 from pipelines.degradations.draw import draw, rng
-from pipelines.footage.folders import check_apart, check_name, each_clip, reading
+from pipelines.footage.folders import each_clip
+from pipelines.footage.opening import check_apart, check_name, reading
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
 

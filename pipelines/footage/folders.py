@@ -1,15 +1,13 @@
-"""What restoring, degrading and scoring share: how SRC is read, checks of DST, and the loop over clips."""
+"""The loop over the clips of a folder, and the lines that a command says on the way."""
 
 from __future__ import annotations
 
 import contextlib
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from pipelines.clips import video
-from pipelines.clips.finding import Side
-from pipelines.clips.footage import Footage, Reading
+from pipelines.clips.footage import Footage
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
 
@@ -17,25 +15,6 @@ from pipelines.support.progress import Progress
 def say(line: str) -> None:
     """Tell the user of a choice or a guess, on standard error."""
     print(line, file=sys.stderr, flush=True)
-
-
-def reading(side: Side | None, exclude: Iterable[str] | None, raw: str | None) -> Reading:
-    """What to read of a source, by the options --exclude and --raw."""
-    return Reading(side=side, exclude=tuple(exclude or ()), raw=video.raw_format_of(raw) if raw else None)
-
-
-def check_apart(source: Path, destination: Path) -> None:
-    """Check that DST is not in SRC."""
-    if source.is_dir() and source.resolve() in destination.resolve().parents:
-        raise VSRError(
-            f"DST {destination} lies in SRC {source}, and would be read as a part of it next time: choose another place."
-        )
-
-
-def check_name(destination: Path) -> None:
-    """Check that DST has a name of its own, unlike `.` and `..`, which cannot be replaced by a finished folder."""
-    if destination.name in ("", ".."):
-        raise VSRError(f"DST is {str(destination)!r}: give the name of a new folder or video.")
 
 
 def each_clip(

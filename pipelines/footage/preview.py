@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -20,6 +20,7 @@ from matplotlib import get_data_path
 from PIL import Image, ImageDraw, ImageFont
 
 from pipelines.clips.levels import quantise
+from pipelines.degradations.entries import Entry
 from pipelines.degradations.resize import bicubic
 from pipelines.metrics import PSNR_CAP, luma, psnr
 
@@ -59,7 +60,7 @@ Box = tuple[int, int, int, int]
 # ---------------------------------------------------------------- captions
 
 
-def caption(step: Mapping[str, Any]) -> str:
+def caption(step: Entry) -> str:
     """The caption of a drawn step: its name and its parameters, separated by two spaces.
 
     Sizes and scales are left out, as the images show them, and so are matrices, seeds and unset parameters.

@@ -13,7 +13,7 @@ from pipelines.clips.corpora.clips import listed
 from pipelines.evaluation import pairing, protocols
 from pipelines.evaluation.footage import score_alone, score_pair
 from pipelines.evaluation.score import ClipScore, available
-from pipelines.footage.folders import reading
+from pipelines.footage.opening import reading
 from pipelines.support.errors import VSRError, unknown
 from pipelines.support.progress import Progress
 

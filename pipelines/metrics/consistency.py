@@ -7,14 +7,13 @@ so redegrading the true frames gives the LR frames to the bit, including noise a
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from pipelines.metrics.fidelity import PSNR_CAP, psnr
 from pipelines.metrics.framewise import Framewise
 from pipelines.metrics.metric import Metric
 
 
-def unavailable(parameters: Mapping[str, Any]) -> str | None:
+def unavailable(parameters: Mapping[str, object]) -> str | None:
     """Why restored frames cannot be degraded as their LR clip was, or None if they can.
 
     Args:

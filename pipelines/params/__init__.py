@@ -178,7 +178,7 @@ def load(path: Path | None = None) -> Params:
     return params
 
 
-def _check_version(tree: dict[str, Any], path: Path) -> None:
+def _check_version(tree: dict[str, object], path: Path) -> None:
     """Take the key `version` out of the content of params.yaml.
 
     Raises:

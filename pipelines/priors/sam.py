@@ -78,7 +78,7 @@ def _load(model: params.Sam) -> tuple[Any, Any]:
     logging.set_verbosity_error()  # SAM 2 is published as a video model; single frames do not need its memory weights
     folder = weights.resolve(model.weights)
     kind: Any = SamModel if model.backend == "sam" else Sam2Model
-    options: dict[str, Any] = {
+    options: dict[str, object] = {
         "local_files_only": True,
         "use_safetensors": True,
         "dtype": torch.float32,

@@ -30,7 +30,7 @@ def adapted(
     frames: Sequence[np.ndarray],
     adaptation: Adaptation,
     device: torch.device | str = "cpu",
-    drawn: Mapping[str, Any] | None = None,
+    drawn: Mapping[str, object] | None = None,
 ) -> Network:
     """A copy of a network that is adapted to a clip. The network itself does not change.
 
@@ -70,7 +70,7 @@ def adaptation_range(frames: int, limit: int) -> range:
     return range(first, min(frames, first + limit))
 
 
-def pair(network: Network, clip: Tensor, adaptation: Adaptation, drawn: Mapping[str, Any] | None) -> tuple[Tensor, Tensor]:
+def pair(network: Network, clip: Tensor, adaptation: Adaptation, drawn: Mapping[str, object] | None) -> tuple[Tensor, Tensor]:
     """The training pair for a clip: the clip degraded once more, (1, t, 3, h/s, w/s), and the clip itself as the target, (1, T, 3, h, w).
 
     Args:

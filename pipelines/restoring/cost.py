@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import math
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
@@ -82,7 +83,7 @@ def _count(network: Network, frames: int, height: int, width: int, size: tuple[i
     deform = _deform_operator(network)
     counter = FlopCounterMode(display=False, custom_mapping={deform: _deform_flops} if deform else {})
     clip = _empty_clip(3, frames, height, width)
-    inputs: dict[str, Any] = {name: _empty_clip(kinds.get(name).channels, frames, height, width) for name in network.priors}
+    inputs: dict[str, object] = {name: _empty_clip(kinds.get(name).channels, frames, height, width) for name in network.priors}
     if size is not None:
         inputs["size"] = size
     try:
@@ -94,7 +95,7 @@ def _count(network: Network, frames: int, height: int, width: int, size: tuple[i
     return counter.get_total_flops(), counter.get_flop_counts().get("Global", {}).get(deform, 0)
 
 
-def _repeated(rounds: list[int], formula: Any, *args: Any, **kwargs: Any) -> int:
+def _repeated(rounds: list[int], formula: Callable[..., int], *args: object, **kwargs: object) -> int:
     """The count of an operation, times the rounds of the loops that it stands for."""
     return int(math.prod(rounds) * formula(*args, **kwargs))
 
@@ -117,7 +118,7 @@ class ShapesOnly(TorchDispatchMode):
         return operation(*args, **(kwargs or {}))
 
 
-def _deform_operator(network: Network) -> Any:
+def _deform_operator(network: Network) -> object:
     """torchvision's operator, or None if the network does not use it, because importing it takes longer than most counts."""
     if not any(isinstance(module, ModulatedDeformConv) for module in network.modules()):
         return None
@@ -130,6 +131,6 @@ def _empty_clip(channels: int, frames: int, height: int, width: int) -> Tensor:
     return torch.empty(1, frames, channels, height, width, device="meta")
 
 
-def _deform_flops(x: Any, weight: Any, *rest: Any, out_shape: Any = None, **options: Any) -> int:
+def _deform_flops(x: torch.Size, weight: torch.Size, *rest: object, out_shape: torch.Size, **options: object) -> int:
     """Twice the multiplications of the convolution. Sampling is interpolation and does not count."""
     return 2 * math.prod(out_shape) * math.prod(weight[1:])

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 import torch
 from torch import Tensor
+from torch._ops import OpOverload
 from torch.nn import functional as F
 from torch.overrides import TorchFunctionMode
 from torch.utils import _pytree as trees
@@ -57,7 +58,7 @@ class _Layout(NamedTuple):
 
 
 @cache
-def _makes_new(operation: Any) -> bool:
+def _makes_new(operation: OpOverload) -> bool:
     """Whether an operation returns only tensors with memory of their own. `_unsafe_view` does not declare that it is a view."""
     own = all(str(result.type) == "Tensor" and result.alias_info is None for result in operation._schema.returns)
     return own and not operation._schema.is_mutable and operation is not torch.ops.aten._unsafe_view.default
@@ -88,7 +89,7 @@ class _Tally(TorchDispatchMode):
                     self._take(storage)
         return result
 
-    def _result(self, operation: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+    def _result(self, operation: OpOverload, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """The result of an operation. Without data PyTorch runs its definition in Python, so the layouts of new tensors are remembered."""
         leaves = trees.tree_leaves((args, kwargs))
         tensors = [leaf for leaf in leaves if isinstance(leaf, Tensor)]
@@ -121,6 +122,6 @@ class _FusedAttention(TorchFunctionMode):
     def __torch_function__(self, func: Any, types: Any, args: Sequence[Any] = (), kwargs: Mapping[str, Any] | None = None) -> Any:
         return (self._attend if func is F.scaled_dot_product_attention else func)(*args, **(kwargs or {}))
 
-    def _attend(self, query: Tensor, key: Tensor, value: Tensor, *_: Any, **__: Any) -> Tensor:
+    def _attend(self, query: Tensor, key: Tensor, value: Tensor, *_: object, **__: object) -> Tensor:
         self._tally.add(math.prod(query.shape[:-1]) * key.shape[-2] * (query.shape[-1] + value.shape[-1]))
         return query.new_empty(*query.shape[:-1], value.shape[-1])

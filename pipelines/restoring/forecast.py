@@ -9,7 +9,6 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 import torch
 from safetensors import safe_open
@@ -79,7 +78,7 @@ def fetch(network: Network) -> None:
         raise VSRError(str(error)) from error
 
 
-def _without_weights(name: str, options: Mapping[str, Any], sources: Mapping[str, Source | None]) -> Network:
+def _without_weights(name: str, options: Mapping[str, object], sources: Mapping[str, Source | None]) -> Network:
     with torch.device("meta"):
         network = networks.create(name, **options).eval()
     for part, source in sources.items():

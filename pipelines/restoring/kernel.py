@@ -11,7 +11,6 @@ with the kernel's covariance S. This is linear in the unknowns c, a and S, which
 from __future__ import annotations
 
 import math
-from typing import Any
 
 import torch
 from torch import Tensor
@@ -31,7 +30,7 @@ SIGMAS = (0.2, 5.0)
 """Side of the kernel and the range of its standard deviations, in HR pixels at a scale of 4."""
 
 
-def estimated(clip: Tensor, scale: int) -> dict[str, Any]:
+def estimated(clip: Tensor, scale: int) -> dict[str, object]:
     """The estimated degradation of an LR clip, in the form of `pipelines.degradations.draw.draw`.
 
     Args:

@@ -13,7 +13,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import islice
 from pathlib import Path
-from typing import Any
 
 import numpy as np
 import torch
@@ -182,7 +181,7 @@ def _adaptation_time(network: Network, frames: Sequence[np.ndarray], adaptation:
     return min(found)
 
 
-def _degradation(adaptation: Adaptation, network: Network) -> dict[str, Any] | None:
+def _degradation(adaptation: Adaptation, network: Network) -> dict[str, object] | None:
     """The clip's degradation, for networks that are told it (`kernel: oracle`): `footage` reduces bicubically."""
     scale = [network.scale, network.scale]
     return {"scale": scale, "steps": [{"op": "bicubic", "scale": scale}]} if adaptation.kernel == "oracle" else None

@@ -241,7 +241,7 @@ class Runner:
         height, width = inputs[0][0].shape[:2]
         return round(self.network.scale * height), round(self.network.scale * width)
 
-    def call(self, clip: Tensor, **inputs: Any) -> Tensor:
+    def call(self, clip: Tensor, **inputs: object) -> Tensor:
         """Call the network."""
         restored: Tensor = self.network(clip, **inputs)
         return restored
@@ -293,7 +293,7 @@ class OnlineRunner(Runner):
 
     state: list[State] = field(default_factory=list)
 
-    def call(self, clip: Tensor, **inputs: Any) -> Tensor:
+    def call(self, clip: Tensor, **inputs: object) -> Tensor:
         steps: Callable[..., tuple[Tensor, State]] = self.network.unroll  # type: ignore[assignment]
         restored, state = steps(clip, self.state[0] if self.state else None, **inputs)
         self.state[:] = [state]

@@ -160,7 +160,7 @@ def replayed(step: Step) -> Step:
     options: dict[str, Any] = {"recompile_limit": RECOMPILE_LIMIT}  # missing in the types of torch.compile
     compiled = torch.compile(step, mode="reduce-overhead", dynamic=False, **options)
 
-    def run(*inputs: Any, **priors: Tensor) -> tuple[Tensor, State]:
+    def run(*inputs: Tensor | State | None, **priors: Tensor) -> tuple[Tensor, State]:
         restored, state = compiled(*inputs, **priors)
         # The next replay overwrites the outputs of this one.
         return restored.clone(), tuple(part.clone() for part in state)

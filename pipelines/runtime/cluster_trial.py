@@ -104,13 +104,13 @@ def _examine_node() -> tuple[str, dict[str, str], np.ndarray]:
     return torch.cuda.get_device_name() if device == "cuda" else "CPU", _versions(), _restored(device)
 
 
-def _start_on(node: Mapping[str, Any], on_gpus: bool) -> Any:
+def _start_on(node: Mapping[str, Any], on_gpus: bool) -> ray.ObjectRef:
     examine = ray.remote(num_cpus=0, max_calls=1, max_retries=0)(_examine_node)
     place = NodeAffinitySchedulingStrategy(node["NodeID"], soft=False)
     return examine.options(num_gpus=int(on_gpus and "GPU" in node["Resources"]), scheduling_strategy=place).remote()
 
 
-def _node_check(node: Mapping[str, Any], call: Any, expected: np.ndarray) -> Check:
+def _node_check(node: Mapping[str, Any], call: ray.ObjectRef, expected: np.ndarray) -> Check:
     name = f"node {node['NodeManagerHostname']}"
     try:
         device, versions, restored = ray.get(call, timeout=_NODE_SECONDS)

@@ -26,7 +26,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pipelines.runtime import job
 from pipelines.runtime.dependencies.imports import PACKAGES
@@ -319,7 +319,7 @@ def _packed(wanted: Submission) -> Iterator[Path]:
             with zipfile.ZipFile(package / job.CODE, "w", zipfile.ZIP_DEFLATED) as archive:
                 for name, content in wanted.code.items():
                     archive.writestr(name, content)
-        spec: dict[str, Any] = {"key": wanted.key, "commit": wanted.commit, "targets": wanted.targets, "jobs": wanted.jobs}
+        spec: dict[str, object] = {"key": wanted.key, "commit": wanted.commit, "targets": wanted.targets, "jobs": wanted.jobs}
         (package / "job.json").write_text(json.dumps({**spec, "remote": dict(wanted.remote)}, indent=1))
         shutil.copyfile(job.__file__, package / "job.py")
         yield package

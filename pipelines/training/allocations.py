@@ -82,17 +82,17 @@ def _run(operator: OpOverload, args: tuple[Any, ...], kwargs: dict[str, Any]) ->
     return result
 
 
-def _is_meta(value: Any) -> bool:
+def _is_meta(value: object) -> bool:
     return any(map(_is_meta, value)) if isinstance(value, list | tuple) else isinstance(value, Tensor) and value.is_meta
 
 
-def _key(value: Any) -> Hashable:
+def _key(value: object) -> Hashable:
     if isinstance(value, Tensor):
         return value.shape, value.stride(), value.dtype, value.is_meta
     return tuple(map(_key, value)) if isinstance(value, list | tuple) else (type(value), value)
 
 
-def _can_remake(part: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
+def _can_remake(part: object, args: tuple[object, ...], kwargs: dict[str, object]) -> bool:
     """Whether a result is nothing, an argument, or a new tensor. Some operators return views without being marked as such."""
     if not isinstance(part, Tensor) or not part.is_meta:
         return part is None
@@ -100,13 +100,13 @@ def _can_remake(part: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> boo
     return any(part is arg for arg in args) or all(part.untyped_storage() is not value.untyped_storage() for value in given)
 
 
-def _describe(part: Tensor | None, args: tuple[Any, ...]) -> _Layout | int | None:
+def _describe(part: Tensor | None, args: tuple[object, ...]) -> _Layout | int | None:
     if part is None:
         return None
     return next((place for place, arg in enumerate(args) if arg is part), (tuple(part.shape), part.stride(), part.dtype))
 
 
-def _remake(part: _Layout | int | None, args: tuple[Any, ...]) -> Any:
+def _remake(part: _Layout | int | None, args: tuple[object, ...]) -> object:
     if isinstance(part, tuple):
         return torch.empty_strided(part[0], part[1], dtype=part[2], device="meta")
     return None if part is None else args[part]

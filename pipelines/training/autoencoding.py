@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, cast
+from typing import cast
 
 import numpy as np
 import torch
@@ -107,7 +107,7 @@ class AutoencodingTask:
         return {"psnr": float(np.mean([one.psnr for one in found]))}, images
 
 
-def autoencoding_task(options: Mapping[str, Any], schedule: Schedule, hr: Path) -> AutoencodingTask:
+def autoencoding_task(options: Mapping[str, object], schedule: Schedule, hr: Path) -> AutoencodingTask:
     """Build the task from params.yaml. The schedule's seed determines the initial weights.
 
     Raises:

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from pathlib import Path
-from typing import Any
 
 import numpy as np
 import torch
@@ -104,7 +103,7 @@ def _weights(visible: Tensor) -> Tensor:
     return HIDDEN_WEIGHT + (1 - HIDDEN_WEIGHT) * visible
 
 
-def flow_task(network: str, options: Mapping[str, Any], schedule: Schedule, hr: Path, truth: Path) -> FlowTask:
+def flow_task(network: str, options: Mapping[str, object], schedule: Schedule, hr: Path, truth: Path) -> FlowTask:
     """Build the task from params.yaml. The schedule's seed determines the initial weights.
 
     Raises:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext
 from datetime import timedelta
 from functools import partial
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar
 
 import numpy as np
 import torch
@@ -36,7 +36,11 @@ _VALIDATION_TIMEOUT = timedelta(days=7)
 """How long a rank waits for the others at the end of a validation."""
 
 
-class Task(Protocol):
+View = TypeVar("View")
+Validated = TypeVar("Validated")
+
+
+class Task(Protocol[View, Validated]):
     """The networks to train, their data and their losses."""
 
     @property
@@ -51,7 +55,7 @@ class Task(Protocol):
         ...
 
     @property
-    def views(self) -> Sequence[Any]:
+    def views(self) -> Sequence[View]:
         """The items to validate on."""
         ...
 
@@ -73,11 +77,11 @@ class Task(Protocol):
         """
         ...
 
-    def validate(self, network: nn.Module, view: Any, device: torch.device) -> Any:
+    def validate(self, network: nn.Module, view: View, device: torch.device) -> Validated:
         """Validate on one of `views` and return a picklable result. `network` is that of the first learner, or its moving average."""
         ...
 
-    def summary(self, found: list[Any], step: int) -> tuple[Metrics, Images]:
+    def summary(self, found: list[Validated], step: int) -> tuple[Metrics, Images]:
         """Metrics and images after `step` steps, from the results of `validate` in the order of `views`."""
         ...
 
@@ -268,7 +272,7 @@ def _seed(seed: int, device: torch.device) -> None:
 
 
 @torch.no_grad()
-def _validate(task: Task, rank: int, world: int, device: torch.device, group: distributed.ProcessGroup | None) -> list[Any]:
+def _validate(task: Task, rank: int, world: int, device: torch.device, group: distributed.ProcessGroup | None) -> list[object]:
     """The results of `validate` for all views, which the ranks share."""
     network = task.learners[0].final
     network.eval()

@@ -54,7 +54,7 @@ class Memory:
         return max(0, math.floor((gigabytes * 1e9 - RESERVE - self.networks) / self.sample))
 
 
-def estimate(method: str, options: Mapping[str, Any], training: Training) -> Memory:
+def estimate(method: str, options: Mapping[str, object], training: Training) -> Memory:
     """The memory of a step in which all groups of parameters learn, at the largest scale of the recipe.
 
     Args:
@@ -99,8 +99,8 @@ def _optimiser_and_average(learner: Learner) -> int:
 def _keep_frozen_parts(network: Network) -> None:
     """Let every frozen part be built once and stay, as on a GPU. On the meta device it would be built for every use."""
 
-    def once(build: Callable[[Tensor], Any]) -> Callable[[Tensor], Any]:
-        built: list[Any] = []
+    def once(build: Callable[[Tensor], object]) -> Callable[[Tensor], object]:
+        built: list[object] = []
 
         def module(like: Tensor) -> Any:
             if not built:
@@ -118,7 +118,9 @@ def _keep_frozen_parts(network: Network) -> None:
 def _attention(plain: Callable[..., Tensor]) -> Callable[..., Tensor]:
     """Attention as CUDA computes it in float32, which keeps no matrix of scores where the shapes allow that. The meta device would."""
 
-    def attend(query: Tensor, key: Tensor, value: Tensor, attn_mask: Tensor | None = None, *rest: Any, **options: Any) -> Tensor:
+    def attend(
+        query: Tensor, key: Tensor, value: Tensor, attn_mask: Tensor | None = None, *rest: object, **options: object
+    ) -> Tensor:
         parts = query, key, value
         fused = all(x.dim() == 4 and x.shape[:2] == query.shape[:2] and x.shape[-1] % 4 == 0 and x.stride(-1) == 1 for x in parts)
         if not (query.is_meta and fused and attn_mask is None):

@@ -150,7 +150,7 @@ class Restoration:
         """The frames of an HR clip (N, T, ...) that the network restores: all, or the middle one (N, ...) of a window."""
         return clip if self.network.window is None else clip[:, clip.shape[1] // 2]
 
-    def _size(self, hr: Tensor) -> dict[str, Any]:
+    def _size(self, hr: Tensor) -> dict[str, object]:
         """The keyword `size` for networks that restore to any size."""
         return {"size": tuple(hr.shape[-2:])} if self.network.any_scale else {}
 

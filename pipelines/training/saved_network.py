@@ -30,7 +30,7 @@ class PriorRecord(TypedDict):
 
     kind: str
     name: str
-    model: dict[str, Any] | None
+    model: dict[str, object] | None
 
 
 class Record(TypedDict, total=False):
@@ -84,9 +84,9 @@ class Origin:
     random: tuple[str, ...]
 
 
-def flat(tree: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
+def flat(tree: Mapping[str, object], prefix: str = "") -> dict[str, object]:
     """Flatten nested params to `a.b.c: value`, the form in records."""
-    leaves: dict[str, Any] = {}
+    leaves: dict[str, object] = {}
     for key, value in tree.items():
         name = f"{prefix}{key}"
         leaves |= flat(value, f"{name}.") if isinstance(value, Mapping) else {name: value}

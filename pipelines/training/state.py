@@ -48,7 +48,7 @@ def put(data: bytes, path: Path) -> None:
     _write(path, lambda file: file.write(data))
 
 
-def _write(path: Path, write: Callable[[BinaryIO], Any]) -> None:
+def _write(path: Path, write: Callable[[BinaryIO], object]) -> None:
     partial = path.with_name(path.name + ".partial")
     try:
         with partial.open("wb") as file:
@@ -114,7 +114,7 @@ def _current(stored: dict[str, Any], path: Path) -> State:
     return {"step": stored["step"], "frozen": {}, "learners": {name: {**learner, "scaler": None}}}
 
 
-def _read(path: Path) -> dict[str, Any]:
+def _read(path: Path) -> dict[str, object]:
     try:
         return torch.load(path, map_location="cpu", weights_only=True)
     except Exception as error:  # each kind of damage raises a different exception in torch

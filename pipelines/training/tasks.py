@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
 import torch
 
@@ -24,7 +23,7 @@ from pipelines.training.starting import begin_with
 
 def restoration_task(
     network: str,
-    options: Mapping[str, Any],
+    options: Mapping[str, object],
     training: Training,
     hr: Path,
     lr: Path | None = None,
@@ -55,7 +54,7 @@ def restoration_task(
     return task(created, training, source(training, Store(hr), Store(lr) if lr else None, stores))
 
 
-def initial_network(network: str, options: Mapping[str, Any], training: Training, start: Path | None) -> Network:
+def initial_network(network: str, options: Mapping[str, object], training: Training, start: Path | None) -> Network:
     """The network of an experiment with its weights before the first step.
 
     Args:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import Any
 
 from pipelines import params
 from pipelines.params.base import is_path
@@ -15,7 +14,7 @@ _TYPES = {"sam": ("sam",), "sam2": ("sam2", "sam2_video")}
 """The model types of transformers that each backend can load. SAM 2 is published as a video model."""
 
 
-def provenance(model: params.Sam | params.Felzenszwalb | params.Raft | params.Dis) -> dict[str, Any]:
+def provenance(model: params.Sam | params.Felzenszwalb | params.Raft | params.Dis) -> dict[str, object]:
     """The settings of the model that computes a prior, and the sha256 of its weights if it has any.
 
     A local folder is identified by its content, not by its path: `weights` is `local`, and `model_type` comes from its `config.json`.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pipelines.support.errors import unknown
 
@@ -30,7 +30,7 @@ class Weights:
     """Only for networks, as are the fields below; see `models.common.weights.Published`."""
     differs: str | None = None
     network: str | None = None
-    options: Mapping[str, Any] = field(default_factory=dict)
+    options: Mapping[str, object] = field(default_factory=dict)
     source: str = ""
     reported: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
 

@@ -74,7 +74,7 @@ def entry_of(text: str, keys: Keys) -> str:
     return textwrap.dedent(text[key.start_mark.index - key.start_mark.column : _line_end(text, _end(text, node))])
 
 
-def flow(value: Any) -> str:
+def flow(value: object) -> str:
     """A list or mapping as YAML on one line."""
     return yaml.safe_dump(value, default_flow_style=True, sort_keys=False, width=math.inf, allow_unicode=True).strip()
 

@@ -9,6 +9,7 @@ import torch
 from torch import Tensor
 
 from models.common.frozen import Frozen, class_of
+from models.common.registry import Options
 from models.diffusion import noise
 
 PREDICTIONS = {"epsilon": "noise", "v_prediction": "velocity"}
@@ -17,7 +18,7 @@ PREDICTIONS = {"epsilon": "noise", "v_prediction": "velocity"}
 _SCHEDULE = {"beta_schedule": "scaled_linear", "beta_start": 0.00085, "beta_end": 0.012, "num_train_timesteps": noise.LEVELS}
 
 
-def options_of(part: Frozen) -> dict[str, Any]:
+def options_of(part: Frozen) -> Options:
     """The options of `models.sdatc.SDATC` that a part determines.
 
     Raises:

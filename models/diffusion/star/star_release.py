@@ -10,6 +10,7 @@ import torch
 from torch import Tensor
 
 from models.common.frozen import Frozen, Source, class_of
+from models.common.registry import Options
 from models.diffusion.star import text
 from models.diffusion.star.video_unet import UNetConfig
 
@@ -36,7 +37,7 @@ SOURCES = {
     "tokenizer": Source(_SD21.format("tokenizer"), licence="openrail++"),
 }
 
-CONFIGS: dict[str, dict[str, Any]] = {
+CONFIGS: dict[str, dict[str, object]] = {
     "vae": {
         "_class_name": "AutoencoderKLTemporalDecoder",
         "block_out_channels": [128, 256, 512, 512],
@@ -102,7 +103,7 @@ def check_part(part: Frozen, latents: int, context: int) -> None:
         )
 
 
-def options_of(state: Mapping[str, Tensor]) -> dict[str, Any] | None:
+def options_of(state: Mapping[str, Tensor]) -> Options | None:
     """The options that differ from the published ones, of parameters with the names of the release; None for other parameters.
 
     Shapes tell neither the size of a head nor the number of groups, so these are the published ones.

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from pathlib import Path
-from typing import Any
 
 import numpy as np
 
@@ -99,7 +98,7 @@ def write_like(
     identity: object = None,
     notify: Callable[[str], None] = lambda line: None,
     time_scale: int = 1,
-) -> tuple[Path, dict[str, Any]]:
+) -> tuple[Path, dict[str, object]]:
     """Write new frames of a clip in the form of their source. The result appears only when it is complete.
 
     A video becomes a video in which only the frames differ; frames become PNG frames with the same names. If DST has the suffix
@@ -135,7 +134,7 @@ def write_like(
     footage = _interpolated(_subset(footage, kept), time_scale)
     wanted = size
     (target,) = check_destination(dst, {"": footage}, writing, (lambda clip: wanted) if wanted else None).values()
-    report: dict[str, Any] = {}
+    report: dict[str, object] = {}
     try:
         made = frames if callable(frames) else lambda first: frames
         if target.plan:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from fractions import Fraction
 from pathlib import Path
-from typing import Any
 
 from pipelines.clips.video.encoding import HDR
 from pipelines.clips.video.planning import MP4, Plan, notes_of
@@ -17,7 +16,7 @@ _SAME_IN_MP4 = {"mp1": "MPEG audio", "mp2": "MPEG audio", "mp3": "MPEG audio"}
 """Codecs that an MP4 does not distinguish."""
 
 
-def compare(planned: Plan, file: Path, target: Path) -> dict[str, Any]:
+def compare(planned: Plan, file: Path, target: Path) -> dict[str, object]:
     """Probe the new file and compare it with the source.
 
     Args:

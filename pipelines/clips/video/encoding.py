@@ -34,7 +34,7 @@ class Codec:
 
     title: str
     encoder: str
-    options: dict[str, Any]
+    options: dict[str, object]
     pixels: tuple[str, str]
     suffixes: frozenset[str]
     crf: tuple[int, int] | None = None

@@ -9,7 +9,7 @@ import subprocess
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from fractions import Fraction
 from pathlib import Path
-from typing import Any, Literal, cast
+from typing import Literal, cast
 
 import av
 import ffmpeg
@@ -93,7 +93,7 @@ def checked_frames(given: Iterable[np.ndarray], what: str) -> tuple[Iterator[np.
     return frames(), (height, width)
 
 
-def raw_input(height: int, width: int, fps: Fraction | float, pixels: str = "rgb24") -> dict[str, Any]:
+def raw_input(height: int, width: int, fps: Fraction | float, pixels: str = "rgb24") -> dict[str, object]:
     """ffmpeg's options for raw frames on its stdin."""
     return {"format": "rawvideo", "pix_fmt": pixels, "s": f"{width}x{height}", "framerate": str(rational(fps))}
 
@@ -101,7 +101,7 @@ def raw_input(height: int, width: int, fps: Fraction | float, pixels: str = "rgb
 # ---------------------------------------------------------------- out of ffmpeg
 
 
-def ppm_arguments(url: str, **options: Any) -> list[str]:
+def ppm_arguments(url: str, **options: object) -> list[str]:
     """ffmpeg's arguments to write the first video stream of a file to stdout as PPM, and to stop at the first fault."""
     source = ffmpeg.input(url, protocol_whitelist="file,pipe", err_detect="explode", threads=1, **options)["v:0"]
     rgb = source.filter("scale", out_range="pc", flags=SWSCALE).filter("format", "rgb24")

@@ -257,12 +257,12 @@ def rotated(picture: np.ndarray, rotation: tuple[bool, bool, bool] | None) -> np
     return np.ascontiguousarray(picture[::-1] if flipped else picture)
 
 
-def _tags(of: Any) -> dict[str, str]:
+def _tags(of: av.container.Container | av.stream.Stream) -> dict[str, str]:
     """The tags of a file or track by their names in lower case; Matroska has them in upper case."""
     return {key.lower(): value for key, value in of.metadata.items()}
 
 
-def codec_name(stream: Any) -> str:
+def codec_name(stream: av.stream.Stream) -> str:
     """ffmpeg's name of a track's codec; "unknown" if it has no decoder."""
     try:
         return str(stream.codec_context.codec.canonical_name)
@@ -313,7 +313,7 @@ def _forced_format(path: Path) -> str | None:
     return "mpegts" if len(head) == 188 * 8 and set(head[::188]) == {0x47} else None
 
 
-def _is_cover(stream: Any) -> bool:
+def _is_cover(stream: av.stream.Stream) -> bool:
     """Whether a video stream is a cover or thumbnail."""
     return bool(stream.disposition & av.stream.Disposition.attached_pic)
 

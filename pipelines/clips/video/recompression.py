@@ -8,7 +8,6 @@ import tempfile
 from collections.abc import Iterable, Iterator, Mapping
 from fractions import Fraction
 from pathlib import Path
-from typing import Any
 
 import ffmpeg
 import numpy as np
@@ -40,7 +39,7 @@ def recompressed(
     preset: str | None = None,
     gop: int | None = None,
     pixel_format: PixelFormat = "yuv420p",
-) -> Iterator[tuple[Iterator[np.ndarray], dict[str, Any]]]:
+) -> Iterator[tuple[Iterator[np.ndarray], dict[str, object]]]:
     """Encode a clip and decode it again.
 
     One encoder thread and no time stamps: the same frames give the same bytes.
@@ -114,7 +113,7 @@ def _to_yuv(picture: FilterableStream, pixel_format: PixelFormat) -> FilterableS
     return scaled.filter("setparams", range="tv", colorspace="smpte170m")
 
 
-def _options(encoder: Encoder, chosen: Mapping[str, Any]) -> dict[str, Any]:
+def _options(encoder: Encoder, chosen: Mapping[str, object]) -> dict[str, object]:
     """ffmpeg's options for the encoder; settings that are None are omitted."""
     options = {"c:v": encoder, **{key: value for key, value in chosen.items() if value is not None}}
     options |= {"threads": 1, "fps_mode": "passthrough", "flags:v": "+bitexact"}

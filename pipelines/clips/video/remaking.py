@@ -42,7 +42,7 @@ def remake(
     frames: Callable[[int], Iterable[np.ndarray]],
     identity: object = None,
     notify: Callable[[str], None] = lambda line: None,
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Write the new video. The file appears only when it is complete and was compared with the source.
 
     Args:
@@ -233,7 +233,7 @@ def _rehearse(part: Path, partial: Path, planned: Plan, target: Path) -> None:
     partial.unlink()
 
 
-def _assemble(parts: Sequence[Path], partial: Path, planned: Plan, target: Path) -> dict[str, Any]:
+def _assemble(parts: Sequence[Path], partial: Path, planned: Plan, target: Path) -> dict[str, object]:
     """Make the new video of its parts and of all that the source holds besides frames, and compare it with the source."""
     stream = parts[0].with_name(f"picture{target.suffix.lower()}")
     _join(parts, stream, planned)
@@ -248,7 +248,7 @@ def _add_tracks(stream: Path, target: Path, planned: Plan) -> None:
     start = {"itsoffset": f"{float(info.start):.6f}"} if late else {}
     inputs = [ffmpeg.input(url(stream), **start)["v:0"]]
     source = ffmpeg.input(url(planned.source), protocol_whitelist="file,pipe")
-    options: dict[str, Any] = {"f": MUXERS[suffix], "c": "copy", "map_metadata": 1, "map_chapters": -1 if info.span else 1}
+    options: dict[str, object] = {"f": MUXERS[suffix], "c": "copy", "map_metadata": 1, "map_chapters": -1 if info.span else 1}
     options |= {"fflags": "+bitexact", "flags:a": "+bitexact"}
     options["disposition:v:0"] = "default"  # else ffmpeg marks a track of every kind as default
     how = planned.coding

@@ -6,7 +6,6 @@ import csv
 import io
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
-from typing import Any
 
 from rich.table import Table
 from rich.text import Text
@@ -163,7 +162,7 @@ COLUMNS = (
 )
 
 
-def records(compared: Iterable[Comparison]) -> list[dict[str, Any]]:
+def records(compared: Iterable[Comparison]) -> list[dict[str, object]]:
     """One mapping of `COLUMNS` per pair, method and metric. Missing values are None."""
     found = []
     for each in compared:
@@ -171,7 +170,7 @@ def records(compared: Iterable[Comparison]) -> list[dict[str, Any]]:
             values = row.values or tuple(Value(None, why=row.missing) for _ in each.metrics)
             for metric, value in zip(each.metrics, values, strict=True):
                 repeated = each.seeds.get(row.method, {}).get(metric.name)
-                filled: dict[str, Any] = {
+                filled: dict[str, object] = {
                     "corpus": each.pair.corpus,
                     "degradation": each.pair.degradation,
                     "protocol": each.pair.protocol,
@@ -190,8 +189,8 @@ def records(compared: Iterable[Comparison]) -> list[dict[str, Any]]:
     return found
 
 
-def _cost(cell: Cell | None) -> dict[str, Any]:
-    found: dict[str, Any] = {}
+def _cost(cell: Cell | None) -> dict[str, object]:
+    found: dict[str, object] = {}
     if cell and cell.lr:
         found |= {"lr_height": cell.lr[0], "lr_width": cell.lr[1]}
     if cell and cell.cost:

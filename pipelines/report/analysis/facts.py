@@ -6,7 +6,6 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from pipelines import weights
 from pipelines.params import (
@@ -265,11 +264,11 @@ def _step(step: Step) -> str:
     return f"{step.op} ({_settings(settings)})" if settings else step.op
 
 
-def _settings(settings: Mapping[str, Any]) -> str:
+def _settings(settings: Mapping[str, object]) -> str:
     return ", ".join(f"{key} {_value(value)}" for key, value in settings.items())
 
 
-def _value(value: Any) -> str:
+def _value(value: object) -> str:
     match value:
         case float():
             return f"{value:g}"

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from pydantic import BaseModel
 
@@ -35,7 +34,7 @@ def families(recipes: Mapping[str, Sequence[BaseModel]], names: Sequence[str]) -
         recipes: steps by the name of the degradation.
         names: the candidates. Those without a recipe, which come with their corpus, are ignored.
     """
-    groups: dict[tuple[str, frozenset[tuple[str, Any]]], dict[float, str]] = defaultdict(dict)
+    groups: dict[tuple[str, frozenset[tuple[str, object]]], dict[float, str]] = defaultdict(dict)
     for name in filter(recipes.__contains__, names):
         settings = dict(_settings([step.model_dump() for step in recipes[name]]))
         for key, value in settings.items():
@@ -45,7 +44,7 @@ def families(recipes: Mapping[str, Sequence[BaseModel]], names: Sequence[str]) -
     return [Family(key, tuple(sorted(found.items()))) for (key, _), found in groups.items() if len(found) > 1]
 
 
-def _settings(value: Any, place: str = "") -> Iterator[tuple[str, Any]]:
+def _settings(value: object, place: str = "") -> Iterator[tuple[str, object]]:
     """All scalars inside `value` with their paths."""
     inside = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list | tuple) else None
     if inside is None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 import pandas as pd
 
@@ -117,7 +116,7 @@ def csv(params: Params, pairs: Iterable[Pair], methods: Sequence[str], cells: Se
     return table.assign(**texts).to_csv(index=False, lineterminator="\n")
 
 
-def _rows(params: Params, pair: Pair, methods: Sequence[str], cells: Sequence[Cell]) -> Iterator[dict[str, Any]]:
+def _rows(params: Params, pair: Pair, methods: Sequence[str], cells: Sequence[Cell]) -> Iterator[dict[str, object]]:
     here = [cell for cell in cells if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)]
     for cell in here:
         if not cell.applicable:
@@ -154,6 +153,6 @@ def _rows(params: Params, pair: Pair, methods: Sequence[str], cells: Sequence[Ce
                         }
 
 
-def _of(cell: Cell) -> dict[str, Any]:
+def _of(cell: Cell) -> dict[str, object]:
     about = {"method": cell.method, "corpus": cell.corpus, "degradation": cell.degradation, "split": cell.split}
     return about | {"trained_on": cell.trained_on, "notes": "; ".join(cell.notes)}

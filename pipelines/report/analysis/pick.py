@@ -6,7 +6,6 @@ import itertools
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from pipelines.diagnosis.diagnose import Diagnosis
 from pipelines.diagnosis.recipe import reduces
@@ -49,7 +48,7 @@ class Pick:
         ]
         return "\n".join(filter(None, [answer.caveat(self.found), *lines]))
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, object]:
         one = self.found[0]
         gain, timing = one.best.gain, one.best.cell.timing
         interval = gain and {"mean": gain.mean, "low": gain.low, "high": gain.high, "over": one.reference}

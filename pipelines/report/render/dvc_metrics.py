@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 from pipelines.params import Params
 from pipelines.results import Cell
@@ -23,7 +22,7 @@ def write(cells: Sequence[Cell], params: Params, out: Path) -> None:
         out: the folder to create.
     """
     shown = list(dict.fromkeys(name for suite in params.suites.values() for name in suite.metrics))
-    rows: list[dict[str, Any]] = []
+    rows: list[dict[str, object]] = []
     by_method: dict[str, dict[str, dict[str, dict[str, float]]]] = {}
     for cell in cells:
         if not cell.applicable or cell.lead_protocol is None:
@@ -43,5 +42,5 @@ def write(cells: Sequence[Cell], params: Params, out: Path) -> None:
     _write(out / "scores.json", rows)
 
 
-def _write(path: Path, content: Any) -> None:
+def _write(path: Path, content: object) -> None:
     path.write_text(json.dumps(content, indent=2, allow_nan=False) + "\n", encoding="utf-8", newline="\n")

@@ -24,7 +24,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dependencies.imports import PACKAGES
@@ -57,7 +57,7 @@ class Stage:
     name: str
     root: Path
     run_key: str
-    params: dict[str, dict[str, Any]]
+    params: dict[str, dict[str, object]]
     hashes: dict[str, str]
     outs: tuple[Path, ...]
     work: Path
@@ -134,9 +134,9 @@ def run_keys(root: Path) -> tuple[set[str], set[str]]:
     return keys, unknown
 
 
-def _identity(name: str, found: PipelineStage) -> tuple[dict[str, dict[str, Any]], dict[str, str], str]:
+def _identity(name: str, found: PipelineStage) -> tuple[dict[str, dict[str, object]], dict[str, str], str]:
     """The params, hashes and run key of a DVC stage."""
-    params: dict[str, dict[str, Any]] = {}
+    params: dict[str, dict[str, object]] = {}
     hashes: dict[str, str] = {}
     for dependency in found.deps:
         path = str(dependency.def_path)
@@ -249,9 +249,9 @@ def _edits(begun: Stage) -> Iterator[str]:
         yield f"{' and '.join(code)} changed"
 
 
-def _flat(params: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
+def _flat(params: Mapping[str, object], prefix: str = "") -> dict[str, object]:
     """The leaves of nested params, by `file: key.key`."""
-    leaves: dict[str, Any] = {}
+    leaves: dict[str, object] = {}
     for key, value in params.items():
         name = f"{prefix}{key}"
         if isinstance(value, Mapping) and value:

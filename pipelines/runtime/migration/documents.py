@@ -30,7 +30,7 @@ def dump(document: CommentedMap) -> str:
     return stream.getvalue()
 
 
-def inline(value: Any) -> Any:
+def inline(value: object) -> Any:
     """A plain list or mapping as a part of a document, written on one line."""
     return _yaml().load(editing.flow(value))
 
@@ -53,7 +53,7 @@ def has(mapping: CommentedMap, key: str) -> bool:
     return key in mapping or any(has(merged, key) for merged in mapping.merge)
 
 
-def replace(mapping: CommentedMap, old: str, new: str, value: Any) -> None:
+def replace(mapping: CommentedMap, old: str, new: str, value: object) -> None:
     """Put a key and value in the place of another key, with its comments."""
     items, comments = list(mapping.non_merged_items()), dict(mapping.ca.items)
     for key, _ in items:

@@ -109,5 +109,5 @@ def _is_placeholder(path: str) -> bool:
     return any(Path(path).match(pattern) for pattern in _PLACEHOLDERS)
 
 
-def _as_it_is(file: Output) -> dict[str, Any]:
+def _as_it_is(file: Output) -> dict[str, object]:
     return lockfile.item(file.def_path, file.get_hash().value)

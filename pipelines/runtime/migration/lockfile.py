@@ -70,17 +70,17 @@ def version(entry: Entry) -> int | None:
     return None
 
 
-def by_path(entry: Entry, kind: str) -> dict[str, dict[str, Any]]:
+def by_path(entry: Entry, kind: str) -> dict[str, dict[str, object]]:
     """The `deps` or `outs` of an entry."""
     return {item["path"]: item for item in entry.get(kind, [])}
 
 
 def values(entry: Entry) -> Iterator[tuple[str, list[str], Any]]:
     """The params of an entry, each as its file, its keys and its value."""
-    recorded: Mapping[str, Mapping[str, Any]] = entry.get("params", {})
+    recorded: Mapping[str, Mapping[str, object]] = entry.get("params", {})
     return ((file, key.split("."), value) for file, found in recorded.items() for key, value in found.items())
 
 
-def item(path: str, md5: str) -> dict[str, Any]:
+def item(path: str, md5: str) -> dict[str, object]:
     """A dependency or output as dvc.lock lists it."""
     return {"path": path, "hash": "md5", "md5": md5}

@@ -6,7 +6,6 @@ import re
 from collections.abc import Collection, Mapping
 from itertools import count
 from pathlib import Path
-from typing import Any
 
 from ruamel.yaml.comments import CommentedMap
 
@@ -38,7 +37,7 @@ _FIXED = {"optimiser": {"kind": "adam", "betas": [0.9, 0.99], "decay": 0}, "prec
 """What version 1 had no key for."""
 
 
-def is_version_1(tree: Mapping[str, Any]) -> bool:
+def is_version_1(tree: Mapping[str, object]) -> bool:
     """Whether this content of a params.yaml is of version 1."""
     return "version" not in tree and "guided" in tree
 
@@ -172,7 +171,7 @@ def _experiments(document: CommentedMap) -> None:
         experiments.ca.items.update(section.ca.items)
 
 
-def _write_out(mapping: CommentedMap, defaults: Mapping[str, Any]) -> None:
+def _write_out(mapping: CommentedMap, defaults: Mapping[str, object]) -> None:
     for key, value in defaults.items():
         if not documents.has(mapping, key):
             # Not at the end, where it would stand below the comment on the next entry.

@@ -97,7 +97,7 @@ def add_back(texts: Mapping[Path, str], old: Tree, entries: Entries, *, override
     return texts, [f"{change}: {', '.join(names)}" for change, names in changes.items() if names]
 
 
-def _entries(old: Tree, today: Tree) -> Iterator[tuple[list[str], Any]]:
+def _entries(old: Tree, today: Tree) -> Iterator[tuple[list[str], object]]:
     for section in ("corpora", "recipes", "priors", "masks", "flows", *_NETWORKS):
         yield from (([section, name], value) for name, value in old.get(section, {}).items())
     yield from ((["tests", "corpora", name], test) for name, test in old["tests"]["corpora"].items())
@@ -127,14 +127,14 @@ def _cells(stages: Iterable[str]) -> list[tuple[str, ...]]:
     return [tuple(name.partition("@")[2].split("-")) for name in stages if name.startswith(_TESTS)]
 
 
-def _with_entry(text: str, keys: list[str], value: Any) -> str:
+def _with_entry(text: str, keys: list[str], value: object) -> str:
     if len(keys) == 2 and keys[0] not in params1.MAPS + ("priors",):  # a profile, of a method that may share its mapping
         return documents.with_shipped(text, f"{keys[0]}:\n  {keys[1]}: {editing.flow(value)}\n")
     line = f"{keys[-1]}: {editing.flow(value)}"
     return editing.with_entry(text, keys[:-1], line) if keys[:-1] else f"{text.rstrip()}\n{line}\n"
 
 
-def _with_value(text: str, keys: list[str], value: Any) -> str:
+def _with_value(text: str, keys: list[str], value: object) -> str:
     document = documents.load(text)
     reduce(lambda part, key: part[key], keys[:-1], document)[keys[-1]] = documents.inline(value)
     return documents.dump(document)

@@ -66,7 +66,7 @@ def connect() -> Iterator[None]:
             ray.shutdown()
 
 
-def _code() -> dict[str, Any]:
+def _code() -> dict[str, object]:
     """Runtime environment with the packages of this project, for nodes that do not have them. Ray uploads each version once."""
     packages = [str(CODE / name) for name in ("models", "pipelines", "stages")]
     return {"py_modules": packages, "excludes": ["__pycache__"]}

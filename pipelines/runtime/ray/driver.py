@@ -89,10 +89,10 @@ class Driver:
         for call in ahead(calls, _MAX_CHUNKS):
             yield self._result(call)
 
-    def _submit(self, function: Callable[..., Any], *args: Any, **named: Any) -> Any:
+    def _submit(self, function: Callable[..., object], *args: object, **named: object) -> ray.ObjectRef:
         return _server(_job(), self.node).call.remote(function, args, named)
 
-    def _result(self, call: Any) -> Any:
+    def _result(self, call: ray.ObjectRef) -> Any:
         try:
             return ray.get(call)
         except RayTaskError as error:
@@ -161,7 +161,7 @@ def _read_chunk(path: Path, start: int) -> bytes:
 class _Server:
     """Actor on the driver's node that runs functions for workers on other nodes."""
 
-    def call(self, function: Callable[..., T], args: tuple[Any, ...], named: dict[str, Any]) -> T:
+    def call(self, function: Callable[..., T], args: tuple[object, ...], named: dict[str, object]) -> T:
         return function(*args, **named)
 
 

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Literal
+from typing import Literal
 
 import numpy as np
 
@@ -59,7 +59,7 @@ class Outbox:
         if stored:
             self.say(f"MLflow answers again: sent {stored} stored metrics and images")
 
-    def _send(self, kind: Kind, *arguments: Any) -> None:
+    def _send(self, kind: Kind, *arguments: object) -> None:
         began = time.monotonic()
         if self._retry_at is not None and began < self._retry_at:
             return self._store(kind, arguments)
@@ -80,7 +80,7 @@ class Outbox:
             getattr(self.tracker, kind)(*arguments)
             path.unlink()
 
-    def _store(self, kind: Kind, arguments: tuple[Any, ...]) -> None:
+    def _store(self, kind: Kind, arguments: tuple[object, ...]) -> None:
         self.folder.mkdir(parents=True, exist_ok=True)
         stored = self._stored()
         number = int(stored[-1].stem) + 1 if stored else 0

@@ -392,7 +392,7 @@ class _DriverTracker:
         self.outbox = self.driver.call(_forward, self.outbox, "images", step, images)
 
 
-def _forward(outbox: Outbox, kind: str, *arguments: Any) -> Outbox:
+def _forward(outbox: Outbox, kind: str, *arguments: object) -> Outbox:
     """Pass values to an outbox and return it, since it remembers when to try the tracker again."""
     getattr(outbox, kind)(*arguments)
     return outbox

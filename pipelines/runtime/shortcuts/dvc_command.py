@@ -12,7 +12,6 @@ import sys
 from collections.abc import Mapping, Sequence
 from functools import partialmethod
 from pathlib import Path
-from typing import Any
 
 from pipelines.support.exits import set_hooks
 
@@ -30,7 +29,7 @@ from pipelines.support.atomic import write
 HEADER = "schema: '2.0'\nstages:\n"
 
 
-def with_entries(text: str, entries: Mapping[str, Any]) -> str | None:
+def with_entries(text: str, entries: Mapping[str, object]) -> str | None:
     """Replace the entries of some stages in dvc.lock; new ones are appended.
 
     Args:
@@ -57,17 +56,17 @@ def _blocks(text: str) -> dict[str, str] | None:
     return {block.partition("\n")[0]: block for block in re.split(r"^(?=  \S)", body, flags=re.MULTILINE) if block}
 
 
-def _unshared(value: Any) -> Any:
+def _unshared(value: object) -> object:
     """A copy in which no two values are the same object, so that YAML needs no alias, whose name could clash with another stage's."""
     if isinstance(value, Mapping):
         return {key: _unshared(each) for key, each in value.items()}
     return [_unshared(each) for each in value] if isinstance(value, list) else value
 
 
-def _dump_stages(lock: Lockfile, stages: Sequence[Any], **options: Any) -> None:
+def _dump_stages(lock: Lockfile, stages: Sequence[object], **options: object) -> None:
     path = Path(lock.path)
     text = path.read_text() if path.exists() else ""
-    entries: dict[str, Any] = {}
+    entries: dict[str, object] = {}
     for stage in stages:
         entries |= to_lockfile(stage, **options)
     new = with_entries(text, entries)
@@ -78,7 +77,7 @@ def _dump_stages(lock: Lockfile, stages: Sequence[Any], **options: Any) -> None:
         lock.repo.scm_context.track_file(lock.relpath)
 
 
-def _load_entry(lock: Lockfile, stage: str) -> Any:
+def _load_entry(lock: Lockfile, stage: str) -> object:
     """The contents of dvc.lock with only the entry of `stage`, and others whose names contain its name."""
     path = Path(lock.path)
     blocks = _blocks(path.read_text()) if path.exists() else None

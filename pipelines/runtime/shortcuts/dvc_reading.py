@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, nullcontext
 from functools import lru_cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 from unittest.mock import patch
 
 from pipelines.runtime import shortcuts
@@ -30,7 +30,7 @@ def cached_params() -> Iterator[None]:
 
 
 @lru_cache(maxsize=8)
-def _parse(text: str, path: str) -> Any:
+def _parse(text: str, path: str) -> object:
     from dvc.utils.serialize import parse_yaml
 
     return parse_yaml(text, path)

@@ -43,12 +43,12 @@ def local_ray() -> Iterator[None]:
         yield
 
 
-def _no_dashboard(*values: Any, **named: Any) -> tuple[str, None]:
+def _no_dashboard(*values: object, **named: object) -> tuple[str, None]:
     """In place of a dashboard's address and process. Ray starts one even without `include_dashboard`, only with fewer pages."""
     return "", None
 
 
-def _start_raylet(start: Callable[..., Any], *values: Any, **named: Any) -> Any:
+def _start_raylet(start: Callable[..., object], *values: object, **named: object) -> object:
     """Start `raylet` as Ray does, but with an idle process as its agent for metrics, and tell it that nobody serves them."""
     given = inspect.signature(start).bind(*values, **named).arguments
     for name in UNUSED:
@@ -57,7 +57,7 @@ def _start_raylet(start: Callable[..., Any], *values: Any, **named: Any) -> Any:
         return start(*values, **named)
 
 
-def _with_idle_agent(start: Callable[..., Any], command: list[str], *values: Any, **named: Any) -> Any:
+def _with_idle_agent(start: Callable[..., object], command: list[str], *values: object, **named: object) -> object:
     """Start `raylet` with `cat` as its agent, as it wants one: `cat` waits for its input, which ends with `raylet`."""
     option = "--dashboard_agent_command="
     return start([f"{option}cat" if word.startswith(option) else word for word in command], *values, **named)

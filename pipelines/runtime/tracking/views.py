@@ -10,7 +10,6 @@ import json
 import time
 import zlib
 from collections.abc import Sequence
-from typing import Any
 
 from pipelines.runtime.tracking.connection import connect, exclusive, experiment_id, translate_errors, uri
 from pipelines.runtime.tracking.encoding import image_key
@@ -51,7 +50,7 @@ def save_view(
     Raises:
         VSRError: MLflow does not answer or reports an error.
     """
-    charts: list[dict[str, Any]] = [
+    charts: list[dict[str, object]] = [
         {"type": "BAR", "uuid": f"{name}-{metric}", "metricKey": metric, "displayName": metric} for metric in metrics
     ]
     axes = {"xaxis": {"type": "METRIC", "key": against}, "yaxis": {"type": "METRIC", "key": metrics[0]}}

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from itertools import islice
-from typing import Any
 
 import torch
 
@@ -75,7 +74,7 @@ class Feeder:
         self._count, self._uploads = len(parts), Uploads(device)
         self._threads = ThreadPoolExecutor(_AHEAD, thread_name_prefix="batches")
         self._later = (self._threads.submit(self._uploads.begin, partial(make, step, part)) for step in steps for part in parts)
-        self._upcoming: deque[Future[tuple[Batch, Any]]] = deque(islice(self._later, _AHEAD))
+        self._upcoming: deque[Future[tuple[Batch, object]]] = deque(islice(self._later, _AHEAD))
         self.waited = 0.0
         """Seconds that the current step has waited for its samples."""
 

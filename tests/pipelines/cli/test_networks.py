@@ -138,7 +138,7 @@ def test_tiles_are_chosen_for_large_frames_that_cannot_fit_into_memory(
     monkeypatch.setattr(measure, "TRIAL", 14)
     monkeypatch.setattr(measure, "memory_per_pixel", lambda *_: 1000)
     for free, told in ((15_000_000, False), (10_000_000, True)):  # of 21 MB that are needed at most, and 14 MB at least
-        monkeypatch.setattr("pipelines.footage.restorer.free_memory", lambda free=free: free)
+        monkeypatch.setattr("pipelines.footage.pieces.free_memory", lambda free=free: free)
         done = vsr("restore", source, tmp_path / str(free), "--weights", tiny)
         assert done.code == 0 and ("restoring tiles of 128 pixels, as with --tile 128" in done.err) == told
 

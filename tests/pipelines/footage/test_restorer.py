@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from pipelines import api
-from pipelines.footage import restorer
+from pipelines.footage import pieces, restorer
 from pipelines.restoring import scenes
 from pipelines.restoring.speed import PLAIN
 from tests.support.networks.spies import Spy
@@ -36,9 +36,9 @@ def passes(network, levels, **options):
 def test_passes_are_as_long_as_memory_allows_and_the_last_one_only_as_needed(monkeypatch):
     found = passes(Recurrent(), range(250))
     assert found == [(0, 100), (90, 100), (180, 70)] and sum(length for _, length in found) <= 1.15 * 250
-    monkeypatch.setattr(restorer, "free_memory", lambda: 2 * 16 * (25_000 + 50 * (2_000 + 24 * 4)))
+    monkeypatch.setattr(pieces, "free_memory", lambda: 2 * 16 * (25_000 + 50 * (2_000 + 24 * 4)))
     assert passes(Recurrent(), range(100)) == [(0, 50), (40, 50), (80, 20)]
-    monkeypatch.setattr(restorer, "free_memory", lambda: 0)
+    monkeypatch.setattr(pieces, "free_memory", lambda: 0)
     assert passes(Recurrent(), range(40)) == [(0, 30), (20, 20)]
 
 

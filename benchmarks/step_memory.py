@@ -1,4 +1,4 @@
-"""The memory of a training step of every published recipe, as the table of docs/scale.md.
+"""The memory of a training step of every published recipe, as the table of README.md in this folder.
 
 `python -m benchmarks.step_memory [METHOD …]` estimates it, without a GPU.
 `python -m benchmarks.step_memory --check [--device cuda]` compares estimates with the allocations of real trainings on small crops.

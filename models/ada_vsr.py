@@ -2,6 +2,10 @@
 
 Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021. `pipelines/training/meta.py`
 implements the meta-training and `pipelines/restoring/adapting.py` the adaptation.
+
+The paper gives neither the number of iterations nor whether gradients pass through the inner steps. It makes 2M frames of M, the last of
+which would lie after the clip; here there are 2M - 1. Where LR frames are means of three, the targets are the sharp frames. Adaptation
+takes 5 steps of Adam at the paper's learning rate of 1e-4.
 """
 
 from __future__ import annotations

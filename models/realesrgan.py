@@ -3,6 +3,8 @@
 Source: Wang et al., "ESRGAN: Enhanced Super-Resolution Generative Adversarial Networks", ECCVW 2018, Sec. 3.1, and Wang et al.,
 "Real-ESRGAN: Training Real-World Blind Super-Resolution with Pure Synthetic Data", ICCVW 2021, Sec. 3.3. Parameter names match
 the published checkpoints.
+
+The authors draw batches from a pool of 180 degraded crops, and keep 256 of 400 pixels. Here every crop is degraded anew and used whole.
 """
 
 from __future__ import annotations

@@ -3,6 +3,15 @@
 Source: "Spatial Degradation-Aware and Temporal Consistent Diffusion Model for Compressed Video Super-Resolution",
 arXiv:2502.07381, on Stable Diffusion 2.1 (Rombach et al., CVPR 2022) by diffusers. The authors published no code. Docstrings
 say where this implementation fills gaps of the paper.
+
+- All added modules start with no effect. Untrained, the network samples and decodes as Stable Diffusion does.
+- A copy of the UNet's encoder would have 364 M parameters, but the paper trains 135.1 M in all. The control encoder is therefore 320
+  channels wide and has no attention. The distortion control module has SwinIR's 180 channels. The prompts have a quarter of the features'
+  channels, and their Transformer block half. Together that is 133.1 M.
+- Flow is that of the LR frames. The losses beyond that of the noise, and the number of iterations, are not in the paper.
+- Sampling starts from pure noise, without guidance by text. The motion error is scaled by the variance of the step (Eq. 13), not by its
+  logarithm.
+- AdaIN gives the result the colours of the LR frames last, which also changes PSNR.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 are rearranged to frames, and the frames are refined and upsampled.
 
 Source: Xiao et al., "Space-Time Video Super-Resolution Using Temporal Profiles", ACM MM 2020. The authors published no code.
-The order and purpose of the modules follow the paper; their layers and widths are chosen here (docs/methods.md).
+The order and purpose of the modules follow the paper; their layers and widths are chosen here.
 """
 
 from __future__ import annotations

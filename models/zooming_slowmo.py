@@ -3,6 +3,8 @@
 Source: Xiang et al., "Zooming Slow-Mo: Fast and Accurate One-Stage Space-Time Video Super-Resolution", CVPR 2020, Sec. 3.
 Implemented from the paper. Its 11.10 million parameters are matched if the ConvLSTM aligns its states with modules of the same
 structure as the feature interpolation.
+
+That module is EDVR's pyramid without its cascade, and both directions of time share their weights.
 """
 
 from __future__ import annotations

@@ -255,7 +255,7 @@ basicvsr_dcgu:
       groups: [{prefix: head., rate: 1, frozen: 0}, {prefix: "", rate: 0, frozen: 0}]
       validate_every: 400
       ema: null
-  small_square:                 # Tables 4 to 6 in minutes (docs/results.md)
+  small_square:                 # Tables 4 to 6 in minutes
     options: {<<: *small_head, points: square, gate: false, gps: false, range_filter: none}
     training: *small_any_scale
   small_lps:
@@ -375,7 +375,7 @@ dap_64:                         # WACV 2023; the authors published no code, so s
       <<: *small_edvr_training
       iterations: 1000
       rate: 1.0e-3
-  small_none:                   # the ablation in minutes (docs/results.md)
+  small_none:                   # the ablation in minutes
     options: {<<: *small_dap, offsets: false, pyramid: false, attention: false}
     training: *small_dap_training
   small_attention:

@@ -2,6 +2,9 @@
 
 Source: Zheng et al., "Efficient Video Super-Resolution for Real-time Rendering with Decoupled G-buffer Guidance", CVPR 2025.
 Parameter names and the variant "release" follow the authors' code.
+
+Depth and reflectance are normalised per frame before cropping, as in the release. The authors' normals are in world axes, so crops are
+not flipped; those of the corpus `parallax` are in camera axes.
 """
 
 from __future__ import annotations

@@ -107,10 +107,11 @@ class DCGU(Head):
       single-scale network learn nothing.
     - Gate: the threshold is a fraction of the largest similarity. An MLP with 16 hidden units predicts it from all
       similarities; it starts at 2 %. The gate is hard in training too, with the gradient of s / (s + T) for a similarity s and
-      a threshold T.
+      a threshold T. The paper keeps the n most similar points; here all that pass count.
     - Spatial filter: 25 taps per channel, from an MLP of the HR pixel's offset (down, right) in its LR pixel and of 1 / r,
       where r is the geometric mean of the scales of both axes. They are added to those of linear interpolation, and are 0 at
       first. They apply to differences from the centre pixel, so that constant features stay constant, whatever is gated.
+      A tap belongs to an offset, as in a bilateral filter, and not to a rank of similarity.
     - Gradient of the search: matches are discrete. A factor with the value 1 and the gradient of the logarithm of the attention
       trains it.
 

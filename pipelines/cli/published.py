@@ -54,7 +54,7 @@ def weights(
     download: Annotated[bool, typer.Option("--download", help="Download the named ones if they are missing.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
-    """List the pretrained weights: licence, size, published figures, and whether they are on this machine."""
+    """List the pretrained weights: licence, size, options, published figures, and whether they are on this machine."""
     from pipelines import weights as registered
     from pipelines.weights.registry import network_weights
 
@@ -78,6 +78,7 @@ class _Facts(TypedDict):
     url: str | None
     parameters: int | None
     bytes: int | None
+    options: dict[str, object]
     trained_on: str | None
     published: dict[str, dict[str, str]]
     path: str | None
@@ -106,6 +107,7 @@ def _facts(name: str) -> _Facts:
         "url": known.address(next(iter(known.files))),
         "parameters": parameters,
         "bytes": sum(file.stat().st_size for file in (files_below(path) if path.is_dir() else [path])) if path else None,
+        "options": dict(known.options),
         "trained_on": known.trained_on,
         "published": of_weights(name),
         "path": str(path) if path else None,
@@ -126,5 +128,6 @@ def _lines(facts: _Facts) -> list[str]:
     ]
     figures = [f"{pair} {' / '.join(values.values())}".replace(" ", "\xa0") for pair, values in facts["published"].items()]
     lines = [", ".join(filter(None, about)), *(textwrap.wrap(f"published: {', '.join(figures)}", 98) if figures else [])]
+    lines += [f"options: {json.dumps(facts['options'])}"] if facts["options"] else []
     lines.append(facts["fault"] or (f"in {facts['path']}" if facts["path"] else "not on this machine"))
     return ["  " + line.replace("\xa0", " ") for line in lines]

@@ -124,11 +124,11 @@ def apply(drawn: DrawnRecipe, clip: Tensor) -> Tensor:
 
     Args:
         drawn: the drawn recipe.
-        clip: (T, C, H, W) in 8-bit levels, of a floating-point type, in which it is computed. Codecs always run on the CPU.
+        clip: (T, C, H, W) in 8-bit levels, of a floating-point type, in which it is computed. Codecs and JPEG always run on the CPU.
 
     Returns:
         (t, C, h, w), rounded to 8-bit levels, on the clip's device and of its type. It is within one level of the result of
-        `remake` unless a codec follows: below float64, ties may round the other way.
+        `remake`. Below float64, codecs, JPEG and Poisson noise can differ by several levels, because they round their input.
     """
     height, width = drawn["crop"]
 

@@ -270,6 +270,7 @@ def test_weights_behind_a_confirmation_and_under_another_name(vsr, server, tmp_p
 
 def test_the_list_of_weights(vsr, server, monkeypatch):
     monkeypatch.delenv("VSR_WEIGHTS", raising=False)
+    assert 'options: {"frames": 7}' in vsr("weights", "edvr_l_vimeo90k_bi").out
     shown = vsr("weights", "basicvsr_vimeo90k_bi_basicsr", "basicvsr_reds4").out
     for part in (
         "Apache-2.0, about 25 MB, 6,291,311 parameters",

@@ -376,7 +376,7 @@ def test_options_are_checked_before_the_clips(vsr: Vsr, tmp_path: Path) -> None:
 
 
 def test_blur_of_real_frames(shared_data: Path) -> None:
-    """A few of the draws that docs/diagnose.md has the table of."""
+    """A few of the draws that benchmarks/README.md has the table of."""
     (walk,) = footage.open_source(shared_data / "Vid4" / "GT" / "walk").values()
     real = [frame for frame, _ in zip(walk.frames(), range(3), strict=False)]
     away, turned = [], []

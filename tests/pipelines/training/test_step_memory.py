@@ -110,7 +110,7 @@ def test_the_card_of_a_profile(vsr: Vsr) -> None:
 
 
 def test_the_docs_have_every_published_recipe(capsys: pytest.CaptureFixture[str]) -> None:
-    page = (params.ROOT / "docs/scale.md").read_text()
+    page = (params.ROOT / "benchmarks/README.md").read_text()
     assert set(re.findall(r"^\| `(\w+)` \| \d", page, re.MULTILINE)) == step_memory.published().keys()
     step_memory.main(["smfanet"])
     assert capsys.readouterr().out.splitlines()[-1].replace(" `published` |", "") in page.splitlines()

@@ -113,7 +113,7 @@ def _score(
             factory = partial(worker, place.device, pictured(clips))
             try:
                 if place.here:
-                    workers.run_here(todo, factory, kept, label=label, lengths=restored.lengths())
+                    workers.run_here(todo, factory, kept, label=label, lengths=restored.lengths(), ahead=True)
                 else:
                     from pipelines.runtime.ray import pool  # Ray takes a second to import
 

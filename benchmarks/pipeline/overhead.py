@@ -2,7 +2,8 @@
 
 The work is that of a warm process on one thread: reading, restoring and storing the frames, or reading and scoring them. All else is overhead:
 imports, checks of params and code, pictures and MLflow. Under `vsr repro` it includes DVC. Under `dvc repro` it is that of the stage's
-command, to which DVC adds its own time.
+command, to which DVC adds its own time. The stages run one at a time and may use a second core. Each is compared with the work of the
+same round, since the speed of a shared machine drifts.
 """
 
 from __future__ import annotations
@@ -10,10 +11,11 @@ from __future__ import annotations
 import shutil
 import sqlite3
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import closing
 from functools import partial
 from pathlib import Path
+from statistics import median
 
 from benchmarks.pipeline import workspace
 from benchmarks.pipeline.workspace import CORPUS, DEGRADATION, NETWORK
@@ -26,24 +28,37 @@ from pipelines.runtime.ray import store_builder
 from pipelines.runtime.tracking import RUN_KEY
 from pipelines.training import saved_network
 
-KINDS, ROUNDS = ("restore", "score"), 3
+KINDS, ROUNDS = ("restore", "score"), 5
 
 
 def main() -> dict[str, float]:
     """Print the seconds, and return those of the stages relative to their work."""
     with tempfile.TemporaryDirectory() as folder:
         root = workspace.create(Path(folder), clips=4, frames=20)
-        forked = [_forked(root) for _ in range(ROUNDS)]
-        plain = best({kind: partial(_plain, root, kind) for kind in KINDS}, ROUNDS)
-        with limit_threads(1):
-            work = best({"restore": _restoring(root), "score": _scoring(root)}, ROUNDS)
+        _forked(root)
+        works = {"restore": _restoring(root), "score": _scoring(root)}
+        rounds = [_round(root, works) for _ in range(ROUNDS)]
     ratios = {}
     for kind in KINDS:
-        whole = {"vsr repro": min(times[workspace.stage(kind)] for times in forked), "dvc repro": plain[kind]}
-        beyond = "".join(f"   {name} {seconds - work[kind]:+4.1f} s" for name, seconds in whole.items())
-        print(f"  {kind:<8} work {work[kind]:4.1f} s{beyond}")
-        ratios |= {f"{kind}, {name}": seconds / work[kind] for name, seconds in whole.items()}
+        times = [each[kind] for each in rounds]
+        line = f"  {kind:<8} work {median(each['work'] for each in times):4.1f} s"
+        for name in ("vsr repro", "dvc repro"):
+            beyond = [each[name] - each["work"] for each in times]
+            line += f"   {name} {median(beyond):+4.1f} s ({min(beyond):+.1f} to {max(beyond):+.1f})"
+            ratios[f"{kind}, {name}"] = median(each[name] / each["work"] for each in times)
+        print(line)
     return ratios
+
+
+def _round(root: Path, works: Mapping[str, Callable[[], object]]) -> dict[str, dict[str, float]]:
+    """The seconds of each stage under both commands, and of its work in between them."""
+    forked, seconds = _forked(root), {}
+    for kind in KINDS:
+        with limit_threads(1):
+            seconds[kind] = best({"work": works[kind]}, 1) | {"vsr repro": forked[workspace.stage(kind)]}
+    for kind in KINDS:
+        seconds[kind] |= best({"dvc repro": partial(_plain, root, kind)}, 1)
+    return seconds
 
 
 def _forked(root: Path) -> dict[str, float]:

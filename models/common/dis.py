@@ -15,6 +15,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.common.resize import imresize
+from models.native import routine
 
 PRESETS = {
     "ultrafast": cv2.DISOPTICAL_FLOW_PRESET_ULTRAFAST,
@@ -90,7 +91,7 @@ def _search_pairs(frames: np.ndarray, flow: Callable[[np.ndarray, np.ndarray], n
     """Forward and backward flow, (2, T-1, 2, h, w), of grey frames (T, H, W). The threads share the pairs."""
     cv2.setNumThreads(1)  # a fixed order of sums gives the same bytes on every machine
     earlier, later = [*frames[:-1]], [*frames[1:]]
-    with ThreadPoolExecutor(torch.get_num_threads()) as threads:
+    with ThreadPoolExecutor(routine.threads()) as threads:
         flows = [torch.from_numpy(found).permute(2, 0, 1) for found in threads.map(flow, earlier + later, later + earlier)]
     return torch.stack(flows).unflatten(0, (2, -1))
 

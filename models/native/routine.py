@@ -36,7 +36,7 @@ _added = 0
 
 
 def add_threads(count: int) -> None:
-    """Give the routines of this process so many threads more than PyTorch's operators, whose results would change with their threads."""
+    """Give the routines of this process, and the search for flow, so many threads more than PyTorch's operators, whose results would change with their threads."""
     global _added
     _added = count
 

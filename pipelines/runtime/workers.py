@@ -6,11 +6,13 @@ import os
 import sys
 import traceback
 from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from functools import cache
 from typing import Protocol, TypeVar
 from unittest.mock import patch
 
+from pipelines.runtime.resources import cores, parallel_stages
 from pipelines.support.computing import importing_torch, prepare_process
 from pipelines.support.errors import VSRError, mistake
 from pipelines.support.progress import Progress, listening
@@ -46,30 +48,47 @@ def run_here(
     *,
     label: str,
     lengths: Mapping[str, int] | None = None,
+    native: bool = False,
+    ahead: bool = False,
 ) -> None:
-    """Make every clip in this process, with the same results, progress lines and errors as `pool.run`, which has the arguments."""
+    """Make every clip in this process, with the same results, progress lines and errors as `pool.run`, which has the other arguments.
+
+    With `ahead`, the stage's cores make several clips at a time. Their results wait in memory, so they have to be small.
+    """
     if not jobs:
         return
     prepare_process()
     failures: dict[str, str] = {}
+    share = max(1, cores() // parallel_stages())
+    begun: dict[str, Future[list[Result]]] = {}
 
     @cache
     def worker() -> Worker[Job, Result]:
         with importing_torch():
+            if native:
+                from models.native import routine
+
+                stack.callback(routine.add_threads, 0)
+                routine.add_threads(share - 1)
             return factory()
 
-    def results(job: Job) -> Iterator[Result]:
+    def results(clip: str) -> Iterator[Result]:
         try:
-            yield from worker()(job)
+            yield from begun[clip].result() if begun else worker()(jobs[clip])
         except Exception as error:  # whereas an `OSError` of the sink, such as a full disk, ends the stage
             raise VSRError(reason(error, traceback.format_exc())) from error
 
-    with _one_thread(), Progress(label, len(jobs), sum(lengths[clip] for clip in jobs) if lengths else None) as progress:
-        for clip, job in jobs.items():
+    frames = sum(lengths[clip] for clip in jobs) if lengths else None
+    with _one_thread(), ExitStack() as stack, Progress(label, len(jobs), frames) as progress:
+        if ahead and share > 1:
+            threads = ThreadPoolExecutor(share)
+            stack.callback(threads.shutdown, cancel_futures=True)
+            begun |= {clip: threads.submit(lambda job: list(factory()(job)), job) for clip, job in jobs.items()}
+        for clip in jobs:
             count, received = ClipCount(progress, (lengths or {}).get(clip)), 0
             try:
                 with listening(count.reach):
-                    for value in results(job):
+                    for value in results(clip):
                         received += sink.receive(clip, value)
                         count.reach(received)
             except VSRError as error:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import fcntl
 import hashlib
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
@@ -25,6 +25,7 @@ NETWORKS, STAGES, PARALLAX = FOLDER / "networks", FOLDER / "stages", FOLDER / "p
 
 _ANALYSES = Path(".vsr/syntax.json")
 _LOCK = Path(".vsr/fingerprints.lock")
+_checked: dict[Path, tuple[dict[Path, bytes], dict[str, str]]] = {}
 
 
 def is_fingerprint(path: Path) -> bool:
@@ -39,13 +40,19 @@ def of(path: Path, root: Path) -> dict[str, str]:
         FileNotFoundError: there is no such network or stage.
         VSRError: a file is not valid Python.
     """
-    own = root / checkout.NETWORKS
+    return _hashed(_files(path, root), root)
+
+
+def _files(path: Path, root: Path) -> dict[str, Path]:
     if path == PARALLAX:
-        files = code_deps.of_parallax(checkout.CODE)
-    elif path.parent == NETWORKS:
-        files = code_deps.of_network(path.stem, checkout.CODE, own)
-    else:
-        files = code_deps.of_stage(path.stem, checkout.CODE)
+        return code_deps.of_parallax(checkout.CODE)
+    if path.parent == NETWORKS:
+        return code_deps.of_network(path.stem, checkout.CODE, root / checkout.NETWORKS)
+    return code_deps.of_stage(path.stem, checkout.CODE)
+
+
+def _hashed(files: Mapping[str, Path], root: Path) -> dict[str, str]:
+    own = root / checkout.NETWORKS
     return {
         file.relative_to(root if file.is_relative_to(own) else checkout.CODE).as_posix(): digest
         for module, file in files.items()
@@ -59,17 +66,28 @@ def edited(paths: Iterable[Path], root: Path) -> list[str]:
     Raises:
         VSRError: a file is not valid Python.
     """
-    imports.recall(root / _ANALYSES)
     files: set[str] = set()
     for path in paths:
         before: dict[str, str] = {}
         with suppress(ValueError):
             before = json.loads((root / path).read_text())
         try:
-            files |= {file for file, _ in before.items() ^ of(path, root).items()}
+            files |= {file for file, _ in before.items() ^ _again(path, root).items()}
         except FileNotFoundError:
             files.add(f"{path.stem}.py")
     return sorted(files)
+
+
+def _again(path: Path, root: Path) -> dict[str, str]:
+    """`of`, which a stage needs three times. Imports are followed again only if one of the files has other bytes."""
+    with suppress(KeyError, OSError):
+        contents, fingerprint = _checked[root / path]
+        if all(file.read_bytes() == content for file, content in contents.items()):
+            return fingerprint
+    imports.recall(root / _ANALYSES)
+    files = _files(path, root)
+    _checked[root / path] = {file: file.read_bytes() for file in files.values()}, _hashed(files, root)
+    return _checked[root / path][1]
 
 
 def write(root: Path) -> list[Path]:

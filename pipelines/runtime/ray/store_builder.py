@@ -77,7 +77,7 @@ def build(
             folder.mkdir(parents=True, exist_ok=True)
         join: Callable[[writing.Shards], None] = writing.join
         if here:
-            run_here(todo, factory, sink, label=label, lengths=lengths)
+            run_here(todo, factory, sink, label=label, lengths=lengths, native=native)
         else:
             from pipelines.runtime.ray import joining, pool  # Ray takes a second to import
 

@@ -3,6 +3,7 @@
 import errno
 import subprocess
 import sys
+import threading
 from contextlib import nullcontext
 
 import cv2
@@ -11,6 +12,7 @@ import torch
 from threadpoolctl import threadpool_info, threadpool_limits
 
 from models.common.threads import limit_threads
+from models.native import routine
 from pipelines.runtime import placing, resources, workers
 from pipelines.runtime.ray import cluster, devices_used
 from pipelines.runtime.ray.saved_results import SavedResults
@@ -73,6 +75,31 @@ def test_the_own_process_has_one_thread_while_it_works(tmp_path, monkeypatch):
         before = threads()
         workers.run_here({"clip": None}, lambda: lambda job: iter([threads()]), kept, label="threads")
         assert kept.results(["clip"]) == [(1, 1, 1)] and threads() == before
+
+
+@pytest.mark.parametrize(("stages", "share"), [(1, 4), (2, 2), (8, 1)])
+def test_native_code_gets_the_cores_of_the_stage(tmp_path, monkeypatch, stages, share):
+    monkeypatch.setenv("VSR_WORKERS", "4")
+    monkeypatch.setenv("VSR_PARALLEL_STAGES", str(stages))
+    kept, before = SavedResults(tmp_path, lambda result: 1), routine.threads()
+    workers.run_here({"clip": None}, lambda: lambda job: iter([routine.threads()]), kept, label="threads", native=True)
+    assert kept.results(["clip"]) == [share] and routine.threads() == before
+
+
+def test_clips_are_made_side_by_side_and_fail_alone(tmp_path, monkeypatch):
+    monkeypatch.setenv("VSR_WORKERS", "3")
+    monkeypatch.delenv("VSR_PARALLEL_STAGES", raising=False)
+    together, kept = threading.Barrier(3, timeout=60), SavedResults(tmp_path, lambda result: 1)
+
+    def halve(number):
+        together.wait()
+        if number % 2:
+            raise VSRError("it is odd.")
+        yield number // 2
+
+    with pytest.raises(VSRError, match=r"clip 'b' failed \(2 of 3 finished\): it is odd"):
+        workers.run_here({"a": 2, "b": 3, "c": 4}, lambda: halve, kept, label="halves", ahead=True)
+    assert kept.results(["a", "c"]) == [1, 2]
 
 
 def test_a_full_disk_ends_the_stage_and_not_only_a_clip(tmp_path):

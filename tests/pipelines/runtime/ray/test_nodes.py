@@ -122,6 +122,7 @@ class Deserted(Line):
 
 def lose_a_node(folder: Path) -> None:
     """Train on both nodes; the driver of a stage."""
+    ray.cloudpickle.register_pickle_by_value(sys.modules[Line.__module__])
     with both_nodes():
         build = partial(make, folder, kind=Deserted, second=int(os.environ["SECOND"]))
         trainer.run(build, SCHEDULE, name="line", storage=folder, workers=trainer.Workers(2, 1, False))

@@ -89,6 +89,17 @@ class BasicVSR(BasicVSRFeatures, RecurrentNetwork):
         super().__init__(channels, blocks, flow)
         self.add_upsampler(channels, upsample_channels, base, scale)
 
+    def forward(self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None) -> Tensor:
+        """(N, T, 3, H, W) to (N, T, 3, sH, sW); the keywords are those of `RecurrentNetwork.forward`. Other methods share each step."""
+        kept = kept or range(clip.shape[1])
+        # Alignment: flow between neighbours, by SPyNet (backbones/recurrent.py).
+        to_next, to_previous = self.flows(clip, flow)
+        # Propagation: each direction warps its features to the next frame and refines them by residual blocks. A 1x1 convolution
+        # aggregates both (backbones/basicvsr.py).
+        features = self.propagate(clip, to_next, to_previous, kept, self.step)
+        # Upsampling: pixel shuffle, added to the interpolated frame (common/blocks.py).
+        return self.restore(features, clip, kept)
+
     @staticmethod
     def options_of(state: Mapping[str, Tensor]) -> Options | None:
         # RealBasicVSR has the same parameters and a cleaning module.

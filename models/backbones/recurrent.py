@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from models.backbones.shared_flow import estimate_once
-from models.common.blocks import BATCH_PIXELS, SubPixelNetwork, run_in_batches
+from models.common.blocks import SubPixelNetwork, run_in_batches
 from models.common.priors import FLOW_CHANNELS, check_prior
 from models.common.registry import unknown_name
 from models.native.recycling import recycling
@@ -16,6 +16,9 @@ from models.spynet import SPyNet
 
 FLOWS = ("own", "dis", "given")
 """Source of the optical flow: the network's own SPyNet, dense inverse search, or a prior."""
+
+SMALL_BATCH = 2**17
+"""The most HR pixels of a training step that are upsampled in one batch. With so few, a call costs as much as its arithmetic."""
 
 
 class RecurrentFeatures(nn.Module):
@@ -124,7 +127,7 @@ class RecurrentNetwork(RecurrentFeatures, SubPixelNetwork):
     def restore(self, features: Iterator[Tensor], clip: Tensor, kept: range) -> Tensor:
         """Upsample the features of the frames `kept` and add them to these frames, upsampled."""
         learning = self.training and torch.is_grad_enabled() and not self.recomputes
-        if learning and clip[:, :, 0].numel() * self.scale**2 <= BATCH_PIXELS:  # on small crops, calls cost as much as arithmetic
+        if learning and clip[:, :, 0].numel() * self.scale**2 <= SMALL_BATCH:
             restored = self.upsample(torch.cat([*features]), clip[:, kept.start : kept.stop].transpose(0, 1).flatten(0, 1))
             return restored.unflatten(0, (len(kept), -1)).transpose(0, 1)
         with recycling():

@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 import weakref
 from collections.abc import Mapping, Sequence
-from functools import cache
 from typing import Any, NamedTuple
 
 import torch
@@ -20,6 +19,7 @@ from torch.utils.flop_counter import flop_registry
 from models import Network
 from models.common.repeats import abridged
 from pipelines.priors import kinds
+from pipelines.restoring.layouts import result_of
 from pipelines.support.errors import VSRError
 
 
@@ -47,23 +47,6 @@ def work(network: Network, frames: int, height: int, width: int) -> Work:
     return Work(tally.operations, tally.peak)
 
 
-class _Layout(NamedTuple):
-    shape: tuple[int, ...]
-    stride: tuple[int, ...]
-    dtype: torch.dtype
-
-    @staticmethod
-    def of(tensor: Tensor) -> _Layout:
-        return _Layout(tuple(tensor.shape), tensor.stride(), tensor.dtype)
-
-
-@cache
-def _makes_new(operation: OpOverload) -> bool:
-    """Whether an operation returns only tensors with memory of their own. `_unsafe_view` does not declare that it is a view."""
-    own = all(str(result.type) == "Tensor" and result.alias_info is None for result in operation._schema.returns)
-    return own and not operation._schema.is_mutable and operation is not torch.ops.aten._unsafe_view.default
-
-
 class _Tally(TorchDispatchMode):
     """Adds up operations, times the `rounds` that they stand for, and follows the life of every tensor's memory."""
 
@@ -71,13 +54,12 @@ class _Tally(TorchDispatchMode):
         super().__init__()
         self.operations = self.peak = self._taken = 0
         self._rounds = rounds
-        self._layouts: dict[tuple[Any, ...], Any] = {}
 
     def add(self, operations: int) -> None:
         self.operations += operations * math.prod(self._rounds)
 
-    def __torch_dispatch__(self, operation: Any, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None) -> Any:
-        result = self._result(operation, args, kwargs or {})
+    def __torch_dispatch__(self, operation: OpOverload, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None) -> Any:
+        result = result_of(operation, args, kwargs or {})
         if formula := flop_registry.get(operation.overloadpacket):
             self.add(formula(*args, **(kwargs or {}), out_val=result) // 2)
         # Modules are built without weights on every use, so what is made from nothing does not count.
@@ -88,20 +70,6 @@ class _Tally(TorchDispatchMode):
                 if isinstance(tensor, Tensor) and id(storage := tensor.untyped_storage()) not in old:
                     self._take(storage)
         return result
-
-    def _result(self, operation: OpOverload, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        """The result of an operation. Without data PyTorch runs its definition in Python, so the layouts of new tensors are remembered."""
-        leaves = trees.tree_leaves((args, kwargs))
-        tensors = [leaf for leaf in leaves if isinstance(leaf, Tensor)]
-        if not tensors or not all(tensor.is_meta for tensor in tensors) or not _makes_new(operation):
-            return operation(*args, **kwargs)
-        key = operation, *kwargs, *(_Layout.of(leaf) if isinstance(leaf, Tensor) else (type(leaf), leaf) for leaf in leaves)
-        if key not in self._layouts:
-            results, structure = trees.tree_flatten(operation(*args, **kwargs))
-            self._layouts[key] = list(map(_Layout.of, results)), structure
-        layouts, structure = self._layouts[key]
-        made = (torch.empty_strided(each.shape, each.stride, dtype=each.dtype, device="meta") for each in layouts)
-        return trees.tree_unflatten(made, structure)
 
     def _take(self, storage: torch.UntypedStorage) -> None:
         self._taken += storage.nbytes()

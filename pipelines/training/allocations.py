@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import weakref
-from collections.abc import Hashable
 from itertools import accumulate, count
 from typing import Any
 
@@ -12,12 +11,9 @@ from torch import Tensor
 from torch._ops import OpOverload
 from torch.utils._python_dispatch import TorchDispatchMode
 
-aten = torch.ops.aten
+from pipelines.restoring.layouts import result_of
 
-_Layout = tuple[tuple[int, ...], tuple[int, ...], torch.dtype]
-_known: dict[Hashable, list[_Layout | int | None]] = {}
-"""The results of earlier calls, each as a layout or as the place of the argument that it is. PyTorch derives them in Python, in up to 35 ms
-per call, and a recurrent network repeats the same calls for every frame."""
+aten = torch.ops.aten
 
 
 class Allocations(TorchDispatchMode):
@@ -63,50 +59,10 @@ class Allocations(TorchDispatchMode):
         self._changes.append((number, -size))
 
 
-def _run(operator: OpOverload, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-    """The result of an operator, from `_known` if it is there."""
-    if operator.is_view or not (args and _is_meta(args[0])):
-        return operator(*args, **kwargs)
-    if operator is aten._local_scalar_dense.default:
-        return torch.zeros((), dtype=args[0].dtype, device="cpu").item()
-    if operator is aten._to_copy.default and kwargs.get("device") == torch.device("cpu"):
-        return torch.zeros(args[0].shape, dtype=kwargs.get("dtype") or args[0].dtype, device="cpu")
-    key = operator, _key(args), _key(list(kwargs.items()))
-    if key in _known:
-        made = [_remake(part, args) for part in _known[key]]
-        return made[0] if len(operator._schema.returns) <= 1 else tuple(made)
-    result = operator(*args, **kwargs)
-    parts = result if isinstance(result, tuple) else (result,)
-    if torch.Tag.inplace_view not in operator.tags and all(_can_remake(part, args, kwargs) for part in parts):
-        _known[key] = [_describe(part, args) for part in parts]
-    return result
-
-
-def _is_meta(value: object) -> bool:
-    return any(map(_is_meta, value)) if isinstance(value, list | tuple) else isinstance(value, Tensor) and value.is_meta
-
-
-def _key(value: object) -> Hashable:
-    if isinstance(value, Tensor):
-        return value.shape, value.stride(), value.dtype, value.is_meta
-    return tuple(map(_key, value)) if isinstance(value, list | tuple) else (type(value), value)
-
-
-def _can_remake(part: object, args: tuple[object, ...], kwargs: dict[str, object]) -> bool:
-    """Whether a result is nothing, an argument, or a new tensor. Some operators return views without being marked as such."""
-    if not isinstance(part, Tensor) or not part.is_meta:
-        return part is None
-    given = [value for value in (*args, *kwargs.values()) if isinstance(value, Tensor)]
-    return any(part is arg for arg in args) or all(part.untyped_storage() is not value.untyped_storage() for value in given)
-
-
-def _describe(part: Tensor | None, args: tuple[object, ...]) -> _Layout | int | None:
-    if part is None:
-        return None
-    return next((place for place, arg in enumerate(args) if arg is part), (tuple(part.shape), part.stride(), part.dtype))
-
-
-def _remake(part: _Layout | int | None, args: tuple[object, ...]) -> object:
-    if isinstance(part, tuple):
-        return torch.empty_strided(part[0], part[1], dtype=part[2], device="meta")
-    return None if part is None else args[part]
+def _run(operator: OpOverload, args: tuple[Any, ...], kwargs: dict[str, Any]) -> object:
+    if args and isinstance(args[0], Tensor) and args[0].is_meta:
+        if operator is aten._local_scalar_dense.default:
+            return torch.zeros((), dtype=args[0].dtype, device="cpu").item()
+        if operator is aten._to_copy.default and kwargs.get("device") == torch.device("cpu"):
+            return torch.zeros(args[0].shape, dtype=kwargs.get("dtype") or args[0].dtype, device="cpu")
+    return result_of(operator, args, kwargs)

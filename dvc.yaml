@@ -44,7 +44,7 @@ stages:
       - stages
     outs:
       - data/code:
-          cache: false
+          persist: true # so it is never taken from the run cache, but `dvc pull` gets it with the results
 
   # Nothing depends on this stage, so a single stage needs only its own weights. `dvc repro` runs it early because it stands here.
 

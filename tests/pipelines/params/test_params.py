@@ -373,4 +373,5 @@ def test_every_map_of_params_drives_the_graph() -> None:
             assert not re.search(rf"\b{entry}\b", text.split("stages:", 1)[1].replace("bicubic.py", "")), entry
     for name in loaded["tests"]:
         assert f"${{tests.{name}}}" in text
-    assert text.count("cache: false") == 1  # such a stage is never restored from the run cache, which suits only `code`
+    assert text.count("persist: true") == 1  # such a stage is never restored from the run cache, which suits only `code`
+    assert "cache: false" not in text  # `dvc repro --pull` would take such an output for pulled, and leave it missing

@@ -296,7 +296,7 @@ def test_from_here_to_a_cluster_and_home(head: dict[str, str], tmp_path: Path) -
     assert again != name and f"[{DEGRADE}]" not in said
     assert "uploading finished results" in said and f"{again}: wrote the dvc.lock of the job to dvc.lock" in said
     made = project.locked()
-    assert set(made) == {"ingest@parallax", DEGRADE} and not (project.root / "data").exists()
+    assert set(made) == {"code", "ingest@parallax", DEGRADE} and not (project.root / "data").exists()
     listed = [line.split()[:2] for line in project.run("vsr", "jobs", **head).splitlines()]
     assert listed == [[again, "SUCCEEDED"], [name, "FAILED"]]
 
@@ -304,6 +304,8 @@ def test_from_here_to_a_cluster_and_home(head: dict[str, str], tmp_path: Path) -
     said = project.run("dvc", "repro", "--pull", DEGRADE)
     assert "Running stage" not in said and (project.root / "dvc.lock").read_bytes() == lock
     assert (project.root / "data/lr/parallax/bi_x4").is_dir()
+    assert "Running stage 'adopt@bicubic'" in project.run("dvc", "repro", "--pull", "adopt@bicubic")
+    made |= {"adopt@bicubic": project.locked()["adopt@bicubic"]}
     project.run("dvc", "repro", "--force", "--no-run-cache", "--single-item", DEGRADE)
     assert project.locked() == made
 

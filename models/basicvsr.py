@@ -96,7 +96,7 @@ class BasicVSR(BasicVSRFeatures, RecurrentNetwork):
         to_next, to_previous = self.flows(clip, flow)
         # Propagation: each direction warps its features to the next frame and refines them by residual blocks. A 1x1 convolution
         # aggregates both (backbones/basicvsr.py).
-        features = self.propagate(clip, to_next, to_previous, kept, self.step)
+        features = self.features(clip, to_next, to_previous, kept)
         # Upsampling: pixel shuffle, added to the interpolated frame (common/blocks.py).
         return self.restore(features, clip, kept)
 

@@ -208,6 +208,8 @@ class DAP(OnlineNetwork):
 
     def learn(self, clip: Tensor, **inputs: Tensor) -> dict[str, Tensor]:
         """See `Network`. What does not depend on the hidden state is computed for all frames in one batch."""
+        if inputs or (type(self).step, type(self).forward) != (DAP.step, DAP.forward):  # a subclass computes something else
+            return super().learn(clip, **inputs)
         count, frames = len(clip), clip.transpose(0, 1).flatten(0, 1)
         current = self.enc(frames)
         previous = [torch.cat([level[:count], level[:-count]]) for level in current]

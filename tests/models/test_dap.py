@@ -8,7 +8,7 @@ import torch
 
 import models
 from models import Network
-from models.backbones.dap import IMDB, INITIAL_OFFSETS
+from models.backbones.dap import DAP, IMDB, INITIAL_OFFSETS
 from pipelines.restoring.cost import cost
 from tests.references.plain_layers import State, as_arrays, convolve, leaky, stretch, warp
 from tests.support.networks.lively import liven
@@ -202,3 +202,12 @@ def test_distillation_keeps_a_quarter_of_every_layer() -> None:
 def test_impossible_options(options: dict[str, object], message: str) -> None:
     with pytest.raises(ValueError, match=message):
         small(**options)
+
+
+def test_a_subclass_learns_by_its_own_step() -> None:
+    class Echo(DAP):
+        def step(self, frame, state):
+            return frame, ()
+
+    clip = torch.rand(1, 2, 3, 4, 4)
+    assert torch.equal(Echo(**TINY).learn(clip)["restored"], clip)

@@ -126,7 +126,7 @@ class RecurrentNetwork(RecurrentFeatures, SubPixelNetwork):
 
     def restore(self, features: Iterator[Tensor], clip: Tensor, kept: range) -> Tensor:
         """Upsample the features of the frames `kept` and add them to these frames, upsampled."""
-        learning = self.training and torch.is_grad_enabled() and not self.recomputes
+        learning = self.training and torch.is_grad_enabled()
         if learning and clip[:, :, 0].numel() * self.scale**2 <= SMALL_BATCH:
             restored = self.upsample(torch.cat([*features]), clip[:, kept.start : kept.stop].transpose(0, 1).flatten(0, 1))
             return restored.unflatten(0, (len(kept), -1)).transpose(0, 1)

@@ -206,6 +206,8 @@ def test_impossible_options(options: dict[str, object], message: str) -> None:
 
 def test_a_subclass_learns_by_its_own_step() -> None:
     class Echo(DAP):
+        name = "echo"
+
         def step(self, frame, state):
             return frame, ()
 

@@ -307,16 +307,15 @@ def test_what_is_reported_is_what_papers_print() -> None:
     assert compared >= 12
 
 
-def test_the_documentation_lists_them() -> None:
-    lines = (params.ROOT / "docs" / "methods.md").read_text().splitlines()
-    own = network_weights()
-    for name, known in own.items():
-        (row,) = (line for line in lines if line.startswith("|") and f"`{name}`" in line)
-        for column, test_set in zip(row.split("|")[3:6], ("reds4", "vid4", "udm10"), strict=True):
-            found = [scores for pair, scores in known.reported.items() if pair.startswith(f"{test_set}/")]
-            assert column.strip() == "".join(f"{scores['psnr']:.2f} / {scores['ssim']:.4f}" for scores in found), name
+def test_the_command_lists_their_scores_and_options(vsr, monkeypatch) -> None:
+    monkeypatch.delenv("VSR_WEIGHTS", raising=False)
+    listed = {entry.split()[0]: " ".join(entry.split()) for entry in re.split(r"\n(?=\S)", vsr("weights").out)}
+    for name, known in network_weights().items():
+        for pair, scores in known.reported.items():
+            shown = re.search(rf"{pair} ([\d.]+) / ([\d.]+)", listed[name])
+            assert tuple(map(float, shown.groups())) == (scores["psnr"], scores["ssim"]), name
         for option in known.options:
-            assert f"{option}:" in row
+            assert f'"{option}":' in listed[name]
 
 
 def test_shared_raft(shared_weights: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -6,14 +6,28 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+import torch
+
+import models
 from benchmarks import upsamplers
+from benchmarks.engines import runtimes
 from benchmarks.support import ratios, timing
+from pipelines.restoring.cost import cost
+from pipelines.restoring.speed import PLAIN, accelerate
 
 
 def test_the_upsamplers_run() -> None:
     """Both `make bench` and the benchmark of a GPU call the inner parts of networks there."""
     found = upsamplers.main((8, 8), rounds=1, threads=1)
     assert tuple(found) == upsamplers.HEADS and found[upsamplers.SHUFFLE] == 1
+
+
+def test_the_share_of_the_peak_counts_every_convolution() -> None:
+    network = models.create("basicvsr", channels=16, blocks=3).eval()
+    expected = 1e9 * cost(network, 32, 32, frames=2)["gmacs"] * 2
+    direct, done = runtimes._multiplications(accelerate(network, PLAIN), torch.rand(1, 2, 3, 32, 32))
+    assert done <= direct == pytest.approx(expected)
 
 
 def test_processes_take_turns_with_their_children(tmp_path: Path) -> None:

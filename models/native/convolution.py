@@ -43,6 +43,11 @@ def use_native(network: nn.Module) -> None:
             _load_inference()
 
 
+def has_hooks(layer: nn.Module) -> bool:
+    """Whether a layer has to be called, and cannot be fused with others: pruning, normalised weights and profilers work by hooks."""
+    return bool(layer._forward_pre_hooks or layer._forward_hooks or layer._backward_pre_hooks or layer._backward_hooks)
+
+
 @cache
 def _load_inference() -> None:
     """Load the routines without gradients. LLVM ends the process if memory runs out, so it should not run in the midst of a pass."""
@@ -146,6 +151,6 @@ class FusedResidualBlock(ResidualBlockNoBN):
 
     def forward(self, x: Tensor) -> Tensor:
         first, second = self.conv1, self.conv2
-        if isinstance(first, NativeConv2d) and first.is_native(x):
+        if isinstance(first, NativeConv2d) and first.is_native(x) and not (has_hooks(first) or has_hooks(second)):
             return ResidualBlock.apply(channels_last(x), first.weight, first.bias, second.weight, second.bias)
         return second(first(x, relu=True), skip=x)

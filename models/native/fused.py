@@ -9,7 +9,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.native import channelwise, pointwise, winograd
-from models.native.convolution import NativeConv2d, PointwiseConv2d
+from models.native.convolution import NativeConv2d, PointwiseConv2d, has_hooks
 from models.native.routine import inferring
 
 
@@ -45,7 +45,7 @@ def fused(
         (N, K, H, W).
     """
     inputs, others = (*parts, *coarse), [each for each in (gate, skip, skip_gate) if each is not None]
-    if isinstance(conv, PointwiseConv2d) and conv.is_native(*inputs) and inferring(*others):
+    if isinstance(conv, PointwiseConv2d) and conv.is_native(*inputs) and inferring(*others) and not has_hooks(conv):
         count, _, *size = parts[0].shape
         # Native code checks no bounds, and does not broadcast.
         same_size = all([*each.shape[2:]] == size for each in (*parts, gate, skip) if each is not None)
@@ -59,7 +59,7 @@ def fused(
 
     x = torch.cat([*parts, *map(enlarged, coarse)], dim=1) if len(inputs) > 1 else parts[0]
     x = F.normalize(x) if normalise else x
-    if type(conv) is NativeConv2d and conv.is_native(x) and inferring(x):
+    if type(conv) is NativeConv2d and conv.is_native(x) and inferring(x) and not has_hooks(conv):
         x = winograd.convolve(x, conv.weight, conv.bias, gelu=gelu)
     else:
         x = F.gelu(conv(x)) if gelu else conv(x)

@@ -104,6 +104,22 @@ def test_a_residual_block(side: int) -> None:
     assert ours(x).isnan().all()
 
 
+@pytest.mark.parametrize("name", ["basicvsr", "safmn"])
+@torch.no_grad()
+def test_fusing_leaves_out_no_hook(name: str) -> None:
+    def called(network: nn.Module) -> list[str]:
+        layers = []
+        for key, layer in network.named_modules():
+            if isinstance(layer, nn.Conv2d):
+                layer.register_forward_pre_hook(lambda *_, key=key: layers.append(key))
+        network(torch.rand(1, 2, 3, 32, 32))
+        return sorted(layers)
+
+    plain = models.create(name, channels=8, blocks=1).eval()
+    ours = native(plain)
+    assert called(ours) == called(plain) != []
+
+
 @pytest.mark.parametrize("outputs, shuffle, in_one", [(19, False, True), (8, True, True), (24, True, True), (6, True, False)])
 @pytest.mark.parametrize("frames, height, width", [(2, 17, 19), (1, 1, 300), (2, 300, 1)])
 def test_leaky_relu_and_pixel_shuffle(outputs: int, shuffle: bool, in_one: bool, frames: int, height: int, width: int) -> None:

@@ -213,12 +213,14 @@ def cluster() -> Iterator[None]:
     import ray
 
     from pipelines.runtime.ray.cluster import connect
+    from tests.support import forking
 
     if ray.is_initialized():
         yield
         return
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("VSR_WORKERS", "2")
+        for name, value in {"VSR_WORKERS": "2", **forking.variables()}.items():
+            patch.setenv(name, value)
         with connect():
             yield
 

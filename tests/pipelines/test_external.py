@@ -23,7 +23,7 @@ from pipelines.support.errors import VSRError
 from pipelines.workspace import creating, editing
 from tests.support import forking
 from tests.support.front_door import error, film, moving, put, resized, stored
-from tests.support.project import Project
+from tests.support.project import Project, recall_analyses
 
 LANCZOS = [
     imageio_ffmpeg.get_ffmpeg_exe(),
@@ -134,6 +134,7 @@ def workspace(root, corpora, externals, degradations, protocols=("rgb",), metric
     rows = {"methods": ["bicubic", *externals], "corpora": [*corpora], "degradations": [*degradations], "metrics": [*metrics]}
     tree["suites"] = {"all": {"title": "100% of them", **rows}}
     creating.create(root, json.dumps(tree, indent=1))
+    recall_analyses(root)
     project = Project(root)
     project.environment["PYTHONPATH"] = os.environ["PYTHONPATH"]
     return project

@@ -19,6 +19,7 @@ from pipelines.clips.corpora.testsets import RELEASES
 from pipelines.datasets.registry import DATASETS, Archive
 from pipelines.workspace import creating
 from tests.support.front_door import tree
+from tests.support.project import recall_analyses
 
 DRIVE = """<!DOCTYPE html><html><head><title>Google Drive - Virus scan warning</title></head><body>
 <form id="download-form" action="{action}" method="get"><input type="submit" value="Download anyway"/>
@@ -244,6 +245,7 @@ def test_vsr_data_comes_first_and_is_linked(vsr, server, tmp_path, monkeypatch):
     (tmp_path / "mine" / "testset_Vid4.tar.gz").write_bytes(WHOLE)  # downloaded in a browser
     assert vsr("fetch", "vid4", "--to", "mine").code == 0 and (tmp_path / "mine" / "testset_Vid4.tar.gz").exists()
     creating.create(tmp_path / "work", creating.params_of(["benchmark"]).text)
+    recall_analyses(tmp_path / "work")
     monkeypatch.chdir(tmp_path / "work")
     monkeypatch.setenv("VSR_NETWORKS", "")
     assert "needs datasets/Vid4, which does not exist: run `vsr fetch vid4`" in refusal(vsr("repro", "--dry"))

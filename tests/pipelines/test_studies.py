@@ -14,6 +14,7 @@ from pipelines.support.errors import VSRError
 from pipelines.workspace import costs, creating, editing, studies
 from tests.support import choices
 from tests.support.front_door import error
+from tests.support.project import recall_analyses
 
 RELEASED = choices.shipped()
 PAPERS = {"dcgu", "seem", "ada_vsr", "sdatc", "dap", "rdg", "star"}
@@ -25,6 +26,7 @@ def root(initialised, tmp_path, monkeypatch):
     """A workspace with the study `starter`, as the working directory."""
     shutil.copytree(initialised, tmp_path, dirs_exist_ok=True)
     creating.create(tmp_path, creating.params_of([studies.STARTER]).text)
+    recall_analyses(tmp_path)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("VSR_NETWORKS", "")  # commands set it
     return tmp_path

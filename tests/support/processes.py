@@ -6,10 +6,11 @@ from collections.abc import Callable
 from multiprocessing import get_context
 from pathlib import Path
 
+from pipelines.runtime.shortcuts.fork_server import TRAINING_MODULES
+
 context = get_context("forkserver")
-context.set_forkserver_preload(
-    ["hypothesis", "pytest", "pipelines.runtime.tracking", "pipelines.training.tasks", "tests.support.networks.toys"]
-)
+_OURS = ("pipelines.runtime.tracking", "pipelines.training.tasks", "tests.support.networks.toys")
+context.set_forkserver_preload(["hypothesis", "pytest", *_OURS, *TRAINING_MODULES])
 
 
 def run_ranks(train: Callable[..., None], folder: Path, *arguments: object, world: int = 2) -> None:

@@ -7,6 +7,9 @@ import os
 from pipelines.support.computing import usable_cores
 from pipelines.support.errors import VSRError
 
+JOINABLE = "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"
+"""Ray's variable for whether other machines can reach a cluster. Despite its name, it applies on Linux too."""
+
 OWN_CLUSTER = "VSR_OWN_CLUSTER"
 """The variable with the address of the local cluster that `vsr repro` has started for its stages."""
 

@@ -9,11 +9,12 @@ from pathlib import Path
 from pipelines.external import inputs
 from pipelines.external.command import Tool
 from pipelines.params import External
+from pipelines.runtime.resources import JOINABLE
 from pipelines.runtime.shortcuts.fork_server import ADDRESS, forked_python
 from pipelines.support.atomic import file_name
 from stages.common import ROOT
 
-_OURS = ("PYTHONPATH", "PYTHONHOME", "VIRTUAL_ENV", "RAY_ADDRESS", "DVC_ROOT", "DVC_STAGE", ADDRESS)
+_OURS = ("PYTHONPATH", "PYTHONHOME", "VIRTUAL_ENV", "RAY_ADDRESS", "DVC_ROOT", "DVC_STAGE", ADDRESS, JOINABLE)
 """Variables that would tie another tool to the interpreter or the cluster of this stage."""
 
 

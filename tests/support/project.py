@@ -19,6 +19,7 @@ import psutil
 import yaml
 
 from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.resources import JOINABLE
 from pipelines.runtime.shortcuts.fork_server import ADDRESS
 from tests.support import choices
 
@@ -164,7 +165,14 @@ def one_cluster(project: Project) -> Iterator[subprocess.Popen[str]]:
     assert address, "the cluster did not start"
     before = project.environment
     path = f"{Path(forked).parent}{os.pathsep}{before['PATH']}" if forked else before["PATH"]
-    project.environment = {**before, "RAY_ADDRESS": address, "RAY_AUTH_MODE": "token", ADDRESS: forked, "PATH": path}
+    project.environment = {
+        **before,
+        "RAY_ADDRESS": address,
+        "RAY_AUTH_MODE": "token",
+        JOINABLE: "0",
+        ADDRESS: forked,
+        "PATH": path,
+    }
     yield process
     project.environment = before
     process.communicate(timeout=120)

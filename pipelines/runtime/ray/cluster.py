@@ -21,6 +21,7 @@ from ray.exceptions import RayError, RayTaskError
 from pipelines.runtime import shortcuts
 from pipelines.runtime.ray import gpus
 from pipelines.runtime.ray.driver import Driver
+from pipelines.runtime.ray.loopback import on_loopback
 from pipelines.runtime.resources import cores
 from pipelines.runtime.resources import parallel_stages as parallel_stages  # offered here by earlier releases
 from pipelines.runtime.resources import positive_integer as positive_integer
@@ -41,7 +42,7 @@ os.environ.setdefault("RAY_agent_register_timeout_ms", "120000")  # a busy machi
 
 @contextmanager
 def connect() -> Iterator[None]:
-    """Connect to the cluster at `RAY_ADDRESS`, or run a local one during the block, with the number of cores in `VSR_WORKERS`.
+    """Connect to the cluster at `RAY_ADDRESS`, or run a local one on 127.0.0.1 during the block, with the number of cores in `VSR_WORKERS`.
 
     Raises:
         VSRError: the cluster at `RAY_ADDRESS` does not answer, a local one does not start, `VSR_WORKERS` is not a number, or
@@ -52,7 +53,7 @@ def connect() -> Iterator[None]:
     # "local" always starts a new cluster, even if another one is running on this machine.
     local = {} if address else {"address": "local", "num_cpus": cores(), "include_dashboard": False, "labels": {gpus.LOCAL: "1"}}
     code = {} if local or FORK_SERVER in os.environ else {"runtime_env": _code()}
-    with forked_workers() if local else nullcontext():
+    with on_loopback() if local else nullcontext(), forked_workers() if local else nullcontext():
         _init({"address": address, "logging_level": logging.ERROR, "log_to_driver": False, **local, **code})
         try:
             with _watched() if local else nullcontext():

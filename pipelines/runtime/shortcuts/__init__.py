@@ -1,4 +1,4 @@
-"""All patches of private parts of DVC and Ray. They save time and change no result.
+"""The patches of private parts of DVC and Ray that save time. They change no result.
 
 `VSR_SHORTCUTS=0` switches them off. They also switch themselves off on a version of DVC or Ray that they were not written for.
 

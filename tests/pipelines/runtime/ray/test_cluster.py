@@ -43,6 +43,15 @@ def test_a_local_cluster_is_always_new_and_waits_for_no_agent() -> None:
     assert done.returncode == 0 and done.stdout == "1.0 1 1\n", done
 
 
+def test_a_local_cluster_listens_on_loopback_only(cluster: None) -> None:
+    worker = psutil.Process(ray.get(ray.remote(lambda: os.getpid()).remote()))
+    services = [child for child in psutil.Process().children(recursive=True) if child.name() in ("raylet", "gcs_server")]
+    assert len(services) == 2
+    for process in (worker, *services):
+        addresses = {port.laddr.ip for port in process.net_connections("tcp") if port.status == psutil.CONN_LISTEN}
+        assert {address.removeprefix("::ffff:") for address in addresses} == {"127.0.0.1"}, process
+
+
 ON_GPU = """
 import os, subprocess, sys
 from functools import partial

@@ -129,7 +129,7 @@ realworld_image_x4:             # Real-ESRGAN: the same for single images, with 
               - {share: 0.8, steps: [{op: blur, shares: {sinc: 1}, smallest: 7, largest: 21, cutoff: {low: 1.047198, high: 3.141593}}]}
           - *image_jpeg
       - {share: 0.5, steps: [*image_jpeg, *fit, *image_ringing]}
-mixed_x4:                       # from clean to ruined, one kind for each clip; the weights `lite_blind` were trained under it
+mixed_x4:                       # from clean to ruined, one kind for each clip
   - op: choice
     of:
       - {share: 0.12, steps: [{op: bicubic, scale: 4}]}
@@ -145,7 +145,7 @@ mixed_x4:                       # from clean to ruined, one kind for each clip; 
               - {share: 0.2, steps: [{op: x264, crf: 31, preset: medium}]}
               - {share: 0.2, steps: [{op: x264, crf: 36, preset: medium}]}
       - share: 0.5
-        steps:
+        steps: &blurred
           - {op: blur, shares: {iso: 0.7, aniso: 0.3}, smallest: 21, largest: 21, sigma: {low: 0.2, high: 4}, theta: {low: -3.141593, high: 3.141593}}
           - {op: choice, of: [{share: 0.7, steps: [{op: bicubic, scale: 4}]}, {share: 0.3, steps: [*fit]}]}
           - op: choice
@@ -160,4 +160,13 @@ mixed_x4:                       # from clean to ruined, one kind for each clip; 
               - {share: 0.6, steps: [*any_crf]}
               - {share: 0.1, steps: [{op: mpeg4, bit_rate: {low: 1500, high: 6000}, fps: 1}]}
               - {share: 0.1, steps: [*image_jpeg]}
+      - {share: 0.15, steps: *realworld}
+everyday_x4:                    # the same kinds with more and heavier compression; the weights `lite_blind` were last trained under it
+  - op: choice
+    of:
+      - {share: 0.17, steps: [{op: bicubic, scale: 4}]}
+      - {share: 0.25, steps: [{op: bicubic, scale: 4}, *any_crf]}
+      - {share: 0.08, steps: [{op: bicubic, scale: 4}, {op: x264, crf: 34, preset: medium}]}
+      - {share: 0.05, steps: [{op: bicubic, scale: 4}, {op: x264, crf: 39, preset: medium}]}
+      - {share: 0.3, steps: *blurred}
       - {share: 0.15, steps: *realworld}

@@ -178,6 +178,8 @@ lite:                           # this project's own network; the study `lite` t
                validate_on: {frames: 30, crop: 96}}
   blind_1:
     training: {<<: *lite, iterations: 4000, clip_length: 8, rate: 1.5e-3, final_rate: 1.0e-5, seed: 2}
+  blind_2:
+    training: {<<: *lite, rate: 1.2e-3, final_rate: 1.0e-5, losses: [{kind: psnr, weight: 0.01}], seed: 3}
 
 iconvsr:                        # CVPR 2021; starts from a flow network and a trained EDVR-M, both frozen for 5000 iterations
   published:

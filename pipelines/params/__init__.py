@@ -67,6 +67,7 @@ from pipelines.params.learning import (
     Perceptual,
     Period,
     Precision,
+    Psnr,
 )
 from pipelines.params.methods import (
     Adaptation,

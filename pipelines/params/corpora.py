@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field, PositiveFloat, PositiveInt
 
-from pipelines.params.base import Seed, Split, Strict
+from pipelines.params.base import Seed, Split, Strict, optional
 
 RENDERED = "rendered"
 """The name of the degradation, and of the prior, of LR clips that come with a corpus instead of being made by a recipe."""
@@ -49,9 +49,15 @@ class Parallax(Embedded):
 
 
 class Collage(Embedded):
-    """Moving layers of photographs and textures, which are quick to generate in the numbers that a training needs."""
+    """Moving layers of photographs and textures, which are quick to generate in the numbers that a training needs.
+
+    `soft` is the share of the clips that are blurred as a whole, as by a cheap lens. `restless` is the share that move fast and not
+    rigidly, as people and hand-held cameras do. Both are 0 by default.
+    """
 
     kind: Literal["collage"]
+    soft: Annotated[float, Field(ge=0, le=1)] | None = optional()
+    restless: Annotated[float, Field(ge=0, le=1)] | None = optional()
 
 
 class Footage(Described):

@@ -97,6 +97,12 @@ class Mse(OutputLoss):
     kind: Literal["mse"]
 
 
+class Psnr(OutputLoss):
+    """Minus the PSNR of each clip in dB, so that easy and hard clips count alike, as they do in a table of results."""
+
+    kind: Literal["psnr"]
+
+
 class Huber(OutputLoss):
     """Mean Huber loss: half the squared difference up to `delta`, linear beyond."""
 
@@ -141,7 +147,8 @@ class NetworkLoss(Weighted):
 
 
 Loss = Annotated[
-    Charbonnier | L1 | Mse | Huber | Fft | FrameDifference | Perceptual | Adversarial | NetworkLoss, Field(discriminator="kind")
+    Charbonnier | L1 | Mse | Psnr | Huber | Fft | FrameDifference | Perceptual | Adversarial | NetworkLoss,
+    Field(discriminator="kind"),
 ]
 
 

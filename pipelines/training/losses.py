@@ -24,6 +24,19 @@ def charbonnier(restored: Tensor, truth: Tensor, reduction: Literal["mean", "sum
     return distance.sum() if reduction == "sum" else distance.mean()
 
 
+def psnr(restored: Tensor, truth: Tensor, floor: float = 1.5 / 255) -> Tensor:
+    """Minus the mean PSNR in dB of a batch of clips (N, T, 3, H, W) or frames (N, 3, H, W).
+
+    Y, Cb and Cr have the weights 6, 1 and 1 (Ohm et al., "Comparison of the Coding Efficiency of Video Coding Standards", TCSVT 2012).
+    `floor` is a root mean squared error that is added to that of every sample, so that flat crops do not dominate the gradient.
+    """
+    red, green, blue = (restored - truth).unbind(-3)
+    luma = 0.299 * red + 0.587 * green + 0.114 * blue
+    planes = (luma, (blue - luma) / 1.772, (red - luma) / 1.402)
+    y, cb, cr = (10 * torch.log10(plane.square().flatten(1).mean(1) + floor**2) for plane in planes)
+    return ((6 * y + cb + cr) / 8).mean()
+
+
 def fft(restored: Tensor, truth: Tensor) -> Tensor:
     """Mean absolute difference between the Fourier coefficients of frames (..., H, W), over their real and imaginary parts.
 

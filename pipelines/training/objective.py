@@ -101,6 +101,8 @@ def _function(loss: params.Loss) -> Callable[[Tensor, Tensor], Tensor] | None:
             return F.l1_loss
         case params.Mse():
             return F.mse_loss
+        case params.Psnr():
+            return losses.psnr
         case params.Fft():
             return losses.fft
         case params.FrameDifference():

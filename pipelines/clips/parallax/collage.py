@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 
 import cv2
@@ -76,16 +76,24 @@ def clips(spec: Collage) -> list[tuple[str, Split]]:
 def render(spec: Collage, name: str, split: Split) -> Iterator[dict[str, np.ndarray]]:
     """Render the frames of a clip, `rgb` (H, W, 3) uint8. They depend only on `spec`, `name` and `split`."""
     rng = np.random.default_rng([spec.seed, zlib.crc32(name.encode())])
-    speed = _log_uniform(rng, 0.3, 8)
+    # A second generator, so that `soft` and `restless` leave the clips that they do not select unchanged.
+    variety = np.random.default_rng([spec.seed, zlib.crc32(name.encode()), 1])
+    soft, restless = variety.random(2) < (spec.soft or 0, spec.restless or 0)
+    speed = _log_uniform(rng, *((2, 14) if restless else (0.3, 8)))
     still = rng.random() < _STILL
     layers = [_layer(rng, spec, split, 0 if still else speed, opaque=True)]
     layers += [_layer(rng, spec, split, speed * _log_uniform(rng, 0.3, 2), opaque=False) for _ in range(rng.integers(0, 3))]
-    exposure = np.linspace(0, rng.uniform(0.2, 0.6), 3) if rng.random() < 0.25 else np.zeros(1)
-    grain = _log_uniform(rng, 0.3, 2.5)
+    if restless:
+        layers = [_writhing(variety, layer) for layer in layers]
+    exposure = np.linspace(0, rng.uniform(0.2, 0.6), 3) if rng.random() < (0.5 if restless else 0.25) else np.zeros(1)
+    grain = _log_uniform(rng, 0.3, 2.5) * (0.5 if soft else 1)
+    lens = variety.uniform(0.6, 2.2)
     gains = 1 + np.cumsum(rng.normal(0, 0.003, spec.frames))
     pixels = np.mgrid[: spec.height, : spec.width][::-1].transpose(1, 2, 0).astype(np.float32).copy()
     for frame, gain in enumerate(gains):
         light = sum(_composite(layers, frame + moment, pixels) for moment in exposure) * np.float32(gain / len(exposure))
+        if soft:
+            light = cv2.GaussianBlur(light, (0, 0), lens)
         light += grain * rng.standard_normal((spec.height, spec.width, 1), np.float32)
         yield {"rgb": np.clip(np.rint(light), 0, 255).astype(np.uint8)}
 
@@ -120,6 +128,15 @@ def _layer(rng: np.random.Generator, spec: Collage, split: Split, speed: float, 
     cells = max(2, round(spec.width / _log_uniform(rng, 48, 128)))
     bends = np.stack([noise(rng, spec.height, spec.width, cells, 2, 0.3) for _ in range(4)], axis=-1) * np.float32(reach)
     return _Layer(texture, np.dstack([linear, offsets]), np.stack(np.split(bends, 2, axis=-1)), rng.uniform(0.1, 0.5))
+
+
+def _writhing(rng: np.random.Generator, layer: _Layer) -> _Layer:
+    """The layer with a strong, quick deformation added, which neither a codec nor optical flow follows well."""
+    height, width = layer.bends.shape[1:3]
+    cell = _log_uniform(rng, 24, 80)
+    fields = [noise(rng, height, width, max(2, round(width / cell)), 2, 0.4) for _ in range(4)]
+    bends = np.stack(np.split(np.stack(fields, axis=-1), 2, axis=-1)) * np.float32(cell * rng.uniform(0.02, 0.1))
+    return replace(layer, bends=layer.bends + bends, pace=rng.uniform(0.3, 1.2))
 
 
 def _texture(rng: np.random.Generator, seed: int, split: Split) -> np.ndarray:

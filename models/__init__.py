@@ -6,12 +6,7 @@ requested.
 
 from __future__ import annotations
 
-import torch
-
 from models.checkpoints import load, save
-from models.common.registry import Network, create, names
+from models.common.registry import Network, create, names, register
 
-# By default, cuDNN convolutions round float32 inputs to TF32, which has a 10-bit mantissa.
-torch.backends.cudnn.allow_tf32 = False
-
-__all__ = ["Network", "create", "load", "names", "save"]
+__all__ = ["Network", "create", "load", "names", "register", "save"]

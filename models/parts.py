@@ -1,7 +1,5 @@
 """The former package of `common`, `backbones` and `diffusion`. Nothing in this project imports it; programs of users may."""
 
-import importlib
+import pipelines  # noqa: F401 - its `moved.py` finds the modules
 
 __path__: list[str] = []
-
-importlib.import_module("pipelines")  # whose `moved.py` finds the modules

@@ -1,4 +1,4 @@
-"""Everything between footage and results. `pipelines.api` is the entry for programs and notebooks."""
+"""Everything between footage and results. Programs and notebooks use it through `import vsr`."""
 
 from pipelines import moved
 

@@ -1,4 +1,4 @@
-"""The Python API, for programs and notebooks (docs/python.md). It runs the code that the commands run.
+"""The functions of `import vsr` (docs/python.md). They run the code that the commands run.
 
 Clips in memory are arrays (T, H, W, 3) of RGB, uint8. What the user can correct is a `VSRError`.
 """
@@ -7,10 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-
-from pipelines.support.computing import prepare_process
-
-prepare_process()  # before torch is imported
 
 import numpy as np
 import pandas as pd
@@ -29,6 +25,7 @@ from pipelines.footage.model import Model, load
 from pipelines.footage.options import FileOptions, Options
 from pipelines.footage.restorer import Restorer
 from pipelines.footage.restoring import restore_files
+from pipelines.networks import create
 from pipelines.restoring.scenes import Cuts
 from pipelines.support.errors import VSRError
 
@@ -37,6 +34,7 @@ __all__ = [
     "Model",
     "Options",
     "VSRError",
+    "create",
     "degrade",
     "degrade_files",
     "load",

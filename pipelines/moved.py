@@ -6,6 +6,7 @@ import importlib
 import sys
 from collections.abc import Sequence
 from importlib.machinery import ModuleSpec
+from pathlib import Path
 from types import ModuleType
 
 MOVED = {
@@ -63,6 +64,8 @@ MOVED = {
     "models.parts.zero_init": "models.common.zero_init",
     "pipelines.atomic": "pipelines.support.atomic",
     "pipelines.checkout": "pipelines.support.checkout",
+    "pipelines.cli.preview": "pipelines.footage.preview",
+    "pipelines.cli.trial": "pipelines.footage.trial",
     "pipelines.clips.layouts": "pipelines.clips.corpora",
     "pipelines.computing": "pipelines.support.computing",
     "pipelines.degradations.codec": "pipelines.degradations.steps.codec",
@@ -96,12 +99,41 @@ MOVED = {
     "pipelines.report.tables": "pipelines.report.analysis.tables",
     "pipelines.report.verdicts": "pipelines.report.papers.verdicts",
     "pipelines.report.versions": "pipelines.report.render.versions",
+    "pipelines.runtime.checkpoint_copies": "pipelines.runtime.ray.checkpoint_copies",
+    "pipelines.runtime.cleaning": "pipelines.runtime.dvc.cleaning",
+    "pipelines.runtime.cluster": "pipelines.runtime.ray.cluster",
+    "pipelines.runtime.display": "pipelines.runtime.dvc.display",
+    "pipelines.runtime.driver": "pipelines.runtime.ray.driver",
+    "pipelines.runtime.dvc_command": "pipelines.runtime.shortcuts.dvc_command",
+    "pipelines.runtime.dvc_params": "pipelines.runtime.shortcuts.dvc_reading",
+    "pipelines.runtime.dvc_remote": "pipelines.runtime.ray.dvc_remote",
+    "pipelines.runtime.file_cache": "pipelines.runtime.ray.file_cache",
+    "pipelines.runtime.fork_client": "pipelines.runtime.shortcuts.fork_client",
+    "pipelines.runtime.fork_server": "pipelines.runtime.shortcuts.fork_server",
+    "pipelines.runtime.imports": "pipelines.runtime.dependencies.imports",
+    "pipelines.runtime.lineage": "pipelines.runtime.dvc.lineage",
+    "pipelines.runtime.local_ray": "pipelines.runtime.shortcuts.local_ray",
+    "pipelines.runtime.outbox": "pipelines.runtime.ray.outbox",
+    "pipelines.runtime.plan": "pipelines.runtime.dvc.plan",
+    "pipelines.runtime.pool": "pipelines.runtime.ray.pool",
+    "pipelines.runtime.progress": "pipelines.support.progress",
+    "pipelines.runtime.repeating": "pipelines.runtime.ray.repeating",
+    "pipelines.runtime.repro": "pipelines.runtime.dvc.repro",
+    "pipelines.runtime.saved_results": "pipelines.runtime.ray.saved_results",
+    "pipelines.runtime.sources": "pipelines.runtime.dependencies.code_deps",
+    "pipelines.runtime.stage_graph": "pipelines.runtime.dvc.stage_graph",
+    "pipelines.runtime.store_builder": "pipelines.runtime.ray.store_builder",
+    "pipelines.runtime.trainer": "pipelines.runtime.ray.trainer",
+    "pipelines.runtime.workspace_lock": "pipelines.runtime.dvc.workspace_lock",
     "pipelines.spreadsheets": "pipelines.support.spreadsheets",
     "pipelines.training.crops": "pipelines.training.batches.crops",
     "pipelines.training.feeding": "pipelines.training.batches.feeding",
     "pipelines.training.latents": "pipelines.training.batches.latents",
     "pipelines.training.microbatches": "pipelines.training.batches.microbatches",
     "pipelines.training.sources": "pipelines.training.batches.samplers",
+    "stages.priors": "pipelines.runtime.tracking.priors",
+    "stages.tracked": "pipelines.runtime.tracking.tracked",
+    "stages.training": "stages.ray_train",
 }
 """The name of a module or package today, by its former name."""
 
@@ -114,17 +146,39 @@ def current(name: str) -> str:
     return MOVED[former] + name[len(former) :] if former else name
 
 
+_PARENT = __name__.removesuffix("pipelines.moved")
+"""Empty, or the prefix that `import vsr` gives this package beside a user's own `pipelines`."""
+
+_OWN_FILES = {"models": "basicvsr_plusplus_dcgu.py", "pipelines": "moved.py", "stages": "ray_train.py"}
+"""A file by which each package is recognised. Its place does not tell: Ray uploads them apart."""
+
+
+def _target(name: str) -> str:
+    """`current` of a name that may have that prefix."""
+    former = name.removeprefix(_PARENT)
+    return name.removesuffix(former) + current(former)
+
+
+def _is_ours(package: str) -> bool:
+    """Whether an imported package is this project's, and not one of the user with the same name."""
+    file = getattr(sys.modules.get(package), "__file__", None)
+    return file is not None and Path(file).with_name(_OWN_FILES[package.rpartition(".")[2]]).is_file()
+
+
 class _Importer:
     """A finder and loader of former names, see `importlib.abc`."""
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        return None if current(name) == name else ModuleSpec(name, self)  # type: ignore[arg-type]  # importlib.abc is slow to import
+        former = name.removeprefix(_PARENT)
+        if current(former) == former or not _is_ours(name.removesuffix(former) + former.partition(".")[0]):
+            return None
+        return ModuleSpec(name, self)  # type: ignore[arg-type]  # importlib.abc is slow to import
 
     def create_module(self, spec: ModuleSpec) -> None:
         return None
 
     def exec_module(self, module: ModuleType) -> None:
-        sys.modules[module.__name__] = importlib.import_module(current(module.__name__))
+        sys.modules[module.__name__] = importlib.import_module(_target(module.__name__))
 
 
 def install() -> None:

@@ -27,3 +27,5 @@ if sys.argv[0] == "-m":  # Python is about to import the stage: report errors of
 
     set_hooks()
     gc.disable()  # until `common.main`: imports leave little garbage, and looking for it takes a fifth of their time
+
+import pipelines  # noqa: E402, F401 - its `moved.py` finds the former names of stages

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import importlib
+import re
 import subprocess
 import sys
 from collections import Counter
@@ -99,3 +100,15 @@ def test_a_network_that_uses_former_names_runs_and_depends_on_the_moved_files(tm
     (tmp_path / "mine.py").write_text("from models.parts import warp\nfrom models.parts.blocks import LeakyConv2d\n")
     assert {"models.common.warp", "models.common.blocks"} <= follow("models.mine", ROOT, own=tmp_path).keys()
     subprocess.run([sys.executable, tmp_path / "mine.py"], check=True)  # in a process that has not imported `pipelines`
+
+
+def test_former_names_of_stages_need_no_other_import() -> None:
+    program = "import stages.priors; print(stages.priors.__name__)"
+    shown = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
+    assert shown.stdout == "pipelines.runtime.tracking.priors\n"
+
+
+def test_no_module_is_imported_by_a_name_that_import_vsr_cannot_redirect() -> None:
+    """`vsr/_private.py` redirects import statements only; other names must derive from `__name__`."""
+    literal = re.compile(r"""(import_module\(|resolve_name\(|sys\.modules\[)f?["'](models|pipelines)\b""")
+    assert [module for module, file in modules() if literal.search(file.read_text())] == []

@@ -154,6 +154,7 @@ def register(name: str) -> Callable[[NetworkClass], NetworkClass]:
 
 
 _FOLDER = Path(__file__).resolve().parent.parent
+_PACKAGE = __name__.removesuffix(".common.registry")  # `import vsr` may give `models` another name
 
 
 def _folders() -> list[Path]:
@@ -189,8 +190,8 @@ def network_class(name: str) -> type[Network]:
             raise ValueError(
                 f'{folder.name}/{name}.py registers no network of this name: write @register("{name}") above its class.'
             )
-        sys.modules["models"].__path__ = list(map(str, _folders()))
-        importlib.import_module(f"models.{name}")
+        sys.modules[_PACKAGE].__path__ = list(map(str, _folders()))
+        importlib.import_module(f"{_PACKAGE}.{name}")
     return _IMPORTED[name]
 
 

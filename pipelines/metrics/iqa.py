@@ -16,6 +16,7 @@ import numpy as np
 
 from pipelines.metrics.framewise import Framewise
 from pipelines.metrics.metric import Metric
+from pipelines.support.cuda import without_tf32
 from pipelines.support.errors import VSRError
 
 LICENCE = "non-commercial use only: PolyForm-Noncommercial-1.0.0 and the NTU S-Lab License 1.0 (pyiqa)"
@@ -51,6 +52,7 @@ def score(name: str, device: str = "cpu") -> Callable[[np.ndarray, np.ndarray], 
             "its folders TORCH_HOME (~/.cache/torch) and HF_HOME (~/.cache/huggingface) to this machine."
         ) from error
 
+    @without_tf32()
     def measure(restored: np.ndarray, truth: np.ndarray) -> float:
         frame = torch.from_numpy(restored).to(device, torch.float32).permute(2, 0, 1)[None] / 255
         return float(metric(frame))

@@ -29,6 +29,7 @@ from models.common.warp import flow_warp
 from pipelines import params, weights
 from pipelines.clips.store import Clip, ClipAttributes, Frame, Store
 from pipelines.clips.streaming import batches
+from pipelines.support.cuda import without_tf32
 from pipelines.support.errors import VSRError
 
 Model = params.Raft | params.Dis
@@ -78,6 +79,7 @@ class Flows:
         yield replace(source, parameters=self._provenance)
 
     @torch.inference_mode()
+    @without_tf32()
     def _estimate(self, frames: np.ndarray) -> tuple[Tensor, Tensor]:
         """Estimate flow on upsampled frames (P + 1, H, W, 3) uint8, and scale it back to their resolution."""
         enlarge = self._model.enlarge

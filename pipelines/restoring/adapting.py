@@ -20,6 +20,7 @@ from pipelines.clips.levels import to_tensor
 from pipelines.degradations import recipes
 from pipelines.params import Adaptation
 from pipelines.restoring import kernel
+from pipelines.support.cuda import without_tf32
 from pipelines.support.errors import VSRError
 
 OPTIMISERS = {"adam": torch.optim.Adam, "sgd": torch.optim.SGD}
@@ -51,7 +52,7 @@ def adapted(
     reduced, target = pair(student, to_tensor(list(frames)), adaptation, drawn)
     reduced, target = reduced.to(device), target.to(device)
     optimiser = OPTIMISERS[adaptation.optimiser](student.parameters(), lr=adaptation.rate)
-    with torch.enable_grad():
+    with torch.enable_grad(), without_tf32():
         for step in range(adaptation.steps):
             optimiser.zero_grad()
             loss = F.l1_loss(student(reduced), target)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import cache
 from typing import Any, Literal, get_args
@@ -18,6 +18,7 @@ from models.native.convolution import use_native
 from pipelines import networks
 from pipelines.restoring.compiling import RECOMPILE_LIMIT, compile_parts, compiler_errors
 from pipelines.restoring.devices import apple_errors
+from pipelines.support.cuda import without_tf32
 from pipelines.support.errors import VSRError, unknown
 
 Precision = Literal["float32", "tf32", "bfloat16"]
@@ -127,11 +128,14 @@ def check_precision(precision: str, device: torch.device | str) -> None:
 def tensor_float(precision: str, device: torch.device | str) -> Iterator[None]:
     """Context in which the convolutions and matrix products of the whole process use TF32, if that is the precision.
 
+    In "float32", convolutions do not use it.
+
     Raises:
         VSRError: as `check_precision`.
     """
     if precision != "tf32":
-        yield
+        with without_tf32() if precision == "float32" else nullcontext():
+            yield
         return
     check_precision(precision, device)
     convolutions, products = torch.backends.cudnn, torch.backends.cuda.matmul
@@ -151,7 +155,7 @@ def running(speed: Speed, device: torch.device | str) -> Iterator[None]:
         VSRError: this machine cannot compile the network, or the device lacks the precision or an operator.
     """
     autocast = torch.autocast(torch.device(device).type, torch.bfloat16, enabled=speed.precision == "bfloat16")
-    with apple_errors(), compiler_errors(), tensor_float(speed.precision, device), autocast:
+    with apple_errors(), compiler_errors(), without_tf32(), tensor_float(speed.precision, device), autocast:
         yield
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import cache
 
 _OLDEST_DRIVER = {"12": 525, "13": 580}
@@ -41,6 +43,26 @@ def fault() -> str | None:
     if int(driver.partition(".")[0]) < (oldest := _OLDEST_DRIVER.get(cuda.partition(".")[0], 0)):
         return f"the driver is {driver}, but CUDA {cuda} needs {oldest} or newer: update it, or {_OTHER_TORCH}"
     return None
+
+
+@contextmanager
+def without_tf32() -> Iterator[None]:
+    """Context, or decorator, in which the convolutions of this process compute in full float32.
+
+    By default, cuDNN rounds their inputs to TF32, which has a mantissa of 10 bits.
+    """
+    import torch
+
+    cudnn = torch.backends.cudnn
+    # Reading `allow_tf32` raises if the program has set `fp32_precision`.
+    if cudnn.conv.fp32_precision != "tf32":  # type: ignore[attr-defined]
+        yield
+        return
+    cudnn.allow_tf32 = False
+    try:
+        yield
+    finally:
+        cudnn.allow_tf32 = True
 
 
 def driver_version() -> str | None:

@@ -5,7 +5,6 @@ import os
 import re
 import subprocess
 import sys
-import sysconfig
 import tomllib
 import zipfile
 
@@ -14,7 +13,7 @@ import pytest
 from pipelines.runtime import job, shortcuts, submit
 from pipelines.workspace import editing
 from tests.support.front_door import error, film, tree
-from tests.support.project import ROOT, Project
+from tests.support.project import ROOT, Project, install, wheel
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
 
@@ -69,15 +68,9 @@ suites: {}
 
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory):
-    """The environment variables of a new environment with the wheel. It borrows the libraries of this one, but not its link to the checkout."""
+    """The environment variables of a new environment with the wheel."""
     folder = tmp_path_factory.mktemp("installed")
-    subprocess.run([sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", folder], cwd=ROOT, check=True)
-    subprocess.run([sys.executable, "-m", "venv", "--without-pip", folder / "env"], check=True)
-    python, wheel = folder / "env/bin/python", next(folder.glob("*.whl"))
-    subprocess.run(
-        [sys.executable, "-m", "uv", "pip", "install", "--no-cache", "--offline", "--no-deps", "-p", python, wheel], check=True
-    )
-    (next(folder.glob("env/lib/*/site-packages")) / "libraries.pth").write_text(sysconfig.get_path("purelib"))
+    python = install(wheel(folder), folder / "env")
     variables = {key: value for key, value in Project(folder).environment.items() if not key.startswith("PYTHON")}
     return variables | {"PATH": f"{python.parent}{os.pathsep}{variables['PATH']}", "VSR_TRAIN_CPUS": "1"}
 

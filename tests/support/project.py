@@ -7,6 +7,7 @@ import shutil
 import sqlite3
 import subprocess
 import sys
+import sysconfig
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -198,3 +199,22 @@ def wait_for(condition: Callable[[], bool], process: subprocess.Popen[str]) -> N
     while not condition():
         assert process.poll() is None and time.monotonic() < deadline, process.communicate()[0]
         time.sleep(0.01)
+
+
+def wheel(folder: Path) -> Path:
+    """Build the wheel of this checkout in a folder."""
+    subprocess.run([sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", folder], cwd=ROOT, check=True)
+    return next(folder.glob("*.whl"))
+
+
+def install(source: Path | str, environment: Path) -> Path:
+    """Install a wheel or a git URL into a new environment, and return its Python.
+
+    It borrows the libraries of this environment, but not its link to the checkout.
+    """
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", environment], check=True)
+    (next(environment.glob("lib/*/site-packages")) / "libraries.pth").write_text(sysconfig.get_path("purelib"))
+    python = environment / "bin/python"
+    options = ["--no-cache", "--offline", "--no-deps", "--no-build-isolation"]
+    subprocess.run([sys.executable, "-m", "uv", "pip", "install", *options, "-p", python, source], check=True)
+    return python

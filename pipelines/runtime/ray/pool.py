@@ -97,6 +97,7 @@ class _Actor(Generic[Job, Result]):
         # A single thread fixes the order of summation, so results do not depend on the machine.
         torch.set_num_threads(1)
         cv2.setNumThreads(1)
+        torch.backends.cudnn.allow_tf32 = False  # see `cuda.without_tf32`
         if cores > 1:
             from models.native import routine
 

@@ -63,13 +63,14 @@ def test_tf32_needs_ampere(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize("precision", ["float32", "tf32"])
 def test_tf32_is_on_only_while_it_is_the_precision(precision: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(speed, "check_precision", lambda precision, device: None)
+    monkeypatch.setattr(torch.backends.cudnn, "allow_tf32", True)  # the default of PyTorch
     seen = []
     with running(Speed(precision=precision), "cpu"):
         seen.append(uses_tf32())
     task = Gan(Path())
     task.generator[0].weight.register_hook(lambda gradient: seen.append(uses_tf32()))
     loop.fit(task, schedule(precision=precision, iterations=1), on_validate=lambda *_: seen.append(uses_tf32()))
-    assert seen == [(precision == "tf32",) * 2] * 4 and uses_tf32() == (False, False)
+    assert seen == [(precision == "tf32",) * 2] * 4 and uses_tf32() == (True, False)
 
 
 def test_the_log_has_samples_waiting_and_memory() -> None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import io
 import sys
+from collections.abc import Callable
 
 from pipelines.support.exits import translate_errors
 
@@ -31,47 +32,32 @@ def _run() -> None:
     from pipelines.cli.cluster import jobs, submit
     from pipelines.cli.diagnose import diagnose, pick
     from pipelines.cli.footage import degrade, export
+    from pipelines.cli.help import Group, command_class, description
     from pipelines.cli.migrate import migrate
     from pipelines.cli.networks import card, export_network
     from pipelines.cli.project import clean, doctor, options, report, repro, sources, ui
     from pipelines.cli.published import fetch, weights
-    from pipelines.cli.restore import restore
+    from pipelines.cli.restore import PANELS, restore
     from pipelines.cli.scores import compare, score
     from pipelines.cli.tune import preview, tune
     from pipelines.cli.workspace import add, init
 
     app = typer.Typer(
+        cls=Group,
         help="Video super-resolution: degrade, restore and score footage, and reproduce the comparison defined in params.yaml.",
         no_args_is_help=True,
         pretty_exceptions_enable=False,
     )
     app.callback()(options)
-    commands = (
-        tune,
-        preview,
-        init,
-        add,
-        migrate,
-        fetch,
-        weights,
-        repro,
-        report,
-        submit,
-        jobs,
-        diagnose,
-        pick,
-        degrade,
-        restore,
-        score,
-        compare,
-        card,
-        export,
-        export_network,
-        ui,
-        doctor,
-        clean,
-        sources,
-    )
-    for command in commands:  # in the order of the help
-        app.command()(command)
+    groups: dict[str, tuple[Callable[..., None], ...]] = {
+        "Your footage": (restore, tune, preview, diagnose, pick, degrade, score),
+        "Networks and data sets": (weights, card, export_network, fetch),
+        "Comparisons in a workspace": (init, add, repro, report, compare, ui, export),
+        "A remote cluster": (submit, jobs),
+        "Maintenance": (doctor, migrate, clean, sources),
+    }
+    for heading, commands in groups.items():
+        for command in commands:
+            layout = command_class(PANELS if command is restore else {})
+            app.command(cls=layout, help=description(command), rich_help_panel=heading)(command)
     app(prog_name="vsr")

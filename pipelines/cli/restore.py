@@ -17,6 +17,16 @@ OF_STREAMS = {"source", "destination", "raw", "matrix", "method", "weights", "sc
 OF_STREAMS |= {"window", "overlap", "device", "compile_network", "precision", "fast", "channels_last", "prompt", "denoise"}
 """The parameters of `restore` that apply to streams."""
 
+PANELS = {
+    "Network": ("--method", "--weights", "--prior", "--masks", "--adapt", "--prompt", "--strength", "--denoise"),
+    "Output size": ("--scale", "--size", "--height", "--width"),
+    "Passes and tiles": ("--protocol", "--window", "--overlap", "--tile", "--tile-overlap", "--cuts"),
+    "Device and speed": ("--device", "--compile", "--channels-last", "--precision", "--fast"),
+    "Input": ("--raw", "--matrix", "--range", "--exclude", "--from", "--to", "--deinterlace", "--fields"),
+    "Output files": ("--codec", "--crf", "--fps", "--no-sound", "--alpha", "--report"),
+}
+"""The options of `restore` by their heading in the help."""
+
 
 def restore(
     context: typer.Context,
@@ -68,6 +78,7 @@ def restore(
         int | None,
         typer.Option(
             min=1,
+            metavar="FRAMES",
             help="Frames per pass; fewer need less memory. By default 30 (star: 80), or up to 100 for recurrent networks if memory allows.",
         ),
     ] = None,
@@ -75,6 +86,7 @@ def restore(
         int | None,
         typer.Option(
             min=0,
+            metavar="FRAMES",
             help="Frames that neighbouring passes both restore and then drop at the cut; 5 by default, fewer with a short --window.",
         ),
     ] = None,
@@ -82,10 +94,13 @@ def restore(
         int | None,
         typer.Option(
             min=4,
+            metavar="PIXELS",
             help="Side of a tile in pixels, a multiple of 4; by default whole frames, or tiles where those do not fit into memory.",
         ),
     ] = None,
-    tile_overlap: Annotated[int, typer.Option(min=0, help="Pixels that a tile drops at each side that has a neighbour.")] = 16,
+    tile_overlap: Annotated[
+        int, typer.Option(min=0, metavar="PIXELS", help="Pixels that a tile drops at each side that has a neighbour.")
+    ] = 16,
     device: Annotated[str | None, typer.Option(help="cpu, cuda or mps (Apple); by default the GPU, if there is one.")] = None,
     compile_network: Annotated[
         bool,
@@ -130,9 +145,12 @@ def restore(
     ] = None,
     exclude: Exclude = None,
     height: Annotated[
-        int | None, typer.Option(min=1, max=10**9, help="Height of the restored frames, e.g. 1080; the width follows.")
+        int | None,
+        typer.Option(min=1, max=10**9, metavar="N", help="Height of the restored frames, e.g. 1080; the width follows."),
     ] = None,
-    width: Annotated[int | None, typer.Option(min=1, max=10**9, help="Width of the restored frames; the height follows.")] = None,
+    width: Annotated[
+        int | None, typer.Option(min=1, max=10**9, metavar="N", help="Width of the restored frames; the height follows.")
+    ] = None,
     start: Annotated[
         str | None,
         typer.Option(
@@ -157,8 +175,10 @@ def restore(
         typer.Option(metavar="0…1", help="For realesr_general_x4v3: how much noise to remove, by blending its two networks."),
     ] = None,
 ) -> None:
-    """Super-resolve footage. A video stays a video in which only the frames change; frames become PNG frames. Space-time networks
-    double the frame rate: T frames become 2T - 1, and audio stays in sync.
+    """Super-resolve a video, an image or folders of frames.
+
+    A video stays a video in which only the frames change; frames become PNG frames. Space-time
+    networks double the frame rate: T frames become 2T - 1, and audio stays in sync.
 
     Every new video is opened and compared with its source: the time of each frame, audio, colours and everything else. An
     interrupted command resumes when you run it again.

@@ -16,10 +16,13 @@ from fractions import Fraction
 from pathlib import Path
 
 import pytest
+from typer import rich_utils
 
 from pipelines import params
+from pipelines.cli.restore import PANELS
 from pipelines.clips import video
 from pipelines.support.progress import Progress
+from tests.released.write import flags as commands
 from tests.support import choices
 from tests.support.front_door import VSR, Vsr, error, film, moving, pngs, put, resized, tree
 
@@ -29,6 +32,12 @@ CRUEL = ["-dash", "it's", 'a "b"', "semi;colon", "$(touch x)", "`touch x`", "two
 # ---------------------------------------------------------------- help
 
 
+def panels(shown: str) -> dict[str, list[str]]:
+    """The first word of every entry of a help page, by heading."""
+    boxes = re.findall(r"╭─ (.*?) ─(.*?)╰", shown, re.DOTALL)
+    return {heading: re.findall(r"^│ (\S+)", box, re.MULTILINE) for heading, box in boxes}
+
+
 def test_help_is_quick_to_load() -> None:
     heavy = "torch", "ray", "mlflow", "cv2", "numpy", "pandas", "pyarrow", "pydantic", "ffmpeg"
     program = f"import sys, pipelines.cli; print([name for name in {heavy} if name in sys.modules])"
@@ -36,53 +45,32 @@ def test_help_is_quick_to_load() -> None:
     assert found.stdout.strip() == "[]"
     shown = subprocess.run([VSR, "--help"], capture_output=True, text=True, check=True)
     assert shown.stderr == "" and "Traceback" not in shown.stdout
-    for command in (
-        "repro",
-        "report",
-        "degrade",
-        "restore",
-        "score",
-        "card",
-        "export",
-        "ui",
-        "doctor",
-        "clean",
-        "submit",
-        "jobs",
-        "sources",
-    ):
-        assert command in shown.stdout
+    listed = panels(shown.stdout)
+    assert listed.pop("Options") == ["--version", "--install-completion", "--show-completion", "--help"]
+    assert sorted(name for names in listed.values() for name in names) == sorted(commands())
+    assert listed["A remote cluster"] == ["submit", "jobs"] and "<bool>" not in shown.stdout
 
 
 def test_a_shell_completes_commands() -> None:
     asked = {"_VSR_COMPLETE": "complete_bash", "COMP_WORDS": "vsr re", "COMP_CWORD": "1"}
     shown = subprocess.run([VSR], capture_output=True, text=True, check=True, env={**os.environ, **asked})
-    assert shown.stdout.split() == ["repro", "report", "restore"]
+    assert sorted(shown.stdout.split()) == ["report", "repro", "restore"]
 
 
-@pytest.mark.parametrize(
-    "command",
-    [
-        "repro",
-        "report",
-        "degrade",
-        "restore",
-        "score",
-        "card",
-        "export",
-        "ui",
-        "doctor",
-        "clean",
-        "submit",
-        "jobs",
-        "sources",
-        "init",
-        "add",
-    ],
-)
-def test_every_command_has_help(vsr: Vsr, command: str) -> None:
-    done = vsr(command, "--help")
-    assert done.code == 0 and done.err == "" and f"vsr {command}" in done.out
+def test_every_command_has_help_that_only_the_terminal_wraps(vsr: Vsr, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(rich_utils, "MAX_WIDTH", 1000)
+    for command in commands():
+        done = vsr(command, "--help")
+        assert (done.code, done.err) == (0, "") and "<bool>" not in done.out, command
+        usage, *paragraphs = filter(None, map(str.strip, done.out.partition("╭")[0].splitlines()))
+        assert usage.startswith(f"Usage: vsr {command} ")
+        assert paragraphs and [line for line in paragraphs if not line.endswith(".")] == []
+
+
+def test_every_option_of_restore_is_under_a_heading(vsr: Vsr) -> None:
+    listed = panels(vsr("restore", "--help").out)
+    assert (listed.pop("Arguments"), listed.pop("Options")) == (["*", "*"], ["--help"])
+    assert {heading: set(options) for heading, options in listed.items()} == {key: set(PANELS[key]) for key in PANELS}
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, TypedDict, TypeVar
 
 import pyarrow as pa
 import pyarrow.parquet as pq
-from pydantic import BaseModel, ConfigDict, FiniteFloat, ValidationError, model_validator
+from pydantic import BaseModel, ConfigDict, Field, FiniteFloat, ValidationError, model_validator
 
 from pipelines.support.atomic import atomic_folder, file_name
 from pipelines.support.errors import VSRError, check_version
@@ -43,6 +43,9 @@ COST = "cost.json"
 TIMING = "timing.json"
 UNCOUNTED = "external"
 """An empty file in the measurement of another tool, which has no cost, and a timing only if it was run here."""
+
+LOSSY, MISALIGNED = "saved with a lossy codec", "not aligned with the ground truth"
+"""Why the scores of another tool may be too low; tables show it beside the tool's name."""
 
 WHOLE_CLIP = -1
 """The frame number of a value that belongs to a whole clip."""
@@ -113,6 +116,8 @@ class Restored(Record):
     notes: tuple[str, ...] = ()
     partial: bool = False
     """Whether the restored frames cover only a part of the ground truth, as those of another tool may."""
+    caveats: tuple[str, ...] = Field(default=(), exclude_if=lambda caveats: not caveats)
+    """`LOSSY` and `MISALIGNED`, where they apply. `notes` has the details."""
     inputs: dict[str, str] = {}
     """DVC hashes of the input data by path."""
     trained_on: str | None = None

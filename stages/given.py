@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import sys
 from argparse import Namespace
 from functools import partial
 
 from pipelines import params
 from pipelines.clips import readers
-from pipelines.clips.ingest import Ingest, lengths
-from pipelines.clips.store import assemble
+from pipelines.clips.corpora import pairs
+from pipelines.clips.ingest import lengths
+from pipelines.clips.store import Store, assemble
+from pipelines.evaluation import misalignment
+from pipelines.evaluation.given import IngestGiven
 from pipelines.runtime import placing
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
@@ -19,14 +23,15 @@ def run(arguments: Namespace) -> None:
     """Make `data/lr/<corpus>/given`, which is empty for a corpus of another kind."""
     name = arguments.corpus
     stage, loaded = begin(f"given@{name}")
-    clips = readers.list_given(params.entry("corpus", loaded.corpora, name), ROOT)
+    corpus = params.entry("corpus", loaded.corpora, name)
+    jobs = {lr.name: (lr, hr) for lr, hr in readers.list_given_with_truth(corpus, ROOT)}
+    clips = [lr for lr, _ in jobs.values()]
     out = data("lr", name, params.GIVEN)
     if clips:
-        jobs = {clip.name: clip for clip in clips}
         with placing.placed(placing.reading(lengths(clips))) as place:
             store_builder.build(
                 jobs,
-                Ingest,
+                IngestGiven,
                 {"lr": (out, None)},
                 stage.work,
                 label=f"given {name}",
@@ -34,6 +39,10 @@ def run(arguments: Namespace) -> None:
                 verify=partial(verify, stage),
                 here=place.here,
             )
+        if isinstance(corpus, params.Pairs):
+            stored = list(Store(out).clips.values())
+            for warning in misalignment.warnings(stored, "LR frames", pairs.stated(corpus), f"corpora.{name}"):
+                print(f"given {name}: {warning}", file=sys.stderr)
     else:
         assemble(stage.work, [], out)
     end(stage)

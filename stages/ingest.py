@@ -44,7 +44,7 @@ def ingest(arguments: Namespace) -> None:
                 verify=partial(verify, stage),
                 here=place.here,
             )
-    if isinstance(corpus, params.Footage):
+    if isinstance(corpus, params.Footage | params.Pairs | params.Unpaired):
         for clip in Store(data("hr", name)).clips.values():
             for note in clip.attributes.parameters.get("notes", []):
                 print(f"{clip.attributes.source}: {note}.", file=sys.stderr)

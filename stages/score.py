@@ -10,7 +10,7 @@ from functools import partial
 from pipelines import metrics, params, results
 from pipelines.clips import fit, video
 from pipelines.clips.store import Store
-from pipelines.evaluation import protocols
+from pipelines.evaluation import misalignment, protocols
 from pipelines.evaluation.clips import ClipResult, Score, combine
 from pipelines.evaluation.incomplete import ScoreIncomplete, is_incomplete
 from pipelines.evaluation.pictures import FILMED, pictured
@@ -50,6 +50,8 @@ def _run(arguments: Namespace, log: Call) -> None:
         return end(stage)
     hr, lr = Store(data("hr", corpus)), Store(data("lr", corpus, degradation))
     clips = _chosen(hr, list(restored.clips), chosen, corpus)
+    of_pair = misalignment.notes([lr.clip(clip) for clip in clips], "LR frames")
+    about = about.model_copy(update={"notes": (*about.notes, *of_pair)})
     incomplete = is_incomplete(restored, hr)
     chosen = protocols.with_parts(chosen, 1 if incomplete else fit.time_factor(lr.clip(clips[0])))
     no_redegrading = (consistency.unavailable(lr.clip(clip).attributes.parameters) for clip in restored.clips)

@@ -94,13 +94,18 @@ def list_given(corpus: params.Corpus, root: Path) -> list[SourceClip]:
         corpus, root: see `list_clips`.
 
     Raises:
-        VSRError: see `pairs.given`.
+        VSRError: see `pairs.with_truth`.
     """
+    return [lr for lr, _ in list_given_with_truth(corpus, root)]
+
+
+def list_given_with_truth(corpus: params.Corpus, root: Path) -> list[tuple[SourceClip, SourceClip | None]]:
+    """`list_given`, each clip with its HR clip; None for unpaired footage."""
     if not isinstance(corpus, params.Pairs | params.Unpaired):
         return []
-    clips = pairs.given(corpus, places.find(corpus.source, root))
-    check_first_frames(clips)
-    return sorted(clips, key=lambda clip: clip.name)
+    found = pairs.with_truth(corpus, places.find(corpus.source, root))
+    check_first_frames([lr for lr, _ in found])
+    return sorted(found, key=lambda pair: pair[0].name)
 
 
 @contextlib.contextmanager
@@ -118,15 +123,24 @@ def open_clip(clip: SourceClip) -> Iterator[OpenClip]:
         yield OpenClip(parallax.FPS, parallax.rendered(clip.location.corpus, clip.name), clip.parameters)
     elif isinstance(clip.location, Video):
         with clip.location.place.local(clip.location.name) as path:
-            info = video.probe(path)
+            info = video.with_colours(video.probe(path), clip.location.matrix, clip.location.levels)
+            kept = clip.location.kept or range(info.frames)
             found: dict[str, object] = {"notes": notes} if (notes := video.notes_of(info)) else {}
             if info.variable:
-                times = info.times()
+                times = info.times()[kept.start : kept.stop]
                 found["timestamps"] = [round(float(time - times[0]), 6) for time in times]
-            frames = ({"rgb": rgb} for rgb in video.decode(path, info))
-            yield OpenClip(float(info.fps), frames, clip.parameters | found)
+            frames = ({"rgb": rgb} for rgb in video.decode(path, info, kept=None if len(kept) == info.frames else kept))
+            yield OpenClip(float(info.fps), _cropped(frames, clip), clip.parameters | found)
     else:
-        yield OpenClip(clip.fps or FRAMES_FPS, clip.location.read(), clip.parameters)
+        yield OpenClip(clip.fps or FRAMES_FPS, _cropped(clip.location.read(), clip), clip.parameters)
+
+
+def _cropped(frames: Iterator[Frame], clip: SourceClip) -> Iterator[Frame]:
+    """The `region` of a clip in each of its frames."""
+    if clip.region is None:
+        return frames
+    top, left, height, width = clip.region
+    return ({"rgb": frame["rgb"][top : top + height, left : left + width].copy()} for frame in frames)
 
 
 def probe_video(path: Path) -> video.VideoInfo:

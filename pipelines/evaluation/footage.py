@@ -45,7 +45,11 @@ def score_pair(
         scorer.add(*frames)
         done(1)
     score = scorer.finish()
-    if not align and (shift := search.best()):
+    if not align:
+        shift = search.best()
+    if search.unrelated(shift):
+        notes.append("the restored frames do not seem to show their ground truth")
+    elif shift and not align:
         notes.append(f"the restored frames seem to be {shift}: --align would gain about {shift.gain:.1f} dB")
     return score, notes
 

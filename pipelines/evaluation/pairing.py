@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
@@ -10,7 +9,7 @@ from typing import Literal
 
 import numpy as np
 
-from pipelines.clips import fit
+from pipelines.clips import fit, matching
 from pipelines.clips.corpora.clips import frame_numbers, listed
 from pipelines.clips.footage import Footage
 from pipelines.clips.images import to_uint8
@@ -78,7 +77,7 @@ def clips(
 ) -> tuple[dict[str, tuple[Footage, Footage]], list[str]]:
     """Pairs of a restored clip and its ground truth by the name of the latter, and notes on them.
 
-    Names are equal, or one is within the other (`walk_x4` or `results/walk` for `walk`). One clip on each side may have any name.
+    Names are matched by `matching.by_name`. One clip on each side may have any name.
 
     Args:
         restored, truth: the clips by name.
@@ -92,50 +91,23 @@ def clips(
     if len(restored) == len(truth) == 1 and not failed:
         (one,), ((name, other),) = restored.values(), truth.items()
         return {name: (one, other)}, []
-    found = _matched(restored, truth)
+    found = matching.by_name(restored, truth)
     if not found:  # results with one image per clip, named after it
         images = _as_images(restored)
-        if by_image := _matched(images, truth):
+        if by_image := matching.by_name(images, truth):
             restored, found = images, by_image
-    guessed = [f"{ours} with {theirs}" for theirs, ours in found.items() if ours != theirs]
-    notes = [f"clips are paired by similar names: {listed(guessed, 3)}"] if guessed else []
+    notes = matching.name_notes(found)
     for lacking, where in (
         (truth.keys() - found.keys() - failed, "the restored footage"),
         (restored.keys() - set(found.values()) - failed, "the ground truth"),
     ):
+        lacking -= matching.by_name(failed, lacking).keys()
         if lacking and not (common and found):
             advice = ", or score those that both have with --common" if found else ""
             raise VSRError(f"{where} lacks the clip {min(lacking)!r}: give folders with the same clips{advice}.")
         if lacking:
             notes.append(f"{where} lacks {len(lacking)} of the clips, which are left out: {listed(sorted(lacking))}")
     return {name: (restored[found[name]], truth[name]) for name in truth if name in found}, notes
-
-
-def _matched(restored: Iterable[str], truth: Iterable[str]) -> dict[str, str]:
-    """The name of the restored clip for the names of true ones."""
-    ours, theirs = set(restored), set(truth)
-    found = {name: name for name in ours & theirs}
-    ours, theirs = ours - found.keys(), theirs - found.keys()
-    return found | (_within(theirs, ours) or {true: name for name, true in _within(ours, theirs).items()})
-
-
-def _within(short: set[str], long: set[str]) -> dict[str, str]:
-    """For each short name the long name that has its words in a row, if there is just one, and it has no other short name."""
-    by_words: dict[tuple[str, ...], list[str]] = {}
-    for name in short:
-        by_words.setdefault(_words(name), []).append(name)
-    hosts: dict[str, list[str]] = {}
-    for name in long:
-        words = _words(name)
-        runs = {words[start:stop] for start in range(len(words)) for stop in range(start + 1, len(words) + 1)}
-        guests = [guest for run in runs for guest in by_words.get(run, ())]
-        if len(guests) == 1:
-            hosts.setdefault(guests[0], []).append(name)
-    return {guest: names[0] for guest, names in hosts.items() if len(names) == 1}
-
-
-def _words(name: str) -> tuple[str, ...]:
-    return tuple(re.split(r"[/_\-. ]+", name.lower()))
 
 
 def _as_images(restored: Mapping[str, Footage]) -> dict[str, Footage]:
@@ -172,7 +144,8 @@ def frames(name: str, restored: Footage, truth: Footage, *, common: bool, by: By
                 f"clip {name!r}: the restored frame is {_text(restored.size)}, but the true one is {_text(truth.size)}: both must have "
                 f"the same size{'; --common scores the centre that both have' if border else ''}."
             )
-        corners = [((clip.size[0] - size[0]) // 2, (clip.size[1] - size[1]) // 2) for clip in (restored, truth)]
+        rows, columns = (matching.overlap(*sides, centred=True) for sides in zip(restored.size, truth.size, strict=True))
+        corners = [(rows.ours, columns.ours), (rows.truth, columns.truth)]
         notes.append(f"only the central {_text(size)} pixels are scored, of {_text(restored.size)} and {_text(truth.size)}")
     return Pair(View(restored, ours, corners[0]), View(truth, theirs, corners[1]), size, tuple(notes))
 
@@ -195,7 +168,7 @@ def _indices(
     if by == "number" and not shared:
         raise VSRError(f"clip {name!r}: no restored frame has the number of a true one: leave --pair out.")
     if ours and theirs and ours != theirs:
-        numbers = f"restored frames have the numbers {ours[0]} to {ours[-1]} and true ones {theirs[0]} to {theirs[-1]}"
+        numbers = matching.numbers_text("restored", ours, theirs)
         renumbered = same_count and ({ours[0], theirs[0]} == {0, 1} or _step(ours) != _step(theirs))
         if by == "number" or (by is None and shared and not renumbered):
             note = f"{numbers}: the {len(shared)} with the same number are scored (--pair position pairs them in order)"
@@ -206,11 +179,7 @@ def _indices(
     notes = (
         [] if same_count else [f"the first {count} frames are scored, of {restored.count} restored and {truth.count} true ones"]
     )
-    if restored.fps and truth.fps and abs(restored.fps / truth.fps - 1) > 0.002:
-        notes.append(
-            f"frames are paired in order, although they have {float(restored.fps):g} and {float(truth.fps):g} per second"
-        )
-    return range(count), range(count), notes
+    return range(count), range(count), notes + matching.rate_notes(restored.fps, truth.fps)
 
 
 def _step(numbers: Sequence[int]) -> int:

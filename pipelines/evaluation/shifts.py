@@ -1,25 +1,43 @@
-"""Finds a shift of a few pixels or frames between a restored clip and its ground truth."""
+"""Compares the content of a clip with its ground truth, and finds a shift in time or space."""
 
 from __future__ import annotations
 
 import math
-from collections import deque
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 import cv2
 import numpy as np
 
-from pipelines.metrics import PSNR_CAP, luma
-
-PIXELS, FRAMES = 4, 2
+PIXELS, FRAMES = 32, 8
 """The largest shifts that are tried, in each direction."""
 
 GAIN = 0.5
-"""PSNR in dB that a shift must gain to count."""
+"""PSNR in dB that a shift of up to `_NEAR_PIXELS` and `_NEAR_FRAMES` must gain to count. A larger
+one must gain twice as much, since one of so many may fit by chance."""
+
+UNRELATED = 0.5
+"""Correlation of thumbnails below which two clips do not show the same scene."""
+
+_NEAR_PIXELS, _NEAR_FRAMES = 4, 2
 
 _SAMPLES = 5
 _SIDE = 384
 """The search looks at so many frames, and at a square of this side in their centre."""
+
+_COARSE_SIDE = 96
+"""Distant frames are first compared at about this size."""
+
+_TIE = 0.1
+"""PSNR in dB by which a large shift must beat a small one that counts, too."""
+
+_LEAST_ERROR = 255**2 * 1e-10
+"""The squared error of 100 dB, which stands for equal frames."""
+
+_Place = tuple[int, int, int]
+"""Where the ground truth has the content of a sampled frame: frames later, pixels lower, pixels right."""
+
+_STILL: _Place = (0, 0, 0)
 
 
 @dataclass(frozen=True)
@@ -31,6 +49,10 @@ class Shift:
     down: int
     right: int
     gain: float
+
+    def __neg__(self) -> Shift:
+        """The shift of the ground truth against the restored clip."""
+        return Shift(-self.frames, -self.down, -self.right, self.gain)
 
     def __str__(self) -> str:
         parts = (
@@ -48,54 +70,116 @@ class Shift:
 class Search:
     """Looks at the frames of a clip as they pass, and keeps only a few.
 
+    Each of the restored frames `samples` is compared with the true frames around it. The other way
+    round, a network whose later frames are better would seem to be late on a still scene.
+
     Args:
         count: the number of frames.
         size: their (height, width).
     """
 
     def __init__(self, count: int, size: tuple[int, int]) -> None:
-        self._reach, self._margin = min(FRAMES, (count - 1) // 2), min(PIXELS, min(size) // 4)
-        self._samples = set(np.linspace(self._reach, count - 1 - self._reach, _SAMPLES).round().astype(int).tolist())
+        self._near = min(_NEAR_FRAMES, (count - 1) // 2)
+        self._reach = min(FRAMES, count // 2)
+        self._margin = min(PIXELS, min(size) // 4)
+        self.samples = sorted(set(np.linspace(self._near, count - 1 - self._near, _SAMPLES).round().astype(int).tolist()))
         self._centre = tuple(slice(max(0, (side - _SIDE) // 2), (side + _SIDE) // 2) for side in size)
-        self._recent: deque[tuple[np.ndarray, np.ndarray]] = deque(maxlen=2 * self._reach + 1)
         self._seen = 0
-        self._kept: list[tuple[list[np.ndarray], np.ndarray]] = []
+        self._restored: dict[int, np.ndarray] = {}
+        self._truth: dict[int, np.ndarray] = {}
 
-    def add(self, restored: np.ndarray, truth: np.ndarray) -> None:
-        """Look at the next pair of frames, (H, W, 3) uint8 RGB."""
-        self._recent.append((restored[self._centre], truth[self._centre]))
-        if self._seen - self._reach in self._samples:
-            around = [_light(frame) for frame, _ in self._recent]
-            true = _light(self._recent[self._reach][1])
-            self._kept.append((around, true[tuple(slice(self._margin, side - self._margin) for side in true.shape)]))
+    def add(self, restored: np.ndarray | None, truth: np.ndarray) -> None:
+        """Look at the next pair of frames, (H, W, 3) uint8 RGB. `restored` is only needed for `samples`."""
+        if restored is not None and self._seen in self.samples:
+            luma = cv2.cvtColor(restored[self._centre], cv2.COLOR_RGB2GRAY)
+            self._restored[self._seen] = luma[tuple(slice(self._margin, side - self._margin) for side in luma.shape)]
+        if any(abs(self._seen - sample) <= self._reach for sample in self.samples):
+            self._truth[self._seen] = cv2.cvtColor(truth[self._centre], cv2.COLOR_RGB2GRAY)
         self._seen += 1
 
     def best(self) -> Shift | None:
-        """The shift that gains most, after the last frame; None if none gains more than `GAIN`."""
-        errors = sum(
-            np.stack([cv2.matchTemplate(frame, true, cv2.TM_SQDIFF) for frame in around]).astype(np.float64)
-            for around, true in self._kept
-        )
-        # These sums are rounded, so the best place in each frame is measured again. Of equal shifts, the smallest wins.
-        places = [
-            (time, *map(int, np.unravel_index(plane.argmin(), plane.shape))) for time, plane in enumerate(np.asarray(errors))
+        """The shift that gains most, after the last frame; None if none gains enough, see `GAIN`."""
+        near_lags = range(-self._near, self._near + 1)
+        lags = [lag for lag in range(-self._reach, self._reach + 1) if 2 * len(self._having(lag)) >= len(self.samples)]
+        far_lags = sorted((lag for lag in lags if lag not in near_lags), key=self._coarse_error)
+        # The sums of `_errors` are rounded, so the best places are measured again.
+        near = [(lag, 0, 0) for lag in near_lags]
+        far = [(lag, 0, 0) for lag in far_lags]
+        for lag in (*near_lags, *far_lags[:2]):
+            errors = self._errors(lag)
+            far.append((lag, *_lowest(errors, self._margin)))
+            if lag in near_lags:
+                near.append((lag, *_lowest(errors, min(_NEAR_PIXELS, self._margin))))
+        small = self._best_of(near, _STILL)
+        large = self._best_of(far, small)
+        counts = self._gain(small, _STILL) > GAIN
+        if self._gain(large, small) > (_TIE if counts else 2 * GAIN):
+            return -Shift(*large, self._gain(large, _STILL))
+        return -Shift(*small, self._gain(small, _STILL)) if counts else None
+
+    def unrelated(self, shift: Shift | None) -> bool:
+        """Whether the clips show different things even without `shift`, the result of `best`."""
+        place = (-shift.frames, -shift.down, -shift.right) if shift else _STILL
+        samples = self._having(place[0])
+        restored = np.stack([_thumbnail(self._restored[sample]) for sample in samples])
+        truth = np.stack([_thumbnail(self._window(sample, place)) for sample in samples])
+        if max(restored.std(), truth.std()) < 8:  # levels; too flat to tell
+            return False
+        return bool(np.mean(restored * truth) <= UNRELATED * restored.std() * truth.std())
+
+    def _having(self, lag: int) -> list[int]:
+        """The samples that have a true frame `lag` frames later."""
+        return [sample for sample in self.samples if sample + lag in self._truth]
+
+    def _errors(self, lag: int, step: int = 1) -> np.ndarray:
+        """The summed squared error at every place in space, of frames that are downscaled `step` times."""
+        planes = [
+            cv2.matchTemplate(_centred(self._truth[sample + lag], step), _centred(self._restored[sample], step), cv2.TM_SQDIFF)
+            for sample in self._having(lag)
         ]
-        still = (self._reach, self._margin, self._margin)
-        places += [(time, *still[1:]) for time in range(2 * self._reach + 1)]
-        places.sort(key=lambda place: sum(abs(a - b) for a, b in zip(place, still, strict=True)))
-        quality = {place: self._psnr(*place) for place in places}
-        time, top, left = best = max(quality, key=quality.__getitem__)
-        gain = quality[best] - quality[still]
-        return Shift(time - self._reach, top - self._margin, left - self._margin, gain) if gain > GAIN else None
+        return np.asarray(np.sum(planes, axis=0, dtype=np.float64))
 
-    def _psnr(self, time: int, top: int, left: int) -> float:
-        """Over all sampled frames together, so that one that is black in both clips does not decide."""
-        error = np.mean(
-            [np.mean((around[time][top:, left:][: true.shape[0], : true.shape[1]] - true) ** 2) for around, true in self._kept]
+    def _coarse_error(self, lag: int) -> float:
+        step = max(1, min(self._truth[self.samples[0]].shape) // _COARSE_SIDE)
+        return float(self._errors(lag, step).min()) / len(self._having(lag))
+
+    def _best_of(self, places: Sequence[_Place], baseline: _Place) -> _Place:
+        """The place that gains most over `baseline`; of equal ones, the smallest shift."""
+        return max(
+            sorted(set(places), key=lambda place: (sum(map(abs, place)), place)), key=lambda place: self._gain(place, baseline)
         )
-        return min(PSNR_CAP, 10 * math.log10(255**2 / error)) if error else PSNR_CAP
+
+    def _gain(self, place: _Place, baseline: _Place) -> float:
+        """PSNR in dB over all samples together, so that one that is black in both clips does not decide."""
+        samples = self._having(place[0])
+        return 10 * math.log10(self._error(baseline, samples) / self._error(place, samples))
+
+    def _error(self, place: _Place, samples: Sequence[int]) -> float:
+        sums = [cv2.norm(self._window(sample, place), self._restored[sample], cv2.NORM_L2SQR) for sample in samples]
+        return max(_LEAST_ERROR, float(np.mean(sums)) / self._restored[samples[0]].size)
+
+    def _window(self, sample: int, place: _Place) -> np.ndarray:
+        """The luma of the ground truth that a sample covers at a place."""
+        lag, down, right = place
+        height, width = self._restored[sample].shape
+        return self._truth[sample + lag][self._margin + down :, self._margin + right :][:height, :width]
 
 
-def _light(frame: np.ndarray) -> np.ndarray:
-    """Luma around 0, (H, W) float32."""
-    return (luma(frame) - 128).astype(np.float32)
+def _lowest(errors: np.ndarray, reach: int) -> tuple[int, int]:
+    """(down, right) from the centre of a square to its lowest value within `reach`."""
+    inner = slice(len(errors) // 2 - reach, len(errors) // 2 + reach + 1)
+    down, right = divmod(int(errors[inner, inner].argmin()), 2 * reach + 1)
+    return down - reach, right - reach
+
+
+def _centred(luma: np.ndarray, step: int) -> np.ndarray:
+    """Luma around 0 as float32, downscaled `step` times."""
+    if step > 1:
+        luma = cv2.resize(luma, None, fx=1 / step, fy=1 / step, interpolation=cv2.INTER_AREA)
+    return luma.astype(np.float32) - 128
+
+
+def _thumbnail(luma: np.ndarray) -> np.ndarray:
+    """(16, 16) float32 with a mean of 0."""
+    small = cv2.resize(luma.astype(np.float32), (16, 16), interpolation=cv2.INTER_AREA)
+    return np.asarray(small - small.mean())

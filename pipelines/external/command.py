@@ -19,7 +19,7 @@ from pipelines.clips import footage, video
 from pipelines.clips.fit import Size
 from pipelines.clips.footage import Footage
 from pipelines.clips.images import PICTURES, write_png
-from pipelines.external.fitting import READING
+from pipelines.external.fitting import reading
 from pipelines.params import External
 from pipelines.support.digests import files_below
 from pipelines.support.errors import VSRError
@@ -59,7 +59,7 @@ class Tool:
             folder.mkdir(parents=True, exist_ok=True)
         given, lr = self._write(list(frames), fps, inputs)
         values = {"input": given, "input_folder": inputs, "output": output, "height": size[0], "width": size[1]}
-        values |= {"scale": f"{size[0] / lr[0]:g}", "fps": f"{fps:g}"}
+        values |= {"short_side": min(size), "scale": f"{size[0] / lr[0]:g}", "fps": f"{fps:g}"}
         pattern = re.compile(rf"\{{({'|'.join(values)})\}}")
         seconds = self._run([pattern.sub(lambda found: str(values[found[1]]), word) for word in self.external.words], log)
         return self._made(output, log), seconds
@@ -120,5 +120,5 @@ class Tool:
                 f"{self.external.words[0]} left {f'several clips ({found})' if clips else 'no video and no frames'} in {{output}}: "
                 f"see {log}, and have it write exactly one."
             )
-        (clip,) = footage.open_source(clips.pop(), reading=READING).values()
+        (clip,) = footage.open_source(clips.pop(), reading=reading(self.external)).values()
         return clip

@@ -76,8 +76,11 @@ def score_files(
     failures: dict[str, str] = {}
     partial = common or chosen.frames == "centre"
     how = replace(reading(None, exclude, raw), deep=True, matrix=matrix, range=levels, partial=partial)
-    ours = footage.open_source(restored, failures, how)
-    theirs = footage.open_source(truth, failures, replace(how, side="hr")) if truth else {}
+    open_clips = (
+        footage.open_images if restored.is_dir() and footage.holds_images(truth or restored, how) else footage.open_source
+    )
+    ours = open_clips(restored, failures, how)
+    theirs = open_clips(truth, failures, replace(how, side="hr")) if truth else {}
     pairs: dict[str, tuple[footage.Footage, footage.Footage | None]] = {name: (clip, None) for name, clip in ours.items()}
     notes: dict[str, list[str]] = {}
     if truth is not None:

@@ -6,13 +6,14 @@ from typing import Annotated, Literal, Self
 
 from pydantic import Field, PositiveFloat, model_validator
 
-from pipelines.params.base import Name, Strict
+from pipelines.params.alignment import Aligned
+from pipelines.params.base import Name
 
 EXTERNAL = "external"
 """The method, and in results the network, of all external methods."""
 
 
-class External(Strict):
+class External(Aligned):
     """The `results` that a tool made, or the `command` that makes those of one clip (docs/external.md).
 
     `results` is a folder with a video or a folder of frames for every test clip; `{corpus}` and `{degradation}` in it stand for those of
@@ -21,8 +22,7 @@ class External(Strict):
     `command` is a program with its arguments, which no shell reads. It runs in `folder`, by default the workspace, gets the LR clip as
     `frames` or, with `input: video`, as a lossless video, and is stopped after `timeout` seconds, by default an hour.
 
-    Results must have all frames at the size of the ground truth, unless `frames` says that they begin with the `first` or lie in the
-    `middle`, and `size` that they show the `centre` or are to be `resized`.
+    `Aligned` has the keys that say how the results match the ground truth.
     """
 
     method: Literal["external"] | None = None
@@ -33,8 +33,6 @@ class External(Strict):
     folder: str | None = None
     input: Literal["frames", "video"] | None = None
     timeout: PositiveFloat | None = None
-    frames: Literal["first", "middle"] | None = None
-    size: Literal["centre", "resized"] | None = None
 
     @model_validator(mode="after")
     def _check_kind(self) -> Self:

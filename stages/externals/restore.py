@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
+import sys
 from argparse import Namespace
 from collections.abc import Callable, Sequence
 from dataclasses import asdict
 from pathlib import Path
 
-from pipelines import params
-from pipelines.clips import fit, footage
+from pipelines import params, results
+from pipelines.clips import fit, matching
 from pipelines.clips.corpora.clips import listed
-from pipelines.clips.export import exported_name
 from pipelines.clips.footage import Footage
 from pipelines.clips.store import Clip, ClipAttributes, ClipWriter, Store, assemble, finished
-from pipelines.external import fitting, inputs
+from pipelines.evaluation import misalignment, shifts
+from pipelines.external import fitting, inputs, losses
+from pipelines.external.folder import Results
 from pipelines.results import Restored
+from pipelines.runtime import workers
 from pipelines.runtime.dvc.lineage import verify
-from pipelines.support.errors import VSRError
+from pipelines.support.errors import VSRError, unknown
 from pipelines.support.progress import Progress
 from stages.common import ROOT, begin, data, end, main
 from stages.externals import tools as shared
@@ -34,17 +37,24 @@ def run(arguments: Namespace) -> None:
     hr, lr = Store(data("hr", corpus)), Store(data("lr", corpus, degradation))
     clips = lr.split(split) if lr.clips else []
     reason = fit.untestable(hr, lr, degradation) or _not_applicable(external, corpus, degradation)
-    work, notes, fits = stage.work / "restored", [], []
+    work = stage.work / "restored"
+    label = f"restore {name} {corpus} {degradation}"
+    taken: list[Clip] = []
+    guesses: list[str] = []
     if reason:
         print(f"{name} on {corpus} {degradation}: not applicable, {reason}")
     else:
+        _check_offsets(name, external, loaded, hr)
         if external.results:
-            made = _from_folder(inputs.results_folder(external, corpus, degradation, ROOT), clips)
+            folder = Results(inputs.results_folder(external, corpus, degradation, ROOT), external, clips, lr.clips)
+            guesses = folder.notes
+            made: Made = folder.made
         else:
             made = _by_command(name, external, lr, (corpus, degradation), stage.work / "tool")
-        fits = _take(name, external, clips, made, work, f"restore {name} {corpus} {degradation}")
-        origin = f"the command {Path(external.words[0]).name}" if external.command else "results of another tool"
-        notes = [f"external: {origin}", *fitting.notes(fits, external)]
+        taken = _take(name, external, clips, made, hr, work, label)
+    for warning in _warnings(name, external, taken, guesses):
+        print(f"{label}: {warning}", file=sys.stderr)
+    notes, caveats = _notes(external, taken) if taken else ([], [])
     about = Restored(
         method=name,
         network=params.EXTERNAL,
@@ -55,7 +65,8 @@ def run(arguments: Namespace) -> None:
         applicable=reason is None,
         reason=reason,
         notes=tuple(notes),
-        partial=any(how.part for how in fits),
+        partial=any(clip.attributes.parameters[fit.PART] for clip in taken),
+        caveats=tuple(caveats),
         inputs=stage.inputs,
         run_key=shared.run_key(name, external),
     )
@@ -74,31 +85,11 @@ def _not_applicable(external: params.External, corpus: str, degradation: str) ->
     return None
 
 
-def _from_folder(folder: Path, clips: Sequence[Clip]) -> Made:
-    """The clips of a folder, each under its own name or the one that `vsr export` gave it, which tools may extend: `walk_out.mp4`."""
-    failures: dict[str, str] = {}
-    there = footage.open_source(folder, failures, fitting.READING)
-    names, chosen = {exported_name(clip.name) for clip in clips}, {}
-    for clip in clips:
-        own = exported_name(clip.name)
-        exact = [name for name in (clip.name, own) if name in there or name in failures]
-        longer = [name for name in (*there, *failures) if max(_beginnings(name, names), key=len, default="") == own]
-        if exact or len(longer) == 1:
-            chosen[clip.name] = (exact or longer)[0]
-    if missing := [clip.name for clip in clips if clip.name not in chosen]:
-        raise VSRError(
-            f"{folder} has {listed(sorted(there))}, but no single result for {listed(missing)}: name one video or folder after each test "
-            "clip, or test on a corpus of the clips that it has."
-        )
-    for name in chosen.values():
-        if name in failures:
-            raise VSRError(failures[name])
-    return lambda clip: (there[chosen[clip.name]], str(there[chosen[clip.name]].path))
-
-
-def _beginnings(name: str, names: set[str]) -> list[str]:
-    """Those of `names` that are the first words of a name."""
-    return [name[:end] for end in range(1, len(name) + 1) if not name[end : end + 1].isalnum() and name[:end] in names]
+def _check_offsets(name: str, external: params.External, loaded: params.Params, hr: Store) -> None:
+    """Check that `offsets` names clips of the corpus, unless the method is tested on others, too."""
+    for clip in external.offsets or ():
+        if clip not in hr.clips and (external.corpus or len(loaded.tests.corpora) == 1):
+            raise unknown(f"clip in the offsets of externals.{name}", clip, hr.clips)
 
 
 def _by_command(name: str, external: params.External, lr: Store, pair: tuple[str, str], scratch: Path) -> Made:
@@ -112,27 +103,82 @@ def _by_command(name: str, external: params.External, lr: Store, pair: tuple[str
     return made
 
 
-def _take(name: str, external: params.External, clips: Sequence[Clip], made: Made, work: Path, label: str) -> list[fitting.Fit]:
-    """Write the clips that are not finished yet to the work folder; returns how each of all clips fits."""
-    fits = []
+def _take(
+    name: str, external: params.External, clips: Sequence[Clip], made: Made, hr: Store, work: Path, label: str
+) -> list[Clip]:
+    """Write the clips that are not finished yet to the work folder; returns all restored clips.
+
+    Raises:
+        VSRError: with the reason for every clip that failed; the others stay in the work folder.
+    """
+    failures: dict[str, str] = {}
     with Progress(label, len(clips)) as progress:
         for clip in clips:
-            done = finished(work, clip.name)
-            if done is None:
-                restored, what = made(clip)
-                how = fitting.fit(name, external, restored, what, len(fit.spanned(clip)), _size(clip))
-                source = clip.attributes
-                with ClipWriter(work, clip.name, compress=True) as writer:
-                    for frame in progress.counted(fitting.fitted(restored, how)):
-                        writer.append({"rgb": frame})
-                    rate, parameters = source.fps * fit.time_factor(clip), {"fit": asdict(how), fit.PART: how.part}
-                    writer.finish(ClipAttributes(source.split, rate, *how.scored, source.source, parameters))
-                done = finished(work, clip.name)
-            assert done is not None
-            stored = done.attributes.parameters["fit"].items()
-            fits.append(fitting.Fit(**{key: tuple(value) if isinstance(value, list) else value for key, value in stored}))  # type: ignore[arg-type]
-            progress.clip()
-    return fits
+            try:
+                if finished(work, clip.name) is None:
+                    _write(name, external, clip, made, hr, work, progress)
+                progress.clip()
+            except VSRError as error:
+                failures[clip.name] = str(error)
+        if failures:
+            raise workers.failed(label, failures, len(clips))
+    return [done for clip in clips if (done := finished(work, clip.name))]
+
+
+def _write(name: str, external: params.External, lr: Clip, made: Made, hr: Store, work: Path, progress: Progress) -> None:
+    """Store the part of a tool's result that is scored, with all that is to be said about it."""
+    restored, what = made(lr)
+    how = fitting.fit(name, external, restored, what, len(fit.spanned(lr)), _size(lr), lr.name)
+    source = lr.attributes
+    rate = source.fps * fit.time_factor(lr)
+    search = shifts.Search(how.count, how.scored) if fit.has_truth(hr.clip(lr.name)) else None
+    top, left = how.origin or (0, 0)
+    with ClipWriter(work, lr.name, compress=True) as writer:
+        for index, frame in enumerate(progress.counted(fitting.fitted(restored, how)), how.first):
+            writer.append({"rgb": frame})
+            if search:
+                search.add(frame, hr.frame(lr.name, fit.spanned(lr)[index])[top:, left:][: how.scored[0], : how.scored[1]])
+        parameters = {
+            "fit": asdict(how),
+            fit.PART: how.part,
+            "lossy": losses.lossy_codec(restored),
+            "guesses": [
+                *(matching.colour_notes(restored.info, external) if restored.info else ()),
+                *matching.rate_notes(restored.fps, rate),
+            ],
+            **(misalignment.found(search) if search else {}),
+        }
+        writer.finish(ClipAttributes(source.split, rate, *how.scored, source.source, parameters))
+
+
+def _warnings(name: str, external: params.External, taken: Sequence[Clip], guesses: Sequence[str]) -> list[str]:
+    """A sentence for everything that `vsr score` would say about the results, and for a lossy codec."""
+    clips_of: dict[str, list[str]] = {}
+    for clip in taken:
+        parameters = clip.attributes.parameters
+        lossy = [f"it is {results.LOSSY} ({parameters['lossy']}), and scored with that loss"] if parameters["lossy"] else []
+        for note in (*parameters["guesses"], *lossy):
+            clips_of.setdefault(note, []).append(clip.name)
+    return [
+        *(f"{guess}." for guess in guesses),
+        *(f"{listed(clips, 3)}: {note}." for note, clips in clips_of.items()),
+        *misalignment.warnings(taken, "results", external, f"externals.{name}"),
+    ]
+
+
+def _notes(external: params.External, taken: Sequence[Clip]) -> tuple[list[str], list[str]]:
+    """The `notes` and the `caveats` of the result."""
+    parameters = [clip.attributes.parameters for clip in taken]
+    fits = [
+        fitting.Fit(**{key: tuple(value) if isinstance(value, list) else value for key, value in one["fit"].items()})  # type: ignore[arg-type]
+        for one in parameters
+    ]
+    origin = f"the command {Path(external.words[0]).name}" if external.command else "results of another tool"
+    codecs = ", ".join(sorted({one["lossy"] for one in parameters if one["lossy"]}))
+    lossy = [f"{results.LOSSY} ({codecs})"] if codecs else []
+    misaligned = misalignment.notes(taken, "results")
+    caveats = [results.LOSSY] * bool(lossy) + [results.MISALIGNED] * bool(misaligned)
+    return [f"external: {origin}", *fitting.notes(fits, external), *lossy, *misaligned], caveats
 
 
 def _size(lr: Clip) -> fit.Size:

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from typing import TypeVar, cast
 
 from pipelines import params
 from pipelines.clips import gbuffers
@@ -20,6 +21,12 @@ _NUMBER = re.compile(r"\d+")
 
 _MAX_HEADERS = 1000
 """Number of clips whose first frame is checked before any work."""
+
+_MAX_NAMED = 50
+"""Number of faulty clips that an error names."""
+
+T = TypeVar("T")
+U = TypeVar("U")
 
 
 @dataclass(frozen=True)
@@ -102,10 +109,17 @@ class Frames:
 
 @dataclass(frozen=True)
 class Video:
-    """The video file of a clip."""
+    """The video file of a clip.
+
+    `kept` are the frames that belong to the clip; None for all, before they are counted. `matrix`
+    and `levels` apply if the file has no such tags, see `video.with_colours`.
+    """
 
     place: Place
     name: str
+    kept: range | None = None
+    matrix: str | None = None
+    levels: str | None = None
 
 
 @dataclass(frozen=True)
@@ -121,7 +135,7 @@ class SourceClip:
 
     `location` is what its frames are read from, or the corpus that renders them. `source` is its path in the corpus, with `/` on
     every system. `fps` is in frames per second, None for a video, which has its own. `parameters` are further facts that its
-    layout knows (JSON values).
+    layout knows (JSON values). `region` is (top, left, height, width) of the pixels that belong to the clip; None for all.
     """
 
     name: str
@@ -130,6 +144,39 @@ class SourceClip:
     fps: float | None
     location: Frames | Video | params.Parallax | params.Collage | LrRender
     parameters: dict[str, object] = field(default_factory=dict)
+    region: tuple[int, int, int, int] | None = None
+
+
+def frame_count(location: object) -> int:
+    """The number of frames in a folder, or in a video whose frames are counted."""
+    if isinstance(location, Frames):
+        return len(location.names)
+    assert isinstance(location, Video) and location.kept is not None
+    return len(location.kept)
+
+
+def for_each(function: Callable[[T], U], items: Iterable[T], *, concurrently: bool = False) -> list[U]:
+    """Apply a function to every clip of a corpus, so that all faulty ones are named in one run.
+
+    Raises:
+        VSRError: with the errors of the function; its own if there is just one.
+    """
+
+    def attempt(item: T) -> U | VSRError:
+        try:
+            return function(item)
+        except VSRError as error:
+            return error
+
+    outcomes = map_concurrently(attempt, items) if concurrently else list(map(attempt, items))
+    errors = list({str(outcome): outcome for outcome in outcomes if isinstance(outcome, VSRError)}.values())
+    if len(errors) == 1:
+        raise errors[0]
+    if errors:
+        shown = "".join(f"\n  {error}" for error in errors[:_MAX_NAMED])
+        more = f"\n  and {len(errors) - _MAX_NAMED} more" * (len(errors) > _MAX_NAMED)
+        raise VSRError(f"{len(errors)} of {len(outcomes)} clips cannot be used:{shown}{more}")
+    return cast("list[U]", outcomes)
 
 
 def check_first_frames(clips: Sequence[SourceClip]) -> None:
@@ -138,10 +185,10 @@ def check_first_frames(clips: Sequence[SourceClip]) -> None:
     All other frames are checked when they are read, because fetching every header from a bucket takes minutes.
 
     Raises:
-        VSRError: see `Frames.check_first`.
+        VSRError: see `Frames.check_first` and `for_each`.
     """
     chosen = clips[:: -(-len(clips) // _MAX_HEADERS)] if clips else []
-    map_concurrently(Frames.check_first, [clip.location for clip in chosen if isinstance(clip.location, Frames)])
+    for_each(Frames.check_first, [clip.location for clip in chosen if isinstance(clip.location, Frames)], concurrently=True)
 
 
 def png_names(files: Sequence[str]) -> tuple[str, ...]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import PurePosixPath
 
 from pipelines import params
@@ -17,6 +18,7 @@ from pipelines.clips.corpora.clips import (
     Frames,
     SourceClip,
     Video,
+    for_each,
     frame_names,
     frame_numbers,
     is_sequence,
@@ -24,6 +26,7 @@ from pipelines.clips.corpora.clips import (
     numbering_fault,
 )
 from pipelines.clips.corpora.registry import register
+from pipelines.clips.images import EXR, PICTURES
 from pipelines.clips.places import Place
 from pipelines.support.errors import VSRError, unknown
 
@@ -37,8 +40,11 @@ SEPARATOR = "_"
 
 
 @register(params.Footage)
-def clips(corpus: params.Footage, place: Place) -> list[SourceClip]:
+def clips(corpus: params.Footage, place: Place, *, flat_is_clip: bool = True) -> list[SourceClip]:
     """All clips of the corpus.
+
+    Images directly in the place are the frames of one clip. If they differ in size, or without
+    `flat_is_clip`, each is a clip of one frame.
 
     Raises:
         VSRError: the place is missing or has no clips, two clips have the same name, a clip has no frames or a gap in their
@@ -52,10 +58,17 @@ def clips(corpus: params.Footage, place: Place) -> list[SourceClip]:
     elif corpus.kind == "gbuffers":
         found = {name: (name, location) for name, location in _hr_frames(corpus, place).items()}
     else:
-        found = {
-            name or PurePosixPath(str(place)).name: (clip.path or ".", frames(clip.place, list(clip.files or ())))
-            for name, clip in finding.find(place, "frames", "hr", corpus.exclude, SEPARATOR).items()
-        }
+        folders = finding.find(place, "frames", "hr", corpus.exclude, SEPARATOR)
+        flat = folders.get("")
+        if flat and flat.files and (not flat_is_clip or differ_in_size(flat.place, flat.files)):
+            found = {name: (file, Frames(flat.place, (file,))) for name, file in images(place, flat.files).items()}
+            log.warning("%s: each of its %d images is a clip of one frame.", place, len(found))
+        else:
+            locations = for_each(lambda clip: frames(clip.place, list(clip.files or ())), folders.values())
+            found = {
+                name or PurePosixPath(str(place)).name: (clip.path or ".", location)
+                for (name, clip), location in zip(folders.items(), locations, strict=True)
+            }
     if not found:
         raise no_folders(place)
     for name in corpus.splits:
@@ -139,6 +152,31 @@ def frames(place: Place, files: list[str], gaps: bool = False) -> Frames:
     if is_sequence(names) and frame_numbers(names) is None:
         log.warning("%s: its file names have no single frame number; they are read from %s to %s.", place, names[0], names[-1])
     return Frames(place, names)
+
+
+def images(place: Place, files: Sequence[str]) -> dict[str, str]:
+    """The images among the files of a folder, each as a clip that is named without the suffix.
+
+    Raises:
+        VSRError: two have the same name.
+    """
+    suffixes = PICTURES if all(name.lower().endswith(EXR) for name in frame_names(files)[0]) else PICTURES - {EXR}
+    found: dict[str, str] = {}
+    for path in map(PurePosixPath, files):
+        if path.suffix.lower() in suffixes and found.setdefault(path.stem, path.name) != path.name:
+            raise VSRError(f"{place / found[path.stem]} and {path} would both be the clip {path.stem!r}: remove one.")
+    return found
+
+
+def differ_in_size(place: Place, files: Sequence[str]) -> bool:
+    """Whether the readable frames among these files have several sizes, so that they are no clip."""
+    sizes = set()
+    for name in frame_names(files)[0]:
+        with suppress(VSRError):  # reported when the image is read
+            sizes.add(Frames(place, (name,)).headers(deep=True)[0].size)
+        if len(sizes) > 1:
+            return True
+    return False
 
 
 def no_folders(place: Place) -> VSRError:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Generator, Iterator
 from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
 from fractions import Fraction
 from pathlib import Path
 from typing import Literal
@@ -187,6 +188,32 @@ def open_source(path: Path, failures: dict[str, str] | None = None, reading: Rea
             if failures is None or alone:
                 raise
             failures.setdefault(name, str(error))
+    return clips
+
+
+def holds_images(path: Path, reading: Reading) -> bool:
+    """Whether a path is a folder of images of several sizes, which cannot be the frames of a clip."""
+    if not path.is_dir():
+        return False
+    entries = Folder(path).entries()
+    files = [name for name in entries.files if not any(fnmatchcase(name, pattern) for pattern in reading.exclude)]
+    return not entries.folders and own.differ_in_size(Folder(path), files)
+
+
+def open_images(path: Path, failures: dict[str, str], reading: Reading) -> dict[str, Footage]:
+    """Every image below a folder as a clip of one frame, named by its path without the suffix.
+
+    The arguments and errors are those of `open_source`.
+    """
+    check_exists(path)
+    clips = {}
+    for folder in finding.find(Folder(path), side=reading.side, exclude=reading.exclude).values():
+        for stem, file in own.images(folder.place, folder.files or ()).items():
+            name = f"{folder.name}/{stem}" if folder.name else stem
+            try:
+                clips[name] = _open_frames(name, path / folder.path / file, Frames(folder.place, (file,)), False, reading)
+            except VSRError as error:
+                failures.setdefault(name, str(error))
     return clips
 
 

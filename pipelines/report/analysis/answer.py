@@ -257,11 +257,18 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
     about = f"±: {LEVEL:.0%} confidence interval over the clips. Significant: the lead of the best method."
     about += f" A frame: time of the network per frame, on {'; '.join(where)}." if where else ""
     titled = {each.label: each.title for one in found for each in (one.best, one.second) if each.title}
+    caveats = dict.fromkeys(
+        f"{each.label} is {caveat}."
+        for one in found
+        for each in (one.best, one.second)
+        for caveat in tables.caveats_of(each.cell)
+    )
     corpus = f" on {corpora.pop()}" if len(corpora) == 1 else ""
     lines: list[RenderableType] = [
         Text(f"Which method is best{corpus}", style="bold"),
         drawn,
         *map(Text, textwrap.wrap(about, width)),
+        *map(Text, textwrap.wrap(" ".join(caveats), width)),
         *map(Text, textwrap.wrap("; ".join(f"{key}: {title}" for key, title in titled.items()), width)),
     ]
     return Group(*lines)

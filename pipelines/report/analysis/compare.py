@@ -223,7 +223,8 @@ def terminal(compared: Comparison) -> Table:
         )
     drawn.add_column(Text("parameters,\nper frame"), justify="right", overflow="fold")
     for row in compared.rows:
-        cells = [Text(row.method)]
+        marks = tables.footnotes(tables.caveats_of(row.cell) if row.cell else [], notes)
+        cells = [Text(row.method + "".join(f" [{number}]" for number in marks))]
         if row.missing:
             cells += [Text(row.missing, style="dim italic"), *(Text("") for _ in compared.metrics[1:])]
         cells += [_text(metric, value, notes) for metric, value in zip(compared.metrics, row.values, strict=False)]

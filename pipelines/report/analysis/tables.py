@@ -51,6 +51,9 @@ def heading(name: str) -> Heading:
     return Heading(name, metric.label, metric.unit, metric.decimals, metric.higher_is_better)
 
 
+PARTIAL = "scored on a part of the frames"
+
+
 @dataclass(frozen=True)
 class Pair:
     """A test pair: a corpus under a degradation, with the protocol that scores it."""
@@ -110,7 +113,7 @@ class Place:
 @dataclass(frozen=True)
 class Row:
     """A method or clip with its values. `notes` are footnotes on the whole row, and `tag` is a warning shown beside the name.
-    A `partial` row was scored on a part of the frames."""
+    A `partial` row was scored on a part of the frames; `caveats` are those of its results."""
 
     name: str
     detail: str
@@ -118,6 +121,7 @@ class Row:
     notes: tuple[int, ...] = ()
     tag: str = ""
     partial: bool = False
+    caveats: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -275,9 +279,12 @@ def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
             entries = tuple(replace(entry, published=beside(params, cell, pair.protocol, entry, notes)) for entry in entries)
             places.append(Place(entries, None, footnotes(own, notes)))
         partial = any(cell.partial for cell in found if cell)
-        tag = "scored on a part of the frames" if partial else deviations(params, found)
+        caveats = tuple(dict.fromkeys(caveat for cell in found if cell for caveat in cell.caveats))
+        tag = "; ".join(filter(None, (PARTIAL if partial else deviations(params, found), *caveats)))
         title = next((titles.title(cell) for cell in found if cell), "")
-        rows.append(Row(method, ", ".join(filter(None, (title, _trained_on(found)))), tuple(places), common, tag, partial))
+        rows.append(
+            Row(method, ", ".join(filter(None, (title, _trained_on(found)))), tuple(places), common, tag, partial, caveats)
+        )
     return Table(key, chosen.title, metrics, pairs, tuple(rows), tuple(notes))
 
 
@@ -368,6 +375,11 @@ def footnotes(texts: Iterable[str], notes: list[str]) -> tuple[int, ...]:
 def _trained_on(cells: Iterable[Cell | None]) -> str:
     pairs = sorted({cell.trained_on for cell in cells if cell is not None and cell.trained_on})
     return "trained on " + ", ".join(pair.replace("/", " · ") for pair in pairs) if pairs else ""
+
+
+def caveats_of(cell: Cell) -> list[str]:
+    """Why a result of another tool cannot be compared with the others without reserve."""
+    return [PARTIAL] * cell.partial + list(cell.caveats)
 
 
 def deviations(params: Params, cells: Iterable[Cell | None]) -> str:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from pipelines.report.analysis.tables import Entry, Heading, Table
+from pipelines.report.analysis.tables import PARTIAL, Entry, Heading, Row, Table
+from pipelines.results import LOSSY, MISALIGNED
 
 _SPECIAL = str.maketrans(
     {character: f"\\{character}" for character in "&%$#_{}"}
@@ -10,6 +11,7 @@ _SPECIAL = str.maketrans(
     | {"<": r"\textless{}", ">": r"\textgreater{}", "|": r"\textbar{}", "[": "{[}", "]": "{]}", "*": "{*}"}
     | {"×": r"$\times$", "·": r"$\cdot$", "σ": r"$\sigma$", "−": "$-$", "–": "--", "⁻": "$^-$", "³": "$^3$"}
 )
+_MARKS = {PARTIAL: r"$^\dagger$", LOSSY: r"$^\ddagger$", MISALIGNED: r"$^\ast$"}
 
 
 def escape(text: str) -> str:
@@ -19,7 +21,7 @@ def escape(text: str) -> str:
 
 def latex(table: Table) -> str:
     """A suite as a `table` environment, without the methods and pairs that have no values. The best value is bold, the second-best
-    underlined. Rows that were scored on a part of the frames have a dagger."""
+    underlined. The name of a row has the `_MARKS` that apply to it."""
     pairs = [index for index in range(len(table.pairs)) if any(row.places[index].entries for row in table.shown)]
     span = len(table.metrics)
     titles = [f"{table.pairs[index].label} ({table.pairs[index].protocol})" for index in pairs]
@@ -32,14 +34,19 @@ def latex(table: Table) -> str:
     ]
     for row in table.shown:
         values = [[_value(entry) for entry in row.places[index].entries] or ["--"] * span for index in pairs]
-        lines.append(_row(escape(row.name) + r"$^\dagger$" * row.partial, *(text for texts in values for text in texts)))
-    dagger = r" $^\dagger$: scored on a part of the frames." * any(row.partial for row in table.shown)
+        lines.append(
+            _row(
+                escape(row.name) + "".join(map(_MARKS.__getitem__, _caveats(row))), *(text for texts in values for text in texts)
+            )
+        )
+    used = {caveat for row in table.shown for caveat in _caveats(row)}
+    legend = "".join(f" {mark}: {caveat}." for caveat, mark in _MARKS.items() if caveat in used)
     return "\n".join(
         [
             r"% needs \usepackage{booktabs}",
             r"\begin{table}",
             r"  \centering",
-            rf"  \caption{{{escape(table.title.rstrip('.'))}.{dagger}}}",
+            rf"  \caption{{{escape(table.title.rstrip('.'))}.{legend}}}",
             rf"  \label{{tab:{table.key}}}",
             rf"  \begin{{tabular}}{{l{'c' * span * len(pairs)}}}",
             *(f"    {line}" for line in (*lines, r"\bottomrule")),
@@ -48,6 +55,10 @@ def latex(table: Table) -> str:
             "",
         ]
     )
+
+
+def _caveats(row: Row) -> list[str]:
+    return [caveat for caveat in _MARKS if caveat in row.caveats or (caveat == PARTIAL and row.partial)]
 
 
 def _row(*cells: str) -> str:

@@ -35,7 +35,7 @@ plots: # for `dvc plots show` and `dvc plots diff`; the templates are in .dvc/pl
 
 stages:
   code:
-    desc: fingerprints of the code of every stage and network, without comments and docstrings
+    desc: fingerprints of the code of every stage, network and recipe, without comments and docstrings
     cmd: python -m stages.preflight.code
     deps:
       - models
@@ -103,6 +103,7 @@ stages:
           - ${item.degradation}
     deps:
       - data/hr/${item.corpus}
+      - data/code/recipes/${item.degradation}.json
       - data/code/stages/degrade.json
     outs:
       - data/lr/${item.corpus}/${item.degradation}
@@ -257,6 +258,7 @@ stages:
         - data/lr/${item.corpus}/${item.degradation}
         - data/trained/${item.start}
         - data/code/networks/${item.method}.json
+        - data/code/profiles/${item.method}.${item.profile}.json
         - data/code/stages/train.json
       outs:
         - data/trained/${key}
@@ -335,6 +337,7 @@ stages:
       - data/hr/${item.corpus}
       - data/lr/${item.corpus}/${item.degradation}
       - data/restored/${item.method}/${item.corpus}/${item.degradation}
+      - data/code/recipes/${item.degradation}.json # the metric `consistency` degrades again
       - data/code/stages/score.json
     outs: &score_outs
       - results/${item.method}/${item.corpus}/${item.degradation}
@@ -415,6 +418,7 @@ stages:
       - recipes/degradations.yaml
       - recipes/methods.yaml
       - results
+      - data/code/recipes # the steps declare their severity
       - data/code/stages/report.json
     outs:
       - report

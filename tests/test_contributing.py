@@ -110,7 +110,7 @@ def test_a_degradation_step(project: Path) -> None:
     expected = imresize(torch.from_numpy(GREY - entry["strength"] * (x**2 + y**2) / 2)[None, None], 1 / 4)[0, 0].numpy()
     frame = np.asarray(Image.open(min((project / "LR").glob("*.png"))))
     assert np.abs(frame - expected[..., None]).max() < 0.501
-    assert "pipelines.degradations.steps.vignette" in code_deps.of_stage("degrade", project)
+    assert "pipelines.degradations.steps.vignette" not in code_deps.of_stage("degrade", project)
 
 
 def test_a_metric(project: Path) -> None:

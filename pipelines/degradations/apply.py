@@ -1,4 +1,4 @@
-"""Applies the entries of a drawn recipe to frames, each by the module of its step."""
+"""Applies the entries of a drawn recipe to frames."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from contextlib import ExitStack
 import numpy as np
 from torch import Tensor
 
+from pipelines.degradations.base import step_class
 from pipelines.degradations.entries import Entry
-from pipelines.degradations.steps import operation
 from pipelines.degradations.streams import Chunk, Stream
 
 
@@ -40,5 +40,5 @@ def apply_entries(
     """
     stream = Stream(chunks, tensor, stack, start, size)
     for entry in entries:
-        stream = operation(entry["op"]).apply(entry, stream)
+        stream = step_class(entry["op"]).apply_to_stream(entry, stream)
     return stream.chunks

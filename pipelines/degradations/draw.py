@@ -8,19 +8,18 @@ are all that is needed to reproduce a clip or one of its frames.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import TypedDict
 
 import numpy as np
 
 from pipelines import params
-from pipelines.degradations.entries import ClipState, Entry, Scale, Size, choose, entry_of_frame
-from pipelines.degradations.resize import lr_size
-from pipelines.degradations.steps import codec, operation
+from pipelines.degradations.base import BaseStep, implementation
+from pipelines.degradations.entries import ClipState, Entry, Scale, Size, choose, entry_of_frame, lr_size
 from pipelines.support.errors import VSRError
 
-CODECS = tuple(codec.ENCODERS)
-"""Steps that encode the clip as a whole."""
+CODECS = ("x264", "mpeg4")
+"""The codec steps of release 0.3. `BaseStep.whole_clip` replaces this list."""
 
 
 class Time(TypedDict):
@@ -37,7 +36,7 @@ class DrawnRecipe(TypedDict):
     crop: list[int]
     """The top-left part of HR that is used."""
     size: list[int]
-    """Of LR, as are `fps` and `count`, the number of frames."""
+    """The size of the LR frames. `fps` and `count` are their rate and number."""
     fps: float
     count: int
     time: Time
@@ -50,24 +49,33 @@ def rng(degradation: str, clip: str) -> np.random.Generator:
     return np.random.Generator(np.random.Philox(key=int.from_bytes(digest[:16])))
 
 
+def all_steps(recipe: Sequence[params.Step]) -> Iterator[BaseStep]:
+    """Every step of a recipe, including those in the options of its choices."""
+    for step in recipe:
+        if isinstance(step, params.Choice):
+            yield from all_steps([inner for option in step.of for inner in option.steps])
+        else:
+            yield implementation(step)
+
+
 def scale_of(recipe: params.Recipe, scale: Scale = (1.0, 1.0)) -> Scale:
     """The scale of a recipe, HR size / LR size, as (height, width).
 
     Args:
         recipe: the steps.
-        scale: that of the steps before them.
+        scale: the scale of any preceding steps.
 
     Raises:
         VSRError: the scale depends on what is drawn.
     """
     for step in recipe:
         if isinstance(step, params.Choice):
-            found = {scale_of(option.steps, scale) for option in step.of if option.share}
-            if len(found) > 1:
+            scales = {scale_of(option.steps, scale) for option in step.of if option.share}
+            if len(scales) > 1:
                 raise VSRError("the options of a choice have different scales: give them all the same scale.")
-            scale = found.pop()
+            scale = scales.pop()
         else:
-            scale = operation(step.op).scale(step, scale)
+            scale = implementation(step).scale_after(scale)
     return scale
 
 
@@ -79,23 +87,23 @@ def time_scale_of(recipe: params.Recipe) -> int:
     """
     factor = 1
     for step in recipe:
-        if isinstance(step, params.Temporal):
-            factor *= step.factor
         if isinstance(step, params.Choice):
-            found = {time_scale_of(option.steps) for option in step.of if option.share}
-            if len(found) > 1:
+            factors = {time_scale_of(option.steps) for option in step.of if option.share}
+            if len(factors) > 1:
                 raise VSRError("the options of a choice drop different frames: give their temporal steps the same factor.")
-            factor *= found.pop()
+            factor *= factors.pop()
+        else:
+            factor *= implementation(step).time_factor()
     return factor
 
 
 def hr_frames_needed(recipe: params.Recipe, count: int) -> int:
     """The number of HR frames that always gives at least `count` LR frames, whatever is drawn."""
     for step in reversed(recipe):
-        if isinstance(step, params.Temporal):
-            count = step.factor * (count - 1) + step.window
         if isinstance(step, params.Choice):
             count = max(hr_frames_needed(option.steps, count) for option in step.of if option.share)
+        else:
+            count = implementation(step).frames_needed(count)
     return count
 
 
@@ -129,9 +137,9 @@ def draw(recipe: params.Recipe, generator: np.random.Generator, frames: int, siz
     crop = crop_size(size, scale)
     state = ClipState([crop] * frames, fps, crop)
     entries = _draw_steps(recipe, generator, state)
-    found = set(state.sizes)
-    if found != {target}:
-        height, width = sorted(found)[0]
+    sizes = set(state.sizes)
+    if sizes != {target}:
+        height, width = sorted(sizes)[0]
         raise VSRError(
             f"the recipe gives frames of {width}x{height}, but its scale gives {target[1]}x{target[0]}: end it with a `fit` step."
         )
@@ -157,5 +165,5 @@ def _draw_steps(steps: Sequence[params.Step], generator: np.random.Generator, st
             option = choose(step.of, generator, [option.share for option in step.of])
             entries += _draw_steps(option.steps, generator, state)
         else:
-            entries += operation(step.op).draw(step, generator, state)
+            entries += implementation(step).draw(generator, state)
     return entries

@@ -25,10 +25,10 @@ from pipelines.clips.levels import quantise
 from pipelines.clips.store import ClipAttributes, Frame, Store
 from pipelines.clips.streaming import batches
 from pipelines.degradations.apply import apply_entries
-from pipelines.degradations.draw import CODECS, DrawnRecipe, crop_size, draw, rng
-from pipelines.degradations.entries import Entry, entry_of_frame
-from pipelines.degradations.resize import lr_size
-from pipelines.degradations.steps import codec
+from pipelines.degradations.base import step_class
+from pipelines.degradations.draw import DrawnRecipe, all_steps, crop_size, draw, rng
+from pipelines.degradations.entries import Entry, entry_of_frame, lr_size
+from pipelines.params.degradations import step_classes
 from pipelines.support.errors import VSRError
 
 Recorded = DrawnRecipe | Mapping[str, Any]
@@ -41,12 +41,8 @@ def check(recipe: params.Recipe) -> None:
     Raises:
         VSRError: an encoder is missing; the message says how to install it.
     """
-    codec.check(_ops(recipe))
-
-
-def _ops(steps: Sequence[params.Step]) -> set[str]:
-    options = [option for step in steps if isinstance(step, params.Choice) for option in step.of]
-    return {step.op for step in steps}.union(*(_ops(option.steps) for option in options))
+    for step in all_steps(recipe):
+        step.check()
 
 
 def degrade(
@@ -106,7 +102,7 @@ def remake_frame(drawn: Recorded, frames: Sequence[np.ndarray], index: int) -> n
             codec.
         index: the number of the LR frame.
     """
-    if any(entry["op"] in CODECS for entry in drawn["steps"]):
+    if any(step_class(entry["op"]).whole_clip for entry in drawn["steps"]):
         lr_frames = remake(drawn, (frames[number] for number in range(len(frames))))
         return next(itertools.islice(lr_frames, index, None))
     start, stop = index, index + 1
@@ -141,10 +137,6 @@ def apply(drawn: DrawnRecipe, clip: Tensor) -> Tensor:
         return torch.stack(list(frames)).add(0.5).floor().clamp(0, 255)
 
 
-FOR_ANY_SIZE = ("bicubic", "gaussian", "anisotropic")
-"""Steps whose entries apply to frames of any size."""
-
-
 def spatial_steps(drawn: Recorded, size: tuple[int, int]) -> DrawnRecipe:
     """A drawn recipe without its temporal steps, for frames of another (H, W) `size`, e.g. for its own LR frames.
 
@@ -152,10 +144,11 @@ def spatial_steps(drawn: Recorded, size: tuple[int, int]) -> DrawnRecipe:
         VSRError: the recipe does more than downsample all frames by one kernel.
     """
     for entry in drawn["steps"]:
-        if entry["op"] not in (*FOR_ANY_SIZE, "temporal") or "frames" in entry:
+        if not (step_class(entry["op"]).any_size or entry["op"] == "temporal") or "frames" in entry:
+            usable = [op for op, step in step_classes().items() if step.any_size]
             raise VSRError(
                 f"the step {entry['op']} cannot be applied again to LR frames: use a degradation of "
-                f"{', '.join(FOR_ANY_SIZE)} and temporal steps that are the same for all frames."
+                f"{', '.join(usable)} and temporal steps that are the same for all frames."
             )
     scale = drawn["scale"][0], drawn["scale"][1]
     steps = [entry for entry in drawn["steps"] if entry["op"] != "temporal"]
@@ -179,14 +172,14 @@ def intermediate_frames(drawn: DrawnRecipe, frames: Sequence[np.ndarray], index:
     Returns:
         For every step, its entry with the values of that frame, and the frame after the step, (h, w, 3) uint8 RGB.
     """
-    found = []
+    previews = []
     with contextlib.ExitStack() as stack:
         chunk = [_cropped(frame, drawn) for frame in frames]
         for entry in drawn["steps"]:
             chunk = list(itertools.chain.from_iterable(apply_entries([entry], iter([chunk]), _pixels, stack)))
             index = min(index // entry["factor"], len(chunk) - 1) if entry["op"] == "temporal" else index
-            found.append((entry_of_frame(entry, index), quantise(chunk[index])))
-    return found
+            previews.append((entry_of_frame(entry, index), quantise(chunk[index])))
+    return previews
 
 
 # Their names in the first release.

@@ -1,58 +1,41 @@
-"""How each step of a recipe is drawn and applied, by its `op`. The modules of `steps` register themselves here."""
+"""Steps as separate functions, the interface of release 0.3. New steps subclass `BaseStep`."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Generic, TypeVar, cast, get_args
+from typing import Any, get_args
 
-import numpy as np
-
-from pipelines.degradations.entries import ClipState, Entry, Scale
+from pipelines.degradations.base import REGISTERED, BaseStep, step_class
+from pipelines.degradations.entries import Entry, Scale
 from pipelines.degradations.streams import Apply
 from pipelines.params.base import Strict
-from pipelines.support.errors import unknown
-
-S = TypeVar("S", bound=Strict)
 
 
 @dataclass(frozen=True)
-class Operation(Generic[S]):
-    """What a step with the schema `S` does; see `register`."""
+class Operation:
+    """The methods `draw`, `apply_to_stream` and `scale_after` of a step."""
 
-    draw: Callable[[S, np.random.Generator, ClipState], list[Entry]]
+    draw: Callable[..., list[Entry]]
     apply: Apply
-    scale: Callable[[S, Scale], Scale]
-
-
-OPERATIONS: dict[str, Operation[Strict]] = {}
+    scale: Callable[[Any, Scale], Scale]
 
 
 def register(
-    schema: type[S],
-    draw: Callable[[S, np.random.Generator, ClipState], list[Entry]],
+    schema: type[Strict],
+    draw: Callable[..., list[Entry]],
     apply: Apply,
     *,
-    scale: Callable[[S, Scale], Scale] = lambda step, before: before,
+    scale: Callable[[Any, Scale], Scale] = BaseStep.scale_after,
 ) -> None:
-    """Make a step usable in recipes.
-
-    Args:
-        schema: its class in `pipelines.params.degradations`.
-        draw: draws all that is random, and updates the state if the step changes the clip's size or length.
-        apply: applies an entry; deterministic. See `framewise`.
-        scale: the scale of a recipe after this step, from the scale before it.
-    """
+    """Make instances of `schema` usable as steps in this process; see `Operation`."""
     (op,) = get_args(schema.model_fields["op"].annotation)
-    OPERATIONS[op] = cast(Operation[Strict], Operation(draw, apply, scale))
+    methods = {"draw": draw, "apply_to_stream": staticmethod(apply), "scale_after": scale}
+    bases = (schema,) if issubclass(schema, BaseStep) else (schema, BaseStep)
+    REGISTERED[op] = type(schema.__name__, bases, {"__module__": schema.__module__, **methods})
 
 
-def operation(op: str) -> Operation[Strict]:
-    """What a step does.
-
-    Raises:
-        VSRError: no step has this name, as in the manifest of a later release.
-    """
-    if op not in OPERATIONS:
-        raise unknown("degradation step", op, OPERATIONS)
-    return OPERATIONS[op]
+def operation(op: str) -> Operation:
+    """The functions of the step with this `op`. Raises as `step_class` does."""
+    cls = step_class(op)
+    return Operation(cls.draw, cls.apply_to_stream, cls.scale_after)

@@ -6,52 +6,12 @@ are dyadic fractions: all sums are exact in float64, and even ties round as in e
 
 from __future__ import annotations
 
-import math
-
 import torch
 from torch import Tensor
 
 from models.common.resize import resize_columns, resize_rows
-from pipelines.support.errors import VSRError
-
-
-def lr_size(size: tuple[int, int], scale: tuple[float, float]) -> tuple[int, int]:
-    """The (height, width) of LR frames: `floor(HR / scale)`.
-
-    Raises:
-        VSRError: the result would have no pixels.
-    """
-    height, width = (_floor(side / factor) for side, factor in zip(size, scale, strict=True))
-    return _checked((height, width), size, scale)
-
-
-def reduced_size(size: tuple[int, int], scale: tuple[float, float]) -> tuple[int, int]:
-    """The (height, width) after downsampling a frame of any size.
-
-    A side that is `round(n * scale)` for some n, as every side of a cropped HR frame is, gives n; any other side gives
-    `floor(side / scale)`.
-
-    Raises:
-        VSRError: see `lr_size`.
-    """
-    sides = []
-    for side, factor in zip(size, scale, strict=True):
-        near = round(side / factor)
-        sides.append(near if abs(near * factor - side) <= 0.5 else _floor(side / factor))
-    height, width = sides
-    return _checked((height, width), size, scale)
-
-
-def _floor(quotient: float) -> int:
-    return math.floor(quotient + 1e-9)  # 3.3 / 1.1 is just below 3 in floating point
-
-
-def _checked(found: tuple[int, int], size: tuple[int, int], scale: tuple[float, float]) -> tuple[int, int]:
-    if min(found) < 1:
-        raise VSRError(
-            f"frames of {size[1]}x{size[0]} cannot be downscaled by {max(scale):g}: use a smaller scale or larger frames."
-        )
-    return found
+from pipelines.degradations.entries import lr_size as lr_size
+from pipelines.degradations.entries import reduced_size
 
 
 def bicubic(clip: Tensor, scale: tuple[float, float]) -> Tensor:

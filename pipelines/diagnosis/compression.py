@@ -13,13 +13,15 @@ import numpy as np
 
 from pipelines import params
 from pipelines.clips.video.quantisers import Stream
+from pipelines.degradations.base import implementation
+from pipelines.degradations.steps.jpeg import jpeg_level as jpeg_level
 from pipelines.diagnosis.estimate import Estimate
 
 UNCODED = 10
 """The rate factor of x264 that stands for no compression: it leaves no visible loss."""
 
 DOUBLE_ERROR = 6
-"""The increase of the rate factor that is taken to double the squared error, to add up the losses of several steps."""
+"""The increase of the CRF that is assumed to double the squared error."""
 
 
 class Scale(NamedTuple):
@@ -44,7 +46,8 @@ SCALES = {
     "h264 by bits": Scale(-5.98, 11.2, 6.1),
     "mpeg4 by bits": Scale(-4.683, 20.1, 5.2),
 }
-"""By codec, of `level`; for JPEG of `jpeg_level`; and of the binary logarithm of the bits per pixel."""
+"""The conversions to a CRF, by codec. They take `level`; `jpeg` takes `jpeg_level`, and those
+`by bits` the binary logarithm of the bits per pixel."""
 
 WITH_GRID = Estimate(34, 20, 50)
 """The CRF of frames that show a grid of blocks."""
@@ -53,16 +56,14 @@ _SAME_QUANTISERS = {"mpeg1video": "mpeg2video", "h263": "mpeg4", "flv1": "mpeg4"
 
 
 def level(stream: Stream) -> float:
-    """The quantiser of a stream: halfway between that of key frames, which the others are predicted from, and that of all frames. For
-    MPEG-2 and 4, whose quantisers are steps, it is the binary logarithm."""
+    """The typical quantiser of a stream: the average of the means over key frames and all frames.
+
+    Key frames count more because the others are predicted from them. For MPEG-2 and MPEG-4, whose
+    quantisers are step sizes, the result is the binary logarithm.
+    """
     every = [quantiser for _, quantiser in stream.coded]
     middle = float(np.mean([quantiser for key, quantiser in stream.coded if key] or every) + np.mean(every)) / 2
     return middle if stream.codec in ("hevc", "vp9", "av1") else math.log2(max(middle, 1))
-
-
-def jpeg_level(quality: float) -> float:
-    """The binary logarithm of the percentage by which libjpeg scales its tables."""
-    return math.log2(max(5000 / quality if quality < 50 else 200 - 2 * quality, 1))
 
 
 def of_stream(stream: Stream) -> Estimate | None:
@@ -84,12 +85,12 @@ def together(factors: Iterable[float]) -> float:
 def of_recipe(steps: Sequence[params.Step], size: tuple[int, int] | None = None) -> float | None:
     """The CRF of all steps of a recipe together; None if none compresses.
 
-    Ranges count by their middle and choices by their mean. Downscaling averages the errors of earlier steps, and so reduces them by the
-    ratio of the areas.
+    A range counts by its middle and a choice by its mean. Downscaling averages the errors of
+    earlier steps, and so reduces them by the ratio of the areas.
 
     Args:
         steps: the recipe.
-        size: (height, width) of its LR frames, which tells what a bit rate means; 180x320 by default.
+        size: (height, width) of its LR frames, to convert bit rates; 180x320 by default.
     """
     height, width = size or (180, 320)
     side, _ = _follow(steps, 1.0, None, 1.0)
@@ -98,43 +99,29 @@ def of_recipe(steps: Sequence[params.Step], size: tuple[int, int] | None = None)
 
 
 def _follow(steps: Sequence[params.Step], side: float, factor: float | None, pixels: float) -> tuple[float, float | None]:
-    """The side of the frames relative to HR frames of so many pixels, and their CRF, after these steps from those before them."""
+    """Track the frame size and the accumulated CRF through some steps of a recipe.
+
+    Args:
+        steps: the steps.
+        side: the frame side before them, as a fraction of the HR side.
+        factor: the CRF before them; None for no compression.
+        pixels: the number of pixels of an HR frame.
+
+    Returns:
+        `side` and `factor` after the steps.
+    """
     for step in steps:
         if isinstance(step, params.Choice):
             ends = [(option.share, *_follow(option.steps, side, factor, pixels)) for option in step.of]
             side = math.prod(end**share for share, end, _ in ends)
             compressed = any(crf is not None for *_, crf in ends)
             factor = sum(share * (UNCODED if crf is None else crf) for share, _, crf in ends) if compressed else None
-        elif (own := _of_step(step, pixels * side**2)) is not None:
+            continue
+        if compression := implementation(step).compression(pixels * side**2):
+            scale, strength = compression
+            own = strength if scale == "crf" else SCALES[scale](strength).value
             factor = own if factor is None else together([factor, own])
-        else:
-            before, side = side, _side_after(step, side)
-            factor = None if factor is None else max(0.0, factor + 2 * DOUBLE_ERROR * math.log2(min(side / before, 1)))
+        before, side = side, implementation(step).side_after(side)
+        if factor is not None and side < before and not math.isclose(side, before):
+            factor = max(0.0, factor + 2 * DOUBLE_ERROR * math.log2(side / before))
     return side, factor
-
-
-def _of_step(step: params.Step, pixels: float) -> float | None:
-    if isinstance(step, params.Jpeg):
-        return of_jpeg(_middle(step.quality)).value
-    if not isinstance(step, params.X264 | params.Mpeg4):
-        return None
-    if step.bit_rate is None:
-        return step.crf
-    scale = SCALES["h264 by bits" if isinstance(step, params.X264) else "mpeg4 by bits"]
-    return scale(math.log2(_middle(step.bit_rate) / (step.fps or 25) / pixels)).value
-
-
-def _side_after(step: params.Step, side: float) -> float:
-    match step:
-        case params.Fit():
-            return 1 / step.scale
-        case params.Resize():
-            factors = {"up": (1 + step.factor.high) / 2, "down": (1 + step.factor.low) / 2, "keep": 1.0}
-            return (1 / step.of if step.of else side) * math.prod(factors[way] ** share for way, share in step.shares.items())
-        case params.Bicubic() | params.Gaussian() | params.Anisotropic():
-            return side / (math.sqrt(math.prod(step.scale)) if isinstance(step.scale, tuple) else _middle(step.scale))
-    return side
-
-
-def _middle(value: float | params.Range) -> float:
-    return (value.low + value.high) / 2 if isinstance(value, params.Range) else value

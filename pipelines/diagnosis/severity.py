@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 import numpy as np
 
 from pipelines import params
+from pipelines.degradations.draw import all_steps
 from pipelines.diagnosis import compression, estimator
 from pipelines.diagnosis.compression import UNCODED
 from pipelines.diagnosis.spectra import luma, spectra
@@ -25,13 +26,14 @@ HALF_RATE = 6
 
 @dataclass(frozen=True)
 class Severity:
-    """Blur, noise and coding.
+    """The strength of a clip's blur, noise and compression.
 
     Attributes:
         blur: geometric mean of the kernel's two deviations, in pixels of the clip.
         noise: deviation of the noise in luma, in 8-bit levels.
-        crf: x264's constant rate factor; or what amounts to it, see `compression`; None without compression or if it is `unknown`.
-        unknown: whether the clip was compressed, but nothing tells how much.
+        crf: x264's constant rate factor or its equivalent, see `compression`. None if the clip is
+            not compressed, or the strength is `unknown`.
+        unknown: whether the clip is compressed by an unknown amount.
     """
 
     blur: float
@@ -40,9 +42,10 @@ class Severity:
     unknown: bool = False
 
     def distance(self, other: Severity) -> float:
-        """The distance to another: 1 for twice the blur, twice the noise (plus one level), or half the bit rate.
+        """The Euclidean distance to another severity.
 
-        Unknown compression counts as the usual one and adds 1, so that it is near nothing.
+        Twice the blur, twice the noise (plus one level) and half the bit rate each count as 1.
+        Unknown compression counts as CRF `USUAL` and adds 1, so that it is never near.
         """
         parts = (
             math.log2(self.blur / other.blur),
@@ -68,33 +71,29 @@ class Severity:
 
 
 def near(distance: float) -> str:
-    """A distance in words."""
+    """A distance between severities as "near", "fairly near" or "far"."""
     return "near" if distance < NEAR else "far" if distance > 1.5 else "fairly near"
 
 
 def of_frames(frames: Iterable[np.ndarray], crf: float | None) -> Severity | None:
-    """The severity of frames, (H, W, 3) uint8 RGB, coded at a known rate factor; None of frames that show too little."""
+    """Estimate the blur and noise of frames (H, W, 3), uint8 RGB, that have a known CRF.
+
+    Returns None if the frames have too little detail for an estimate.
+    """
     measured = spectra(luma(frame) for frame in frames)
     if measured is None:
         return None
-    found = estimator.estimate(measured, crf)
-    across, along, _ = estimator.axes(found.mean[:3])
-    return Severity(math.sqrt(across * along), estimator.noise(found).value, crf)
+    fitted = estimator.estimate(measured, crf)
+    across, along, _ = estimator.axes(fitted.mean[:3])
+    return Severity(math.sqrt(across * along), estimator.noise(fitted).value, crf)
 
 
 def of_degraded(frames: Sequence[np.ndarray], steps: Sequence[params.Step]) -> Severity | None:
-    """The severity of LR frames, (H, W, 3) uint8 RGB, that a recipe made; None of frames that show too little.
+    """As `of_frames`, for LR frames that the recipe `steps` made.
 
-    The steps tell the compression, and whether there is noise at all: the estimator takes fine texture for some.
+    The steps determine the compression, and whether there is any noise: the estimator mistakes fine
+    texture for noise.
     """
-    found = of_frames(frames, compression.of_recipe(steps, frames[0].shape[:2])) if frames else None
-    return replace(found, noise=0.0) if found and steps and not _adds_noise(steps) else found
-
-
-def _adds_noise(steps: Sequence[params.Step]) -> bool:
-    return any(
-        any(_adds_noise(option.steps) for option in step.of)
-        if isinstance(step, params.Choice)
-        else isinstance(step, params.GaussianNoise | params.PoissonNoise)
-        for step in steps
-    )
+    severity = of_frames(frames, compression.of_recipe(steps, frames[0].shape[:2])) if frames else None
+    noiseless = steps and not any(step.adds_noise for step in all_steps(steps))
+    return replace(severity, noise=0.0) if severity and noiseless else severity

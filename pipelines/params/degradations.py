@@ -1,21 +1,29 @@
-"""The steps of recipes. Pixel values are in 8-bit levels, 0 to 255; sizes and sigmas are in pixels.
+"""The schema of degradation recipes, and the value types that their steps share.
 
-What a step does is in its module of `pipelines.degradations.steps`.
+Pixel values are in 8-bit levels, 0 to 255; sizes and sigmas are in pixels. The steps are plug-ins:
+each is a class in `pipelines/degradations/steps/<op>.py`, which `step_classes` finds by its name.
 """
 
 from __future__ import annotations
 
-from typing import Annotated, Literal, TypeVar
+import importlib
+import pkgutil
+from contextvars import ContextVar
+from functools import cache
+from typing import Annotated, Any, Literal, TypeVar, Union, get_args
 
-from pydantic import AfterValidator, Field, PositiveFloat, PositiveInt, model_validator
+from pydantic import AfterValidator, Field, GetCoreSchemaHandler, GetJsonSchemaHandler, PositiveInt, TypeAdapter, model_validator
+from pydantic_core import CoreSchema, core_schema
 
 from pipelines.params.base import Strict
+from pipelines.support.errors import VSRError
 
 
 class Range(Strict):
     """A number drawn uniformly between `low` and `high` for every clip.
 
-    If `walk` is above 0, the number also changes from frame to frame: by a step drawn uniformly within ±walk, clipped to the range.
+    If `walk` is above 0, the number also changes from frame to frame, by an amount drawn uniformly
+    within ±walk. It is clipped to the range.
     """
 
     low: float
@@ -43,6 +51,11 @@ def high(value: Drawn) -> float:
     return value.high if isinstance(value, Range) else value
 
 
+def middle(value: Drawn) -> float:
+    """The mean of the smallest and the largest possible value."""
+    return (low(value) + high(value)) / 2
+
+
 def _positive(value: Drawn) -> Drawn:
     if low(value) <= 0:
         raise ValueError("it must be above 0")
@@ -68,6 +81,8 @@ def _odd(size: int) -> int:
 Odd = Annotated[PositiveInt, AfterValidator(_odd)]
 Scale = Annotated[float, Field(ge=1)]
 Share = Annotated[float, Field(ge=0, le=1)]
+Kernel = Literal["iso", "aniso", "generalized_iso", "generalized_aniso", "plateau_iso", "plateau_aniso", "sinc"]
+Mode = Literal["area", "bilinear", "bicubic"]
 K = TypeVar("K")
 
 
@@ -77,200 +92,51 @@ def _shares(shares: dict[K, float]) -> dict[K, float]:
     return shares
 
 
-# ---------------------------------------------------------------- benchmark degradations
+Shares = Annotated[dict[K, Share], AfterValidator(_shares)]
+"""Probabilities by key, which add up to 1."""
 
 
-class Bicubic(Strict):
-    """Bicubic downsampling with antialiasing, MATLAB's `imresize(…, 1/scale, 'bicubic')`.
-
-    `scale` is one number, or one each for height and width. Only a training that degrades in every step can have a range; it draws
-    one scale per step for all clips.
-    """
-
-    op: Literal["bicubic"]
-    scale: Scale | tuple[Scale, Scale] | Range
-
-    @model_validator(mode="after")
-    def _check(self) -> Bicubic:
-        if isinstance(self.scale, Range) and (self.scale.low < 1 or self.scale.walk):
-            raise ValueError("a range of scales must start at 1 or above and have no walk")
-        return self
+_describing = ContextVar("describing", default=False)
+"""Whether the JSON schema of `Step` is being generated; it refers to itself."""
 
 
-class Gaussian(Strict):
-    """Isotropic Gaussian blur, then decimation: the BD degradation of papers.
+class Step(Strict):
+    """A step of a recipe. As the type of a field, it accepts every step and selects it by `op`."""
 
-    With the `convention` `basicvsr`, an LR pixel is sampled at the centre of its block of HR pixels, with `duf` at the first pixel.
-    """
+    op: str
 
-    op: Literal["gaussian"]
-    sigma: PositiveFloat
-    scale: PositiveInt
-    convention: Literal["basicvsr", "duf"]
+    def scale_range(self) -> Range | None:
+        """The range from which a training draws this step's scale; None if the scale is fixed."""
+        return None
 
+    @classmethod
+    def __get_pydantic_core_schema__(cls, source: Any, handler: GetCoreSchemaHandler, /) -> CoreSchema:
+        if source.__base__ is not Strict:
+            return handler(source)
+        # The union is built at the first validation, because the steps import this module.
+        return core_schema.no_info_plain_validator_function(lambda value: _any_step().validate_python(value))
 
-class Anisotropic(Strict):
-    """Anisotropic Gaussian blur, drawn for every clip, then decimation at the centre of each block of HR pixels.
-
-    `sigma_x` and `sigma_y` are the standard deviations along the kernel's axes, which are rotated by `theta` radians. `size` is the side
-    length of the kernel.
-    """
-
-    op: Literal["anisotropic"]
-    sigma_x: Positive
-    sigma_y: Positive
-    theta: Drawn
-    size: PositiveInt
-    scale: PositiveInt
-
-
-class Temporal(Strict):
-    """Keep every `factor`-th frame, averaged over a `window` of frames around it; 1 keeps the frame as it is."""
-
-    op: Literal["temporal"]
-    factor: PositiveInt
-    window: Odd
+    @classmethod
+    def __get_pydantic_json_schema__(cls, schema: CoreSchema, handler: GetJsonSchemaHandler, /) -> dict[str, Any]:
+        if cls is not Step:
+            return handler(schema)
+        reference = core_schema.definition_reference_schema("Step")
+        if _describing.get():  # within the options of a choice
+            return {"anyOf": [handler(reference)]}  # pydantic would resolve a bare reference too early
+        token = _describing.set(True)
+        try:
+            union = core_schema.union_schema([_any_step().core_schema], ref="Step")
+            return handler(core_schema.definitions_schema(reference, [union]))
+        finally:
+            _describing.reset(token)
 
 
-class X264(Strict):
-    """H.264 compression by x264, with either a constant rate factor (`crf`) or a `bit_rate`.
-
-    `bit_rate` is in bits per second. It applies to `fps` frames per second, by default the clip's own frame rate. `gop` is the maximum
-    distance between key frames, by default that of x264. `pixel_format` is yuv420p by default.
-    """
-
-    op: Literal["x264"]
-    crf: Annotated[int, Field(ge=0, le=51)] | None = None
-    bit_rate: Positive | None = None
-    preset: Literal["ultrafast", "superfast", "veryfast", "faster", "fast", "medium", "slow", "slower", "veryslow"]
-    fps: PositiveFloat | None = None
-    gop: PositiveInt | None = None
-    pixel_format: Literal["yuv420p", "yuv422p", "yuv444p"] | None = None
-
-    @model_validator(mode="after")
-    def _check(self) -> X264:
-        if (self.crf is None) == (self.bit_rate is None):
-            raise ValueError("set either crf or bit_rate")
-        return self
+Recipe = Annotated[list[Step], Field(min_length=1)]
 
 
-class Mpeg4(Strict):
-    """MPEG-4 part 2 compression. `bit_rate` and `fps` are those of the step x264."""
-
-    op: Literal["mpeg4"]
-    bit_rate: Positive
-    fps: PositiveFloat | None = None
-
-
-# ---------------------------------------------------------------- real-world degradations
-
-Kernel = Literal["iso", "aniso", "generalized_iso", "generalized_aniso", "plateau_iso", "plateau_aniso", "sinc"]
-Mode = Literal["area", "bilinear", "bicubic"]
-
-
-class Sharpen(Strict):
-    """Unsharp masking of HR: adds `weight` times the difference from the blurred frame where it exceeds `threshold` levels.
-
-    `radius` is the side length of the blur kernel.
-    """
-
-    op: Literal["sharpen"]
-    weight: PositiveFloat
-    radius: Odd
-    threshold: Annotated[float, Field(ge=0)]
-
-
-class Blur(Strict):
-    """Blur by a kernel whose kind is drawn with the probabilities `shares`. Its side length is odd, from `smallest` to `largest`.
-
-    All kinds but `sinc` need `sigma`, for both axes, and `theta`, the rotation in radians. `beta_generalized` and `beta_plateau`
-    are the shape parameters of the kinds with these names. `cutoff` is the cutoff frequency of `sinc` in radians per pixel. By default it
-    is drawn from pi/3 to pi for side lengths below 13, and from pi/5 to pi for others, and changes by up to `cutoff_walk` per frame.
-    """
-
-    op: Literal["blur"]
-    shares: Annotated[dict[Kernel, Share], AfterValidator(_shares)]
-    smallest: Odd
-    largest: Odd
-    sigma: Positive | None = None
-    theta: Drawn | None = None
-    beta_generalized: Positive | None = None
-    beta_plateau: Positive | None = None
-    cutoff: Positive | None = None
-    cutoff_walk: Annotated[float, Field(ge=0)] = 0.0
-
-    @model_validator(mode="after")
-    def _check(self) -> Blur:
-        if self.smallest > self.largest:
-            raise ValueError("smallest must not be above largest")
-        if self.cutoff is not None and self.cutoff_walk:
-            raise ValueError("cutoff_walk is for the default cutoff: set the walk of cutoff instead")
-        for kind, share in self.shares.items():
-            needed = [] if kind == "sinc" or not share else ["sigma", "theta"]
-            needed += [f"beta_{word}" for word in ("generalized", "plateau") if kind.startswith(word) and share]
-            for name in needed:
-                if getattr(self, name) is None:
-                    raise ValueError(f"kernels of kind {kind} need {name}")
-        return self
-
-
-class Resize(Strict):
-    """Resize by a random factor, with an interpolation mode drawn from `modes`.
-
-    `shares` are the probabilities of drawing the factor from 1 to `factor.high` (`up`), from `factor.low` to 1 (`down`), or as 1
-    (`keep`). The factor applies to the current size, or with `of` to the HR size divided by that number. `even` rounds the new size up
-    to even numbers.
-    """
-
-    op: Literal["resize"]
-    shares: Annotated[dict[Literal["up", "down", "keep"], Share], AfterValidator(_shares)]
-    factor: Range
-    modes: Annotated[list[Mode], Field(min_length=1)]
-    of: PositiveFloat | None = None
-    even: bool = False
-
-    @model_validator(mode="after")
-    def _check(self) -> Resize:
-        if not 0 < self.factor.low <= 1 <= self.factor.high:
-            raise ValueError("factor must have a low above 0 and up to 1, and a high of 1 or above")
-        return self
-
-
-class Fit(Strict):
-    """Resize to the size of LR, HR / `scale`, with an interpolation mode drawn from `modes`."""
-
-    op: Literal["fit"]
-    scale: Scale
-    modes: Annotated[list[Mode], Field(min_length=1)]
-
-
-class GaussianNoise(Strict):
-    """Gaussian noise with a standard deviation of `sigma` levels. `grey` is the probability of equal noise in all channels."""
-
-    op: Literal["gaussian_noise"]
-    sigma: NotNegative
-    grey: Share
-
-
-class PoissonNoise(Strict):
-    """Poisson (shot) noise, multiplied by `scale`. `grey` is the probability of equal noise in all channels."""
-
-    op: Literal["poisson_noise"]
-    scale: NotNegative
-    grey: Share
-
-
-class Jpeg(Strict):
-    """JPEG compression with 4:2:0 chroma, at a libjpeg `quality` from 1 to 100."""
-
-    op: Literal["jpeg"]
-    quality: Drawn
-
-    @model_validator(mode="after")
-    def _check(self) -> Jpeg:
-        if low(self.quality) < 1 or high(self.quality) > 100:
-            raise ValueError("it must be from 1 to 100")
-        return self
+def scale_range(recipe: list[Step]) -> Range | None:
+    """The range from which a training draws the scale of a recipe; None if the scale is fixed."""
+    return next(filter(None, (step.scale_range() for step in recipe)), None)
 
 
 class Option(Strict):
@@ -280,9 +146,11 @@ class Option(Strict):
     steps: list[Step]
 
 
-class Choice(Strict):
-    """One of several lists of steps, drawn for every clip: e.g. a step that is sometimes skipped, one of several codecs, or two
-    steps in random order."""
+class Choice(Step):
+    """One of several lists of steps, drawn for every clip.
+
+    It expresses a step that is sometimes skipped, one of several codecs, or a random order.
+    """
 
     op: Literal["choice"]
     of: Annotated[list[Option], Field(min_length=1)]
@@ -293,23 +161,41 @@ class Choice(Strict):
         return self
 
 
-Step = Annotated[
-    Bicubic
-    | Gaussian
-    | Anisotropic
-    | Temporal
-    | X264
-    | Mpeg4
-    | Sharpen
-    | Blur
-    | Resize
-    | Fit
-    | GaussianNoise
-    | PoissonNoise
-    | Jpeg
-    | Choice,
-    Field(discriminator="op"),
-]
-Recipe = Annotated[list[Step], Field(min_length=1)]
-Option.model_rebuild()
-Choice.model_rebuild()
+STEPS = "..degradations.steps"
+"""The package of the steps, relative to this one."""
+
+
+@cache
+def step_classes() -> dict[str, Any]:
+    """The class of every step in `STEPS`, by its `op`.
+
+    Raises:
+        VSRError: a step is in a file that is not named like its `op`.
+    """
+    package = importlib.import_module(STEPS, __package__)
+    classes = {}
+    for file in pkgutil.iter_modules(package.__path__):
+        module = importlib.import_module(f".{file.name}", package.__name__)
+        for value in vars(module).values():
+            if isinstance(value, type) and issubclass(value, Step) and value.__module__ == module.__name__:
+                for op in get_args(value.model_fields["op"].annotation):
+                    if op != file.name:
+                        raise VSRError(f"{module.__file__} defines the step {op!r}: move it to {op}.py.")
+                    classes[op] = value
+    return classes
+
+
+@cache
+def _any_step() -> TypeAdapter[Step]:
+    return TypeAdapter(Annotated[Union[*step_classes().values(), Choice], Field(discriminator="op")])
+
+
+_RELEASED = "anisotropic bicubic blur fit gaussian gaussian_noise jpeg mpeg4 poisson_noise resize sharpen temporal x264"
+
+
+def __getattr__(name: str) -> Any:
+    """The steps that were defined in this module up to release 0.3, such as `Blur`."""
+    for op in _RELEASED.split():
+        if name == op.title().replace("_", ""):
+            return getattr(importlib.import_module(f"{STEPS}.{op}", __package__), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

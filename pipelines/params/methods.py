@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import Field, PositiveFloat, PositiveInt, model_validator
 
 from pipelines.params.base import Choices, Name, Names, Seed, Split, Strict, is_path, optional
-from pipelines.params.degradations import Bicubic, Range, Recipe, Sharpen
+from pipelines.params.degradations import Range, Recipe, scale_range
 from pipelines.params.learning import Learning, Losses, Precision
 
 PIPELINE = "pipeline"
@@ -124,7 +124,7 @@ class Training(Schedule, Losses):
 
     @model_validator(mode="after")
     def _check_sharpened(self) -> Training:
-        if self.sharpened and not (self.degradation and isinstance(self.degradation[0], Sharpen)):
+        if self.sharpened and not (self.degradation and self.degradation[0].op == "sharpen"):
             raise ValueError(
                 "`sharpened` needs a `degradation` that starts with `sharpen`: add that step, or set `sharpened` to false"
             )
@@ -148,8 +148,7 @@ class Training(Schedule, Losses):
     @property
     def scales(self) -> Range | None:
         """The range from which the scale of every training step is drawn, or None if the scale is fixed."""
-        steps = self.degradation or []
-        return next((step.scale for step in steps if isinstance(step, Bicubic) and isinstance(step.scale, Range)), None)
+        return scale_range(self.degradation or [])
 
 
 class Profile(Strict):

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from pipelines.params.corpora import GIVEN, RENDERED, Footage, Pairs, Parallax, Unpaired
-from pipelines.params.degradations import Bicubic, Range
+from pipelines.params.degradations import scale_range
 from pipelines.params.priors import FlowModel, FramesPrior, MaskModel
 from pipelines.support.errors import VSRError, unknown
 
@@ -71,7 +71,7 @@ def _check_recipes(params: Params, found: list[str]) -> None:
         with _collected(found):
             _known("recipe", degradation, params.recipes, "degradations")
     for name, recipe in params.recipes.items():
-        if any(isinstance(step, Bicubic) and isinstance(step.scale, Range) for step in recipe):
+        if scale_range(recipe):
             raise VSRError(
                 f"params.yaml: recipes.{name}: only the `degradation` of a training can have a range of scales: give the bicubic step one."
             )

@@ -106,12 +106,12 @@ def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path)
 
 
 @pytest.mark.slow
-def test_third_release_retrains_nothing_and_resumes(tmp_path, capsys):
+def test_third_release_retrains_nothing_and_resumes(tmp_path):
     root = unpack("ec9a12a", tmp_path)
     before, (work,) = contents(root), (root / ".vsr" / "work").iterdir()
     tracking.Run.find_or_create(name="interrupted", run_key=work.name, params={}, tags={}, inputs=[])
-    lockfile.check_migrated(root)
-    assert "run `vsr migrate`" in capsys.readouterr().err
+    with pytest.raises(VSRError, match="dvc.lock was written by an earlier release: run `vsr migrate`"):
+        lockfile.check_migrated(root)
 
     said = migrate(root)
     assert "No finished training is outdated" in said and "train@interrupted: the interrupted training will resume" in said
@@ -123,7 +123,16 @@ def test_third_release_retrains_nothing_and_resumes(tmp_path, capsys):
         networks.load(last)
     assert "lite" in params.load(root / PARAMS).methods
     lockfile.check_migrated(root)
-    assert not capsys.readouterr().err and migrate(root).startswith("Nothing to do")
+    assert migrate(root).startswith("Nothing to do")
+
+
+def test_a_graph_without_dependencies_on_steps_is_refused_and_replaced(tmp_path):
+    root = unpack("ec9a12a", tmp_path)
+    (root / "dvc.lock").unlink()
+    with pytest.raises(VSRError, match="dvc.yaml is that of an earlier release: run `vsr migrate`"):
+        lockfile.check_migrated(root)
+    (root / "dvc.yaml").write_text(plan.make(root).files["dvc.yaml"])
+    lockfile.check_migrated(root)
 
 
 @pytest.mark.long

@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TypedDict
+from typing import TYPE_CHECKING, Literal, TypedDict
 
-import numpy as np
-import torch
-from torch import Tensor
+from pydantic import PositiveInt
 
-from pipelines.degradations import filtering
-from pipelines.degradations.entries import ClipState, Entry, make_entry, per_frame
-from pipelines.degradations.registry import register
-from pipelines.degradations.resize import lr_size
-from pipelines.degradations.streams import framewise
-from pipelines.params.degradations import Anisotropic
+from pipelines.degradations.base import BaseStep
+from pipelines.degradations.entries import ClipState, Entry, Scale, lr_size, make_entry, per_frame
+from pipelines.params.degradations import Drawn, Positive
+
+if TYPE_CHECKING:
+    from numpy.random import Generator
+    from torch import Tensor
 
 
 class Values(TypedDict):
@@ -27,19 +26,45 @@ class Values(TypedDict):
     """(size, size), from the other values."""
 
 
-def draw(step: Anisotropic, generator: np.random.Generator, state: ClipState) -> list[Entry]:
-    state.sizes = [lr_size(size, (step.scale, step.scale)) for size in state.sizes]
-    shapes = [per_frame(value, generator, state.count) for value in (step.sigma_x, step.sigma_y, step.theta)]
-    frames = []
-    for sigma_x, sigma_y, theta in zip(*shapes, strict=True):
-        kernel = filtering.block_kernel(step.size, sigma_x, sigma_y, theta, step.scale).tolist()
-        frames.append(Values(size=step.size, scale=step.scale, sigma_x=sigma_x, sigma_y=sigma_y, theta=theta, kernel=kernel))
-    return [make_entry(step.op, frames)]
+class Anisotropic(BaseStep):
+    """Anisotropic Gaussian blur, drawn for every clip, then decimation at the centre of each block
+    of HR pixels.
+
+    `sigma_x` and `sigma_y` are the standard deviations along the kernel's axes, which are rotated
+    by `theta` radians. `size` is the side length of the kernel.
+    """
+
+    op: Literal["anisotropic"]
+    sigma_x: Positive
+    sigma_y: Positive
+    theta: Drawn
+    size: PositiveInt
+    scale: PositiveInt
+
+    any_size = True
+
+    def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
+        from pipelines.degradations import filtering
+
+        state.sizes = [lr_size(size, (self.scale, self.scale)) for size in state.sizes]
+        shapes = [per_frame(value, generator, state.count) for value in (self.sigma_x, self.sigma_y, self.theta)]
+        frames = []
+        for sigma_x, sigma_y, theta in zip(*shapes, strict=True):
+            kernel = filtering.block_kernel(self.size, sigma_x, sigma_y, theta, self.scale).tolist()
+            frames.append(Values(size=self.size, scale=self.scale, sigma_x=sigma_x, sigma_y=sigma_y, theta=theta, kernel=kernel))
+        return [make_entry(self.op, frames)]
+
+    @staticmethod
+    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+        import torch
+
+        from pipelines.degradations import filtering
+
+        weights = torch.tensor([value["kernel"] for value in values], dtype=torch.float64)
+        return filtering.anisotropic(clip, weights, values[0]["scale"])
+
+    def scale_after(self, before: Scale) -> Scale:
+        return before[0] * self.scale, before[1] * self.scale
 
 
-def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
-    weights = torch.tensor([value["kernel"] for value in values], dtype=torch.float64)
-    return filtering.anisotropic(clip, weights, values[0]["scale"])
-
-
-register(Anisotropic, draw, framewise(apply), scale=lambda step, before: (before[0] * step.scale, before[1] * step.scale))
+draw, apply = Anisotropic.draw, Anisotropic.apply  # their names in release 0.3

@@ -1,4 +1,4 @@
-"""The steps `x264` and `mpeg4`, which differ only in their encoder: the clip is encoded as a whole and decoded again.
+"""The base class of video codec steps, which encode the whole clip and decode it again.
 
 Papers on compressed video super-resolution use two settings. Test sets are encoded by `ffmpeg -c:v libx264 -crf {15,25,35}
 -preset medium -pix_fmt yuv420p` from the LR frames at the clip's own frame rate. Training sets have a bit rate of 10,000 to
@@ -9,24 +9,23 @@ and BT.601 limited range; the parameters of every clip record them with the exac
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from itertools import chain
-from typing import NotRequired, TypedDict, cast
+from typing import TYPE_CHECKING, ClassVar, NotRequired, TypedDict, cast
 
-import numpy as np
-
-from pipelines.clips import video
-from pipelines.clips.levels import quantise
-from pipelines.clips.video.frames import subsampling
+from pipelines.degradations.base import BaseStep, step_class
 from pipelines.degradations.entries import ClipState, Entry, per_clip
-from pipelines.degradations.registry import register
 from pipelines.degradations.steps import resize
-from pipelines.degradations.streams import Stream
-from pipelines.params.degradations import X264, Mpeg4
+from pipelines.params.degradations import Drawn, middle
 
-ENCODERS: dict[str, video.Encoder] = {"x264": "libx264", "mpeg4": "mpeg4"}
-"""The ffmpeg encoder of each codec step."""
+if TYPE_CHECKING:
+    import numpy as np
+    from numpy.random import Generator
+
+    from pipelines.clips import video
+    from pipelines.degradations.streams import Stream
 
 
 class Values(TypedDict):
@@ -41,35 +40,60 @@ class Values(TypedDict):
     pixel_format: NotRequired[video.PixelFormat]
 
 
-def draw(step: X264 | Mpeg4, generator: np.random.Generator, state: ClipState) -> list[Entry]:
-    # A video stream has one frame size: that of the first frame.
-    resized = [resize.entry_for("bilinear", state.sizes[:1] * state.count, state)] if len(set(state.sizes)) > 1 else []
-    bit_rate = None if step.bit_rate is None else round(per_clip(step.bit_rate, generator))
-    entry = {**step.model_dump(), "bit_rate": bit_rate, "fps": step.fps or state.fps}
-    if isinstance(step, X264):
-        entry["pixel_format"] = step.pixel_format or "yuv420p"
-    return [*resized, entry]
+class Codec(BaseStep):
+    """A step that compresses by an ffmpeg encoder. Subclasses have the fields `bit_rate` and `fps`."""
 
+    whole_clip = True
+    encoder: ClassVar[video.Encoder]
 
-def apply(entry: Entry, stream: Stream) -> Stream:
-    """Encode the whole stream at once, and add the record of the encoding to the entry as `measured`."""
-    decoded, entry["measured"] = stream.stack.enter_context(compress(cast(Values, entry), map(quantise, stream.frames())))
-    return stream.with_frames(map(stream.tensor, decoded))
+    if TYPE_CHECKING:  # as fields, they would change the order of keys in manifests
+        bit_rate: Drawn | None
+        fps: float | None
+
+    def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
+        # A video stream has one frame size: that of the first frame.
+        resized = [resize.entry_for("bilinear", state.sizes[:1] * state.count, state)] if len(set(state.sizes)) > 1 else []
+        bit_rate = None if self.bit_rate is None else round(per_clip(self.bit_rate, generator))
+        entry = {**self.model_dump(), "bit_rate": bit_rate, "fps": self.fps or state.fps}
+        if "pixel_format" in entry:
+            entry["pixel_format"] = entry["pixel_format"] or "yuv420p"
+        return [*resized, entry]
+
+    @classmethod
+    def apply_to_stream(cls, entry: Entry, stream: Stream) -> Stream:
+        """Encode the whole stream, and add the encoder's record to the entry as `measured`."""
+        from pipelines.clips.levels import quantise
+
+        decoded, entry["measured"] = stream.stack.enter_context(compress(cast(Values, entry), map(quantise, stream.frames())))
+        return stream.with_frames(map(stream.tensor, decoded))
+
+    def check(self) -> None:
+        check([self.op])
+
+    def bits_level(self, pixels: float) -> float:
+        """The binary logarithm of the typical bits per pixel, for frames that have `pixels` pixels."""
+        assert self.bit_rate is not None
+        return math.log2(middle(self.bit_rate) / (self.fps or 25) / pixels)
 
 
 def check(ops: Iterable[str]) -> None:
-    """Check that this machine has the encoders that these steps need.
+    """Check that this machine has the encoders that the steps with these `ops` need.
 
     Raises:
         VSRError: one is missing; the message says how to install it.
     """
-    for op in sorted(ENCODERS.keys() & set(ops)):
-        video.check_encoder(ENCODERS[op])
+    from pipelines.clips import video
+
+    for step in map(step_class, ops):
+        if issubclass(step, Codec):
+            video.check_encoder(step.encoder)
 
 
 @contextmanager
 def compress(step: Values, frames: Iterable[np.ndarray]) -> Iterator[tuple[Iterator[np.ndarray], dict[str, object]]]:
-    """Encode and decode a clip. If the pixel format subsamples chroma along an odd side, the last row or column is repeated for
+    """Encode and decode a clip.
+
+    If the pixel format subsamples chroma along an odd side, the last row or column is repeated for
     the encoder and cropped again.
 
     Args:
@@ -79,6 +103,11 @@ def compress(step: Values, frames: Iterable[np.ndarray]) -> Iterator[tuple[Itera
     Returns:
         A context of the decoded frames, (H, W, 3) uint8 RGB, and of a record of the encoding, see `video.recompressed`.
     """
+    import numpy as np
+
+    from pipelines.clips import video
+    from pipelines.clips.video.frames import subsampling
+
     pixel_format: video.PixelFormat = step.get("pixel_format") or "yuv420p"
     frames = iter(frames)
     first = next(frames, None)
@@ -92,7 +121,7 @@ def compress(step: Values, frames: Iterable[np.ndarray]) -> Iterator[tuple[Itera
     with video.recompressed(
         frames,
         step["fps"],
-        ENCODERS[step["op"]],
+        cast(type[Codec], step_class(step["op"])).encoder,
         crf=step.get("crf"),
         bit_rate=step.get("bit_rate"),
         preset=step.get("preset"),
@@ -102,5 +131,4 @@ def compress(step: Values, frames: Iterable[np.ndarray]) -> Iterator[tuple[Itera
         yield (frame[:height, :width] for frame in decoded) if bottom or right else decoded, info
 
 
-register(X264, draw, apply)
-register(Mpeg4, draw, apply)
+draw, apply = Codec.draw, Codec.apply_to_stream  # their names in release 0.3

@@ -1,20 +1,34 @@
-"""Resizing to the size of LR, whatever the steps before made of the frames. Its entry is one of the step `resize`."""
+"""Resizing to the LR size, whichever size the frames have. It is drawn as a `resize` entry."""
 
 from __future__ import annotations
 
-import numpy as np
+from typing import TYPE_CHECKING, Annotated, Literal
 
-from pipelines.degradations.entries import ClipState, Entry, choose
-from pipelines.degradations.registry import register
-from pipelines.degradations.resize import reduced_size
+from pydantic import Field
+
+from pipelines.degradations.base import BaseStep
+from pipelines.degradations.entries import ClipState, Entry, Scale, choose, reduced_size
 from pipelines.degradations.steps import resize
-from pipelines.degradations.streams import framewise
-from pipelines.params.degradations import Fit
+from pipelines.params.degradations import Mode
+from pipelines.params.degradations import Scale as Factor
+
+if TYPE_CHECKING:
+    from numpy.random import Generator
 
 
-def draw(step: Fit, generator: np.random.Generator, state: ClipState) -> list[Entry]:
-    size = reduced_size(state.hr, (step.scale, step.scale))
-    return [resize.entry_for(choose(step.modes, generator), [size] * state.count, state)]
+class Fit(BaseStep):
+    """Resize to the size of LR, HR / `scale`, with an interpolation mode drawn from `modes`."""
+
+    op: Literal["fit"]
+    scale: Factor
+    modes: Annotated[list[Mode], Field(min_length=1)]
+
+    def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
+        size = reduced_size(state.hr, (self.scale, self.scale))
+        return [resize.entry_for(choose(self.modes, generator), [size] * state.count, state)]
+
+    def scale_after(self, before: Scale) -> Scale:
+        return self.scale, self.scale
 
 
-register(Fit, draw, framewise(resize.apply), scale=lambda step, before: (step.scale, step.scale))
+draw = Fit.draw  # its name in release 0.3

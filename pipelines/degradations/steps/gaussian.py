@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Literal, TypedDict
+from typing import TYPE_CHECKING, Literal, TypedDict
 
-import numpy as np
-from torch import Tensor
+from pydantic import PositiveFloat, PositiveInt
 
-from pipelines.degradations import filtering
-from pipelines.degradations.entries import ClipState, Entry, make_entry
-from pipelines.degradations.registry import register
-from pipelines.degradations.resize import lr_size
-from pipelines.degradations.streams import framewise
-from pipelines.params.degradations import Gaussian
+from pipelines.degradations.base import BaseStep
+from pipelines.degradations.entries import ClipState, Entry, Scale, lr_size, make_entry
+
+if TYPE_CHECKING:
+    from numpy.random import Generator
+    from torch import Tensor
 
 
 class Values(TypedDict):
@@ -22,13 +21,32 @@ class Values(TypedDict):
     convention: Literal["basicvsr", "duf"]
 
 
-def draw(step: Gaussian, generator: np.random.Generator, state: ClipState) -> list[Entry]:
-    state.sizes = [lr_size(size, (step.scale, step.scale)) for size in state.sizes]
-    return [make_entry(step.op, [Values(sigma=step.sigma, scale=step.scale, convention=step.convention)])]
+class Gaussian(BaseStep):
+    """Isotropic Gaussian blur, then decimation: the BD degradation of papers.
+
+    With the `convention` `basicvsr`, an LR pixel is sampled at the centre of its block of HR
+    pixels, with `duf` at the first pixel.
+    """
+
+    op: Literal["gaussian"]
+    sigma: PositiveFloat
+    scale: PositiveInt
+    convention: Literal["basicvsr", "duf"]
+
+    any_size = True
+
+    def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
+        state.sizes = [lr_size(size, (self.scale, self.scale)) for size in state.sizes]
+        return [make_entry(self.op, [Values(sigma=self.sigma, scale=self.scale, convention=self.convention)])]
+
+    @staticmethod
+    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+        from pipelines.degradations import filtering
+
+        return filtering.bd(clip, values[0]["sigma"], values[0]["scale"], values[0]["convention"])
+
+    def scale_after(self, before: Scale) -> Scale:
+        return before[0] * self.scale, before[1] * self.scale
 
 
-def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
-    return filtering.bd(clip, values[0]["sigma"], values[0]["scale"], values[0]["convention"])
-
-
-register(Gaussian, draw, framewise(apply), scale=lambda step, before: (before[0] * step.scale, before[1] * step.scale))
+draw, apply = Gaussian.draw, Gaussian.apply  # their names in release 0.3

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import NotRequired, TypedDict
+from typing import TYPE_CHECKING, Literal, NotRequired, TypedDict
 
-import numpy as np
-from torch import Tensor
-
-from pipelines.degradations import noise
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, make_entry, per_frame
-from pipelines.degradations.registry import register
-from pipelines.degradations.streams import framewise
-from pipelines.params.degradations import GaussianNoise
+from pipelines.params.degradations import NotNegative, Share
+
+if TYPE_CHECKING:
+    from numpy.random import Generator
+    from torch import Tensor
 
 
 class Values(TypedDict):
@@ -23,15 +22,28 @@ class Values(TypedDict):
     """Added by `entry_of_frame`."""
 
 
-def draw(step: GaussianNoise, generator: np.random.Generator, state: ClipState) -> list[Entry]:
-    sigmas = per_frame(step.sigma, generator, state.count)
-    grey, seed = bool(generator.random() < step.grey), int(generator.integers(2**63))
-    return [make_entry(step.op, [Values(grey=grey, seed=seed, sigma=sigma) for sigma in sigmas])]
+class GaussianNoise(BaseStep):
+    """Gaussian noise with a standard deviation of `sigma` levels. `grey` is the probability of
+    equal noise in all channels.
+    """
+
+    op: Literal["gaussian_noise"]
+    sigma: NotNegative
+    grey: Share
+
+    adds_noise = True
+
+    def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
+        sigmas = per_frame(self.sigma, generator, state.count)
+        grey, seed = bool(generator.random() < self.grey), int(generator.integers(2**63))
+        return [make_entry(self.op, [Values(grey=grey, seed=seed, sigma=sigma) for sigma in sigmas])]
+
+    @staticmethod
+    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+        from pipelines.degradations import noise
+
+        sigmas, frames = [value["sigma"] for value in values], [value["frame"] for value in values]
+        return noise.gaussian(clip, sigmas, values[0]["grey"], values[0]["seed"], frames)
 
 
-def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
-    sigmas, frames = [value["sigma"] for value in values], [value["frame"] for value in values]
-    return noise.gaussian(clip, sigmas, values[0]["grey"], values[0]["seed"], frames)
-
-
-register(GaussianNoise, draw, framewise(apply))
+draw, apply = GaussianNoise.draw, GaussianNoise.apply  # their names in release 0.3

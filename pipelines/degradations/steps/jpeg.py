@@ -3,47 +3,68 @@
 from __future__ import annotations
 
 import io
+import math
 from collections.abc import Sequence
-from typing import TypedDict
+from typing import TYPE_CHECKING, Literal, TypedDict
 
-import numpy as np
-import torch
-from PIL import Image
-from torch import Tensor
+from pydantic import model_validator
 
-from pipelines.clips.levels import quantise
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, make_entry, per_frame
-from pipelines.degradations.registry import register
-from pipelines.degradations.streams import framewise
-from pipelines.params.degradations import Jpeg
+from pipelines.params.degradations import Drawn, high, low, middle
+
+if TYPE_CHECKING:
+    import numpy as np
+    from numpy.random import Generator
+    from torch import Tensor
+
 
 # ITU-T T.81, tables K.1 and K.2; rows are vertical frequencies.
-LUMINANCE = np.array(
-    [
-        [16, 11, 10, 16, 24, 40, 51, 61],
-        [12, 12, 14, 19, 26, 58, 60, 55],
-        [14, 13, 16, 24, 40, 57, 69, 56],
-        [14, 17, 22, 29, 51, 87, 80, 62],
-        [18, 22, 37, 56, 68, 109, 103, 77],
-        [24, 35, 55, 64, 81, 104, 113, 92],
-        [49, 64, 78, 87, 103, 121, 120, 101],
-        [72, 92, 95, 98, 112, 100, 103, 99],
-    ]
-)
-CHROMINANCE = np.full((8, 8), 99)
-CHROMINANCE[:4, :4] = [[17, 18, 24, 47], [18, 21, 26, 66], [24, 26, 56, 99], [47, 66, 99, 99]]
+LUMINANCE = [
+    [16, 11, 10, 16, 24, 40, 51, 61],
+    [12, 12, 14, 19, 26, 58, 60, 55],
+    [14, 13, 16, 24, 40, 57, 69, 56],
+    [14, 17, 22, 29, 51, 87, 80, 62],
+    [18, 22, 37, 56, 68, 109, 103, 77],
+    [24, 35, 55, 64, 81, 104, 113, 92],
+    [49, 64, 78, 87, 103, 121, 120, 101],
+    [72, 92, 95, 98, 112, 100, 103, 99],
+]
+CHROMINANCE_CORNER = [[17, 18, 24, 47], [18, 21, 26, 66], [24, 26, 56, 99], [47, 66, 99, 99]]  # the rest is 99
 
 
 class Values(TypedDict):
     quality: int
 
 
-def draw(step: Jpeg, generator: np.random.Generator, state: ClipState) -> list[Entry]:
-    return [make_entry(step.op, [Values(quality=round(quality)) for quality in per_frame(step.quality, generator, state.count)])]
+class Jpeg(BaseStep):
+    """JPEG compression with 4:2:0 chroma, at a libjpeg `quality` from 1 to 100."""
+
+    op: Literal["jpeg"]
+    quality: Drawn
+
+    @model_validator(mode="after")
+    def _check(self) -> Jpeg:
+        if low(self.quality) < 1 or high(self.quality) > 100:
+            raise ValueError("it must be from 1 to 100")
+        return self
+
+    def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
+        return [
+            make_entry(self.op, [Values(quality=round(quality)) for quality in per_frame(self.quality, generator, state.count)])
+        ]
+
+    @staticmethod
+    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+        return jpeg(clip, [value["quality"] for value in values])
+
+    def compression(self, pixels: float) -> tuple[str, float]:
+        return "jpeg", jpeg_level(middle(self.quality))
 
 
-def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
-    return jpeg(clip, [value["quality"] for value in values])
+def jpeg_level(quality: float) -> float:
+    """The binary logarithm of the percentage by which libjpeg scales its tables at a quality."""
+    return math.log2(max(5000 / quality if quality < 50 else 200 - 2 * quality, 1))
 
 
 def quantisation(quality: int) -> tuple[np.ndarray, np.ndarray]:
@@ -52,10 +73,13 @@ def quantisation(quality: int) -> tuple[np.ndarray, np.ndarray]:
     Raises:
         ValueError: the quality is out of range.
     """
+    import numpy as np
+
     if not 1 <= quality <= 100:
         raise ValueError(f"JPEG quality {quality} is out of range: use 1 to 100.")
     percent = 5000 // quality if quality < 50 else 200 - 2 * quality
-    luminance, chrominance = (((table * percent + 50) // 100).clip(1, 255) for table in (LUMINANCE, CHROMINANCE))
+    tables = np.array(LUMINANCE), np.pad(CHROMINANCE_CORNER, (0, 4), constant_values=99)
+    luminance, chrominance = (((table * percent + 50) // 100).clip(1, 255) for table in tables)
     return luminance, chrominance
 
 
@@ -72,6 +96,11 @@ def jpeg(clip: Tensor, qualities: Sequence[int]) -> Tensor:
     Raises:
         ValueError: the number of qualities is not that of the frames, or one is out of range.
     """
+    import numpy as np
+    import torch
+
+    from pipelines.clips.levels import quantise
+
     if len(clip) != len(qualities):
         raise ValueError(f"{len(clip)} frames but {len(qualities)} JPEG qualities: give one quality per frame.")
     frames = [_compressed(quantise(frame.double()), quality) for frame, quality in zip(clip, qualities, strict=True)]
@@ -79,10 +108,13 @@ def jpeg(clip: Tensor, qualities: Sequence[int]) -> Tensor:
 
 
 def _compressed(frame: np.ndarray, quality: int) -> np.ndarray:
+    import numpy as np
+    from PIL import Image
+
     tables = [table.ravel().tolist() for table in quantisation(quality)]
     file = io.BytesIO()
     Image.fromarray(frame).save(file, "JPEG", qtables=tables, subsampling="4:2:0")
     return np.asarray(Image.open(file))
 
 
-register(Jpeg, draw, framewise(apply))
+draw, apply = Jpeg.draw, Jpeg.apply  # their names in release 0.3

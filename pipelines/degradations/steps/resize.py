@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from typing import TypedDict
+from typing import TYPE_CHECKING, Annotated, Literal, TypedDict
 
-import numpy as np
-import torch
-from torch import Tensor
-from torch.nn import functional
+from pydantic import Field, PositiveFloat, model_validator
 
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, Size, choose, make_entry, random_walk
-from pipelines.degradations.registry import register
-from pipelines.degradations.streams import framewise
-from pipelines.params.degradations import Mode, Resize
+from pipelines.params.degradations import Mode, Range, Shares
 from pipelines.support.errors import unknown
+
+if TYPE_CHECKING:
+    from numpy.random import Generator
+    from torch import Tensor
+
 
 MODES = "area", "bilinear", "bicubic"
 
@@ -26,28 +27,56 @@ class Values(TypedDict):
     width: int
 
 
-def draw(step: Resize, generator: np.random.Generator, state: ClipState) -> list[Entry]:
-    direction = choose(list(step.shares), generator, list(step.shares.values()))
-    low, high = {"up": (1.0, step.factor.high), "down": (step.factor.low, 1.0), "keep": (1.0, 1.0)}[direction]
-    factors = random_walk(float(generator.uniform(low, high)), step.factor, generator, state.count)
-    origins = [(state.hr[0] / step.of, state.hr[1] / step.of)] * state.count if step.of else state.sizes
+class Resize(BaseStep):
+    """Resize by a random factor, with an interpolation mode drawn from `modes`.
 
-    def resized(side: float, factor: float) -> int:
-        pixels = max(1, math.floor(side * factor + 1e-9))
-        return pixels + pixels % 2 if step.even else pixels
+    `shares` are the probabilities of drawing the factor from 1 to `factor.high` (`up`), from
+    `factor.low` to 1 (`down`), or as 1 (`keep`). The factor applies to the current size, or with
+    `of` to the HR size divided by that number. `even` rounds the new size up to even numbers.
+    """
 
-    sizes = [(resized(height, factor), resized(width, factor)) for factor, (height, width) in zip(factors, origins, strict=True)]
-    return [entry_for(choose(step.modes, generator), sizes, state)]
+    op: Literal["resize"]
+    shares: Shares[Literal["up", "down", "keep"]]
+    factor: Range
+    modes: Annotated[list[Mode], Field(min_length=1)]
+    of: PositiveFloat | None = None
+    even: bool = False
+
+    @model_validator(mode="after")
+    def _check(self) -> Resize:
+        if not 0 < self.factor.low <= 1 <= self.factor.high:
+            raise ValueError("factor must have a low above 0 and up to 1, and a high of 1 or above")
+        return self
+
+    def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
+        direction = choose(list(self.shares), generator, list(self.shares.values()))
+        first, last = {"up": (1.0, self.factor.high), "down": (self.factor.low, 1.0), "keep": (1.0, 1.0)}[direction]
+        factors = random_walk(float(generator.uniform(first, last)), self.factor, generator, state.count)
+        origins = [(state.hr[0] / self.of, state.hr[1] / self.of)] * state.count if self.of else state.sizes
+
+        def resized(side: float, factor: float) -> int:
+            pixels = max(1, math.floor(side * factor + 1e-9))
+            return pixels + pixels % 2 if self.even else pixels
+
+        sizes = [
+            (resized(height, factor), resized(width, factor)) for factor, (height, width) in zip(factors, origins, strict=True)
+        ]
+        return [entry_for(choose(self.modes, generator), sizes, state)]
+
+    @staticmethod
+    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+        return interpolate(clip, values[0]["height"], values[0]["width"], values[0]["mode"])
+
+    def side_after(self, side: float) -> float:
+        factors = {"up": (1 + self.factor.high) / 2, "down": (1 + self.factor.low) / 2, "keep": 1.0}
+        typical = math.prod(factors[direction] ** share for direction, share in self.shares.items())
+        return (1 / self.of if self.of else side) * typical
 
 
 def entry_for(mode: Mode, sizes: list[Size], state: ClipState) -> Entry:
-    """The entry that resizes the frames to these sizes, one for each; updates the state."""
+    """Build the entry that resizes each frame to its size in `sizes`, and update `state`."""
     state.sizes = sizes
     return make_entry("resize", [Values(mode=mode, height=height, width=width) for height, width in sizes])
-
-
-def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
-    return interpolate(clip, values[0]["height"], values[0]["width"], values[0]["mode"])
 
 
 def interpolate(clip: Tensor, height: int, width: int, mode: str) -> Tensor:
@@ -68,6 +97,9 @@ def interpolate(clip: Tensor, height: int, width: int, mode: str) -> Tensor:
     Raises:
         VSRError: the mode is unknown.
     """
+    import torch
+    from torch.nn import functional
+
     if mode not in MODES:
         raise unknown("mode of resizing", mode, MODES)
     corners = None if mode == "area" else False
@@ -79,4 +111,4 @@ def interpolate(clip: Tensor, height: int, width: int, mode: str) -> Tensor:
     return torch.stack([resized(frame.double().contiguous()).to(clip.dtype) for frame in clip])
 
 
-register(Resize, draw, framewise(apply))
+draw, apply = Resize.draw, Resize.apply  # their names in release 0.3

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import TypedDict
+from typing import TYPE_CHECKING, Annotated, Literal, TypedDict
 
-import numpy as np
-import torch
-from torch import Tensor
+from pydantic import Field, PositiveFloat
 
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, make_entry
-from pipelines.degradations.registry import register
-from pipelines.degradations.streams import framewise
-from pipelines.params.degradations import Sharpen
+from pipelines.params.degradations import Odd
+
+if TYPE_CHECKING:
+    import torch
+    from numpy.random import Generator
+    from torch import Tensor
+
 
 # Output rows or columns per matrix product: large enough to be fast, small enough to skip most zeros of the band matrix.
 TILE = 48
@@ -25,12 +28,24 @@ class Values(TypedDict):
     threshold: float
 
 
-def draw(step: Sharpen, generator: np.random.Generator, state: ClipState) -> list[Entry]:
-    return [make_entry(step.op, [Values(weight=step.weight, radius=step.radius, threshold=step.threshold)])]
+class Sharpen(BaseStep):
+    """Unsharp masking of HR frames.
 
+    It adds `weight` times the difference from the blurred frame, where that exceeds `threshold`
+    levels. `radius` is the side length of the blur kernel.
+    """
 
-def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
-    return unsharp(clip, values[0]["weight"], values[0]["radius"], values[0]["threshold"])
+    op: Literal["sharpen"]
+    weight: PositiveFloat
+    radius: Odd
+    threshold: Annotated[float, Field(ge=0)]
+
+    def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
+        return [make_entry(self.op, [Values(weight=self.weight, radius=self.radius, threshold=self.threshold)])]
+
+    @staticmethod
+    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+        return unsharp(clip, values[0]["weight"], values[0]["radius"], values[0]["threshold"])
 
 
 def unsharp(clip: Tensor, weight: float, radius: int, threshold: float) -> Tensor:
@@ -52,6 +67,8 @@ def unsharp(clip: Tensor, weight: float, radius: int, threshold: float) -> Tenso
     Raises:
         ValueError: the radius is not odd and above 0.
     """
+    import torch
+
     if radius < 1 or radius % 2 == 0:
         raise ValueError(
             f"the radius of unsharp masking is {radius}: it is the side length of a kernel and has to be an odd number above 0."
@@ -80,6 +97,9 @@ def _bands(length: int, side: int, device: torch.device) -> list[tuple[slice, Te
     Returns:
         For every `TILE` rows of the matrix, the range of columns that are not all zero, and the matrix of these rows and columns.
     """
+    import numpy as np
+    import torch
+
     reach = side // 2
     offsets = np.arange(-reach, reach + 1)
     sigma = 0.15 * side + 0.35
@@ -98,4 +118,4 @@ def _bands(length: int, side: int, device: torch.device) -> list[tuple[slice, Te
     return bands
 
 
-register(Sharpen, draw, framewise(apply))
+draw, apply = Sharpen.draw, Sharpen.apply  # their names in release 0.3

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import TypedDict, cast
+from typing import TYPE_CHECKING, Literal, TypedDict, cast
 
-import numpy as np
-import torch
-from torch import Tensor
+from pydantic import PositiveInt
 
+from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, make_entry
-from pipelines.degradations.registry import register
-from pipelines.degradations.streams import Stream
-from pipelines.params.degradations import Temporal
+from pipelines.params.degradations import Odd
 from pipelines.support.errors import VSRError
+
+if TYPE_CHECKING:
+    from numpy.random import Generator
+    from torch import Tensor
+
+    from pipelines.degradations.streams import Stream
 
 
 class Values(TypedDict):
@@ -22,28 +25,45 @@ class Values(TypedDict):
     window: int
 
 
-def draw(step: Temporal, generator: np.random.Generator, state: ClipState) -> list[Entry]:
-    reach = step.window // 2
-    centres = range(reach, state.count - reach, step.factor)
-    if not centres:
-        raise VSRError(f"a clip of {state.count} frames is shorter than the temporal window of {step.window}: use longer clips.")
-    if len(set(state.sizes)) > 1:
-        raise VSRError("a temporal step cannot average frames of different sizes: put a `fit` step before it.")
-    state.sizes = [state.sizes[index] for index in centres]
-    state.first += state.factor * reach
-    state.factor *= step.factor
-    state.fps /= step.factor
-    return [make_entry(step.op, [Values(factor=step.factor, window=step.window)])]
+class Temporal(BaseStep):
+    """Keep every `factor`-th frame, averaged over a `window` of frames around it (1 for none)."""
 
+    op: Literal["temporal"]
+    factor: PositiveInt
+    window: Odd
 
-def apply(entry: Entry, stream: Stream) -> Stream:
-    values = cast(Values, entry)
-    frames = _subsample(stream.frames(), values["factor"], values["window"])
-    return replace(stream.with_frames(frames), start=stream.start // values["factor"])
+    def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
+        reach = self.window // 2
+        centres = range(reach, state.count - reach, self.factor)
+        if not centres:
+            raise VSRError(
+                f"a clip of {state.count} frames is shorter than the temporal window of {self.window}: use longer clips."
+            )
+        if len(set(state.sizes)) > 1:
+            raise VSRError("a temporal step cannot average frames of different sizes: put a `fit` step before it.")
+        state.sizes = [state.sizes[index] for index in centres]
+        state.first += state.factor * reach
+        state.factor *= self.factor
+        state.fps /= self.factor
+        return [make_entry(self.op, [Values(factor=self.factor, window=self.window)])]
+
+    @classmethod
+    def apply_to_stream(cls, entry: Entry, stream: Stream) -> Stream:
+        values = cast(Values, entry)
+        frames = _subsample(stream.frames(), values["factor"], values["window"])
+        return replace(stream.with_frames(frames), start=stream.start // values["factor"])
+
+    def time_factor(self) -> int:
+        return self.factor
+
+    def frames_needed(self, count: int) -> int:
+        return self.factor * (count - 1) + self.window
 
 
 def _subsample(frames: Iterator[Tensor], factor: int, length: int) -> Iterator[Tensor]:
-    """The mean of every `factor`-th window of `length` frames; a window of one frame gives that frame unchanged."""
+    """The mean of every `factor`-th window of `length` frames."""
+    import torch
+
     window: list[Tensor] = []
     skip = 0
     for frame in frames:
@@ -60,4 +80,4 @@ def _subsample(frames: Iterator[Tensor], factor: int, length: int) -> Iterator[T
             del window[:factor]
 
 
-register(Temporal, draw, apply)
+draw, apply = Temporal.draw, Temporal.apply_to_stream  # their names in release 0.3

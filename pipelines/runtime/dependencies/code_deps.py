@@ -1,15 +1,18 @@
-"""The files that a stage or a network is made of: all that can change its outputs, and no others."""
+"""Lists the source files that can change the outputs of a stage, network, recipe or profile."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
+from pipelines.params import Choice, Profile, Step
 from pipelines.runtime.dependencies.imports import follow
 
 PARALLAX = "pipelines.clips.parallax"
+DEGRADATIONS = "pipelines.degradations"
 
 _OF_NETWORKS = "in the fingerprint of each network that uses it; pipelines use it only with such networks"
+_OF_PROFILES = "in the fingerprint of each profile that degrades clips in training or adapts to them"
 
 WITHOUT_EFFECT: Mapping[str, str] = {
     "models.autoencoder": _OF_NETWORKS,
@@ -50,27 +53,48 @@ WITHOUT_EFFECT: Mapping[str, str] = {
 
 OF_STAGES: Mapping[str, Mapping[str, str]] = {
     "train": {
-        "pipelines.degradations": "in data/lr/<corpus>/in_step, a dependency of trainings that degrade in each step",
-        "pipelines.clips.video": "used by degradations, see there",
+        DEGRADATIONS: _OF_PROFILES,
+        "pipelines.clips.video": _OF_PROFILES,
         "pipelines.weights": "finds the file of a perceptual loss by its name, which identifies one SHA-256 that the record contains",
     },
     "latents": {
-        "pipelines.degradations": "latents are sampled from stored LR clips",
+        DEGRADATIONS: "latents are sampled from stored LR clips",
         "pipelines.weights": "finds the parts of a pipeline, whose SHA-256 the network contains",
     },
-    "start": {"pipelines.degradations": "a flow network is trained on HR clips"},
-    **{
-        stage: {
-            "pipelines.degradations": "in data/lr/<corpus>/in_step, a dependency of networks that adapt to a clip, and so part of their run key",
-            "pipelines.clips.video": "used by degradations, see there",
-        }
-        for stage in ("restore", "measure")
-    },
+    "start": {DEGRADATIONS: "a flow network is trained on HR clips"},
+    # The network's record contains the run key of its training, and so the profile's fingerprint.
+    "restore": {DEGRADATIONS: _OF_PROFILES, "pipelines.clips.video": _OF_PROFILES},
+    "measure": {DEGRADATIONS: _OF_PROFILES, "pipelines.clips.video": _OF_PROFILES},
 }
-"""The same for individual stages."""
+"""Further modules that are left out of the fingerprints of individual stages, with the reason."""
 
-STANDS_FOR: Mapping[str, str] = {"in_step": "pipelines.degradations.recipes"}
-"""Modules that a stage depends on without importing them."""
+_OF_ADAPTATION = ("recipes", "noise", "steps.anisotropic", "steps.bicubic")
+"""The modules of `DEGRADATIONS` that adaptation uses. With the kernel `oracle` it also repeats a
+step of the LR clips, on which restoring depends anyway."""
+
+
+def modules_of_recipe(steps: Iterable[Step]) -> frozenset[str]:
+    """The modules of the steps of a recipe. They are imported by name, which `follow` cannot see."""
+    modules: set[str] = set()
+    for step in steps:
+        if isinstance(step, Choice):
+            modules.update(*(modules_of_recipe(option.steps) for option in step.of))
+        else:
+            modules.add(f"{DEGRADATIONS}.steps.{step.op}")
+    return frozenset(modules)
+
+
+def modules_of_profile(profile: Profile) -> frozenset[str]:
+    """The modules with which a profile degrades clips, in training or to adapt to a clip."""
+    modules = {f"{DEGRADATIONS}.{name}" for name in _OF_ADAPTATION if profile.adaptation}
+    if profile.training and profile.training.degradation:
+        modules |= {f"{DEGRADATIONS}.recipes", *modules_of_recipe(profile.training.degradation)}
+    return frozenset(modules)
+
+
+def of_modules(modules: Iterable[str], code: Path) -> dict[str, Path]:
+    """The source files of these modules and of all that they use, by module name."""
+    return dict(sorted({item for module in modules for item in follow(module, code, WITHOUT_EFFECT).items()}))
 
 
 def of_network(name: str, code: Path, own: Path | None = None) -> dict[str, Path]:
@@ -84,17 +108,14 @@ def of_parallax(code: Path) -> dict[str, Path]:
 
 
 def of_stage(name: str, code: Path) -> dict[str, Path]:
-    """The files that can change the outputs of a stage: modules, and data files in their packages, by dotted name."""
-    excluded = {**WITHOUT_EFFECT, **OF_STAGES.get(name, {})}
-    found = follow(f"stages.{name}", code, excluded)
-    if name in STANDS_FOR:
-        found |= follow(STANDS_FOR[name], code, excluded)
-    found.pop("stages", None)  # only starts the stage
-    packages = {module: file.parent for module, file in found.items() if file.name == "__init__.py"}
+    """The modules of a stage and the data files in their packages, by dotted name."""
+    modules = follow(f"stages.{name}", code, {**WITHOUT_EFFECT, **OF_STAGES.get(name, {})})
+    modules.pop("stages", None)  # only starts the stage
+    packages = {module: file.parent for module, file in modules.items() if file.name == "__init__.py"}
     data = {
         f"{package}.{file.name}": file
         for package, folder in packages.items()
         for file in folder.iterdir()
         if file.is_file() and file.suffix not in (".py", ".pyc") and not file.name.startswith(".")
     }
-    return dict(sorted({**found, **data}.items()))
+    return dict(sorted({**modules, **data}.items()))

@@ -1,7 +1,8 @@
-"""Fingerprints of code: the files by which DVC sees the code of a stage, in a checkout or installed.
+"""Fingerprints: the files through which DVC sees the code of a stage, in a checkout or installed.
 
-The stage `code` writes one for every stage and every network, and one for the renderer of the embedded corpus. A fingerprint lists the
-source files (`code_deps.py`), each with a hash of its syntax tree, so a comment, a docstring or another layout changes nothing.
+The stage `code` writes one for every stage, network, recipe and profile, and one for the renderer
+of the embedded corpus. A fingerprint lists source files (`code_deps.py`), each with a hash of its
+syntax tree. Comments, docstrings and layout therefore do not change it.
 """
 
 from __future__ import annotations
@@ -13,15 +14,18 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from pipelines import params
 from pipelines.runtime.dependencies import code_deps, imports
 from pipelines.support import atomic, checkout
 from pipelines.support.errors import VSRError
 
 STAGE = "code"
-"""The stage that writes them."""
+"""The stage that writes the fingerprints."""
 
 FOLDER = Path("data/code")
 NETWORKS, STAGES, PARALLAX = FOLDER / "networks", FOLDER / "stages", FOLDER / "parallax.json"
+RECIPES, PROFILES = FOLDER / "recipes", FOLDER / "profiles"
+"""The degradation steps that a recipe uses, and those that a profile of a method uses."""
 
 _ANALYSES = Path(".vsr/syntax.json")
 _LOCK = Path(".vsr/fingerprints.lock")
@@ -30,22 +34,26 @@ _checked: dict[Path, tuple[dict[Path, bytes], dict[str, str]]] = {}
 
 def is_fingerprint(path: Path) -> bool:
     """Whether a path, relative to the workspace, is that of a fingerprint."""
-    return path == PARALLAX or path.parent in (NETWORKS, STAGES)
+    return path == PARALLAX or path.parent in (NETWORKS, STAGES, RECIPES, PROFILES)
 
 
 def of(path: Path, root: Path) -> dict[str, str]:
-    """The fingerprint that belongs at a path in the workspace `root`, of the code as it is now: a hash for every file.
+    """Compute the fingerprint for a path in the workspace `root`: a hash for every source file.
 
     Raises:
-        FileNotFoundError: there is no such network or stage.
+        FileNotFoundError: there is no such network, stage, recipe or profile.
         VSRError: a file is not valid Python.
     """
     return _hashed(_files(path, root), root)
 
 
 def content(path: Path, root: Path) -> bytes:
-    """`of` as the bytes of its file."""
-    return f"{json.dumps(of(path, root), indent=0)}\n".encode()
+    """The bytes of a fingerprint's file; see `of`."""
+    return _encoded(of(path, root))
+
+
+def _encoded(fingerprint: Mapping[str, str]) -> bytes:
+    return f"{json.dumps(fingerprint, indent=0)}\n".encode()
 
 
 def _files(path: Path, root: Path) -> dict[str, Path]:
@@ -53,7 +61,24 @@ def _files(path: Path, root: Path) -> dict[str, Path]:
         return code_deps.of_parallax(checkout.CODE)
     if path.parent == NETWORKS:
         return code_deps.of_network(path.stem, checkout.CODE, root / checkout.NETWORKS)
-    return code_deps.of_stage(path.stem, checkout.CODE)
+    if path.parent == STAGES:
+        return code_deps.of_stage(path.stem, checkout.CODE)
+    if (modules := _degradation_modules(root).get(path)) is None:
+        raise FileNotFoundError(f"the recipes of {root} have no {path.stem}")
+    return code_deps.of_modules(modules, checkout.CODE)
+
+
+def _degradation_modules(root: Path) -> dict[Path, frozenset[str]]:
+    """The degradation modules that each recipe and profile uses, by the path of its fingerprint."""
+    if not (root / params.FILES["recipes"]).is_file():
+        return {}
+    loaded = params.load(root / "params.yaml")
+    recipes: dict[str, params.Recipe] = {params.GIVEN: [], params.RENDERED: [], **loaded.recipes}
+    return {RECIPES / f"{name}.json": code_deps.modules_of_recipe(steps) for name, steps in recipes.items()} | {
+        PROFILES / f"{method}.{name}.json": code_deps.modules_of_profile(profile)
+        for method, profiles in loaded.methods.items()
+        for name, profile in profiles.items()
+    }
 
 
 def _hashed(files: Mapping[str, Path], root: Path) -> dict[str, str]:
@@ -66,25 +91,27 @@ def _hashed(files: Mapping[str, Path], root: Path) -> dict[str, str]:
 
 
 def edited(paths: Iterable[Path], root: Path) -> list[str]:
-    """The source files that differ from these fingerprints, which `dvc repro --single-item` does not refresh.
+    """The source files that were edited after these fingerprints were written.
+
+    That can happen under `dvc repro --single-item`, which skips the stage `code`.
 
     Raises:
         VSRError: a file is not valid Python.
     """
     files: set[str] = set()
     for path in paths:
-        before: dict[str, str] = {}
+        written: dict[str, str] = {}
         with suppress(ValueError):
-            before = json.loads((root / path).read_text())
+            written = json.loads((root / path).read_text())
         try:
-            files |= {file for file, _ in before.items() ^ _again(path, root).items()}
+            files |= {file for file, _ in written.items() ^ _cached(path, root).items()}
         except FileNotFoundError:
             files.add(f"{path.stem}.py")
     return sorted(files)
 
 
-def _again(path: Path, root: Path) -> dict[str, str]:
-    """`of`, which a stage needs three times. Imports are followed again only if one of the files has other bytes."""
+def _cached(path: Path, root: Path) -> dict[str, str]:
+    """`of`, cached until one of the source files changes: a stage needs it three times."""
     with suppress(KeyError, OSError):
         contents, fingerprint = _checked[root / path]
         if all(file.read_bytes() == content for file, content in contents.items()):
@@ -96,21 +123,25 @@ def _again(path: Path, root: Path) -> dict[str, str]:
 
 
 def write(root: Path) -> list[Path]:
-    """Bring the fingerprints of a workspace up to date, and remove those of deleted networks.
+    """Update the fingerprints of a workspace, and remove those that are no longer needed.
 
     Returns:
-        Those that changed, relative to the workspace. The others are not touched.
+        The paths of those that changed, relative to the workspace. The others are not touched.
 
     Raises:
-        VSRError: a file is not valid Python, or one of the user's networks is named like a module of `models`.
+        VSRError: params.yaml is invalid, a file is not valid Python, or one of the user's networks
+            is named like a module of `models`.
     """
     imports.recall(root / _ANALYSES)
     wanted = {path: content(path, root) for path in _paths(root)}
+    users = _degradation_modules(root)
+    shared = {modules: _encoded(_hashed(code_deps.of_modules(modules, checkout.CODE), root)) for modules in set(users.values())}
+    wanted |= {path: shared[modules] for path, modules in users.items()}
     (root / _LOCK).parent.mkdir(exist_ok=True)
     with (root / _LOCK).open("w") as lock:  # `vsr repro --dry` writes them without the lock of the workspace
         fcntl.flock(lock, fcntl.LOCK_EX)
-        there = {file.relative_to(root): file.read_bytes() for file in (root / FOLDER).rglob("*.json")}
-        changed = sorted({path for path, _ in there.items() ^ wanted.items()})
+        existing = {file.relative_to(root): file.read_bytes() for file in (root / FOLDER).rglob("*.json")}
+        changed = sorted({path for path, _ in existing.items() ^ wanted.items()})
         for path in changed:
             if path in wanted:
                 (root / path).parent.mkdir(parents=True, exist_ok=True)
@@ -122,7 +153,10 @@ def write(root: Path) -> list[Path]:
 
 
 def _paths(root: Path) -> Iterator[Path]:
-    """The paths of all fingerprints. Every module counts, since to ask which ones are networks would import torch."""
+    """The paths of the fingerprints of the renderer, the stages and the networks.
+
+    Every module of `models` gets one, since asking which of them are networks would import torch.
+    """
     own = _modules(root / checkout.NETWORKS)
     for name in own:
         if imports.file_of(f"models.{name}", checkout.CODE):

@@ -1,4 +1,7 @@
-"""Converts the entries of dvc.lock that versions 2 and 3 wrote: today's fingerprints replace links and older ones, and hashes of data stay."""
+"""Converts the dvc.lock entries of releases 0.2 and 0.3.
+
+Current fingerprints replace their dependencies on code. The hashes of data stay.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +15,19 @@ from pipelines.support import checkout
 
 
 def convert(entries: Entries, root: Path) -> Entries:
-    """All entries, with those of versions 2 and 3 as if today's code had made their outputs. The fingerprints must be up to date."""
+    """Return all entries, with those of 0.2 and 0.3 as if the current code had made their outputs.
+
+    The fingerprints in the workspace `root` must be up to date.
+    """
     released = lockfile.of_version(entries, 2) | of_third_release(entries, root)
-    return entries | {name: _converted(entry, root) for name, entry in released.items()}
+    return entries | {name: _converted(name, entry, root) for name, entry in released.items()}
 
 
 def of_third_release(entries: Entries, root: Path) -> Entries:
-    """The entries with a fingerprint of release ec9a12a that has changed since. The report is not among them: it is quickly made again."""
+    """The entries that depend on a fingerprint of release 0.3 which has changed since.
+
+    The report is left out, because it is quickly made again.
+    """
     recorded = {name: lockfile.released_code(entry) for name, entry in entries.items() if name != "report"}
     today = {path: _md5(fingerprints.content(Path(path), root)) for path in {path for code in recorded.values() for path in code}}
     return {name: entries[name] for name, code in recorded.items() if not code.items() <= today.items()}
@@ -33,14 +42,22 @@ def fingerprint(path: str) -> Path | None:
     return fingerprints.PARALLAX if path.rstrip("/") == params2.PARALLAX else None
 
 
-def _converted(entry: Entry, root: Path) -> Entry:
-    deps = []
-    for path, recorded in lockfile.by_path(entry, "deps").items():
-        if (code := fingerprint(path)) is None:
-            deps.append(recorded)
-        elif (root / code).is_file():  # not that of a network that is gone
-            deps.append(lockfile.item(str(code), _md5((root / code).read_bytes())))
+def _converted(name: str, entry: Entry, root: Path) -> Entry:
+    recorded = lockfile.by_path(entry, "deps")
+    code = {*filter(None, map(fingerprint, recorded)), *_of_steps(name, entry)}
+    deps = [dep for path, dep in recorded.items() if not fingerprint(path)]
+    # A network or recipe that was deleted has no fingerprint.
+    deps += [lockfile.item(str(path), _md5((root / path).read_bytes())) for path in sorted(code) if (root / path).is_file()]
     return params2.convert_values(entry) | {"cmd": entry["cmd"].replace(checkout.PLAIN, checkout.python(root), 1), "deps": deps}
+
+
+def _of_steps(name: str, entry: Entry) -> list[Path]:
+    """The fingerprints of degradation steps that a stage has depended on since release 0.4."""
+    group, _, key = name.partition("@")
+    if group == "degrade" or group.startswith("score"):
+        return [fingerprints.RECIPES / f"{key.rpartition('-')[2]}.json"]
+    experiments = [value for _, keys, value in lockfile.values(entry) if group == "train" and keys == ["experiments", key]]
+    return [fingerprints.PROFILES / f"{each['method']}.{each['profile']}.json" for each in experiments]
 
 
 def _md5(content: bytes) -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import sys
 from collections.abc import Iterator, Mapping
 from functools import cache
 from pathlib import Path
@@ -14,6 +13,7 @@ from pipelines.support import atomic
 from pipelines.support.errors import VSRError
 
 LOCK = Path("dvc.lock")
+GRAPH = Path("dvc.yaml")
 LINKS = re.compile(r"(stages|models)/sources/(\w+)")
 """The folders of links that stages of version 2 depended on."""
 
@@ -41,22 +41,25 @@ def read(root: Path) -> Entries:
 
 
 def check_migrated(root: Path) -> None:
-    """Check that no earlier release wrote dvc.lock: DVC would take all its trainings for outdated. That of ec9a12a still
-    runs as it is, so it only gets a warning.
+    """Refuse a workspace of an earlier release, whose trainings DVC would all take for outdated.
 
     Raises:
-        VSRError: an older one did.
+        VSRError: an earlier release wrote dvc.lock or dvc.yaml.
     """
-    text = (root / LOCK).read_bytes() if (root / LOCK).is_file() else b""  # to parse the file takes a second
-    if released()["data/code/stages/train.json"].encode() in text:
-        print(
-            "warning: an earlier release made this workspace's networks: run `vsr migrate`, or they are trained again.",
-            file=sys.stderr,
-        )
-    if b"path: stages/" in text and any(map(version, read(root).values())):
+    text = (root / LOCK).read_bytes() if (root / LOCK).is_file() else b""  # parsing takes a second
+    third = any(released()[f"data/code/stages/{stage}.json"].encode() in text for stage in ("degrade", "start", "train"))
+    if third or (b"path: stages/" in text and any(map(version, read(root).values()))):
         raise VSRError(
             f"{root / LOCK} was written by an earlier release: run `vsr migrate` first, or all networks are trained again."
         )
+    if has_old_graph(root):
+        raise VSRError(f"{root / GRAPH} is that of an earlier release: run `vsr migrate` first.")
+
+
+def has_old_graph(root: Path) -> bool:
+    """Whether dvc.yaml lacks the dependencies on degradation steps, and so would miss their edits."""
+    text = (root / GRAPH).read_bytes() if (root / GRAPH).is_file() else b""
+    return b"data/code/stages/degrade.json" in text and b"data/code/recipes/" not in text
 
 
 def write(root: Path, entries: Entries) -> None:
@@ -81,7 +84,7 @@ def version(entry: Entry) -> int | None:
 
 @cache
 def released() -> dict[str, str]:
-    """DVC's hashes of the code as it was released, by path: the folders of links of version 2, and the fingerprints of ec9a12a."""
+    """DVC's hashes of released code by path: the link folders of 0.2, the fingerprints of 0.3."""
     return dict(json.loads(Path(__file__).with_name("released_code.json").read_text()))
 
 

@@ -11,12 +11,12 @@ import yaml
 
 from pipelines import params
 from pipelines.runtime.migration import documents, lock1, lock2, lockfile, params1, params2, recorded
+from pipelines.runtime.migration.lockfile import GRAPH
 from pipelines.runtime.migration.params1 import PARAMS
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.workspace import editing, templates
 
-_GRAPH = Path("dvc.yaml")
 _IGNORES = (Path(".gitignore"), Path(".dvcignore"))
 _GONE = re.compile(r"train_(guided|any_scale)|evaluate(_guided|_any_scale|_baseline)?")
 """Stages of version 1 that dvc.yaml no longer has."""
@@ -92,10 +92,14 @@ def make(root: Path) -> Plan | None:
 
 
 def _additions(root: Path, released: int) -> Plan | None:
-    """The plan for a workspace of today's format, which may lack newer stages and recipes, and has so many `released` entries in dvc.lock."""
+    """The plan for a workspace whose params.yaml is current: add the newer stages and recipes.
+
+    `released` is the number of entries of release 0.3 in dvc.lock.
+    """
     shipped = templates.files(root)
     texts = {file: documents.with_shipped(_text(root / file), shipped[file]) for file in params.FILES.values()}
-    if yaml.load(shipped[_GRAPH], yaml.CSafeLoader)["stages"].keys() - _read(root / _GRAPH)[1].get("stages", {}).keys():
+    new_stages = yaml.load(shipped[GRAPH], yaml.CSafeLoader)["stages"].keys() - _read(root / GRAPH)[1].get("stages", {}).keys()
+    if new_stages or lockfile.has_old_graph(root):
         texts |= _other_files(root, shipped)
     files = {str(file): new for file, new in texts.items() if not (root / file).is_file() or _text(root / file) != new}
     changes = [f"{file}: gets what is new" for file in files]
@@ -104,18 +108,18 @@ def _additions(root: Path, released: int) -> Plan | None:
 
 
 def _other_files(root: Path, shipped: dict[Path, str]) -> dict[Path, str]:
-    """dvc.yaml with the user's own stages, the files of ignored paths with their lines, and whatever is missing."""
+    """The new texts of dvc.yaml, the ignore files and missing files, with the user's additions."""
     texts = {file: text for file, text in shipped.items() if not (root / file).exists()}
     for file in (file for file in _IGNORES if file not in texts):
         lines = _text(root / file).splitlines()
         if lacking := [line for line in shipped[file].splitlines() if line not in lines]:
             texts[file] = "\n".join([*lines, *lacking, ""])
-    if _GRAPH not in texts:
-        graph, (old, tree) = shipped[_GRAPH], _read(root / _GRAPH)
+    if GRAPH not in texts:
+        graph, (old, tree) = shipped[GRAPH], _read(root / GRAPH)
         known = yaml.load(graph, yaml.CSafeLoader)["stages"]
         for name in (name for name in tree.get("stages", ()) if name not in known and not _GONE.fullmatch(name)):
             graph = editing.with_entry(graph, ["stages"], editing.entry_of(old, ["stages", name]))
-        texts[_GRAPH] = graph
+        texts[GRAPH] = graph
     return texts
 
 

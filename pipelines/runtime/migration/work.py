@@ -45,7 +45,7 @@ def carry_over(root: Path, before: Entries) -> Iterator[str]:
 
 
 def _old_keys(stage: lineage.Stage, before: Entries) -> Iterator[str]:
-    """The run keys that earlier releases gave these params and data, with any code that is known to have run here."""
+    """The run keys that earlier releases could have given a stage with these params and data."""
     from dvc.dependency import Dependency
     from dvc.repo import Repo
     from dvc.stage import Stage
@@ -59,5 +59,6 @@ def _old_keys(stage: lineage.Stage, before: Entries) -> Iterator[str]:
                 known.add((path, Dependency(Stage(repo, wdir=str(stage.root)), path).get_hash().value))
     code = [Path(path) for path in stage.hashes if fingerprints.is_fingerprint(Path(path))]
     data = {path: value for path, value in stage.hashes.items() if Path(path) not in code}
+    code = [path for path in code if path.parent != fingerprints.PROFILES]  # new in release 0.4
     for hashes in product(*([pair for pair in known if lock2.fingerprint(pair[0]) == path] for path in code)):
         yield lineage.run_key(stage.name, stage.params, data | {path: str(md5) for path, md5 in hashes})

@@ -15,7 +15,9 @@ from pydantic import BaseModel
 
 import models
 from models.common.registry import network_class
+from pipelines import params
 from pipelines.params.base import Strict
+from pipelines.params.degradations import step_classes
 from pipelines.runtime.dependencies import code_deps, fingerprints, syntax
 from pipelines.runtime.dependencies.imports import follow
 from pipelines.support import checkout
@@ -47,7 +49,10 @@ DEPENDENCIES = dependencies()
 def test_a_stage_depends_on_the_files_that_it_imports_and_on_no_other_code(stage: str) -> None:
     module, paths = DEPENDENCIES[stage]
     of_networks = {fingerprints.NETWORKS / "${item.method}.json", fingerprints.NETWORKS / "${item.network}.json"}
-    assert {*paths} - of_networks == {fingerprints.STAGES / f"{module}.json"}
+    of_recipe = {fingerprints.RECIPES / "${item.degradation}.json"}
+    of_profile = {fingerprints.PROFILES / "${item.method}.${item.profile}.json"}
+    of_steps = {"degrade": of_recipe, "score": of_recipe, "train": of_profile, "report": {fingerprints.RECIPES}}
+    assert {*paths} - of_networks == {fingerprints.STAGES / f"{module}.json", *of_steps.get(module, ())}
     makes_networks = {"start", "train", "adopt"}
     assert bool(of_networks & {*paths}) == (module in makes_networks)
 
@@ -104,6 +109,7 @@ def test_all_modules_that_python_imports_are_found() -> None:
         "pipelines.clips.video",
         "pipelines.weights",
     ]  # they import all of their modules, of which a stage uses some
+    packages += [step.__module__ for step in step_classes().values()]  # in the fingerprints of recipes
     found = {name for module in (*modules, *packages) for name in follow(module, ROOT)}
     of_networks = {name for network in NAMES for name in follow(f"models.{network}", ROOT)}
     assert loaded >= {"stages.train", "pipelines.training.loop", "models.common.registry"}
@@ -145,7 +151,8 @@ def test_only_code_changes_a_digest() -> None:
 @pytest.fixture
 def code(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A workspace with a copy of the code, and its fingerprints."""
-    for package in ("models", "pipelines", "stages"):
+    shutil.copy(ROOT / "params.yaml", tmp_path)
+    for package in ("models", "pipelines", "stages", "recipes"):
         shutil.copytree(ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__"))
     monkeypatch.setattr(checkout, "CODE", tmp_path)
     fingerprints.write(tmp_path)
@@ -173,6 +180,80 @@ def test_an_edit_affects_only_what_uses_it(code: Path) -> None:
     assert not affected(code, "models/common/resize.py", '# a comment\n"""and a docstring"""')
     for words in ("pipelines/support/progress.py", "pipelines/monitoring/progress.py", "pipelines/support/errors.py"):
         assert not affected(code, words)
+
+
+@pytest.mark.slow
+def test_an_edit_of_a_step_affects_the_recipes_and_profiles_that_use_it(code):
+    loaded = params.load(code / "params.yaml")
+    users = {f"recipes/{name}": str(steps) for name, steps in loaded.recipes.items()}
+    users |= {
+        f"profiles/{method}.{name}": str(each) for method in loaded.methods for name, each in loaded.methods[method].items()
+    }
+    for op in ("poisson_noise", "mpeg4", "temporal"):
+        wanted = {name for name, text in users.items() if f"op='{op}'" in text}
+        assert wanted and affected(code, f"pipelines/degradations/steps/{op}.py") == wanted
+    # A codec resizes frames of different sizes, and adaptation downscales by an estimated kernel.
+    assert "recipes/crf25_x4" in affected(code, "pipelines/degradations/steps/resize.py")
+    adapting = {name for name, text in users.items() if "Adaptation(" in text}
+    assert adapting and adapting <= affected(code, "pipelines/degradations/steps/anisotropic.py")
+    engine = affected(code, "pipelines/degradations/apply.py")
+    assert {"stages/degrade", "profiles/basicvsr_dcgu.small"} <= engine
+    assert engine.isdisjoint({"stages/train", "stages/restore", "profiles/basicvsr.small"})
+
+
+GRAIN = """
+from typing import Literal
+
+from pipelines.degradations.base import BaseStep
+
+
+class Grain(BaseStep):
+    op: Literal["grain"]
+    level: int
+
+    adds_noise = True
+
+    def draw(self, generator, state):
+        return [self.model_dump()]
+
+    @staticmethod
+    def apply(clip, values):
+        return clip + values[0]["level"]
+
+    def compression(self, pixels):
+        return "crf", 30
+"""
+
+USE_GRAIN = """
+import json, sys
+from pathlib import Path
+from pipelines import params
+from pipelines.runtime.dependencies import fingerprints
+
+changed = sorted(map(str, fingerprints.write(Path.cwd())))
+assert not {"torch", "numpy"} & sys.modules.keys()
+
+import numpy as np
+from pipelines.degradations import recipes
+from pipelines.diagnosis import severity
+
+recipe = params.load().recipes["grainy"]
+hr = np.random.default_rng(0).integers(0, 200, (1, 128, 128, 3), np.uint8)
+lr = list(recipes.degrade(recipe, hr, degradation="grainy", clip="a", count=1, size=(128, 128), fps=25)[0])
+found = severity.of_degraded(lr, recipe)
+print(json.dumps([changed, np.unique(lr - hr).tolist(), found.crf, found.noise > 0]))
+"""
+
+
+@pytest.mark.slow
+def test_a_new_step_is_one_file_and_changes_no_other_fingerprint(code):
+    (code / "pipelines/degradations/steps/grain.py").write_text(GRAIN)
+    with (code / "recipes/degradations.yaml").open("a") as file:
+        file.write("grainy: [{op: grain, level: 7}]\n")
+    done = subprocess.run([sys.executable, "-c", USE_GRAIN], cwd=code, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    assert json.loads(done.stdout) == [["data/code/recipes/grainy.json"], [7], 30, True]
+    assert "pipelines/degradations/steps/grain.py" in json.loads((code / "data/code/recipes/grainy.json").read_text())
 
 
 @pytest.mark.slow

@@ -294,7 +294,7 @@ def _mismatch(path: Path, state: Mapping[str, Tensor], found: str | None, expect
     if not expect:
         mend = f"{mend[:-1]}, or add its network to the folder networks/."
     if expect in (None, FALLBACK) and importlib.util.find_spec("spandrel") is None:
-        mend = f"{mend[:-1]}, or `pip install 'vsr[image]'` to have networks of single images recognised."
+        mend = f"{mend[:-1]}, or `pip install spandrel` to have networks of single images recognised."
     return f"{path} {likeness}{wanted}{compared or ':'} it {difference}; {mend}"
 
 

@@ -16,7 +16,7 @@ from torch import Tensor
 from models.backbones.framewise import FramewiseNetwork
 from models.common.registry import Options, register
 
-INSTALL = "networks of single images need spandrel, which is not installed: `pip install 'vsr[image]'`."
+INSTALL = "networks of single images need spandrel, which is not installed: `pip install spandrel`."
 
 PARAMETER_PREFIX = "network."
 """Prefix of the parameter names in files saved by this project."""

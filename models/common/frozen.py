@@ -18,7 +18,7 @@ import safetensors.torch
 import torch
 from torch import Tensor, nn
 
-INSTALL = "latent diffusion needs diffusers, which is not installed: `pip install 'vsr[diffusion]'`."
+INSTALL = "latent diffusion needs diffusers, which is not installed: `pip install diffusers`."
 
 
 @dataclass(frozen=True)

@@ -96,7 +96,7 @@ def _transaction(file: Path, process: int) -> Iterator[Any]:
     try:
         import lmdb
     except ImportError as error:
-        raise VSRError(f"{file.parent} is an LMDB, which needs the package lmdb: `pip install 'vsr[lmdb]'`.") from error
+        raise VSRError(f"{file.parent} is an LMDB, which needs the package lmdb: `pip install lmdb`.") from error
     try:
         with _connection(file, process).begin(buffers=True) as transaction:
             yield transaction

@@ -78,7 +78,7 @@ def export(
     """
     missing = [name for name in ("onnx", "onnxscript", "onnxruntime") if importlib.util.find_spec(name) is None]
     if missing:
-        raise VSRError(f"exporting to ONNX needs {' and '.join(missing)}: run `pip install 'vsr[onnx]'`.")
+        raise VSRError(f"exporting to ONNX needs {' and '.join(missing)}: run `pip install onnx onnxruntime onnxscript`.")
     if network.window is None and frames < network.min_frames:
         raise VSRError(f"{network.name} needs at least {network.min_frames} frames: raise --frames.")
     if network.options.get("flow") == "dis":

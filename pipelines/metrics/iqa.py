@@ -42,7 +42,7 @@ def score(name: str, device: str = "cpu") -> Callable[[np.ndarray, np.ndarray], 
         import pyiqa
     except ImportError as error:
         raise VSRError(
-            f"the metric {name!r} needs pyiqa, which is not installed: `pip install 'vsr[iqa]'` (for non-commercial use only)."
+            f"the metric {name!r} needs pyiqa, which is not installed: `pip install pyiqa` (for non-commercial use only)."
         ) from error
     try:
         metric = pyiqa.create_metric(name, device=torch.device(device))

@@ -146,7 +146,7 @@ def postgres() -> Iterator[tuple[str, str]]:
 @pytest.fixture
 def server(postgres: tuple[str, str], s3: Any, tmp_path: Path) -> Iterator[tuple[str, str]]:
     """Run the server with the flags and environment of compose.yaml, except for addresses; yields its address and flags."""
-    pytest.importorskip("psycopg2", reason="needs psycopg2: pip install 'vsr[server]'")
+    pytest.importorskip("psycopg2", reason="needs psycopg2: pip install psycopg2-binary")
     database, password = postgres
     given = {
         "POSTGRES_PASSWORD": password,

@@ -179,7 +179,7 @@ def test_the_extra_is_named_where_it_is_lacking(tmp_path: Path, request: pytest.
     _, theirs = tiny("SPAN", tmp_path / "span.safetensors")
     models.save(models.load(theirs), tmp_path / "ours.safetensors")
     request.getfixturevalue("without_spandrel")
-    install = r"pip install 'vsr\[image\]'"
+    install = "pip install spandrel"
     with pytest.raises(VSRError, match=f"ours.safetensors: networks of single images need spandrel.*: `{install}`"):
         networks.load(tmp_path / "ours.safetensors")
     for expect in (None, "image"):

@@ -223,5 +223,7 @@ def test_export_errors(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     assert "needs trained parameters" in error(vsr("export-network", "basicvsr", tmp_path / "b.onnx"))
     assert "unknown weights" in error(vsr("export-network", "basicvrs", tmp_path / "b.onnx"))
     monkeypatch.setattr(exporting.importlib.util, "find_spec", lambda name: None)
-    with pytest.raises(VSRError, match=r"needs onnx and onnxscript and onnxruntime: run `pip install 'vsr\[onnx\]'`"):
+    with pytest.raises(
+        VSRError, match=r"needs onnx and onnxscript and onnxruntime: run `pip install onnx onnxruntime onnxscript`"
+    ):
         export(models.create("bicubic"), tmp_path / "b.onnx", (8, 8), 1)

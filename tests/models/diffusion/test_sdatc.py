@@ -383,7 +383,7 @@ def test_noise_is_half_learnt_by_a_denoiser_that_says_nothing() -> None:
 def test_without_diffusers_it_says_what_to_install(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setitem(sys.modules, "diffusers", None)
     with pytest.raises(
-        ValueError, match=r"^latent diffusion needs diffusers, which is not installed: `pip install 'vsr\[diffusion\]'`\.$"
+        ValueError, match=r"^latent diffusion needs diffusers, which is not installed: `pip install diffusers`\.$"
     ):
         models.create("autoencoder")
     torch.save({"a": torch.zeros(1)}, tmp_path / "other.pth")

@@ -124,9 +124,9 @@ def test_every_frame_counts_and_every_parameter_learns() -> None:
 
 def test_first_weights() -> None:
     network = models.create("edvr_m", **TINY)
-    for name, parameter in network.named_parameters():
-        if "conv_offset" in name:
-            assert not parameter.any()
+    offsets = [parameter for name, parameter in network.named_parameters() if "conv_offset" in name]
+    assert len(offsets) == 2 * 4  # weight and bias on three levels and in the cascade
+    assert not any(parameter.any() for parameter in offsets)
 
 
 @pytest.mark.parametrize(

@@ -55,8 +55,7 @@ def test_lr_clips_of_a_degradation_fit(scale: float) -> None:
         lr = int(whole / scale)
         assert fit.fits((whole, whole), (lr, lr), scale)
         assert not fit.fits((whole, whole), (lr, lr + 2), scale) and not fit.fits((whole, whole), (lr - 2, lr), scale)
-        expected = int(scale) if scale == int(scale) else None
-        assert expected is None or fit.whole_scale((whole, whole), (lr, lr)) == expected
+        assert fit.whole_scale((whole, whole), (lr, lr)) == (scale if scale == int(scale) else None)
 
 
 def test_the_decision_needs_neither_torch_nor_ray() -> None:

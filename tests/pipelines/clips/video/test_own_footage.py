@@ -280,6 +280,9 @@ def test_fewer_chroma_samples_are_reported(tmp_path: Path, pixels: str, codec: s
 def test_unknown_light_levels(tmp_path: Path) -> None:
     run(*picture(24, 0.2), "-c:v", "libx265", "-x265-params", "log-level=none:hdr10=1:max-cll=0,0", tmp_path / "a.mp4")
     remade(tmp_path / "a.mp4", tmp_path / "out.mp4", codec="av1")
+    same_times(tmp_path / "a.mp4", tmp_path / "out.mp4")
+    with av.open(tmp_path / "out.mp4") as written:
+        assert written.streams.video[0].codec.canonical_name == "av1"
 
 
 @pytest.mark.slow
@@ -300,7 +303,9 @@ def test_codecs(recording: Path, tmp_path: Path, codec: str, suffix: str) -> Non
 @pytest.mark.parametrize(("codec", "suffix"), [("av1", ".mkv"), ("av1", ".mp4"), ("ffv1", ".mkv"), ("prores", ".mov")])
 def test_all_codecs_keep_the_pixel_aspect(recording: Path, tmp_path: Path, codec: str, suffix: str) -> None:
     run("-i", recording, "-an", "-vf", "setsar=64/45", "-c:v", "libx264", tmp_path / "pal.mp4")
-    remade(tmp_path / "pal.mp4", tmp_path / f"out{suffix}", codec=codec)  # which compares it
+    remade(tmp_path / "pal.mp4", tmp_path / f"out{suffix}", codec=codec)
+    with av.open(tmp_path / f"out{suffix}") as written:
+        assert written.streams.video[0].sample_aspect_ratio == Fraction(64, 45)
 
 
 @pytest.mark.parametrize("suffix", [".mp4", ".mkv"])

@@ -26,7 +26,7 @@ def test_the_page_runs_and_gives_what_the_commands_give(tmp_path, weights, vsr, 
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(params, "workspace", lambda: tmp_path)
     made = {}
-    exec(program.replace("smfanet_df2k", str(weights)), made)
+    exec(program.replace("lite_clean", str(weights)), made)
 
     assert vsr("degrade", "city", "a", "--recipe", "bi_x4").code == vsr("restore", "a", "b", "--weights", weights).code == 0
     assert np.array_equal(made["lr"], pngs(tmp_path / "a")) and np.array_equal(made["restored"], pngs(tmp_path / "b"))

@@ -16,7 +16,7 @@ GAIN = 0.5
 """PSNR in dB that a shift of up to `_NEAR_PIXELS` and `_NEAR_FRAMES` must gain to count. A larger
 one must gain twice as much, since one of so many may fit by chance."""
 
-UNRELATED = 0.5
+UNRELATED = 0.8
 """Correlation of thumbnails below which two clips do not show the same scene."""
 
 _NEAR_PIXELS, _NEAR_FRAMES = 4, 2

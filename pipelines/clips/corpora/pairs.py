@@ -6,6 +6,7 @@ The footage of an unpaired corpus is stored in the place of HR clips, too, with 
 from __future__ import annotations
 
 import logging
+import math
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
@@ -147,11 +148,14 @@ def _pair(hr: SourceClip, lr: SourceClip, entry: Aligned, place: Place) -> _Pair
             f"{place / lr.source} has {small.count} frames and {place / hr.source} has {large.count}: give both the same frames, "
             "or add `frames: first` or `frames: middle` to the corpus."
         )
+    notes = _notes(hr, lr, large, small, entry)
     time = matching.overlap(small.count, large.count, entry.frames == "middle", late)
     if entry.size in ("centre", "top_left") or down or right:
         scale = _scale(hr, large.size, small.size, entry, place)
         top, hr_top, height = _whole_pixels(small.size[0], large.size[0], scale, entry.size == "centre", down)
         left, hr_left, width = _whole_pixels(small.size[1], large.size[1], scale, entry.size == "centre", right)
+        if not fit.fits(large.size, small.size, scale):
+            notes.append((lr.source, f"its scale is taken to be {scale}, by its size"))
         covered = scale * height, scale * width
         lr = replace(lr, region=(top, left, height, width))
         hr = replace(hr, region=(hr_top, hr_left, *covered))
@@ -159,7 +163,6 @@ def _pair(hr: SourceClip, lr: SourceClip, entry: Aligned, place: Place) -> _Pair
         covered = _covered(hr, lr, large.size, small.size, place)
     if min(time.length, *covered) < 1:
         raise VSRError(f"{place / lr.source} has nothing in common with {hr.source}: reduce the offset of the corpus.")
-    notes = _notes(hr, lr, large, small, entry)
     lr = _with_crop(replace(lr, name=hr.name, split=hr.split), covered)
     return _Pair(_cut(hr, time.truth, time.length), _cut(lr, time.ours, time.length), notes)
 
@@ -188,8 +191,8 @@ def _cut(clip: SourceClip, first: int, count: int) -> SourceClip:
 
 def _scale(hr: SourceClip, large: fit.Size, small: fit.Size, entry: Aligned, place: Place) -> int:
     """The whole scale of a pair that is to be cropped. With `size`, it is the one nearest to the sizes."""
-    ratios = [whole / part for whole, part in zip(large, small, strict=True)]
-    nearest = round(min(ratios, key=lambda ratio: abs(ratio - round(ratio))))
+    ratio = math.sqrt(math.prod(large) / math.prod(small))
+    nearest = min(max(1, math.floor(ratio)), math.ceil(ratio), key=lambda whole: abs(math.log(whole / ratio)))
     scale = nearest if entry.size in ("centre", "top_left") else fit.whole_scale(large, small)
     if not scale:
         raise VSRError(

@@ -14,6 +14,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.common.blocks import full_precision
+from models.common.near_base import OwnInitialisation
 from models.common.registry import Network, Options, register
 from models.common.warp import flow_warp
 from models.common.weights import Published, openmmlab
@@ -53,7 +54,7 @@ class BasicModule(nn.Module):
 
 
 @register("spynet")
-class SPyNet(Network):
+class SPyNet(Network, OwnInitialisation):
     """Optical flow between two frames, such that `ref(p)` matches `supp(p + flow(p))`.
 
     Computes in float32 or float64 even under autocast, because half precision cannot represent sub-pixel positions.

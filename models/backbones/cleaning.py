@@ -9,9 +9,10 @@ from __future__ import annotations
 from torch import nn
 
 from models.common.blocks import ConvResidualBlocks
+from models.common.near_base import OwnInitialisation
 
 
-class Cleaning(nn.Sequential):
+class Cleaning(nn.Sequential, OwnInitialisation):
     """Predicts the residual that cleans frames; keeps the shape (N, 3, h, w).
 
     Args:
@@ -19,5 +20,12 @@ class Cleaning(nn.Sequential):
         blocks: residual blocks.
     """
 
+    keeps_layers = False
+
     def __init__(self, channels: int, blocks: int) -> None:
         super().__init__(ConvResidualBlocks(3, channels, blocks), nn.Conv2d(channels, 3, 3, padding=1))
+
+    def initialise_near_base(self) -> None:
+        """Start with a zero residual."""
+        for parameter in self[-1].parameters():
+            parameter.zero_()

@@ -15,6 +15,7 @@ from torch.nn import functional as F
 from models.backbones.online import OnlineNetwork, State
 from models.common.base import add_base, base_upsampler, bilinear
 from models.common.blocks import LEAK, RESIDUAL_GAIN, concatenate, leaky_relu
+from models.common.near_base import OwnInitialisation
 from models.common.registry import check_booleans, check_positive
 from models.common.warp import flow_warp
 from models.common.zero_init import zero_init
@@ -100,7 +101,7 @@ def _sample(features: Tensor, offsets: Tensor) -> Tensor:
     return flow_warp(repeated, flows.flatten(0, 1), "border").permute(0, 2, 3, 1).unflatten(0, flows.shape[:2])
 
 
-class IMDB(nn.Module):
+class IMDB(nn.Module, OwnInitialisation):
     """Information multi-distillation block: a quarter of each layer's output is kept, and the rest is processed further.
 
     Source: Hui et al., "Lightweight Image Super-Resolution with Information Multi-distillation Network", ACM MM 2019, Fig. 3,

@@ -12,8 +12,9 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from models.common.blocks import SubPixelNetwork, count_blocks, leaky_relu, pad_to_multiple, residual_blocks
+from models.common.blocks import LEAK, SubPixelNetwork, count_blocks, leaky_relu, pad_to_multiple, residual_blocks
 from models.common.deform import PREDICTED_CHANNELS, GuidedDeformConv
+from models.common.near_base import OwnInitialisation
 from models.common.registry import Options, check_booleans, check_positive
 
 MULTIPLE = 4
@@ -88,7 +89,7 @@ class PCDAlignment(PyramidAlignment):
         return leaky_relu(self.cas_dcnpack(aligned, offset_features))
 
 
-class TSAFusion(nn.Module):
+class TSAFusion(nn.Module, OwnInitialisation):
     """Temporal and spatial attention (TSA) fusion of aligned frames (Sec. 3.3, Eq. 5 to 8).
 
     Args:
@@ -111,6 +112,11 @@ class TSAFusion(nn.Module):
         self.spatial_attn_l3 = nn.Conv2d(channels, channels, 3, padding=1)
         self.spatial_attn_add1 = nn.Conv2d(channels, channels, 1)
         self.spatial_attn_add2 = nn.Conv2d(channels, channels, 1)
+
+    def initialise_near_base(self) -> None:
+        """Let the fusion keep the variance of the features."""
+        nn.init.kaiming_normal_(self.feat_fusion.weight, a=LEAK)
+        nn.init.zeros_(self.feat_fusion.bias)  # type: ignore[arg-type]
 
     def forward(self, aligned: Tensor) -> Tensor:
         """Fuse (N, T, channels, H, W) to (N, channels, H, W). H and W are multiples of 4."""

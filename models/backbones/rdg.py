@@ -17,6 +17,7 @@ from torch.nn import functional as F
 
 from models.backbones.online import OnlineNetwork, State
 from models.common.base import add_base, optional_base_upsampler
+from models.common.near_base import OwnInitialisation
 from models.common.pooling import energy
 from models.common.priors import check_prior
 from models.common.registry import Options, check_positive, unknown_name
@@ -186,7 +187,7 @@ class CTR(nn.Module):
         return fused(self.proj_out, attended, current, depth, skip=skip)
 
 
-class EncodeLayer(nn.Module):
+class EncodeLayer(nn.Module, OwnInitialisation):
     """An encoder layer; keeps the shape (N, channels, H, W)."""
 
     def __init__(self, channels: int, variant: str) -> None:
@@ -199,7 +200,7 @@ class EncodeLayer(nn.Module):
         return self.ffn(x, skip=x)
 
 
-class DecodeLayer(nn.Module):
+class DecodeLayer(nn.Module, OwnInitialisation):
     """A decoder layer: refines features with the G-buffers and with the features of the previous frame."""
 
     def __init__(self, channels: int) -> None:

@@ -11,6 +11,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.common.blocks import RESIDUAL_GAIN
+from models.common.near_base import OwnInitialisation
 
 LEAK = 0.2
 """Negative slope of the leaky ReLUs."""
@@ -19,7 +20,7 @@ RESIDUAL_SCALE = 0.2
 """Residual scaling."""
 
 
-class ResidualInResidual(nn.Module):
+class ResidualInResidual(nn.Module, OwnInitialisation):
     """Three dense blocks in series, whose scaled output is added to the input, (N, C, h, w)."""
 
     def __init__(self, channels: int, growth: int) -> None:

@@ -10,6 +10,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.common.base import Upsampler, add_base, base_upsampler
+from models.common.near_base import OwnInitialisation
 from models.common.registry import Network, check_positive
 
 RESIDUAL_GAIN = 0.1
@@ -23,7 +24,7 @@ BATCH_PIXELS = 2**19
 bounds the memory for activations on long clips."""
 
 
-class ResidualBlockNoBN(nn.Module):
+class ResidualBlockNoBN(nn.Module, OwnInitialisation):
     """Convolution, ReLU and convolution with a skip connection, without normalisation (EDSR, Fig. 2c).
 
     Args:

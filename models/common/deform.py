@@ -11,6 +11,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.common.blocks import LEAK, concatenate, full_precision
+from models.common.near_base import OwnInitialisation
 from models.common.zero_init import zero_init
 from models.native import sampling
 from models.native.routine import channels_last
@@ -25,7 +26,7 @@ BAND = 2**18
 """Values per frame and thread that `by_gather` samples at once without gradients, so that they stay in the cache."""
 
 
-class ModulatedDeformConv(nn.Module):
+class ModulatedDeformConv(nn.Module, OwnInitialisation):
     """A 3x3 deformable convolution with given offsets and modulation.
 
     Args:
@@ -128,6 +129,10 @@ class GuidedDeformConv(ModulatedDeformConv):
     def __init__(self, channels: int, groups: int) -> None:
         super().__init__(channels, channels, groups)
         self.conv_offset = zero_init(nn.Conv2d(channels, PREDICTED_CHANNELS * groups, 3, padding=1))
+
+    def initialise_near_base(self) -> None:
+        """Keep the variance of the features. Weights are doubled, as modulations start at 1/2."""
+        nn.init.kaiming_normal_(self.weight, a=LEAK).mul_(2)
 
     def forward(self, x: Tensor, offset_features: Tensor) -> Tensor:
         """Convolve `x` with offsets and modulation predicted from `offset_features`; all (N, channels, H, W)."""

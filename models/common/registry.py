@@ -95,6 +95,16 @@ class Network(nn.Module):
         return self.lookahead == 0
 
     @property
+    def last_layer(self) -> nn.Module | None:
+        """The attribute `last`, if the network has one: the layer whose output is added to the base."""
+        return getattr(self, "last", None)  # a default in this class would hide the submodule
+
+    @property
+    def pass_frames(self) -> int | None:
+        """The number of frames of footage to restore at a time; None for the default."""
+        return None
+
+    @property
     def needs_weights(self) -> bool:
         """Whether the network has parameters, and so needs trained weights."""
         return any(True for _ in self.parameters())

@@ -47,7 +47,7 @@ class Pieces:
 
 def default_passes(network: Network, window: int | None, overlap: int | None) -> tuple[int, int]:
     """The window and the overlap, with defaults for None."""
-    window = window or int(getattr(network, "pass_frames", WINDOW))
+    window = window or network.pass_frames or WINDOW
     return window, min(OVERLAP, (window - 1) // 2) if overlap is None else overlap
 
 

@@ -9,11 +9,10 @@ import importlib.util
 from itertools import chain
 
 from pipelines import weights
-from pipelines.clips import video
 from pipelines.metrics import consistency, fidelity, iqa, niqe, perceptual, temporal
 from pipelines.metrics.fidelity import PEAK, PSNR_CAP, luma, ms_ssim, psnr, ssim
 from pipelines.metrics.metric import Measure, Metric
-from pipelines.support.errors import VSRError, unknown
+from pipelines.support.errors import unknown
 
 __all__ = ["METRICS", "PEAK", "PSNR_CAP", "Measure", "Metric", "get", "luma", "ms_ssim", "psnr", "ssim", "unavailable"]
 
@@ -45,11 +44,8 @@ def unavailable(metric: Metric) -> str | None:
         VSRError: a file of weights differs from the published one.
     """
     if metric.extra and not importlib.util.find_spec(EXTRAS[metric.extra]):
-        return f"needs {EXTRAS[metric.extra]}, which is not installed: `pip install 'vsr[{metric.extra}]'`"
-    if metric.name == "vmaf":
-        try:
-            video.check_vmaf()
-        except VSRError:  # its message has the path of the binary
-            return "needs an ffmpeg with libvmaf: unset IMAGEIO_FFMPEG_EXE, or set it to one that has it"
+        return f"needs {EXTRAS[metric.extra]}, which is not installed: `pip install {EXTRAS[metric.extra]}`"
+    if metric.lacks and (reason := metric.lacks()):
+        return reason
     missing = next((name for name in metric.weights if weights.local(name) is None), None)
     return None if missing is None else weights.how_to_get(missing)

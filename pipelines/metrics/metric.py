@@ -63,3 +63,5 @@ class Metric:
     """The minimum side length of a frame, pixels."""
     degraded: bool = False
     """Whether it compares redegraded frames with LR frames instead of restored frames with true ones."""
+    lacks: Callable[[], str | None] | None = None
+    """Checks further requirements. Returns a phrase "needs …" without paths, or None if they are met."""

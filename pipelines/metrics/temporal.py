@@ -188,6 +188,14 @@ class _Tof:
         return self._details
 
 
+def _lacks_vmaf() -> str | None:
+    try:
+        video.check_vmaf()
+    except VSRError:  # its message has the path of the binary
+        return "needs an ffmpeg with libvmaf: unset IMAGEIO_FFMPEG_EXE, or set it to one that has it"
+    return None
+
+
 class _Vmaf:
     """Measures VMAF, the mean over the frames of a clip."""
 
@@ -280,5 +288,6 @@ METRICS = (
         source=f"Netflix, libvmaf, model {VMAF_MODEL}; on BT.601 limited-range luma, rounded to 8 bits",
         build=lambda device: _Vmaf(),
         smallest=video.VMAF_SMALLEST,
+        lacks=_lacks_vmaf,
     ),
 )

@@ -1,10 +1,11 @@
-"""Counts the operations and the memory of one call of a network, on tensors without data."""
+"""Counts operations and memory on the meta device, where tensors have shapes and no values."""
 
 from __future__ import annotations
 
 import math
 import weakref
 from collections.abc import Mapping, Sequence
+from itertools import accumulate, count
 from typing import Any, NamedTuple
 
 import torch
@@ -24,8 +25,11 @@ from pipelines.support.errors import VSRError
 
 
 class Work(NamedTuple):
-    """Multiply-accumulates of convolutions, matrix products and attention; and the most bytes that tensors take at a time in float32,
-    without weights and the scratch space of kernels."""
+    """The cost of one call of a network.
+
+    `operations` are the multiply-accumulates of convolutions, matrix products and attention.
+    `memory` is the peak bytes of float32 tensors, without weights and the scratch space of kernels.
+    """
 
     operations: int
     memory: int
@@ -40,19 +44,76 @@ def work(network: Network, frames: int, height: int, width: int) -> Work:
     channels = {name: kinds.get(name).channels for name in network.priors}
     try:
         with torch.no_grad(), abridged() as rounds, _Tally(rounds) as tally, _FusedAttention(tally):
-            priors = {name: torch.empty(1, frames, count, height, width, device="meta") for name, count in channels.items()}
+            priors = {name: torch.empty(1, frames, depth, height, width, device="meta") for name, depth in channels.items()}
             network(torch.empty(1, frames, 3, height, width, device="meta"), **priors)
     except ValueError as error:
         raise VSRError(str(error)) from error
-    return Work(tally.operations, tally.peak)
+    return Work(tally.operations, tally.highest)
 
 
-class _Tally(TorchDispatchMode):
-    """Adds up operations, times the `rounds` that they stand for, and follows the life of every tensor's memory."""
+class Allocations(TorchDispatchMode):
+    """Records, within the block, when each tensor of the meta device is allocated and freed.
+
+    Values that the code reads from such a tensor are 0.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._numbers = count()
+        self._live: dict[int, tuple[int, int]] = {}
+        self._changes: list[tuple[int, int]] = []
+
+    @property
+    def kept(self) -> int:
+        """The bytes that are allocated now."""
+        return sum(size for _, size in self._live.values())
+
+    def reset_peak(self) -> None:
+        """Let `peak` count only tensors that are allocated from now on."""
+        self._changes.clear()
+
+    @property
+    def peak(self) -> int:
+        """The peak bytes of temporary tensors: those that were allocated and freed again."""
+        temporary = {number for number, size in self._changes if size > 0} - {number for number, _ in self._live.values()}
+        return max(accumulate(size for number, size in self._changes if number in temporary), default=0)
+
+    @property
+    def highest(self) -> int:
+        """The peak bytes of all tensors."""
+        return max(accumulate(size for _, size in self._changes), default=0)
+
+    def __torch_dispatch__(self, operator: OpOverload, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None) -> Any:
+        kwargs = kwargs or {}
+        if args and isinstance(args[0], Tensor) and args[0].is_meta:
+            if operator is torch.ops.aten._local_scalar_dense.default:
+                return torch.zeros((), dtype=args[0].dtype, device="cpu").item()
+            if operator is torch.ops.aten._to_copy.default and kwargs.get("device") == torch.device("cpu"):
+                return torch.zeros(args[0].shape, dtype=kwargs.get("dtype") or args[0].dtype, device="cpu")
+        result = result_of(operator, args, kwargs)
+        for tensor in trees.tree_leaves(result):
+            if isinstance(tensor, Tensor) and tensor.is_meta:
+                self._note(tensor.untyped_storage())
+        return result
+
+    def _note(self, storage: torch.UntypedStorage) -> None:
+        # The object of a storage lives as long as any tensor uses it, also one that only autograd holds.
+        if id(storage) not in self._live:
+            self._live[id(storage)] = change = next(self._numbers), storage.nbytes()
+            self._changes.append(change)
+            weakref.finalize(storage, self._free, id(storage)).atexit = False
+
+    def _free(self, key: int) -> None:
+        number, size = self._live.pop(key)
+        self._changes.append((number, -size))
+
+
+class _Tally(Allocations):
+    """Also adds up operations, each multiplied by the `rounds` of the loops that it stands for."""
 
     def __init__(self, rounds: Sequence[int]) -> None:
         super().__init__()
-        self.operations = self.peak = self._taken = 0
+        self.operations = 0
         self._rounds = rounds
 
     def add(self, operations: int) -> None:
@@ -62,26 +123,18 @@ class _Tally(TorchDispatchMode):
         result = result_of(operation, args, kwargs or {})
         if formula := flop_registry.get(operation.overloadpacket):
             self.add(formula(*args, **(kwargs or {}), out_val=result) // 2)
-        # Modules are built without weights on every use, so what is made from nothing does not count.
+        # Modules are built without weights on every use, so tensors without inputs do not count.
         made_from = [leaf for leaf in trees.tree_leaves(args) if isinstance(leaf, Tensor)]
         if made_from:
             old = {id(tensor.untyped_storage()) for tensor in made_from}
             for tensor in trees.tree_leaves(result):
                 if isinstance(tensor, Tensor) and id(storage := tensor.untyped_storage()) not in old:
-                    self._take(storage)
+                    self._note(storage)
         return result
-
-    def _take(self, storage: torch.UntypedStorage) -> None:
-        self._taken += storage.nbytes()
-        self.peak = max(self.peak, self._taken)
-        weakref.finalize(storage, self._free, storage.nbytes())
-
-    def _free(self, size: int) -> None:
-        self._taken -= size
 
 
 class _FusedAttention(TorchFunctionMode):
-    """Counts attention as devices compute it. Without data PyTorch would form the matrix of all pairs of tokens, terabytes of it."""
+    """Counts attention as fused kernels compute it, without the matrix of all pairs of tokens."""
 
     def __init__(self, tally: _Tally) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""Reports the frames that a recurrent network has made within a pass, which can take minutes and hands on none before its end."""
+"""Reports progress within a pass of a recurrent network, which can take minutes without output."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from pipelines.support import progress
 
 
 def reported(network: Network, frames: Iterator[np.ndarray], mirrored: bool) -> Iterator[np.ndarray]:
-    """Yield the restored frames of a clip, and meanwhile call `progress.made` whenever the network has upsampled one.
+    """Yield the restored frames, and call `progress.made` whenever the network has upsampled one.
 
-    That happens in the last propagation of a pass. With a head for any scale, the count includes the frames that a pass drops at its
-    start, and is ahead by these until the pass ends. Networks that are not recurrent report nothing.
+    Only networks that call `Network.on_frame` report. With a head for any scale, the count includes
+    the frames that a pass drops at its start, and so runs ahead until the pass ends.
 
     Args:
-        network: is watched until the last frame; what it computes does not change.
-        frames: from `restore` with this network, without tiles and not yet started.
+        network: the network that makes `frames`. Its output does not change.
+        frames: the iterator of `restore`, without tiles and not yet started.
         mirrored: whether passes are mirrored, so that every frame is made twice.
     """
     delivered = 0

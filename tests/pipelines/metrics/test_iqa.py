@@ -79,7 +79,7 @@ def test_weights_that_pyiqa_cannot_fetch(stand_in: Any) -> None:
 @pytest.mark.parametrize("metric", iqa.METRICS, ids=lambda metric: metric.name)
 def test_without_pyiqa(metric: metrics.Metric, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "pyiqa", None)
-    assert "pip install 'vsr[iqa]'" in str(metrics.unavailable(metric))
+    assert "pip install pyiqa" in str(metrics.unavailable(metric))
     with pytest.raises(VSRError, match=r"pip install pyiqa.*non-commercial"):
         metric.build("cpu")
 

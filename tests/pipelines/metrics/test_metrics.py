@@ -159,7 +159,7 @@ def test_what_keeps_metrics_from_being_computed(tmp_path: Path, monkeypatch: pyt
         metrics.unavailable(metrics.get("niqe"))
     monkeypatch.setattr("importlib.util.find_spec", lambda name: None)
     reason = metrics.unavailable(metrics.get("musiq"))
-    assert reason and "pip install 'vsr[iqa]'" in reason
+    assert reason and "pip install pyiqa" in reason
 
 
 def test_without_libvmaf(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -25,6 +25,7 @@ NAMES = (
     "convolution",
     "deform",
     "upsamplers",
+    "training",
     "engines",
     "engines.priors",
     "engines.sam",

@@ -23,6 +23,7 @@ from models.common.registry import Network, check_positive, register
 from models.common.resize import imresize, weight_matrix
 from models.common.warp import flow_warp
 from models.common.weights import SHIPPED, Published
+from models.native import phases
 from models.native.recycling import recycling
 
 FINE = 4
@@ -109,8 +110,7 @@ class Propagation(nn.Module):
                 carried, error = torch.zeros_like(base), torch.zeros_like(luma)
             else:
                 flow = flows[:, min(t, t - order.step)]
-                fine_flow = F.interpolate(flow.contiguous() * FINE, scale_factor=FINE, mode="bilinear")
-                warped = _pack(flow_warp(_unpack(estimate), fine_flow, "border"))
+                warped = _warp(estimate, flow)
                 carried, error = warped - base, 2 * (luma * coverage - self.downscale(warped))
                 memory = flow_warp(memory, flow)
                 if step >= TRAINED_FRAMES:
@@ -172,6 +172,14 @@ class Lite(RecurrentFeatures, Network):
         return torch.add(imresize(frame.float(), self.scale), residual, alpha=1 / GAIN)
 
 
+def _warp(estimate: Tensor, flow: Tensor) -> Tensor:
+    """Warp an estimate (N, 16, h, w) at its full resolution, along LR flow (N, 2, h, w)."""
+    if phases.fits(estimate, flow):
+        return phases.warp(estimate, flow)
+    fine_flow = F.interpolate(flow.contiguous() * FINE, scale_factor=FINE, mode="bilinear")
+    return _pack(flow_warp(_unpack(estimate), fine_flow, "border"))
+
+
 def _pack(plane: Tensor) -> Tensor:
     """`pixel_unshuffle` of (N, 1, 4h, 4w) to (N, 16, h, w), directly into the channels-last layout of the features."""
     count, _, height, width = plane.shape
@@ -179,8 +187,8 @@ def _pack(plane: Tensor) -> Tensor:
     return squares.flatten(3).permute(0, 3, 1, 2)
 
 
-def _unpack(phases: Tensor) -> Tensor:
+def _unpack(packed: Tensor) -> Tensor:
     """The inverse of `_pack`."""
-    count, _, height, width = phases.shape
-    squares = phases.permute(0, 2, 3, 1).unflatten(3, (FINE, FINE))
+    count, _, height, width = packed.shape
+    squares = packed.permute(0, 2, 3, 1).unflatten(3, (FINE, FINE))
     return squares.transpose(2, 3).reshape(count, 1, height * FINE, width * FINE)

@@ -11,7 +11,7 @@ import torch
 
 import models
 from benchmarks import upsamplers
-from benchmarks.engines import runtimes
+from benchmarks.engines import peak
 from benchmarks.support import ratios, timing
 from pipelines.restoring.cost import cost
 from pipelines.restoring.speed import PLAIN, accelerate
@@ -27,7 +27,7 @@ def test_the_upsamplers_run() -> None:
 def test_the_share_of_the_peak_counts_every_convolution() -> None:
     network = models.create("basicvsr", channels=16, blocks=3).eval()
     expected = 1e9 * cost(network, 32, 32, frames=2)["gmacs"] * 2
-    direct, done = runtimes._multiplications(accelerate(network, PLAIN), torch.rand(1, 2, 3, 32, 32))
+    direct, done = peak._multiplications(accelerate(network, PLAIN), torch.rand(1, 2, 3, 32, 32))
     assert done <= direct == pytest.approx(expected)
 
 

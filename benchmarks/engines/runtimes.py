@@ -20,7 +20,7 @@ from pathlib import Path
 
 import numpy as np
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 
 import models
 from benchmarks.engines import peak
@@ -29,9 +29,9 @@ from benchmarks.support.options import frame_size
 from benchmarks.support.timing import best
 from models import Network
 from models.common.threads import limit_threads
-from models.native import routine, winograd
-from models.native.convolution import NativeConv2d
+from models.native import routine
 from models.native.recycling import recycling
+from pipelines import weights
 from pipelines.clips.levels import to_frame
 from pipelines.exporting import calls, engines
 from pipelines.exporting.export import write
@@ -42,6 +42,7 @@ NETWORKS: dict[str, tuple[str, dict[str, str]]] = {
     "safmn": ("safmn_x4.pth", {"variant": "ntire", "base": "bilinear"}),
     "smfanet": ("smfanet_x4.pth", {}),
     "realesr_animevideo": ("realesr-animevideov3.pth", {}),
+    "lite": ("", {"flow": "given"}),
     "rdg_s": ("rdg_small.pth", {}),
     "basicvsr": ("BasicVSR_*.pth", {}),
 }
@@ -73,7 +74,8 @@ def main(
         raise VSRError(f"there is no network {', '.join(sorted(unknown))} in this benchmark: choose from {', '.join(NETWORKS)}.")
     if missing := set(engines.ENGINES) - set(engines.installed()):
         raise VSRError(f"this benchmark needs {' and '.join(sorted(missing))}: run `pip install onnxruntime openvino`.")
-    print(f"  ms per frame of {lr[1]}x{lr[0]}; the faster engine's time / ours; the largest difference between 8-bit frames")
+    vectors = torch.backends.cpu.get_cpu_capability()
+    print(f"  {vectors}: ms per frame of {lr[1]}x{lr[0]}; the faster engine's time / ours; the most levels between their frames")
     columns = "".join(f"{name:>13}" for name in (*engines.ENGINES, OURS))
     print(f"  {'':<20}{'parameters':<11}{'threads':>7}{columns}{'ratio':>7}{'levels':>8}")
     ratios: dict[str, float] = {}
@@ -95,9 +97,9 @@ def main(
                 ratio = min(seconds[engine] for engine in engines.ENGINES) / seconds[OURS]
                 times = "".join(f"{1000 * each / (call.frames or 1):>13.0f}" for each in seconds.values())
                 print(f"  {name:<20}{origin:<11}{count:>7}{times}{ratio:>7.2f}{levels:>8}", flush=True)
-                ratios[f"{name}, threads: {count}"] = 1 / ratio
+                ratios[f"{name}, {vectors}, threads: {count}"] = 1 / ratio
                 if name == "basicvsr" and count == 1 and routine.supported():
-                    _print_arithmetic(network, arguments[0], seconds[OURS])
+                    peak.print_share(network, arguments[0], seconds[OURS])
     return ratios
 
 
@@ -105,6 +107,10 @@ def _network(name: str) -> tuple[Network, str]:
     """The network, and where its parameters come from."""
     pattern, options = NETWORKS[name]
     folder = os.environ.get("VSR_WEIGHTS")
+    if name == "lite":  # ONNX has no DIS, so all candidates are given the flow
+        network = models.create(name, **options)
+        network.load_state_dict(models.load(weights.resolve("lite_clean")).state_dict())
+        return network.eval(), "shipped"
     if folder and (file := min(Path(folder).rglob(pattern), default=None)):
         return models.load(file, name).eval(), "published"
     torch.manual_seed(0)
@@ -143,38 +149,6 @@ def _compare(candidates: Mapping[str, Callable[[], list[np.ndarray]]], threads: 
     seconds = best({name: partial(run, name) for name in candidates}, rounds, clock)
     frames = {name: np.stack([to_frame(frame) for frame in torch.tensor(clip).flatten(0, -4)]) for name, clip in restored.items()}
     return seconds, max(restoring.difference(frames[OURS], theirs)[1] for theirs in frames.values())
-
-
-def _print_arithmetic(network: Network, clip: Tensor, seconds: float) -> None:
-    """Compare the rate of multiplications with the peak of the core, for a network that takes `seconds` on one thread for the clip."""
-    direct, done = _multiplications(network, clip)
-    with limit_threads(1):
-        most = peak.MULTIPLICATIONS / best({"peak": peak.saturate}, 10, time.process_time)["peak"]
-    print(f"    peak of the core: {most / 1e9:.1f} GMAC/s")
-    for how, count in ("by Winograd's algorithm", done), ("counted as direct convolutions", direct):
-        print(
-            f"    {how}: {count / clip.shape[1] / 1e9:.0f} GMAC per frame, {count / seconds / most:.0%} of the peak", flush=True
-        )
-
-
-@torch.inference_mode()
-def _multiplications(network: Network, clip: Tensor) -> tuple[float, float]:
-    """Those of the convolutions, all of stride 1: by their definition, and as they are done, without the transforms of Winograd's algorithm."""
-    direct = done = 0.0
-
-    def count(conv: nn.Module, inputs: tuple[Tensor, ...]) -> None:
-        nonlocal direct, done
-        assert isinstance(conv, nn.Conv2d)
-        size, plain = conv.kernel_size[0], inputs[0][:, 0].numel() * conv.weight.numel()
-        tile = winograd.TILE[size] if isinstance(conv, NativeConv2d) and conv.is_native(inputs[0]) else 1
-        direct += plain
-        done += plain * ((tile + size - 1) / (tile * size)) ** 2
-
-    hooks = [module.register_forward_pre_hook(count) for module in network.modules() if isinstance(module, nn.Conv2d)]
-    network(clip)
-    for hook in hooks:
-        hook.remove()
-    return direct, done
 
 
 if __name__ == "__main__":

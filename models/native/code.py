@@ -5,8 +5,8 @@ Python's own `for` and `if` are therefore unrolled or decided while the code is 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from itertools import count, islice
 
@@ -222,15 +222,34 @@ class Array:
         pointers = builder.inttoptr(addresses.raw, ir.VectorType(POINTER, lanes))
         return self.code.intrinsic("masked.gather", zeros.type, pointers, INT32(4), mask.raw, zeros)
 
+    def take(self, offsets: Value) -> Value:
+        """The floats at a vector of offsets, which are 32-bit integers."""
+        builder, lanes, zeros = self.code.builder, self.code.lanes, self.code.zeros.raw
+        pointers = builder.gep(self.start, [offsets.raw], source_etype=FLOAT)
+        pointers.type = ir.VectorType(POINTER, lanes)  # llvmlite knows no vectors of addresses
+        everywhere = ir.VectorType(ir.IntType(1), lanes)(1)
+        return self.code.intrinsic("masked.gather", zeros.type, pointers, INT32(4), everywhere, zeros)
+
     def prefetch(self) -> None:
         """Begin to load the cache line of the first float. Any address will do."""
         self.code.intrinsic("prefetch", VOID, self.start, INT32(0), INT32(3), INT32(1))
 
     def store(self, value: Value, mask: Value | None = None) -> None:
         """Write a scalar or a vector."""
+        builder = self.code.builder
         if mask is None:
-            self.code.builder.store(value.raw, self.start, align=4)
-        else:
+            builder.store(value.raw, self.start, align=4)
+            return
+        with ExitStack() as branches:
+            if self.code.lanes == 8:
+                # AMD's processors run the masked store of AVX2 from microcode, ten times as slowly as a plain one.
+                bits = Value(self.code, builder.bitcast(mask.raw, ir.IntType(8)))
+                for lanes in (8, 4):
+                    plain, otherwise = branches.enter_context(builder.if_else(bits.equals(2**lanes - 1).raw))
+                    with plain:
+                        first = ir.VectorType(INT32, lanes)([*range(lanes)])
+                        builder.store(builder.shuffle_vector(value.raw, value.raw, first), self.start, align=4)
+                    branches.enter_context(otherwise)
             self.code.intrinsic("masked.store", VOID, value.raw, self.start, INT32(4), mask.raw)
 
 
@@ -264,6 +283,10 @@ class Code:
 
     def integer(self, number: Index) -> Value:
         return number if isinstance(number, Value) else Value(self, INTEGER(number))
+
+    def constant(self, floats: Iterable[float]) -> Value:
+        """A vector of `lanes` numbers."""
+        return Value(self, ir.VectorType(FLOAT, self.lanes)([*map(float, floats)]))
 
     def first_lanes(self, count: Value) -> Value:
         """A mask of the first `count` lanes, or of all."""

@@ -44,6 +44,7 @@ def convolve(
     slope: float = 1.0,
     gelu: bool = False,
     skip: Tensor | None = None,
+    where: Tensor | None = None,
     shuffle: bool = False,
     transposed: bool = False,
 ) -> Tensor:
@@ -56,6 +57,7 @@ def convolve(
         slope: factor of negative results, in [0, 1]: 0 for a ReLU.
         gelu: apply GELU after that.
         skip: (N, K, H, W), added last.
+        where: (N, K, H, W), in place of `skip`; results are 0 unless it is positive, as in the gradient of a ReLU.
         shuffle: spread the quarters of the K channels over 2x2 pixels, row by row, which gives (N, K / 4, 2H, 2W). K must be a multiple
             of 2 * `LANES`.
         transposed: apply `conv_transpose2d` instead, which is the gradient of `conv2d`; `weight` is then (C, K, S, S).
@@ -71,18 +73,19 @@ def convolve(
         target = out.as_strided((count, outputs, height, width), (out.stride(0), 1, width * outputs, outputs // 2))
         gap = (width - 1) * outputs // 2
     # Kernels are transformed in every call: weights may change, and kept ones would be four times as much to read from memory.
-    shared = -(-outputs // LANES) * _span(size) ** 2 * (inputs + 1) * LANES
-    own = (PANEL + max(PANEL, -(-inputs // LANES))) * _span(size) ** 2 * PLACE
+    shared = -(-outputs // LANES) * span(size) ** 2 * (inputs + 1) * LANES
+    own = (PANEL + max(PANEL, -(-inputs // LANES))) * span(size) ** 2 * PLACE
     memory = workspace(shared + own * threads())
-    shift, added = memory if bias is None else bias.contiguous(), out if skip is None else channels_last(skip)
-    switches = transposed, gelu, bias is not None, skip is not None
+    other = where if skip is None else skip
+    shift, added = memory if bias is None else bias.contiguous(), out if other is None else channels_last(other)
+    switches = transposed, gelu, bias is not None, other is not None, where is not None
     _convolve(channels_last(x), weight, shift, added, target, memory, shared, own, gap, float(slope), *switches, size=size)
     return out
 
 
 def matrices(size: int) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
     """The transforms of inputs, of kernels with this side and of outputs: Bᵀ, G and Aᵀ, by Lagrange interpolation (Toom-Cook)."""
-    points = np.array(POINTS[: _span(size) - 1], float)
+    points = np.array(POINTS[: span(size) - 1], float)
     others = [np.delete(points, index) for index in range(len(points))]
     inputs = [[*np.poly(roots)[::-1], 0] for roots in others] + [[*np.poly(points)[::-1]]]
     norms = np.array([*(np.prod(point - roots) for point, roots in zip(points, others, strict=True)), 1])
@@ -93,7 +96,7 @@ def matrices(size: int) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
     return np.array(inputs), powers(size) / norms[:, None], powers(TILE[size]).T
 
 
-def _span(size: int) -> int:
+def span(size: int) -> int:
     """Side of a tile of the input."""
     return TILE[size] + size - 1
 
@@ -114,9 +117,9 @@ def _convolve(
     *switches: Value,
     size: int,
 ) -> None:
-    transposed, gelu, has_bias, has_skip = (switch > 0 for switch in switches)
+    transposed, gelu, has_bias, has_skip, gated = (switch > 0 for switch in switches)
     (frames, inputs, height, width), outputs = x.shape, out.shape[1]
-    side, places = TILE[size], _span(size) ** 2
+    side, places = TILE[size], span(size) ** 2
     # The axes are the vector of channels, the place in a tile, and the input channel or the tile.
     kernels = memory.with_strides(places * (inputs + 1) * LANES, (inputs + 1) * LANES, LANES)
     spare = (memory + shared + code.thread * own).with_strides(places * PLACE, PLACE, LANES)
@@ -135,7 +138,7 @@ def _convolve(
         for tile in code.range(0, count.parts(ROWS) * ROWS):
             frame, top, left = corner(job * JOB + tile)
             for vector in code.range(0, inputs.parts(LANES)):
-                _transform_tile(code, x[frame], vector * LANES, top, left, transformed[vector, 0, tile], size)
+                transform_tile(code, x[frame], vector * LANES, top, left, transformed[vector, 0, tile], size)
         for first in code.range(0, outputs.parts(LANES), PANEL):
             vectors = (outputs.parts(LANES) - first).at_most(PANEL)
             # The last products replace the tiles, which nothing needs after them: less has to stay in the cache.
@@ -159,10 +162,13 @@ def _convolve(
                             activated = Variable(shifted.at_least(shifted * slope))
                             with code.when(gelu):
                                 activated.value = activated.value.gelu()
-                            target[0, 0, row, column].store(activated.value + residual, mask)
+                            result = Variable(activated.value + residual)
+                            with code.when(gated):
+                                result.value = code.zeros.unless(residual > 0.0, activated.value)
+                            target[0, 0, row, column].store(result.value, mask)
 
 
-def _transform(code: Code, matrix: np.ndarray, read: Callable[[Value, int], Value]) -> Iterator[tuple[int, Value, Value]]:
+def transform(code: Code, matrix: np.ndarray, read: Callable[[Value, int], Value]) -> Iterator[tuple[int, Value, Value]]:
     """A loop over row, column and value of `matrix @ square @ matrix.T`, where `read(row, column)` is the square."""
 
     def dot(factors: np.ndarray, values: Sequence[Value]) -> Value:
@@ -171,7 +177,7 @@ def _transform(code: Code, matrix: np.ndarray, read: Callable[[Value, int], Valu
 
     def loop(stop: int) -> Iterator[Value]:
         """Unrolled for 3x3 kernels, whose squares almost fit into the registers."""
-        return map(code.integer, range(stop)) if before <= _span(3) else code.range(0, stop)
+        return map(code.integer, range(stop)) if before <= span(3) else code.range(0, stop)
 
     after, before = matrix.shape
     half = code.vectors(before, after)
@@ -197,11 +203,11 @@ def _transform_kernels(
 
     for vector in code.jobs(outputs.parts(LANES)):
         for channel in code.range(0, inputs):
-            for row, column, value in _transform(code, matrices(size)[1], read):
-                kernels[vector, column, channel][0, row * _span(size)].store(value)
+            for row, column, value in transform(code, matrices(size)[1], read):
+                kernels[vector, column, channel][0, row * span(size)].store(value)
 
 
-def _transform_tile(code: Code, frame: Array, channel: Value, top: Value, left: Value, target: Array, size: int) -> None:
+def transform_tile(code: Code, frame: Array, channel: Value, top: Value, left: Value, target: Array, size: int) -> None:
     """Transform one vector of channels of the pixels that a tile of the output depends on."""
     _, inputs, height, width = frame.shape
     top, left = top - size // 2, left - size // 2
@@ -212,12 +218,12 @@ def _transform_tile(code: Code, frame: Array, channel: Value, top: Value, left: 
             source[0, 0, row, column + AHEAD].prefetch()
         return source[0, 0, row, column].vector(mask & (left + column).in_range(width) & (top + row).in_range(height))
 
-    for row, column, value in _transform(code, matrices(size)[0], read):
-        target[0, column][0, row * _span(size)].store(value)
+    for row, column, value in transform(code, matrices(size)[0], read):
+        target[0, column][0, row * span(size)].store(value)
 
 
 def _transform_back(code: Code, products: Array, size: int) -> Iterator[tuple[int, Value, Value]]:
-    return _transform(code, matrices(size)[2], lambda row, column: products[0, row * _span(size)][0, column].vector())
+    return transform(code, matrices(size)[2], lambda row, column: products[0, row * span(size)][0, column].vector())
 
 
 def multiply(code: Code, tiles: Array, kernels: Array, products: Array, count: Value, inputs: Value, vectors: int) -> None:

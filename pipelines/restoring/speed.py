@@ -13,7 +13,7 @@ from torch import Tensor
 
 from models import Network
 from models.backbones.online import OnlineNetwork, State, Step
-from models.native import filtering, routine, sampling, winograd
+from models.native import filtering, phases, routine, sampling, winograd
 from models.native.convolution import use_native
 from pipelines import networks
 from pipelines.restoring.compiling import RECOMPILE_LIMIT, compile_parts, compiler_errors
@@ -80,6 +80,7 @@ def load_native() -> None:
             winograd.convolve(x, x.expand(-1, -1, size, size))
         for size, border in (1, False), (1, True), (3, False):
             sampling.sample(x, torch.zeros(1, 2 * size**2, 1, 1), size=size, border=border, flow=size == 1)
+        phases.warp(torch.zeros(1, phases.SIDE**2, 1, 1), x[:, :2])
         one = torch.zeros(1, 1, 1)
         filtering.filter_candidates(one, one[0], one, one, one[0].long(), [[0]])
 

@@ -31,11 +31,12 @@ from models.native import (
     compiler,
     convolution,
     filtering,
-    gradients,
     moving,
+    phases,
     pointwise,
     recycling,
     sampling,
+    weight_gradient,
     winograd,
 )
 from models.native.convolution import use_native
@@ -83,7 +84,9 @@ def test_the_matrices_correlate(size: int) -> None:
     np.testing.assert_allclose(outputs @ ((kernels @ kernel) * (inputs @ signal)), np.correlate(signal, kernel), atol=1e-12)
 
 
-@pytest.mark.parametrize("size, inputs, outputs", [(3, 3, 8), (3, 19, 40), (3, 64, 3), (3, 32, 81), (7, 8, 32), (7, 17, 2)])
+@pytest.mark.parametrize(
+    "size, inputs, outputs", [(3, 3, 8), (3, 19, 40), (3, 64, 3), (3, 32, 81), (3, 67, 48), (7, 8, 32), (7, 17, 2)]
+)
 @pytest.mark.parametrize("frames, height, width", [(1, 16, 16), (2, 37, 30), (1, 1, 300), (1, 130, 2)])
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_convolution(size: int, inputs: int, outputs: int, frames: int, height: int, width: int, layout: str) -> None:
@@ -92,6 +95,21 @@ def test_convolution(size: int, inputs: int, outputs: int, frames: int, height: 
     ours, x = native(plain), LAYOUTS[layout](torch.randn(frames, inputs, height, width))
     assert ours(x).grad_fn.name() == "ConvolutionBackward"
     assert_close(with_gradients(ours, x), with_gradients(plain.double(), x.double()))
+
+
+@pytest.mark.parametrize("frames, height, width", [(2, 9, 13), (1, 1, 7), (1, 6, 1)])
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_warping_a_packed_plane(frames, height, width, layout):
+    packed, flow = (LAYOUTS[layout](2 * torch.randn(frames, channels, height, width)) for channels in (16, 2))
+
+    def unpacked(x):
+        fine = nn.functional.interpolate(4 * flow.double(), scale_factor=4, mode="bilinear")
+        return nn.functional.pixel_unshuffle(flow_warp(nn.functional.pixel_shuffle(x, 4), fine, "border"), 4)
+
+    assert phases.fits(packed, flow) and not phases.fits(packed, flow.clone().requires_grad_())
+    assert_close(with_gradients(partial(phases.warp, flow=flow), packed), with_gradients(unpacked, packed.double()))
+    assert phases.warp(packed, torch.full_like(flow, np.nan)).isnan().all()
+    assert phases.warp(packed, torch.full_like(flow, 1e30)).isfinite().all()
 
 
 @pytest.mark.parametrize("side", [5, 18])
@@ -294,11 +312,12 @@ def digest(place: Callable[[Tensor], Tensor] = torch.clone) -> str:
         return place(torch.from_numpy(3 * draw.standard_normal(shape, np.float32)))
 
     found = with_gradients(partial(sampling.sample, size=3), *(random(2, channels, 7, 13) for channels in (16, 36, 18)))
-    for size in winograd.TILE:
-        conv = native(nn.Conv2d(19, 70, size, padding=size // 2))
+    for size, inputs in (3, 19), (3, 35), (7, 19):
+        conv = native(nn.Conv2d(inputs, 70, size, padding=size // 2))
         for parameter in conv.parameters():
             parameter.data = random(*parameter.shape)
-        found += with_gradients(conv, random(2, 19, 37, 31))
+        found += with_gradients(conv, random(2, inputs, 37, 31))
+    found += with_gradients(partial(phases.warp, flow=random(2, 2, 5, 7)), random(2, 16, 5, 7))
     x, small = random(2, 19, 5, 37), random(2, 70, 2, 3)
     wide = pointwise.convolve([x], random(70, 19, 1, 1), random(70), normalise=True, gelu=True)
     found += [pointwise.convolve([x, small], random(70, 89, 1, 1), None, gate=wide, skip=wide, skip_gate=small)]
@@ -315,7 +334,8 @@ def test_no_access_outside_of_tensors(at_end: bool, monkeypatch: pytest.MonkeyPa
     for module, name in (
         (winograd, "workspace"),
         (winograd, "empty_features"),
-        (gradients, "workspace"),
+        (weight_gradient, "workspace"),
+        (phases, "empty_features"),
         (sampling, "empty_features"),
         (pointwise, "workspace"),
         (pointwise, "empty_features"),

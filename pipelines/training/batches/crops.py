@@ -236,6 +236,8 @@ class FlowCrops:
         with_flow = {clip.name for clip in flow_clips(hr, truth, split)}
         self.clip_set = clip_set(hr, split, crop, 2)
         self._clips = [clip for clip in self.clip_set.clips if clip.name in with_flow]
+        if not self._clips:
+            raise VSRError(f"no {split} clip of {hr.path} with exact flow fits `crop` {crop}: lower it, or add larger clips.")
         smallest = min(min(clip.attributes.height, clip.attributes.width) for clip in self._clips)
         self._scale = next(scale for scale in (FLOW_SCALE, FLOW_SCALE // 2, 1) if crop * scale <= smallest)
 

@@ -1,1 +1,1 @@
-"""What PyTorch lacks for short trainings: the optimiser Muon, and the choice of the weights to keep."""
+"""The Muon optimiser, and the selection of the best weights of a training."""

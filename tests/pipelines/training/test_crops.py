@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from models.common.warp import flow_warp
-from pipelines.clips.store import Store, assemble
+from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.priors.kinds import KINDS
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import FlowCrops, Orientation, PairCrops
@@ -154,3 +154,15 @@ def test_flow_crops_need_exact_flow(hr: Store, tmp_path: Path) -> None:
     assemble(tmp_path / "parts", [], tmp_path / "truth")
     with pytest.raises(VSRError, match="holds no exact flow"):
         FlowCrops(hr, Store(tmp_path / "truth"), split="train", crop=16, seed=0)
+
+
+def test_flow_crops_need_a_large_clip_among_those_with_flow(tmp_path):
+    for kind, sides in ("hr", {"large": 32, "small": 8}), ("truth", {"small": 8}):
+        for name, side in sides.items():
+            with ClipWriter(tmp_path / f"{kind}_parts", name) as writer:
+                for _ in range(2):
+                    writer.append({"rgb": np.zeros((side, side, 3), np.uint8)})
+                writer.finish(ClipAttributes("train", 25, side, side))
+        assemble(tmp_path / f"{kind}_parts", list(sides), tmp_path / kind)
+    with pytest.raises(VSRError, match="with exact flow fits `crop` 16"):
+        FlowCrops(Store(tmp_path / "hr"), Store(tmp_path / "truth"), split="train", crop=16, seed=0)

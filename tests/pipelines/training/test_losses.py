@@ -40,6 +40,13 @@ def value(output: Tensor, truth: Tensor, **loss: Any) -> float:
     return found.loss(output, truth).item()
 
 
+def test_the_psnr_loss_is_the_mean_over_clips_of_a_weighted_psnr():
+    truth = torch.zeros(2, 3, 3, 4, 4)
+    grey = truth + torch.tensor([10, 40]).view(2, 1, 1, 1, 1) / 255  # has no error in chroma
+    luma = np.mean([10 * np.log10(255**2 / (error**2 + 1.5**2)) for error in (10, 40)])
+    assert -value(grey, truth, kind="psnr") == pytest.approx((6 * luma + 2 * 20 * np.log10(255 / 1.5)) / 8, abs=1e-4)
+
+
 def test_plain_losses_are_their_closed_forms() -> None:
     a, b = torch.tensor([[[[0.0, 3.0, 0.5]]]]), torch.tensor([[[[4.0, 3.0, 0.2]]]])
     assert value(a, b, kind="l1") == pytest.approx((4 + 0 + 0.3) / 3)

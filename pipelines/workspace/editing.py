@@ -1,4 +1,4 @@
-"""Adds to YAML files as a person would: every other character stays, comments and layout included.
+"""Edits YAML files as a person would: every other character stays, comments and layout included.
 
 ruamel.yaml keeps comments too, but it lays out anew every entry that spans lines, so the change would drown in the diff.
 """
@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import math
 import os
+import re
 import tempfile
 import textwrap
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +23,11 @@ from pipelines.support.errors import VSRError
 
 Keys = Sequence[str]
 """The keys that lead to a value; none for the whole file."""
+
+_MERGE = "tag:yaml.org,2002:merge"
+_INTEGER = re.compile(r"[-+]?\d+")
+_NUMBER = re.compile(r"[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?")
+"""Numbers as DVC reads them (YAML 1.2). PyYAML takes 1e-3 for text and 023 for octal."""
 
 
 def with_entry(text: str, keys: Keys, entry: str) -> str:
@@ -68,6 +75,29 @@ def with_items(text: str, keys: Keys, items: Sequence[str]) -> str:
     return _checked(text, edited, keys, new)
 
 
+def values_of(text: str) -> Any:
+    """The content of a YAML text with its aliases written out, so that no two places share a list or mapping."""
+    return _content(yaml.compose(text, _Composer))
+
+
+def with_values(text: str, values: Mapping[str, Any]) -> str:
+    """Change a YAML text as little as possible, so that its content (`values_of`) becomes `values`.
+
+    A changed alias of a mapping becomes `{<<: *anchor, key: value}`. If an anchor's value changes, the entries that share it get their old
+    value written out.
+
+    Raises:
+        VSRError: the text is written in a way that cannot be edited.
+    """
+    revision = _Revision(text)
+    revision.change(yaml.compose(text, _Composer), values)
+    edited = revision.text()
+    with suppress(yaml.YAMLError):
+        if _same(values_of(edited), values):
+            return edited
+    raise VSRError("the value cannot be set as the file is written: edit the file instead.")
+
+
 def entry_of(text: str, keys: Keys) -> str:
     """The lines of an entry of a block mapping, with its comments and without indentation."""
     key, node = _at(text, keys)
@@ -76,7 +106,7 @@ def entry_of(text: str, keys: Keys) -> str:
 
 def flow(value: object) -> str:
     """A list or mapping as YAML on one line."""
-    return yaml.safe_dump(value, default_flow_style=True, sort_keys=False, width=math.inf, allow_unicode=True).strip()
+    return yaml.dump(value, Dumper=_Dumper, default_flow_style=True, sort_keys=False, width=math.inf, allow_unicode=True).strip()
 
 
 def check(root: Path, texts: Mapping[Path, str]) -> params.Params:
@@ -95,6 +125,11 @@ def save(root: Path, texts: Mapping[Path, str]) -> None:
         VSRError: they would be invalid; nothing has changed.
     """
     check(root, texts)
+    write(root, texts)
+
+
+def write(root: Path, texts: Mapping[Path, str]) -> None:
+    """`save` without its check."""
     building = {file: temporary_path(root / file, ".new") for file in texts}
     try:
         for file, text in texts.items():
@@ -106,16 +141,163 @@ def save(root: Path, texts: Mapping[Path, str]) -> None:
             temporary.unlink(missing_ok=True)
 
 
+class _Dumper(yaml.SafeDumper):
+    """Writes no aliases, and quotes text that spans lines or that DVC would read as a number."""
+
+    def ignore_aliases(self, data: object) -> bool:
+        return True
+
+    def represent_text(self, data: str) -> yaml.ScalarNode:
+        style = '"' if "\n" in data else "'" if _NUMBER.fullmatch(data) else None
+        return self.represent_scalar("tag:yaml.org,2002:str", data, style)
+
+
+_Dumper.add_representer(str, _Dumper.represent_text)
+
+
 class _Composer(yaml.SafeLoader):
-    """Gives an alias a node at its own place in the text, and not that of its anchor."""
+    """Gives every node its `anchor`, and an alias a node at its own place in the text, with the anchor's node as `target`."""
 
     def compose_node(self, parent: Any, index: Any) -> Any:
         event: Any = self.peek_event()
-        node = super().compose_node(parent, index)
-        marks = event.start_mark, event.end_mark
-        if isinstance(event, yaml.AliasEvent):
-            return yaml.ScalarNode("alias", f"*{event.anchor}", *marks)
-        return node
+        node: Any = super().compose_node(parent, index)
+        if not isinstance(event, yaml.AliasEvent):
+            node.anchor = event.anchor
+            return node
+        alias: Any = yaml.ScalarNode("alias", f"*{event.anchor}", event.start_mark, event.end_mark)
+        alias.anchor = None
+        alias.target = node
+        return alias
+
+
+class _Revision:
+    """Collects the replacements in a text that give its nodes new values. Nodes must be changed in the order of the text."""
+
+    def __init__(self, text: str) -> None:
+        self._text = text
+        self._replacements: list[tuple[int, int, str]] = []
+        self._anchored: dict[yaml.Node, Any] = {}  # the new values of the anchors that are still in the text
+
+    def text(self) -> str:
+        """The text with all replacements."""
+        parts = []
+        position = 0
+        for start, end, new in sorted(self._replacements, key=lambda replacement: replacement[:2]):
+            parts += [self._text[position:start], new]
+            position = end
+        return "".join(parts) + self._text[position:]
+
+    def change(self, node: Any, new: Any) -> None:
+        """Give a node a value: by editing its parts if possible, else by writing it anew on one line."""
+        if node.tag == "alias":
+            done = self._change_alias(node, new)
+        elif isinstance(node, yaml.MappingNode):
+            done = isinstance(new, dict) and self._change_mapping(node, new)
+        elif isinstance(node, yaml.SequenceNode):
+            done = isinstance(new, list) and len(new) == len(node.value)
+            for item, value in zip(node.value, new, strict=True) if done else ():
+                self.change(item, value)
+        else:
+            done = _same(_content(node), new)
+        if not done:
+            self._replace(node, flow([new])[1:-1])
+        if node.anchor:
+            self._anchored[node] = new
+
+    def _change_alias(self, node: Any, new: Any) -> bool:
+        if node.target not in self._anchored:
+            return False
+        shared = self._anchored[node.target]
+        if _same(shared, new):
+            return True
+        if not (isinstance(shared, dict) and isinstance(new, dict) and shared.keys() <= new.keys()):
+            return False
+        self._replace(node, f"{{<<: {node.value}, {flow(_differing(new, shared))[1:]}")
+        return True
+
+    def _change_mapping(self, node: Any, new: dict[Any, Any]) -> bool:
+        merged: dict[Any, Any] = {}
+        for source in _merged(node):
+            if source.tag == "alias" and not isinstance(self._anchored.get(source.target), dict):
+                return False
+            merged = (self._anchored[source.target] if source.tag == "alias" else _content(source)) | merged
+        own = {_content(key): (key, value) for key, value in node.value if key.tag != _MERGE}
+        removed = [pair for name, pair in own.items() if name not in new]
+        added = {name: value for name, value in _differing(new, merged).items() if name not in own}
+        if merged.keys() - new.keys() or (added and not node.value):
+            return False
+        if removed and (node.flow_style or not new or any(self._indentation(key).strip() for key, _ in removed)):
+            return False
+        for key, value in node.value:
+            if key.tag == _MERGE:
+                for source in _sources(value):
+                    if source.tag != "alias":
+                        self.change(source, _content(source))
+            elif _content(key) in new:
+                self.change(value, new[_content(key)])
+            else:
+                start = key.start_mark.index - key.start_mark.column
+                self._replacements.append((max(start - 1, 0), _line_end(self._text, _end(self._text, value)), ""))
+        if added:
+            self._append(node, added)
+        return True
+
+    def _append(self, mapping: Any, entries: dict[Any, Any]) -> None:
+        end = _end(self._text, mapping.value[-1][1])
+        if mapping.flow_style:
+            new = f", {flow(entries)[1:-1]}"
+        else:
+            end = _line_end(self._text, end)
+            indentation = " " * mapping.value[0][0].start_mark.column
+            new = "".join(f"\n{indentation}{flow({name: value})[1:-1]}" for name, value in entries.items())
+        self._replacements.append((end, end, new))
+
+    def _replace(self, node: Any, new: str) -> None:
+        start = node.start_mark.index
+        if node.anchor:
+            new = f"&{node.anchor} {new}"
+        elif start == node.end_mark.index or self._text.startswith("- ", start):
+            new = f" {new}"  # an empty value touches its colon, and a list may stand in the column of its key
+        self._replacements.append((start, _end(self._text, node), new))
+
+    def _indentation(self, node: Any) -> str:
+        return self._text[node.start_mark.index - node.start_mark.column : node.start_mark.index]
+
+
+def _content(node: Any) -> Any:
+    """The value of a node of `_Composer`."""
+    if node.tag == "alias":
+        return _content(node.target)
+    if isinstance(node, yaml.SequenceNode):
+        return [_content(item) for item in node.value]
+    if isinstance(node, yaml.MappingNode):
+        merged = {key: value for source in reversed(_merged(node)) for key, value in _content(source).items()}
+        return merged | {_content(key): _content(value) for key, value in node.value if key.tag != _MERGE}
+    if node.style is None and _NUMBER.fullmatch(node.value):
+        return int(node.value) if _INTEGER.fullmatch(node.value) else float(node.value)
+    return yaml.constructor.SafeConstructor().construct_object(node)
+
+
+def _merged(mapping: Any) -> list[Any]:
+    """The nodes that a mapping merges by `<<`. The first one that has a key decides its value."""
+    return [source for key, value in mapping.value if key.tag == _MERGE for source in _sources(value)]
+
+
+def _sources(merged: Any) -> list[Any]:
+    return merged.value if isinstance(merged, yaml.SequenceNode) else [merged]
+
+
+def _same(first: Any, second: Any) -> bool:
+    """Whether two values are equal, with 1, 1.0 and true counting as different."""
+    if isinstance(first, dict) and isinstance(second, dict):
+        return first.keys() == second.keys() and not _differing(first, second)
+    if isinstance(first, list) and isinstance(second, list):
+        return len(first) == len(second) and all(map(_same, first, second))
+    return repr(first) == repr(second)
+
+
+def _differing(new: dict[Any, Any], old: dict[Any, Any]) -> dict[Any, Any]:
+    return {key: value for key, value in new.items() if key not in old or not _same(value, old[key])}
 
 
 def _at(text: str, keys: Keys) -> tuple[Any, Any]:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import os
 from argparse import Namespace
 
 from pipelines import params
 from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc import experiments
 from pipelines.runtime.migration import lockfile
 from stages.common import ROOT, main
 
@@ -14,6 +16,7 @@ def run(arguments: Namespace) -> None:
     """Make `data/code`."""
     params.load()  # as the first stage, it explains errors in params.yaml before DVC stumbles over them
     lockfile.check_migrated(ROOT)
+    experiments.prepare(ROOT, os.environ)
     fingerprints.write(ROOT)
 
 

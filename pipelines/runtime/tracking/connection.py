@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines import params
+from pipelines.runtime.dvc import experiments
 from pipelines.runtime.tracking.encoding import redact
 from pipelines.support.errors import VSRError
 
@@ -45,19 +46,13 @@ def uri() -> str:
     if configured:
         path = sqlite_file(configured)
         return f"sqlite:///{path}" if path else configured
-    path = (_workspace() / "mlflow.db").resolve()
+    path = (experiments.original(params.workspace()) / "mlflow.db").resolve()
     if special := re.search(r"\?|%[0-9A-Fa-f]{2}", str(path)):
         raise VSRError(
             f"MLflow cannot store runs in {path}, because {special[0]!r} has a special meaning in an address: rename the folder, or set "
             "MLFLOW_TRACKING_URI to another file, e.g. sqlite:////home/me/mlflow.db."
         )
     return f"sqlite:///{path}"
-
-
-def _workspace() -> Path:
-    """The folder of params.yaml; in a temporary copy made by `dvc exp run --temp`, the folder of the original."""
-    root = params.workspace()
-    return next((folder for folder in root.parents if root.is_relative_to(folder / ".dvc" / "tmp" / "exps")), root)
 
 
 def preflight() -> None:
@@ -125,8 +120,7 @@ def experiment_id(client: MlflowClient, store: str, name: str) -> str:
                 raise
     if experiment.lifecycle_stage == "deleted":
         raise VSRError(
-            f"the MLflow experiment {name!r} is deleted: restore it with `mlflow experiments restore -x {experiment.experiment_id}`, "
-            "or remove it for good with `mlflow gc`."
+            f"the MLflow experiment {name!r} is deleted: restore it with `mlflow experiments restore -x {experiment.experiment_id}`."
         )
     return str(experiment.experiment_id)
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from pipelines.runtime.tracking.connection import connect, exclusive, translate_errors
@@ -38,9 +41,9 @@ def register_model(run: Run, name: str, path: str, sha256: str, *, registered: s
         if registered:
             _create_registered_model(client, registered)
             source = f"models:/{model.model_id}"
-            client.create_model_version(
-                registered, source, run.id, tags={**tags, "vsr.model.name": name}, model_id=model.model_id
-            )
+            named = {**tags, "vsr.model.name": name}
+            with _as_default_store(run.uri):
+                client.create_model_version(registered, source, run.id, tags=named, model_id=model.model_id)
         # These tags mark the steps above as done, so they come last.
         log_texts(client, run.id, {}, {**tags, "vsr.model.id": model.model_id})
 
@@ -61,6 +64,20 @@ def set_alias(registered: str, alias: str, run: Run) -> bool:
         if newest is not None:
             client.set_registered_model_alias(registered, alias, str(newest))
     return newest is not None
+
+
+@contextmanager
+def _as_default_store(store: str) -> Iterator[None]:
+    """MLflow's registry looks a logged model up in the default store, `mlflow.db` of the working directory, and not in its client's."""
+    previous = os.environ.get("MLFLOW_TRACKING_URI")
+    os.environ["MLFLOW_TRACKING_URI"] = store
+    try:
+        yield
+    finally:
+        if previous is None:
+            del os.environ["MLFLOW_TRACKING_URI"]
+        else:
+            os.environ["MLFLOW_TRACKING_URI"] = previous
 
 
 def _create_registered_model(client: MlflowClient, name: str) -> None:

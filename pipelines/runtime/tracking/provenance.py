@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines import params
+from pipelines.runtime.dvc import experiments
 
 if TYPE_CHECKING:  # importing mlflow takes seconds
     from mlflow.entities import DatasetInput
@@ -21,10 +22,12 @@ _MAX_DIGEST = 36
 
 
 def provenance_tags() -> dict[str, str]:
-    """Tags for the package versions, the DVC stage, the commit and whether the working tree differs from it."""
+    """Tags for the package versions, the DVC stage and experiment, the commit and whether the working tree differs from it."""
     tags = {f"version.{name}": version for name in _PACKAGES if (version := _version(name))}
     if stage := os.environ.get("DVC_STAGE"):
         tags |= {"dvc.stage": stage, "mlflow.source.name": stage}
+    if experiment := os.environ.get(experiments.NAME):
+        tags["dvc.experiment"] = experiment
     root = params.find().parent
     commit = _git(root, "rev-parse", "HEAD")
     if commit:

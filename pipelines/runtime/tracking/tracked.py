@@ -18,9 +18,10 @@ from typing import TYPE_CHECKING
 
 from pipelines import metrics, results
 from pipelines.clips.images import read_picture
-from pipelines.params import Params, Suite
+from pipelines.params import Params, Suite, workspace
 from pipelines.results import Cell, Cost, Result, Timing
 from pipelines.runtime import tracking
+from pipelines.runtime.dvc import experiments
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.support.spreadsheets import as_text
 from pipelines.training.saved_network import Record
@@ -189,9 +190,10 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
             if cost and tags.get("vsr.measured") != digest:  # for charts of quality against cost
                 other.update(cost)
                 other.tag({"vsr.measured": digest})
+    temporary = experiments.original(workspace()) != workspace()  # its networks are not at the path that an alias gives
     for key, suite in params.suites.items():
         _view(key, suite, cells, params)
-        if leader := best(suite, cells, params):
+        if not temporary and (leader := best(suite, cells, params)):
             training = trainings.get(networks[leader])
             if not (training and tracking.set_alias(MODEL, f"best-{key}", training)):
                 print(f"MLflow has no model of {leader}, the best of {key}: it was trained with another MLflow server.")

@@ -304,14 +304,20 @@ def test_a_path_with_special_characters_is_reported(tmp_path: Path, monkeypatch:
     assert {path.name for path in tmp_path.rglob("*")} == {name, "params.yaml", "dvc.yaml"}
 
 
-def test_a_temporary_copy_uses_the_store_of_its_workspace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delenv("MLFLOW_TRACKING_URI", raising=False)
+@pytest.mark.slow
+def test_a_temporary_copy_uses_the_store_of_its_workspace(store: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("MLFLOW_TRACKING_URI")
+    monkeypatch.setenv("DVC_EXP_NAME", "rate-1")
     copy = tmp_path / ".dvc" / "tmp" / "exps" / "tmpabc" / "sub"  # as `dvc exp run --temp` makes it
     copy.mkdir(parents=True)
     for file in ("params.yaml", "dvc.yaml"):
         (copy / file).touch()
     monkeypatch.chdir(copy)
-    assert tracking.uri() == f"sqlite:///{tmp_path / 'mlflow.db'}"
+    tracking.register_model(start(), "m", "data/trained/m/model.safetensors", "0" * 64, registered="vsr")
+    (run,) = runs(store)
+    assert run.data.tags["dvc.experiment"] == "rate-1"
+    assert MlflowClient(store, store).get_model_version("vsr", "1").run_id == run.info.run_id
+    assert not (copy / "mlflow.db").exists() and "MLFLOW_TRACKING_URI" not in os.environ
 
 
 def _create(where: str, results: Queue) -> None:

@@ -1,0 +1,96 @@
+"""Patches `dvc exp run`, for which DVC has no plug-in interface. `vsr_dvc.pth` calls `install` when Python starts for `dvc exp`.
+
+DVC applies `--set-param` to the mappings that ruamel.yaml has loaded, in which an alias is the same object as its anchor. It then writes
+all other values back too, so the new value is either lost or reaches every entry that shares it, and all merge keys are written out. Here
+DVC gets a tree without shared objects, and `editing` writes the difference into the text.
+
+Other DVC projects are not affected. Without these patches, the stage `code` refuses a file that DVC has rewritten (`experiments`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import cache
+from importlib import metadata
+from pathlib import Path
+from typing import Any
+
+from pipelines.runtime.shortcuts import KNOWN
+from pipelines.support import checkout
+from pipelines.support.errors import VSRError
+
+
+@cache  # Python reads the .pth files of a virtual environment twice
+def install() -> None:
+    """Patch DVC in this process, if it has the version that the patches were written for."""
+    if metadata.version("dvc") != KNOWN["dvc"]:
+        return
+    from dvc.repo.experiments.executor.base import BaseExecutor
+    from dvc.repo.experiments.queue.base import BaseStashQueue
+    from dvc.utils.serialize import MODIFIERS
+
+    pack, unpack = BaseStashQueue._pack_args, BaseExecutor._repro_args
+
+    def pack_args(queue: Any, *arguments: Any, run_env: dict[str, str], **options: Any) -> None:
+        """Runs after all values are set. After an error, DVC restores the files and queues nothing."""
+        if root := checkout.workspace_here():
+            from pipelines import params
+            from pipelines.runtime.dvc import experiments
+
+            with _as_error_of_dvc():
+                params.load(root / "params.yaml")
+            run_env = run_env | {experiments.PATCHED: "1"}
+        pack(queue, *arguments, run_env=run_env, **options)
+
+    def repro_args(repo: Any) -> Any:
+        """Runs in the experiment's folder before any stage. The stage `code` does the same, but DVC may skip it."""
+        arguments, options = unpack(repo)
+        if root := checkout.workspace_here():
+            from pipelines.runtime.dvc import experiments
+
+            with _as_error_of_dvc():
+                experiments.prepare(root, options.get("run_env", {}))
+        return arguments, options
+
+    MODIFIERS[".yaml"] = _modify
+    BaseStashQueue._pack_args = pack_args
+    BaseExecutor._repro_args = staticmethod(repro_args)
+
+
+@contextmanager
+def _modify(path: str, fs: object = None) -> Iterator[dict[str, Any]]:
+    """Yield the content of a file of params, and save the changes made to it."""
+    from dvc.utils.serialize import modify_yaml
+
+    from pipelines.params import reading
+    from pipelines.runtime.dvc import experiments
+    from pipelines.workspace import editing
+
+    root = checkout.workspace_here()
+    file = Path(path).resolve()
+    if root is None or file not in [(root / name).resolve() for name in experiments.PARAMS_FILES]:
+        with modify_yaml(path, fs) as values:
+            yield values
+        return
+    with _as_error_of_dvc():
+        reading.read(file)  # explains a file that is invalid or too large
+    text = file.read_text(encoding="utf-8")
+    values = editing.values_of(text)
+    yield values
+    with _as_error_of_dvc(f"{path}: "):
+        editing.write(root, {file: editing.with_values(text, values)})
+
+
+@contextmanager
+def _as_error_of_dvc(prefix: str = "") -> Iterator[None]:
+    """Let DVC print a `VSRError` as it prints its own errors, and not as an unexpected one."""
+    from dvc.exceptions import DvcException
+
+    try:
+        yield
+    except VSRError as error:
+        message = f"{prefix}{error}"
+    else:
+        return
+    raise DvcException(message)  # outside the handler, as DVC would print the cause too

@@ -1,0 +1,148 @@
+"""Prepares a workspace for an experiment of `dvc exp run`.
+
+With `--temp` or `--queue`, DVC runs the stages in a copy below `.dvc/tmp/exps`. The copy has only the files that git tracks, and relative
+paths such as `../clips` lead nowhere from there. Links make them lead to the same files as in the original, so params.yaml and the run
+keys stay the same.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from pipelines import params
+from pipelines.support.errors import VSRError
+
+NAME = "DVC_EXP_NAME"
+"""The variable by which DVC tells a stage the name of its experiment."""
+
+PATCHED = "DVC_EXP_PATCHED_BY_VSR"
+"""The variable that marks an experiment whose `--set-param` went through `experiment_patches`."""
+
+PARAMS_FILES = (Path("params.yaml"), *params.FILES.values())
+
+_COPIES = Path(".dvc", "tmp", "exps")
+_FOLDERS_OF_DVC = ("cache", "celery", "run", "standalone")
+"""Folders in `_COPIES` that DVC creates when it needs them. It would write through a link of that name."""
+
+
+def original(root: Path) -> Path:
+    """The workspace of which `root` is DVC's temporary copy; `root` itself if it is no such copy."""
+    return next((folder for folder in root.parents if root.is_relative_to(folder / _COPIES)), root)
+
+
+def prepare(root: Path, environment: Mapping[str, str]) -> None:
+    """Check an experiment's params and, in a temporary copy, link the files that they name. Outside an experiment, do nothing.
+
+    Args:
+        root: the folder that the stages run in.
+        environment: the variables of the stages.
+
+    Raises:
+        VSRError: params.yaml is invalid, `--set-param` may have been lost, or a path cannot be linked.
+    """
+    if NAME not in environment:
+        return
+    if PATCHED not in environment:
+        for file in PARAMS_FILES:
+            _check_not_rewritten(root, file)
+    if original(root) == root:
+        return
+    inside = []
+    for key, text in _paths(params.load(root / "params.yaml")):
+        path = Path(os.path.normpath(text))
+        if path.is_absolute() or not path.name or not os.path.exists(original(root) / path):
+            continue
+        if path.parts[0] == os.pardir:
+            _link_outside(root, path, key)
+        elif path.parts[0] != "data":  # saves reading the stages for the embedded corpus
+            inside.append(path)
+    if inside:
+        _link_inside(root, inside)
+
+
+def _check_not_rewritten(root: Path, file: Path) -> None:
+    """Refuse a file with shared mappings that an unpatched DVC has written: it loses a value there, or sets it for all who share it."""
+    from dvc.utils.serialize import dumps_yaml, parse_yaml_for_update
+
+    text = (root / file).read_text(encoding="utf-8")
+    if not re.search(r"(:|-|,|\[)\s+\*\w", text):
+        return
+    tree = parse_yaml_for_update(text, str(file))
+    mappings = [id(mapping) for mapping in _mappings(tree)]
+    if len(set(mappings)) < len(mappings) and dumps_yaml(tree).split() == text.split():
+        raise VSRError(
+            f"{file} has aliases, and this DVC cannot set values behind them: restore the file with `git restore {file}`, then edit it "
+            "or run the command `dvc` of the environment that vsr is installed in (after `make setup`, in a checkout)."
+        )
+
+
+def _mappings(value: object) -> Iterator[object]:
+    """The mappings that DVC updates in place, which are those outside lists. Shared ones come repeatedly."""
+    if isinstance(value, dict):
+        yield value
+        for child in value.values():
+            yield from _mappings(child)
+
+
+def _paths(loaded: params.Params) -> Iterator[tuple[str, str]]:
+    """The values of params.yaml that may be paths relative to the workspace, each after its key."""
+    for name, corpus in loaded.corpora.items():
+        yield f"corpora.{name}.source", corpus.source
+    for place in ("priors", "starts", "baselines"):
+        for name, entry in getattr(loaded, place).items():
+            if weights := getattr(entry, "weights", None):
+                yield f"{place}.{name}.weights", weights
+    for name, external in loaded.externals.items():
+        if external.folder:
+            yield f"externals.{name}.folder", external.folder
+            continue
+        key = "results" if external.results else "command"
+        for word in [external.results] if external.results else [word.rpartition("=")[2] for word in external.words]:
+            yield f"externals.{name}.{key}", os.path.dirname(word.partition("{")[0]) if "{" in word else word
+
+
+def _link_outside(root: Path, path: Path, key: str) -> None:
+    """Link the first folder of a path that leaves the copy. The link lies among DVC's temporary files and serves later copies too."""
+    first = Path(*path.parts[: path.parts.count(os.pardir) + 1])
+    link = Path(os.path.normpath(root / first))
+    target = Path(os.path.normpath(original(root) / first))
+    copies = original(root) / _COPIES
+    if link.parent.is_relative_to(copies.parent) and link not in [copies / name for name in _FOLDERS_OF_DVC]:
+        with suppress(FileExistsError):
+            link.symlink_to(os.path.relpath(target, link.parent))
+    if link.resolve() != target.resolve():
+        raise VSRError(
+            f"params.yaml: {key} has the path {path}, which an experiment's copy of the workspace cannot reach: write the absolute path, "
+            f"{os.path.normpath(original(root) / path)}."
+        )
+
+
+def _link_inside(root: Path, paths: list[Path]) -> None:
+    """Link the files at these paths within the workspace that neither git nor DVC brings into the copy."""
+    from dvc.repo import Repo
+
+    with Repo(str(root)) as repo:
+        outs = [Path(out.fs_path) for out in repo.index.outs]
+        top = Path(repo.scm.root_dir)
+    for path in paths:
+        first = next((part for part in reversed(path.parents) if not (root / part).exists()), path)
+        for link in _missing(root / first, original(root) / first):
+            if any(link.is_relative_to(out) or out.is_relative_to(link) for out in outs):
+                continue
+            link.symlink_to(original(root) / link.relative_to(root))
+            # DVC commits the dependencies that git does not ignore, and `dvc exp apply` would put the link in place of the files.
+            with (top / ".git" / "info" / "exclude").open("a", encoding="utf-8") as excluded:
+                print("/" + re.sub(r"([][*?\\ ])", r"\\\1", link.relative_to(top).as_posix()), file=excluded)
+
+
+def _missing(copy: Path, source: Path) -> Iterator[Path]:
+    """The topmost files and folders that a copy of a file or folder lacks."""
+    if not os.path.lexists(copy):
+        yield copy
+    elif copy.is_dir() and source.is_dir() and not copy.is_symlink():
+        for child in sorted(source.iterdir()):
+            yield from _missing(copy / child.name, child)

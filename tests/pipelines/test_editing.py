@@ -1,0 +1,103 @@
+"""Setting values in the text of a YAML file. The independent readers are those of DVC and PyYAML."""
+
+import copy
+import difflib
+import random
+
+import pytest
+import yaml
+from dvc.utils.serialize import parse_yaml
+
+from pipelines import params
+from pipelines.workspace import editing
+
+TEXT = """\
+# recipes
+base: &base            # shared
+  rate: 1e-3
+  seed: &seed 023
+  optimiser: &adam {kind: adam, betas: [0.9, 0.99]}
+  periods: [&full {steps: 10}, *full]
+  ema:
+same: *base
+longer: {<<: *base, steps: 5}   # remark
+both:
+  <<: [{rate: 2}, *base]
+  losses:
+  - kind: l1
+    weight: 1
+  optimiser: *adam
+  text: |
+    two
+    lines
+last: {seed: *seed, none: {}}
+"""
+REMOVED = object()
+
+
+def places(value, keys=()):
+    """The keys that lead to every value, those of lists and mappings included."""
+    children = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    for key, child in children:
+        yield (*keys, key)
+        yield from places(child, (*keys, key))
+
+
+def changed(tree, keys, value):
+    part = tree = copy.deepcopy(tree)
+    for key in keys[:-1]:
+        part = part[key]
+    if value is REMOVED:
+        del part[keys[-1]]
+    else:
+        part[keys[-1]] = value
+    return tree
+
+
+def new_lines(old, new):
+    return [line[2:] for line in difflib.ndiff(old.splitlines(), new.splitlines()) if line.startswith("+ ")]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("value", [1e-5, "1e-5", "a, b: #c\n", None, [1, {"a": True}], {"new": []}, REMOVED], ids=str)
+def test_every_value_can_be_set_and_no_other_changes(value):
+    tree = editing.values_of(TEXT)
+    assert tree == parse_yaml(TEXT, "")
+    for keys in [*places(tree), *([] if value is REMOVED else [("new",), ("same", "new"), ("last", "none", "new")])]:
+        wanted = changed(tree, keys, value)
+        assert parse_yaml(editing.with_values(TEXT, wanted), "") == wanted, keys
+
+
+@pytest.mark.parametrize(
+    ("keys", "value", "lines"),
+    [
+        (("longer", "steps"), 5, []),
+        (("longer", "steps"), 5.0, ["longer: {<<: *base, steps: 5.0}   # remark"]),
+        (("longer", "rate"), 0.5, ["longer: {<<: *base, steps: 5, rate: 0.5}   # remark"]),
+        (("same", "rate"), 0.5, ["same: {<<: *base, rate: 0.5}"]),
+        (("both", "optimiser", "kind"), "muon", ["  optimiser: {<<: *adam, kind: muon}"]),
+        (("both", "losses", 0, "weight"), REMOVED, []),
+        (
+            ("base", "rate"),
+            0.5,
+            ["  rate: 0.5", "same: {<<: *base, rate: 0.001}", "longer: {<<: *base, steps: 5, rate: 0.001}   # remark"],
+        ),
+    ],
+)
+def test_only_the_lines_of_the_value_and_of_those_who_shared_it_change(keys, value, lines):
+    assert new_lines(TEXT, editing.with_values(TEXT, changed(editing.values_of(TEXT), keys, value))) == lines
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("file", ["params.yaml", *map(str, params.FILES.values())])
+def test_values_of_the_shipped_files_can_be_set_and_all_comments_stay(file):
+    text = (params.ROOT / file).read_text()
+    tree = wanted = editing.values_of(text)
+    assert editing.with_values(text, tree) == text
+    leaves = set(places(tree)) - {keys[:-1] for keys in places(tree)}
+    for number, keys in enumerate(random.Random(0).sample(sorted(leaves, key=str), 40)):
+        wanted = changed(wanted, keys, f"value_{number}")
+    edited = editing.with_values(text, wanted)
+    assert yaml.load(edited, yaml.CSafeLoader) == wanted
+    assert edited.count("#") == text.count("#")
+    assert edited.count("\n") < 1.05 * text.count("\n")

@@ -10,19 +10,52 @@ from pathlib import Path
 from pipelines import params
 from pipelines.clips import fit
 from pipelines.clips.store import Store, assemble
-from pipelines.restoring.clips import Restore
 from pipelines.results import Restored
-from pipelines.runtime import placing
 from pipelines.runtime.dvc.lineage import Stage, verify
-from pipelines.runtime.ray import devices_used, store_builder
+from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
 from stages.common import ROOT, begin, data, end, main
 
 
 def run(arguments: Namespace) -> None:
     """Make `data/restored/<method>/<corpus>/<degradation>`: the restored frames, or the reason why the method cannot restore the pair."""
-    name, corpus, degradation = arguments.method, arguments.corpus, arguments.degradation
-    stage, loaded = begin(params.load().stage("restore", name, corpus, degradation))
+    cell = name, corpus, degradation = arguments.method, arguments.corpus, arguments.degradation
+    loaded = params.load()
+    out = data("restored", *cell)
+    # Half of all pairs end here. They have no work to resume, so they skip the run key, for
+    # which DVC takes a second.
+    if not (about := _about(loaded, *cell)).applicable:
+        assemble(out, [], out, about.model_dump(mode="json"))
+        print(f"{name} on {corpus} {degradation}: not applicable, {about.reason}")
+        return
+    stage, current = begin(loaded.stage("restore", *cell))
+    if current != loaded:
+        raise VSRError(
+            f"{stage.name}: the params changed while the stage was starting: run it again."
+        )
+    record, lr = saved_network.read(data("trained", name)), Store(data("lr", corpus, degradation))
+    clips, passes = (
+        [clip.name for clip in lr.split(about.split)],
+        loaded.tests.corpora[corpus].passes,
+    )
+    if record.get("pretrained"):
+        _announce(name, passes, lr, clips)
+    _restore(
+        about.model_copy(update={"inputs": stage.inputs}),
+        record,
+        passes,
+        stage,
+        out,
+        lr,
+        clips,
+        _prior(*cell),
+    )
+    end(stage)
+
+
+def _about(loaded: params.Params, name: str, corpus: str, degradation: str) -> Restored:
+    """Describe a method on a pair, and say whether it applies there; `inputs` is left empty."""
+    params.entry("method", loaded.tested, name)
     test = params.entry("tested corpus", loaded.tests.corpora, corpus)
     record = saved_network.read(data("trained", name))
     hr, lr = Store(data("hr", corpus)), Store(data("lr", corpus, degradation))
@@ -31,7 +64,7 @@ def run(arguments: Namespace) -> None:
     reason = fit.untestable(hr, lr, degradation) or _misfit(record, hr, lr, clips)
     if reason is None and record["priors"] and prior is None:
         reason = f"the network sees {' and '.join(record['priors'])}, and none were computed of lr/{corpus}/{degradation}"
-    about = Restored(
+    return Restored(
         method=name,
         network=record["network"],
         profile=record["params"].get("profile"),
@@ -44,7 +77,7 @@ def run(arguments: Namespace) -> None:
         applicable=reason is None,
         reason=reason,
         notes=tuple(record["notes"]),
-        inputs=stage.inputs,
+        inputs={},
         trained_on=record["trained_on"],
         random=tuple(record.get("random", ())),
         training_precision=record.get("precision"),
@@ -52,16 +85,6 @@ def run(arguments: Namespace) -> None:
         run_key=record["run_key"],
         seed=record["params"].get("training.seed"),
     )
-    out = data("restored", name, corpus, degradation)
-    if reason:
-        verify(stage)
-        assemble(stage.work, [], out, about.model_dump(mode="json"))
-        print(f"{name} on {corpus} {degradation}: not applicable, {reason}")
-    else:
-        if record.get("pretrained"):
-            _announce(name, test.passes, lr, clips)
-        _restore(about, record, test.passes, stage, out, lr, clips, prior)
-    end(stage)
 
 
 def _announce(method: str, passes: params.Passes, lr: Store, clips: list[str]) -> None:
@@ -79,7 +102,9 @@ def _announce(method: str, passes: params.Passes, lr: Store, clips: list[str]) -
         with limit_threads(1):  # as in a worker
             return forecast.of_file(checkpoint, job, device_here())
 
-    print(f"{method}, if one worker restores all clips:", *on_gpu(sentences), sep="\n  ", flush=True)
+    print(
+        f"{method}, if one worker restores all clips:", *on_gpu(sentences), sep="\n  ", flush=True
+    )
 
 
 def _restore(
@@ -93,12 +118,27 @@ def _restore(
     prior: Path | None,
 ) -> None:
     """Restore the clips in parallel."""
+    from pipelines.restoring.clips import Restore
+    from pipelines.runtime import placing
+    from pipelines.runtime.ray import devices_used, store_builder
+
     checkpoint = data("trained", about.method) / saved_network.WEIGHTS
     network = saved_network.has_weights(checkpoint.parent)
-    with placing.placed(_seconds(record, checkpoint, placing.pixels(lr, clips)), stage.work, network) as place:
+    with placing.placed(
+        _seconds(record, checkpoint, placing.pixels(lr, clips)), stage.work, network
+    ) as place:
         about = about.model_copy(update={"device": devices_used.of(stage.work)})
         prompt = _guide(about.method, about.corpus, about.degradation).get("prompt")
-        factory = partial(Restore, checkpoint, lr.path, passes, place.device, prior, saved_network.adaptation(record), prompt)
+        factory = partial(
+            Restore,
+            checkpoint,
+            lr.path,
+            passes,
+            place.device,
+            prior,
+            saved_network.adaptation(record),
+            prompt,
+        )
         time_scale = record["time_scale"]
         store_builder.build(
             {clip: clip for clip in clips},
@@ -118,10 +158,16 @@ def _restore(
 
 def _seconds(record: saved_network.Record, checkpoint: Path, pixels: int) -> float | None:
     """The estimated work for so many LR pixels; None for a network that adapts to each clip, or whose file lacks its frozen parts."""
+    from pipelines.runtime import placing
+
     if record.get("adaptation") or record.get("pretrained"):
         return None
     parameters = checkpoint.stat().st_size / 4
-    return pixels * record["time_scale"] * (placing.PARAMETER * parameters + placing.PIXEL * record["scale"] ** 2)
+    return (
+        pixels
+        * record["time_scale"]
+        * (placing.PARAMETER * parameters + placing.PIXEL * record["scale"] ** 2)
+    )
 
 
 def _misfit(record: saved_network.Record, hr: Store, lr: Store, clips: list[str]) -> str | None:
@@ -135,7 +181,14 @@ def _misfit(record: saved_network.Record, hr: Store, lr: Store, clips: list[str]
             if fits
             else f"the corpus is restored at a scale of {wanted:g} and its own frame rate, and the network has others"
         )
-    return next((why for clip in clips if (why := fit.misfit(hr.clip(clip), lr.clip(clip), scale, record["time_scale"]))), None)
+    return next(
+        (
+            why
+            for clip in clips
+            if (why := fit.misfit(hr.clip(clip), lr.clip(clip), scale, record["time_scale"]))
+        ),
+        None,
+    )
 
 
 def _prior(method: str, corpus: str, degradation: str) -> Path | None:

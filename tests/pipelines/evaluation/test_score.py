@@ -15,10 +15,16 @@ from pipelines import metrics
 from pipelines.evaluation import protocols
 from pipelines.evaluation.clips import ClipResult
 from pipelines.evaluation.protocols import Protocol
-from pipelines.evaluation.score import ClipScore, available, metrics_by_protocol, score_clip, summarise
+from pipelines.evaluation.score import (
+    ClipScore,
+    available,
+    metrics_by_protocol,
+    score_clip,
+    summarise,
+)
 from pipelines.metrics import Metric
 from pipelines.support.errors import VSRError
-from stages.score import _show_scored
+from stages.score_clips import _show_scored
 
 CLIP = [np.random.default_rng(index).integers(0, 256, (24, 28, 3), np.uint8) for index in range(7)]
 
@@ -36,9 +42,15 @@ def frames(folder: Path) -> Iterator[np.ndarray]:
 
 
 def score(
-    restored: Sequence[np.ndarray], truth: Sequence[np.ndarray], protocol: Protocol, *names: str, clip: str = "c"
+    restored: Sequence[np.ndarray],
+    truth: Sequence[np.ndarray],
+    protocol: Protocol,
+    *names: str,
+    clip: str = "c",
 ) -> ClipScore:
-    return score_clip(restored, truth, protocol, names or ("psnr", "ssim"), clip=clip, frames=len(truth))
+    return score_clip(
+        restored, truth, protocol, names or ("psnr", "ssim"), clip=clip, frames=len(truth)
+    )
 
 
 class Counting:
@@ -99,7 +111,13 @@ def test_protocol_leaves_out_borders_and_frames() -> None:
     error = (restored[8:-8, 8:-8].astype(float) - truth[8:-8, 8:-8]) ** 2
     (row,) = found.measured
     assert row["value"] == pytest.approx(10 * math.log10(255**2 / error.mean()))
-    assert row == {"clip": "c", "frame": 2, "protocol": "p", "metric": "psnr", "value": row["value"]}
+    assert row == {
+        "clip": "c",
+        "frame": 2,
+        "protocol": "p",
+        "metric": "psnr",
+        "value": row["value"],
+    }
     assert (found.frames, found.lossless, found.values) == (1, 0, {"psnr": row["value"]})
 
 
@@ -108,8 +126,12 @@ def test_the_centre_frame_alone() -> None:
     restored = [frame ^ np.uint8(index) for index, frame in enumerate(CLIP)]
     found = score(restored, CLIP, protocols.get("vimeo90k_t"), "psnr")
     expected = metrics.psnr(metrics.luma(restored[3]), metrics.luma(CLIP[3]))
-    assert [(row["frame"], row["value"]) for row in found.measured] == [(3, expected)] and found.frames == 1
-    assert [list(Protocol("p", "y", frames="centre").scored_frames(count)) for count in (0, 1, 2, 3, 8)] == [
+    assert [(row["frame"], row["value"]) for row in found.measured] == [
+        (3, expected)
+    ] and found.frames == 1
+    assert [
+        list(Protocol("p", "y", frames="centre").scored_frames(count)) for count in (0, 1, 2, 3, 8)
+    ] == [
         [],
         [0],
         [1],
@@ -120,7 +142,11 @@ def test_the_centre_frame_alone() -> None:
 
 def test_clips_are_chosen_by_their_motion() -> None:
     fast = protocols.get("vimeo90k_fast")
-    assert fast.applies_to({"motion": "fast"}) and not fast.applies_to({"motion": "slow"}) and not fast.applies_to({})
+    assert (
+        fast.applies_to({"motion": "fast"})
+        and not fast.applies_to({"motion": "slow"})
+        and not fast.applies_to({})
+    )
     assert protocols.get("vimeo90k_t").applies_to({})
 
 
@@ -128,7 +154,9 @@ def test_protocols_say_who_scores_like_them() -> None:
     names = "reds4 vid4 vid4_duf vimeo90k_t vimeo90k_slow vimeo90k_medium vimeo90k_fast udm10 compressed rendering space_time"
     motions = "vimeo90k_rgb vimeo90k_slow_rgb vimeo90k_medium_rgb vimeo90k_fast_rgb"
     septuplets = "space_time_slow space_time_medium space_time_fast"
-    assert set(f"{names} {motions} {septuplets} arbitrary_scale y rgb".split()) == set(protocols.PROTOCOLS)
+    assert set(f"{names} {motions} {septuplets} arbitrary_scale y rgb".split()) == set(
+        protocols.PROTOCOLS
+    )
     assert all(protocol.source for protocol in protocols.PROTOCOLS.values())
     rgb = {name for name, protocol in protocols.PROTOCOLS.items() if protocol.channel == "rgb"}
     assert rgb == {"rgb", "reds4", "rendering", "arbitrary_scale", *motions.split()}
@@ -137,15 +165,21 @@ def test_protocols_say_who_scores_like_them() -> None:
 def test_vimeo_is_restored_forwards_and_backwards() -> None:
     for name, protocol in protocols.PROTOCOLS.items():
         vimeo = name.startswith("vimeo90k")
-        assert (protocol.mirrored, protocol.frames) == ((True, "centre") if vimeo else (False, "all"))
+        assert (protocol.mirrored, protocol.frames) == (
+            (True, "centre") if vimeo else (False, "all")
+        )
         protocols.check_mirrored([protocol], vimeo, "tests.corpora.c")
         way = "only forwards" if not vimeo else "forwards and then backwards"
-        with pytest.raises(VSRError, match=rf"{name}.* of 'tests.corpora.c' scores clips that were restored {way}"):
+        with pytest.raises(
+            VSRError, match=rf"{name}.* of 'tests.corpora.c' scores clips that were restored {way}"
+        ):
             protocols.check_mirrored([protocol], not vimeo, "tests.corpora.c")
     for motion in protocols.MOTIONS:
         y, rgb = protocols.get(f"vimeo90k_{motion}"), protocols.get(f"vimeo90k_{motion}_rgb")
         assert (y.motion, y.channel, rgb.motion, rgb.channel) == (motion, "y", motion, "rgb")
-    protocols.check_mirrored([protocols.get("vimeo90k_rgb"), protocols.get("vimeo90k_fast")], True, "t")
+    protocols.check_mirrored(
+        [protocols.get("vimeo90k_rgb"), protocols.get("vimeo90k_fast")], True, "t"
+    )
     told = "^the protocols 'vimeo90k_t' and 'y' cannot score the same restored clips"
     with pytest.raises(VSRError, match=told):
         protocols.check_mirrored([protocols.get("y"), protocols.get("vimeo90k_t")], False, "t")
@@ -153,8 +187,12 @@ def test_vimeo_is_restored_forwards_and_backwards() -> None:
 
 @pytest.mark.slow
 @pytest.mark.sampled(2)
-@pytest.mark.parametrize(("protocol", "psnr", "ssim"), [("vid4", 23.257, 0.8073), ("vid4_duf", 24.090, 0.8130)])
-def test_published_frames_of_duf(shared_data: Path, protocol: str, psnr: float, ssim: float) -> None:
+@pytest.mark.parametrize(
+    ("protocol", "psnr", "ssim"), [("vid4", 23.257, 0.8073), ("vid4_duf", 24.090, 0.8130)]
+)
+def test_published_frames_of_duf(
+    shared_data: Path, protocol: str, psnr: float, ssim: float
+) -> None:
     restored = frames(shared_data / "Vid4/published/DUF-52L_BDx4/calendar")
     truth = frames(shared_data / "Vid4/GT/calendar")
     found = score_clip(restored, truth, protocols.get(protocol), clip="calendar", frames=41)
@@ -170,7 +208,10 @@ def test_means_are_of_frames_then_of_clips() -> None:
     protocol = protocols.get("y")
     long, truth = noisy(1, 16, 16, 5)
     short, other = noisy(2, 16, 16, 60)
-    scores = [score([long, truth, long], [truth] * 3, protocol, clip="long"), score([short], [other], protocol, clip="b")]
+    scores = [
+        score([long, truth, long], [truth] * 3, protocol, clip="long"),
+        score([short], [other], protocol, clip="b"),
+    ]
     found = summarise(scores, {"vmaf": "no ffmpeg"})
     value = metrics.psnr(metrics.luma(long), metrics.luma(truth))
     single = metrics.psnr(metrics.luma(short), metrics.luma(other))
@@ -202,20 +243,33 @@ def test_each_kind_of_metric(made: None) -> None:
         (-1, "clip_luma", 20.0),
         (-1, "clip_rgb", 20.0),
     ]
-    assert first.set_parts == {"set_rgb": [(20, 24, 3)] * 5}  # within the protocol's border, in the metric's own colours
+    assert first.set_parts == {
+        "set_rgb": [(20, 24, 3)] * 5
+    }  # within the protocol's border, in the metric's own colours
     assert first.details["clip_luma"] == {"version": "1"}
     found = summarise([second, first], {})
-    assert found.metrics == {"frame_protocol": 2.25, "clip_luma": 35.0, "clip_rgb": 35.0, "set_rgb": 7.0}
+    assert found.metrics == {
+        "frame_protocol": 2.25,
+        "clip_luma": 35.0,
+        "clip_rgb": 35.0,
+        "set_rgb": 7.0,
+    }
     assert found.clips["a"].metrics == first.values
 
 
 def test_only_the_first_protocol_has_metrics_that_do_not_depend_on_it(made: None) -> None:
     chosen = [protocols.get(name) for name in ("vid4", "rgb", "y")]
     found = metrics_by_protocol(chosen, ["ssim", "clip_luma", "set_rgb", "psnr"])
-    assert found == {"vid4": ["ssim", "clip_luma", "set_rgb", "psnr"], "rgb": ["ssim", "psnr"], "y": ["ssim", "psnr"]}
+    assert found == {
+        "vid4": ["ssim", "clip_luma", "set_rgb", "psnr"],
+        "rgb": ["ssim", "psnr"],
+        "y": ["ssim", "psnr"],
+    }
 
 
-def test_metrics_without_their_weights_are_refused(made: None, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_metrics_without_their_weights_are_refused(
+    made: None, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     assert available(["psnr", "ssim", "psnr"], None) == (["psnr", "ssim"], {})
@@ -234,7 +288,12 @@ def test_metrics_without_their_weights_are_refused(made: None, monkeypatch: pyte
     [
         ([(16, 16)] * 2, [(16, 16)] * 3, "y", "restored clip ends after 2 frames"),
         ([(16, 16)] * 3, [(16, 16)] * 2, "y", "true clip ends after 2 frames"),
-        ([(16, 16), (16, 12)], [(16, 16)] * 2, "y", "frame 1: the restored frame is 12x16, but the true one is 16x16"),
+        (
+            [(16, 16), (16, 12)],
+            [(16, 16)] * 2,
+            "y",
+            "frame 1: the restored frame is 12x16, but the true one is 16x16",
+        ),
         ([(10, 40)], [(10, 40)], "y", "frame 0 is 40x10, too small"),
         ([(26, 26)] * 9, [(26, 26)] * 9, "vid4_duf", "at least 27x27"),
         ([(32, 32)] * 4, [(32, 32)] * 4, "vid4_duf", "nothing is left to score"),
@@ -252,11 +311,19 @@ def test_clips_that_cannot_be_scored(
 
 
 @pytest.mark.parametrize(
-    "odd", [np.zeros((16, 16, 3), np.float32), np.zeros((16, 16), np.uint8), np.zeros((16, 16, 4), np.uint8)]
+    "odd",
+    [
+        np.zeros((16, 16, 3), np.float32),
+        np.zeros((16, 16), np.uint8),
+        np.zeros((16, 16, 4), np.uint8),
+    ],
 )
 def test_frames_of_another_kind(odd: np.ndarray) -> None:
     plain = np.zeros((16, 16, 3), np.uint8)
-    with pytest.raises(VSRError, match="clip 'c' frame 1: the restored frame is .* it has to be .H, W, 3. uint8 RGB"):
+    with pytest.raises(
+        VSRError,
+        match="clip 'c' frame 1: the restored frame is .* it has to be .H, W, 3. uint8 RGB",
+    ):
         score([plain, odd], [plain, plain], protocols.get("y"))
     with pytest.raises(VSRError, match="clip 'c' frame 0: the true frame is"):
         score([plain], [odd], protocols.get("y"))
@@ -268,7 +335,9 @@ def test_more_frames_than_announced() -> None:
 
 
 @pytest.mark.parametrize("value", [math.nan, math.inf])
-def test_values_that_are_no_scores(made: None, monkeypatch: pytest.MonkeyPatch, value: float) -> None:
+def test_values_that_are_no_scores(
+    made: None, monkeypatch: pytest.MonkeyPatch, value: float
+) -> None:
     monkeypatch.setattr(Counting, "add", lambda *_: value)
     with pytest.raises(VSRError, match=f"clip 'c' frame 0: frame_protocol is {value}"):
         score(CLIP, CLIP, protocols.get("y"), "frame_protocol")
@@ -286,7 +355,9 @@ def test_a_metric_that_fails_says_where(made: None, monkeypatch: pytest.MonkeyPa
         score(CLIP, CLIP, protocols.get("y"), "clip_luma")
 
 
-def test_after_a_failure_the_scores_of_the_other_clips_are_shown(capsys: pytest.CaptureFixture[str]) -> None:
+def test_after_a_failure_the_scores_of_the_other_clips_are_shown(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     """FID cannot be computed from the single frame of a clip."""
     scores = [ClipScore(clip, "y", [], {"psnr": 30.0}, {"fid": ()}, 1, 0, {}) for clip in "ba"]
     _show_scored([ClipResult(score.clip, [score], 1, {}) for score in scores])

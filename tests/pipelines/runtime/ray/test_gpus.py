@@ -25,7 +25,7 @@ from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.support import cuda
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
-from stages.score import runs_network
+from stages.score_clips import runs_network
 from tests.support.moving import schedule
 
 without_gpu = pytest.mark.skipif(torch.cuda.is_available(), reason="needs a machine without a GPU")
@@ -33,7 +33,14 @@ without_gpu = pytest.mark.skipif(torch.cuda.is_available(), reason="needs a mach
 
 @pytest.fixture(autouse=True)
 def no_settings(monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("VSR_GPUS", "VSR_GPU_WAIT", "VSR_GPU_SHARE", "VSR_TRAIN_WORKERS", "VSR_TRAIN_CPUS", "VSR_PARALLEL_STAGES"):
+    for name in (
+        "VSR_GPUS",
+        "VSR_GPU_WAIT",
+        "VSR_GPU_SHARE",
+        "VSR_TRAIN_WORKERS",
+        "VSR_TRAIN_CPUS",
+        "VSR_PARALLEL_STAGES",
+    ):
         monkeypatch.delenv(name, raising=False)
 
 
@@ -42,7 +49,10 @@ def head(monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
     """A cluster whose only node has one core."""
     monkeypatch.delenv("CUDA_VISIBLE_DEVICES", raising=False)
     monkeypatch.setenv("RAY_enable_worker_prestart", "0")  # one process per declared core
-    nodes = Cluster(head_node_args={"num_cpus": 1, "num_gpus": 0, "include_dashboard": False}, initialize_head=True)
+    nodes = Cluster(
+        head_node_args={"num_cpus": 1, "num_gpus": 0, "include_dashboard": False},
+        initialize_head=True,
+    )
     try:
         ray.init(address=nodes.address, log_to_driver=False)
         yield nodes
@@ -51,25 +61,41 @@ def head(monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
         nodes.shutdown()
 
 
-def listed(monkeypatch: pytest.MonkeyPatch, *nodes: dict[str, float], labels: dict[str, str] | None = None) -> None:
+def listed(
+    monkeypatch: pytest.MonkeyPatch, *nodes: dict[str, float], labels: dict[str, str] | None = None
+) -> None:
     """Let Ray list such nodes."""
-    monkeypatch.setattr(ray, "nodes", lambda: [{"Alive": True, "Resources": node, "Labels": labels or {}} for node in nodes])
+    monkeypatch.setattr(
+        ray,
+        "nodes",
+        lambda: [{"Alive": True, "Resources": node, "Labels": labels or {}} for node in nodes],
+    )
 
 
 def groups(state: str) -> list[Any]:
-    return [list(group["bundles"].values()) for group in placement_group_table().values() if group["state"] == state]
+    return [
+        list(group["bundles"].values())
+        for group in placement_group_table().values()
+        if group["state"] == state
+    ]
 
 
 @pytest.mark.slow
 @without_gpu
-def test_a_cluster_whose_gpu_comes_late(head: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_cluster_whose_gpu_comes_late(
+    head: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """One test, because starting nodes takes most of its time."""
     said: list[str] = []
     monkeypatch.setenv("VSR_GPUS", "2")
     monkeypatch.setenv("VSR_GPU_WAIT", "1")
-    with pytest.raises(VSRError, match="^no node with a GPU joined the Ray cluster within 1 s: see `ray status`"):
+    with pytest.raises(
+        VSRError, match="^no node with a GPU joined the Ray cluster within 1 s: see `ray status`"
+    ):
         trainer.run(dict, schedule(), name="early", storage=tmp_path, say=said.append)  # type: ignore[arg-type]
-    assert said == ["waiting for nodes with GPUs: the cluster has 0 of 2, 1 s left"] and not groups("PENDING")
+    assert said == ["waiting for nodes with GPUs: the cluster has 0 of 2, 1 s left"] and not groups(
+        "PENDING"
+    )
 
     def autoscale(line: str) -> None:
         """Add the node once its demand is known to Ray."""
@@ -77,7 +103,9 @@ def test_a_cluster_whose_gpu_comes_late(head: Cluster, tmp_path: Path, monkeypat
         head.add_node(num_cpus=64, num_gpus=1)
 
     monkeypatch.setenv("VSR_GPU_WAIT", "600")
-    assert trainer.Workers.from_environment(1, autoscale) == trainer.Workers(1, 64, True)  # one sample needs one GPU
+    assert trainer.Workers.from_environment(1, autoscale) == trainer.Workers(
+        1, 64, True
+    )  # one sample needs one GPU
     assert not groups("PENDING") and not groups("CREATED")
 
     monkeypatch.setenv("VSR_GPU_WAIT", "0")
@@ -101,7 +129,13 @@ def test_a_cluster_whose_gpu_comes_late(head: Cluster, tmp_path: Path, monkeypat
     with pytest.raises(VSRError, match=unusable):
         trainer.run(dict, schedule(), name="late", storage=tmp_path)  # type: ignore[arg-type]
     with pytest.raises(VSRError, match=unusable):
-        pool.run({"a": "a"}, partial(partial, iter), SavedResults(tmp_path / "saved", len), label="letters", gpus=1)
+        pool.run(
+            {"a": "a"},
+            partial(partial, iter),
+            SavedResults(tmp_path / "saved", len),
+            label="letters",
+            gpus=1,
+        )
 
 
 def test_a_local_cluster_waits_for_no_node(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -112,10 +146,15 @@ def test_a_local_cluster_waits_for_no_node(monkeypatch: pytest.MonkeyPatch) -> N
     listed(monkeypatch, {"CPU": 4, "GPU": 1}, labels={gpus.LOCAL: "1"})
     monkeypatch.setattr(cuda, "usable", lambda: True)
     said: list[str] = []
-    assert trainer.Workers.from_environment(8, said.append).remaining(8) == trainer.Workers(1, 4, True) and len(said) == 1
+    assert (
+        trainer.Workers.from_environment(8, said.append).remaining(8) == trainer.Workers(1, 4, True)
+        and len(said) == 1
+    )
 
 
-def test_a_training_grows_into_the_gpus_that_it_has_reserved(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_training_grows_into_the_gpus_that_it_has_reserved(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     listed(monkeypatch, {"CPU": 4}, *[{"CPU": 8, "GPU": 1}] * 2)
     monkeypatch.setattr(ray, "available_resources", lambda: {"CPU": 12})
     workers = trainer.Workers(8, 8, True)
@@ -141,13 +180,20 @@ def test_the_cpu_can_be_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_only_short_recipes_train_on_a_cpu_unasked(monkeypatch: pytest.MonkeyPatch) -> None:
     listed(monkeypatch, {"CPU": 8})
     loaded = params.load()
-    recipes = [(name, each.training) for profiles in loaded.methods.values() for name, each in profiles.items() if each.training]
+    recipes = [
+        (name, each.training)
+        for profiles in loaded.methods.values()
+        for name, each in profiles.items()
+        if each.training
+    ]
     recipes += [("small", start.training) for start in loaded.starts.values() if start.training]
     for name, recipe in recipes:
         if name.startswith("small") or name in ("fine_tuned", "frozen"):
             assert not trainer._workers_for(recipe, print).gpu
         elif name in ("published", "vimeo"):
-            with pytest.raises(VSRError, match="is meant for GPUs, and the cluster has none: set VSR_GPUS"):
+            with pytest.raises(
+                VSRError, match="is meant for GPUs, and the cluster has none: set VSR_GPUS"
+            ):
                 trainer._workers_for(recipe, print)
     monkeypatch.setenv("VSR_GPUS", "0")
     assert not any(trainer._workers_for(recipe, print).gpu for _, recipe in recipes)
@@ -156,14 +202,27 @@ def test_only_short_recipes_train_on_a_cpu_unasked(monkeypatch: pytest.MonkeyPat
 def test_which_metrics_and_methods_run_a_network(tmp_path: Path) -> None:
     on_gpu = {name for name in metrics.METRICS if runs_network([name])}
     assert on_gpu >= {"lpips_alex", "dists", "fid", "tof_raft_large"}
-    assert not on_gpu & {"psnr", "ssim", "ms_ssim", "niqe", "vmaf", "consistency", "tof_farneback", "warping_error_dis"}
+    assert not on_gpu & {
+        "psnr",
+        "ssim",
+        "ms_ssim",
+        "niqe",
+        "vmaf",
+        "consistency",
+        "tof_farneback",
+        "warping_error_dis",
+    }
     for name in ("bicubic", "spynet"):
         saved_network.write(tmp_path / name, models.create(name), {})
-    assert not saved_network.has_weights(tmp_path / "bicubic") and saved_network.has_weights(tmp_path / "spynet")
+    assert not saved_network.has_weights(tmp_path / "bicubic") and saved_network.has_weights(
+        tmp_path / "spynet"
+    )
 
 
 @without_gpu
-def test_the_doctor_names_an_old_driver_or_gpu(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_doctor_names_an_old_driver_or_gpu(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (tmp_path / "nvidia-smi").write_text("#!/bin/sh\necho 550.54.15\n")
     (tmp_path / "nvidia-smi").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}{os.pathsep}{os.environ['PATH']}")
@@ -171,27 +230,46 @@ def test_the_doctor_names_an_old_driver_or_gpu(tmp_path: Path, monkeypatch: pyte
     assert not doctor._gpu().needed  # the CPU is used instead
     monkeypatch.setenv("VSR_GPUS", "1")
     check = doctor._gpu()
-    assert check.needed and not check.ok and check.found.startswith("the driver is 550.54.15, but CUDA 13.0 needs 580 or newer")
-    answers = {"is_available": True, "device_count": 1, "get_device_name": "V100", "get_arch_list": ["sm_75", "sm_120"]}
+    assert (
+        check.needed
+        and not check.ok
+        and check.found.startswith("the driver is 550.54.15, but CUDA 13.0 needs 580 or newer")
+    )
+    answers = {
+        "is_available": True,
+        "device_count": 1,
+        "get_device_name": "V100",
+        "get_arch_list": ["sm_75", "sm_120"],
+    }
     for name, answer in {**answers, "get_device_capability": (7, 0)}.items():
         monkeypatch.setattr(torch.cuda, name, lambda *_, answer=answer: answer)
-    assert doctor._gpu().found.startswith("V100 has compute capability 7.0, but this torch needs 7.5")
+    assert doctor._gpu().found.startswith(
+        "V100 has compute capability 7.0, but this torch needs 7.5"
+    )
     monkeypatch.setattr(torch.cuda, "get_device_capability", lambda index: (8, 6))
     assert doctor._gpu().ok
 
 
 @without_gpu
 @pytest.mark.parametrize(
-    ("machine", "reason"), [("mac", ""), ("old driver", "the driver is 550.54"), ("old GPU", "compute capability 7.0")]
+    ("machine", "reason"),
+    [("mac", ""), ("old driver", "the driver is 550.54"), ("old GPU", "compute capability 7.0")],
 )
 def test_a_gpu_that_pytorch_cannot_use_means_the_cpu(machine, reason, monkeypatch, capsys):
     """Ray counts it on all three machines."""
     listed(monkeypatch, {"CPU": 8, "GPU": 1}, labels={gpus.LOCAL: "1"})
     cuda._say_once.cache_clear()
     monkeypatch.setattr(torch.version, "cuda", "13.0")
-    monkeypatch.setattr(cuda, "driver_version", lambda: {"old driver": "550.54", "old GPU": "580.65"}.get(machine))
+    monkeypatch.setattr(
+        cuda, "driver_version", lambda: {"old driver": "550.54", "old GPU": "580.65"}.get(machine)
+    )
     if machine == "old GPU":
-        answers = {"is_available": True, "device_count": 1, "get_device_name": "V100", "get_arch_list": ["sm_75"]}
+        answers = {
+            "is_available": True,
+            "device_count": 1,
+            "get_device_name": "V100",
+            "get_arch_list": ["sm_75"],
+        }
         for name, answer in {**answers, "get_device_capability": (7, 0)}.items():
             monkeypatch.setattr(torch.cuda, name, lambda *_, answer=answer: answer)
     assert not trainer.Workers.from_environment(4).gpu and cluster.gpu_share() == 0

@@ -19,7 +19,12 @@ Done = Callable[[int], None]
 
 
 def score_pair(
-    name: str, pair: Pair, protocol: Protocol, metrics: Sequence[str], done: Done, align: bool = False
+    name: str,
+    pair: Pair,
+    protocol: Protocol,
+    metrics: Sequence[str],
+    done: Done,
+    align: bool = False,
 ) -> tuple[ClipScore, list[str]]:
     """The scores of a clip, and notes on how it was paired. With `align`, a shift against the ground truth is undone first.
 
@@ -47,14 +52,18 @@ def score_pair(
     score = scorer.finish()
     if not align:
         shift = search.best()
-    if search.unrelated(shift):
-        notes.append("the restored frames do not seem to show their ground truth")
+    if fault := search.fault(shift):
+        notes.append(f"the restored frames {fault}")
     elif shift and not align:
-        notes.append(f"the restored frames seem to be {shift}: --align would gain about {shift.gain:.1f} dB")
+        notes.append(
+            f"the restored frames seem to be {shift}: --align would gain about {shift.gain:.1f} dB"
+        )
     return score, notes
 
 
-def score_alone(name: str, clip: Footage, protocol: Protocol, metrics: Sequence[str], done: Done) -> ClipScore:
+def score_alone(
+    name: str, clip: Footage, protocol: Protocol, metrics: Sequence[str], done: Done
+) -> ClipScore:
     """The scores of a clip by metrics that need no ground truth.
 
     Raises:

@@ -15,8 +15,8 @@ from pipelines.clips.store import Clip
 from pipelines.evaluation.shifts import Search, Shift
 from pipelines.params.alignment import Aligned
 
-SHIFT, UNRELATED = "shift", "unrelated"
-"""Parameters of stored clips: a `Shift` that remains, and true if the content is another one."""
+SHIFT, FAULT = "shift", "fault"
+"""Parameters of stored clips: a `Shift` that remains, or else the result of `Search.fault`."""
 
 
 def found(search: Search, *, swapped: bool = False) -> dict[str, object]:
@@ -25,8 +25,8 @@ def found(search: Search, *, swapped: bool = False) -> dict[str, object]:
     `swapped` says that the search was given the ground truth in the place of the restored frames.
     """
     shift = search.best()
-    if search.unrelated(shift):
-        return {UNRELATED: True}
+    if fault := search.fault(shift):
+        return {FAULT: fault}
     if shift is None:
         return {}
     return {SHIFT: asdict(-shift if swapped else shift) | {"gain": round(shift.gain, 1)}}
@@ -36,13 +36,15 @@ def notes(clips: Sequence[Clip], what: str) -> list[str]:
     """Phrases on the clips that do not match their ground truth. `what` is `results` or `LR frames`."""
     names: dict[str, list[str]] = {}
     for clip in clips:
-        if clip.attributes.parameters.get(UNRELATED):
-            names.setdefault("do not seem to show their ground truth", []).append(clip.name)
+        if fault := clip.attributes.parameters.get(FAULT):
+            names.setdefault(fault, []).append(clip.name)
         elif shift := _shift(clip):
             names.setdefault(f"seem to be {shift}", []).append(clip.name)
     phrases = [f"the {what} of {listed(those, 3)} {fault}" for fault, those in names.items()]
     if len(phrases) > 4:
-        phrases[3:] = [f"the {what} of {sum(map(len, list(names.values())[3:]))} more clips are misaligned"]
+        phrases[3:] = [
+            f"the {what} of {sum(map(len, list(names.values())[3:]))} more clips are misaligned"
+        ]
     return phrases
 
 
@@ -56,10 +58,17 @@ def warnings(clips: Sequence[Clip], what: str, entry: Aligned, key: str) -> list
     if len(shifts) == len(clips) and len(set(offsets.values())) == 1 and not entry.offsets:
         line = f"`offset: {next(iter(offsets.values()))}`"
     else:
-        shown = [f"{json.dumps(name, ensure_ascii=False)}: {offset}" for name, offset in offsets.items()]
-        line = f"`offsets: {{{', '.join(shown[:20])}}}`" + f" (for 20 of {len(shown)} clips)" * (len(shown) > 20)
+        shown = [
+            f"{json.dumps(name, ensure_ascii=False)}: {offset}" for name, offset in offsets.items()
+        ]
+        line = f"`offsets: {{{', '.join(shown[:20])}}}`" + f" (for 20 of {len(shown)} clips)" * (
+            len(shown) > 20
+        )
     gain = max(shift.gain for shift in shifts.values())
-    return [*sentences, f"aligning them gains up to {gain:.1f} dB: unless the shift is intended, set {line} in {key}."]
+    return [
+        *sentences,
+        f"aligning them gains up to {gain:.1f} dB: unless the shift is intended, set {line} in {key}.",
+    ]
 
 
 def _shift(clip: Clip) -> Shift | None:
@@ -69,5 +78,9 @@ def _shift(clip: Clip) -> Shift | None:
 
 def _offset(stated: tuple[int, int, int], shift: Shift) -> str:
     """The sum of a stated offset and the shift that remains, in YAML."""
-    amounts = {"frames": stated[0] + shift.frames, "down": stated[1] + shift.down, "right": stated[2] + shift.right}
+    amounts = {
+        "frames": stated[0] + shift.frames,
+        "down": stated[1] + shift.down,
+        "right": stated[2] + shift.right,
+    }
     return f"{{{', '.join(f'{key}: {amount}' for key, amount in amounts.items() if amount)}}}"

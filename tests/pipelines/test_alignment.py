@@ -32,12 +32,18 @@ from tests.support.front_door import film, nonsense, put, run_ffmpeg, stored
 
 def scenes(count, height=48, width=64, seed=0):
     """(T, H, W, 3) uint8: smooth frames, each like no other and like itself at no shift."""
-    coarse = np.random.default_rng(seed).integers(0, 256, (count, height // 8 + 1, width // 8 + 1, 3), np.uint8)
-    return np.stack([cv2.resize(frame, (width, height), interpolation=cv2.INTER_CUBIC) for frame in coarse])
+    coarse = np.random.default_rng(seed).integers(
+        0, 256, (count, height // 8 + 1, width // 8 + 1, 3), np.uint8
+    )
+    return np.stack(
+        [cv2.resize(frame, (width, height), interpolation=cv2.INTER_CUBIC) for frame in coarse]
+    )
 
 
 def quartered(frames):
-    return [cv2.resize(frame, None, fx=0.25, fy=0.25, interpolation=cv2.INTER_AREA) for frame in frames]
+    return [
+        cv2.resize(frame, None, fx=0.25, fy=0.25, interpolation=cv2.INTER_AREA) for frame in frames
+    ]
 
 
 def save(path, frame, **options):
@@ -54,7 +60,9 @@ def searched(restored, truth):
 
 
 def pairs(root, **keys):
-    return readers.list_given_with_truth(params.Pairs(kind="pairs", source=".", hr="HR", lr="LR", **keys), root)
+    return readers.list_given_with_truth(
+        params.Pairs(kind="pairs", source=".", hr="HR", lr="LR", **keys), root
+    )
 
 
 def ingested(pair):
@@ -71,11 +79,31 @@ def test_large_shifts_are_found(shift):
     assert (found["frames"], found["down"], found["right"]) == shift
 
 
+@pytest.mark.parametrize("repeated", [4, 8, 12])
+def test_a_repeated_frame_is_found(repeated):
+    truth = scenes(16)
+    assert searched([*truth[:repeated], *truth[repeated - 1 : -1]], truth) == {
+        "fault": shifts.DRIFT
+    }
+
+
 def test_other_content_is_found_and_a_network_that_improves_is_not_late():
-    assert searched(scenes(6, seed=1), scenes(6)) == searched(0 * scenes(6), scenes(6)) == {"unrelated": True}
-    assert searched(scenes(6) // 2, scenes(6)).keys() <= {"shift"}  # darker, as pairs of two cameras may be
+    assert (
+        searched(scenes(6, seed=1), scenes(6))
+        == searched(0 * scenes(6), scenes(6))
+        == {"fault": shifts.OTHER_CONTENT}
+    )
+    assert searched(scenes(6) // 2, scenes(6)).keys() <= {
+        "shift"
+    }  # darker, as pairs of two cameras may be
     still = [scenes(1)[0]] * 12
-    assert searched([cv2.GaussianBlur(frame, (0, 0), 3 - index / 4) for index, frame in enumerate(still)], still) == {}
+    assert (
+        searched(
+            [cv2.GaussianBlur(frame, (0, 0), 3 - index / 4) for index, frame in enumerate(still)],
+            still,
+        )
+        == {}
+    )
 
 
 @pytest.mark.parametrize(
@@ -93,7 +121,10 @@ def test_names_of_tools_and_data_sets(expected):
 
 
 def test_an_ambiguous_name_has_no_match():
-    assert matching.by_name(["Full_walk", "Tiny_walk", "x_city_or_park"], ["walk", "city", "park"]) == {}
+    assert (
+        matching.by_name(["Full_walk", "Tiny_walk", "x_city_or_park"], ["walk", "city", "park"])
+        == {}
+    )
 
 
 @pytest.mark.parametrize(
@@ -102,10 +133,18 @@ def test_an_ambiguous_name_has_no_match():
         (np.s_[2:, 4:, 4:], {"offset": {"frames": -2}, "size": "top_left"}, np.s_[2:]),
         (
             np.s_[:, 4:44, 4:68],
-            {"offsets": {"a": {"right": 0, "down": 0}}, "offset": {"frames": 1}, "size": "top_left"},
+            {
+                "offsets": {"a": {"right": 0, "down": 0}},
+                "offset": {"frames": 1},
+                "size": "top_left",
+            },
             np.s_[:, :40],
         ),
-        (np.s_[:6, :48, 7:], {"offset": {"down": 4, "right": -3}, "frames": "first"}, np.s_[:6, :44, 3:]),
+        (
+            np.s_[:6, :48, 7:],
+            {"offset": {"down": 4, "right": -3}, "frames": "first"},
+            np.s_[:6, :44, 3:],
+        ),
         (np.s_[1:7, 2:54, 2:70], {"frames": "middle", "size": "centre"}, np.s_[1:7]),
     ],
 )
@@ -119,7 +158,14 @@ def test_what_an_entry_states_is_scored_without_loss(tmp_path, made, keys, true)
     part = truth[how.part["first"] :, how.part["top"] :, how.part["left"] :]
     assert np.array_equal(frames, part[: how.count, : how.scored[0], : how.scored[1]])
     with pytest.raises(VSRError, match="nothing in common"):
-        fitting.fit("x", params.External(results="x", size="centre", offset={"frames": 9}), clip, "a", 8, (48, 64))
+        fitting.fit(
+            "x",
+            params.External(results="x", size="centre", offset={"frames": 9}),
+            clip,
+            "a",
+            8,
+            (48, 64),
+        )
 
 
 @pytest.mark.parametrize(
@@ -135,7 +181,16 @@ def test_what_an_entry_states_is_scored_without_loss(tmp_path, made, keys, true)
     ],
 )
 def test_lossy_videos(tmp_path, options, said):
-    run_ffmpeg("-f", "lavfi", "-i", "testsrc2=s=64x48", "-frames:v", 2, *options.split(), tmp_path / "a.mkv")
+    run_ffmpeg(
+        "-f",
+        "lavfi",
+        "-i",
+        "testsrc2=s=64x48",
+        "-frames:v",
+        2,
+        *options.split(),
+        tmp_path / "a.mkv",
+    )
     assert losses.lossy_codec(footage.open_source(tmp_path / "a.mkv")["a"]) == said
 
 
@@ -151,12 +206,19 @@ def test_lossy_videos(tmp_path, options, said):
     ],
 )
 def test_lossy_images(tmp_path, name, options, said):
-    assert losses.lossy_codec(footage.open_source(save(tmp_path / name, scenes(1)[0], **options))["a"]) == said
+    assert (
+        losses.lossy_codec(footage.open_source(save(tmp_path / name, scenes(1)[0], **options))["a"])
+        == said
+    )
 
 
 def test_the_writer_that_the_docs_give_for_flashvsr_is_lossless(tmp_path):
     with imageio.get_writer(
-        tmp_path / "a.mp4", fps=30, codec="libx264rgb", pixelformat="rgb24", output_params=["-crf", "0"]
+        tmp_path / "a.mp4",
+        fps=30,
+        codec="libx264rgb",
+        pixelformat="rgb24",
+        output_params=["-crf", "0"],
     ) as writer:
         for frame in scenes(2):
             writer.append_data(frame)
@@ -166,7 +228,10 @@ def test_the_writer_that_the_docs_give_for_flashvsr_is_lossless(tmp_path):
 
 @pytest.mark.parametrize("heights", [(48, 48, 48), (48, 64, 40)])
 def test_flat_folders_of_images(vsr, tmp_path, heights):
-    truth = {name: scenes(1, height, seed=int(name)) for name, height in zip(("0001", "0002", "0005"), heights, strict=True)}
+    truth = {
+        name: scenes(1, height, seed=int(name))
+        for name, height in zip(("0001", "0002", "0005"), heights, strict=True)
+    }
     for name, (image,) in truth.items():
         save(tmp_path / "HR" / f"{name}.png", image)
         save(tmp_path / "LR" / f"{name}x4.png", quartered([image])[0])
@@ -174,12 +239,24 @@ def test_flat_folders_of_images(vsr, tmp_path, heights):
     for lr, hr in pairs(tmp_path, split="train", splits={"0005": "test"}):
         frames, clip = ingested((lr, hr))
         assert lr.split == hr.split == ("test" if lr.name == "0005" else "train")
-        assert np.array_equal(frames, quartered(truth[hr.name])) and clip.attributes.parameters.keys() == {"crop"}
-    store = Store(stored(tmp_path / "store", {name: list(frames) for name, frames in truth.items()}))
-    found = Results(tmp_path / "SR", params.External(results="SR"), store.split("test"), store.clips)
-    assert all(np.array_equal(list(found.made(store.clip(name))[0].frames()), truth[name]) for name in truth)
+        assert np.array_equal(
+            frames, quartered(truth[hr.name])
+        ) and clip.attributes.parameters.keys() == {"crop"}
+    store = Store(
+        stored(tmp_path / "store", {name: list(frames) for name, frames in truth.items()})
+    )
+    found = Results(
+        tmp_path / "SR", params.External(results="SR"), store.split("test"), store.clips
+    )
+    assert all(
+        np.array_equal(list(found.made(store.clip(name))[0].frames()), truth[name])
+        for name in truth
+    )
     if len(set(heights)) > 1:
-        assert json.loads(vsr("score", tmp_path / "SR", tmp_path / "HR", "--json").out)["lossless"] == 3
+        assert (
+            json.loads(vsr("score", tmp_path / "SR", tmp_path / "HR", "--json").out)["lossless"]
+            == 3
+        )
 
 
 @pytest.mark.parametrize("form", ["frames", "video"])
@@ -200,7 +277,11 @@ def test_guesses_about_pairs_are_announced(tmp_path, caplog):
     film(tmp_path / "HR" / "a.mp4", 2, "64x48", rate=25)
     film(tmp_path / "LR" / "a_x4.mp4", 2, "16x12", rate=30)
     pairs(tmp_path)
-    for guess in ("a_x4 with a", "read as bt601, by its size (set it with `matrix`)", "30 and 25 per second"):
+    for guess in (
+        "a_x4 with a",
+        "read as bt601, by its size (set it with `matrix`)",
+        "30 and 25 per second",
+    ):
         assert guess in caplog.text
 
 
@@ -211,7 +292,10 @@ def test_all_bad_clips_of_a_corpus_are_named_at_once(tmp_path):
     with pytest.raises(VSRError, match=r"(?s)2 of 3 clips .*LR/a has 3 frames.*LR/c has 3 frames"):
         pairs(tmp_path)
     corpus = params.Footage(kind="frames", source="HR", split="test")
-    for damage, file, said in ((nonsense, "000.png", "000.png"), (Path.unlink, "001.png", "lacks frame 1")):
+    for damage, file, said in (
+        (nonsense, "000.png", "000.png"),
+        (Path.unlink, "001.png", "lacks frame 1"),
+    ):
         for name in "ac":
             damage(tmp_path / "HR" / name / file)
         with pytest.raises(VSRError, match=rf"(?s)2 of 3 clips .*HR/a.*{said}.*HR/c.*{said}"):
@@ -227,7 +311,10 @@ def test_a_broken_result_of_another_name_stops_no_other_in_vsr_score(vsr, tmp_pa
     assert done.code == 1 and "city: psnr 100" in done.out and "1 of 2 clips failed" in done.err
 
 
-@pytest.mark.parametrize("argument", ["model=x4", "x{scale}/kernel", "~/x4", "sr=model=x4/kernel:scale=2", "--models=other,x4"])
+@pytest.mark.parametrize(
+    "argument",
+    ["model=x4", "x{scale}/kernel", "~/x4", "sr=model=x4/kernel:scale=2", "--models=other,x4"],
+)
 def test_a_model_counts_however_an_argument_names_it(tmp_path, monkeypatch, argument):
     monkeypatch.setenv("HOME", str(tmp_path))
     external = params.External(command=["true", argument, "{output}"])
@@ -242,7 +329,9 @@ def test_a_model_counts_however_an_argument_names_it(tmp_path, monkeypatch, argu
 @pytest.mark.timeout(1200)
 def test_the_four_tools_of_the_docs_and_a_late_one_are_ranked(tmp_path):
     page = (Path(__file__).parents[2] / "docs/external.md").read_text()
-    (block,) = [block for block in re.findall(r"```yaml\n(.*?)```", page, re.DOTALL) if "seedvr2" in block]
+    (block,) = [
+        block for block in re.findall(r"```yaml\n(.*?)```", page, re.DOTALL) if "seedvr2" in block
+    ]
     externals = yaml.safe_load(block)["externals"]
     scripts = {
         "ComfyUI-SeedVR2_VideoUpscaler": "inference_cli.py",
@@ -261,7 +350,10 @@ def test_the_four_tools_of_the_docs_and_a_late_one_are_ranked(tmp_path):
     put(tmp_path / "late" / "walk", [*truth[:1], *truth[:-1]])
     externals["late"] = {"results": "../late"}
     project = workspace(
-        tmp_path / "ws", {"vid4": {"kind": "frames", "source": "../clips", "split": "test"}}, externals, ["bi_x4"]
+        tmp_path / "ws",
+        {"vid4": {"kind": "frames", "source": "../clips", "split": "test"}},
+        externals,
+        ["bi_x4"],
     )
     project.environment |= forking.variables()
     project.run("vsr", "repro", "degrade@vid4-bi_x4")
@@ -275,16 +367,33 @@ def test_the_four_tools_of_the_docs_and_a_late_one_are_ranked(tmp_path):
 
     def psnr(frames, height, width):
         made = [
-            np.asarray(Image.fromarray(frame[: height // 4, : width // 4]).resize((width, height), Image.LANCZOS)) for frame in lr
+            np.asarray(
+                Image.fromarray(frame[: height // 4, : width // 4]).resize(
+                    (width, height), Image.LANCZOS
+                )
+            )
+            for frame in lr
         ]
-        return np.mean([peak_signal_noise_ratio(truth[index, :height, :width], made[index]) for index in range(frames)])
+        return np.mean(
+            [
+                peak_signal_noise_ratio(truth[index, :height, :width], made[index])
+                for index in range(frames)
+            ]
+        )
 
     scores = {name: cell.lead.metrics["psnr"] for name, cell in cells.items()}
     assert scores["seedvr2"] == scores["dove"] == pytest.approx(psnr(7, 176, 144))
     assert scores["swiftvr"] == pytest.approx(psnr(5, 160, 128))
-    assert scores["late"] < scores["dove"] and scores["flashvsr"] < scores["dove"] and cells["flashvsr"].lead.frames == 5
+    assert (
+        scores["late"] < scores["dove"]
+        and scores["flashvsr"] < scores["dove"]
+        and cells["flashvsr"].lead.frames == 5
+    )
     marked = {name: cell.caveats for name, cell in cells.items() if cell.caveats}
     assert marked == {"flashvsr": (results.LOSSY,), "late": (results.MISALIGNED,)}
     report = (project.root / "report/report.md").read_text()
-    assert re.search(r"\| flashvsr.*lossy codec", report) and "the results of walk seem to be 1 frame late" in report
+    assert (
+        re.search(r"\| flashvsr.*lossy codec", report)
+        and "the results of walk seem to be 1 frame late" in report
+    )
     assert r"flashvsr$^\dagger$$^\ddagger$ &" in (project.root / "report/latex/all.tex").read_text()

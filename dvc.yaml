@@ -214,6 +214,7 @@ stages:
         - tests.degradations
       deps: &guide_deps
         - data/priors/${item.prior}
+        - data/code/networks/${item.method}.json # it declares whether it takes a prompt
         - data/code/stages/guide.json
       outs: &guide_outs
         - data/guides/${key}

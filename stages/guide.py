@@ -8,7 +8,6 @@ from argparse import Namespace
 from pathlib import Path
 
 from pipelines import params
-from pipelines.params.corpora import PROMPTED
 from pipelines.params.references import NO_PRIOR
 from pipelines.support.atomic import atomic_folder
 from stages.common import ROOT, begin, data, end, main, prior_store
@@ -17,17 +16,25 @@ MANIFEST = "manifest.parquet"
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/guides/<method>`: for each pair a JSON file with the folder of the prior and the sha256 of its manifest.
+    """Make `data/guides/<method>`: one JSON file per pair, with the prior and the prompt.
 
-    Dependencies in DVC cannot be conditional. A stage that restores a pair therefore depends on the file of its method and pair, which changes
-    only with the prior of that pair, and never for a method without a prior. The files cover all corpora, tested or not, so that editing a
-    test's metrics does not make them stale. A file has a `prompt` only if its corpus has one and the network takes it.
+    Dependencies in DVC cannot be conditional. A stage that restores a pair therefore depends on this
+    file, which changes only with the prior of that pair. The files cover all corpora, tested or not,
+    so that editing a test does not make them stale. A file has a `prompt` only if its corpus has one
+    and the network takes it.
     """
     method = arguments.method
     stage, loaded = begin(params.load().stage("guide", method))
-    networks: dict[str, params.Experiment | params.Baseline] = {**loaded.baselines, **loaded.experiments}
+    networks: dict[str, params.Experiment | params.Baseline] = {
+        **loaded.baselines,
+        **loaded.experiments,
+    }
     chosen = params.entry("method", networks, method)
-    pairs = {(corpus, degradation) for corpus in loaded.corpora for degradation in loaded.tests.degradations}
+    pairs = {
+        (corpus, degradation)
+        for corpus in loaded.corpora
+        for degradation in loaded.tests.degradations
+    }
     if isinstance(chosen, params.Experiment):
         pairs.add((chosen.corpus, chosen.degradation))
     with atomic_folder(data("guides", method)) as building:
@@ -35,19 +42,33 @@ def run(arguments: Namespace) -> None:
             path = building / corpus / f"{degradation}.json"
             path.parent.mkdir(parents=True, exist_ok=True)
             content = guide(chosen.prior, corpus, degradation)
-            if chosen.method in PROMPTED and (prompt := loaded.corpora[corpus].prompt):
+            if (prompt := loaded.corpora[corpus].prompt) and takes_prompt(chosen.method):
                 content["prompt"] = prompt
             path.write_text(json.dumps(content, indent=2) + "\n")
     end(stage)
 
 
+def takes_prompt(network: str) -> bool:
+    """Whether a network is guided by text. This imports torch, which takes seconds."""
+    from models.common.registry import network_class
+    from models.diffusion.prompted import Prompted
+
+    return issubclass(network_class(network), Prompted)
+
+
 def guide(prior: str, corpus: str, degradation: str) -> dict[str, str | None]:
-    """`prior`, the folder relative to the repository, and `sha256`. Both are null if the method takes no prior or none was computed."""
+    """The folder of a pair's `prior`, relative to the workspace, and the `sha256` of its manifest.
+
+    Both are None if the method takes no prior, or none was computed.
+    """
     folder = prior_store(prior, f"lr/{corpus}/{degradation}")
     manifest: Path = folder / MANIFEST
     if prior == NO_PRIOR or not manifest.is_file():
         return {"prior": None, "sha256": None}
-    return {"prior": str(folder.relative_to(ROOT)), "sha256": hashlib.sha256(manifest.read_bytes()).hexdigest()}
+    return {
+        "prior": str(folder.relative_to(ROOT)),
+        "sha256": hashlib.sha256(manifest.read_bytes()).hexdigest(),
+    }
 
 
 if __name__ == "__main__":

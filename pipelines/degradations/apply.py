@@ -25,9 +25,11 @@ def apply_entries(
     """Apply the steps of a drawn recipe to a streamed clip.
 
     Args:
-        entries: the drawn steps, see `draw`. A codec adds what it measures to its entry, under the key `measured`.
+        entries: the drawn steps, see `draw`. A codec adds what it measures to its entry, under the
+            key `measured`.
         chunks: the clip, cropped to `crop`, a few frames at a time.
-        tensor: converts a decoded 8-bit frame (H, W, C) to a (C, H, W) tensor like those of the clip.
+        tensor: converts a decoded 8-bit frame (H, W, C) to a (C, H, W) tensor like those of the
+            clip.
         stack: keeps encoders open until all frames are read.
         start: the number of the first frame given within its clip.
         size: the number of frames per chunk after a temporal step or a codec.

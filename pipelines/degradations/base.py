@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from pipelines.degradations.entries import ClipState, Entry, Scale
 from pipelines.params.degradations import Step, step_classes
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class BaseStep(Step):
-    """A degradation step. A subclass defines its fields, with `op` as a literal, `draw` and `apply`.
+    """A degradation step. A subclass defines a literal `op`, its fields, `draw` and `apply`.
 
     The other members have defaults for a step that keeps the size and the number of frames.
     """
@@ -37,13 +36,16 @@ class BaseStep(Step):
         raise NotImplementedError(f"the step {self.op} defines no `draw`")
 
     @staticmethod
-    def apply(clip: Tensor, values: Sequence[Any]) -> Tensor:
-        """Degrade frames (F, C, H, W) in 8-bit levels, given the drawn values of each frame."""
+    def apply(clip: Tensor, values: list[Entry]) -> Tensor:
+        """Degrade frames (F, C, H, W) in 8-bit levels, given the drawn values of each frame.
+
+        Each mapping of values also has the number of its frame within the clip, as `frame`.
+        """
         raise NotImplementedError("a step must define `apply` or `apply_to_stream`")
 
     @classmethod
     def apply_to_stream(cls, entry: Entry, stream: Stream) -> Stream:
-        """Degrade a streamed clip by `apply`. A step that combines several frames overrides this."""
+        """Degrade a streamed clip by `apply`. A step that combines frames overrides this."""
         from pipelines.degradations.streams import framewise
 
         return framewise(cls.apply, integers=cls.integers)(entry, stream)
@@ -64,7 +66,7 @@ class BaseStep(Step):
         return count
 
     def side_after(self, side: float) -> float:
-        """For the severity: the typical frame side after this step, as a fraction of the HR side."""
+        """For the severity: the typical frame side after this step, relative to the HR side."""
         return 1 / math.sqrt(math.prod(self.scale_after((1 / side, 1 / side))))
 
     def compression(self, pixels: float) -> tuple[str, float] | None:

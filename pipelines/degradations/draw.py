@@ -1,8 +1,9 @@
 """Draws everything random in a recipe, before any pixel is touched.
 
-`draw` turns the steps of a recipe into *entries*: JSON mappings that fully describe what happens to one clip. Values that
-change from frame to frame are lists under the entry's key `frames`. The manifest of the LR clips holds the entries, and they
-are all that is needed to reproduce a clip or one of its frames.
+`draw` turns the steps of a recipe into *entries*: JSON mappings that fully describe what happens to
+one clip. Values that change from frame to frame are lists under the entry's key `frames`. The
+manifest of the LR clips holds the entries, and they are all that is needed to reproduce a clip or
+one of its frames.
 """
 
 from __future__ import annotations
@@ -15,7 +16,15 @@ import numpy as np
 
 from pipelines import params
 from pipelines.degradations.base import BaseStep, implementation
-from pipelines.degradations.entries import ClipState, Entry, Scale, Size, choose, entry_of_frame, lr_size
+from pipelines.degradations.entries import (
+    ClipState,
+    Entry,
+    Scale,
+    Size,
+    choose,
+    entry_of_frame,
+    lr_size,
+)
 from pipelines.support.errors import VSRError
 
 CODECS = ("x264", "mpeg4")
@@ -72,7 +81,9 @@ def scale_of(recipe: params.Recipe, scale: Scale = (1.0, 1.0)) -> Scale:
         if isinstance(step, params.Choice):
             scales = {scale_of(option.steps, scale) for option in step.of if option.share}
             if len(scales) > 1:
-                raise VSRError("the options of a choice have different scales: give them all the same scale.")
+                raise VSRError(
+                    "the options of a choice have different scales: give them all the same scale."
+                )
             scale = scales.pop()
         else:
             scale = implementation(step).scale_after(scale)
@@ -90,7 +101,9 @@ def time_scale_of(recipe: params.Recipe) -> int:
         if isinstance(step, params.Choice):
             factors = {time_scale_of(option.steps) for option in step.of if option.share}
             if len(factors) > 1:
-                raise VSRError("the options of a choice drop different frames: give their temporal steps the same factor.")
+                raise VSRError(
+                    "the options of a choice drop different frames: give their temporal steps the same factor."
+                )
             factor *= factors.pop()
         else:
             factor *= implementation(step).time_factor()
@@ -114,12 +127,15 @@ def crop_size(size: Size, scale: Scale) -> Size:
         VSRError: see `lr_size`.
     """
     height, width = (
-        min(side, round(part * factor)) for side, part, factor in zip(size, lr_size(size, scale), scale, strict=True)
+        min(side, round(part * factor))
+        for side, part, factor in zip(size, lr_size(size, scale), scale, strict=True)
     )
     return height, width
 
 
-def draw(recipe: params.Recipe, generator: np.random.Generator, frames: int, size: Size, fps: float) -> DrawnRecipe:
+def draw(
+    recipe: params.Recipe, generator: np.random.Generator, frames: int, size: Size, fps: float
+) -> DrawnRecipe:
     """Draw what a recipe does to one clip.
 
     Args:
@@ -130,7 +146,8 @@ def draw(recipe: params.Recipe, generator: np.random.Generator, frames: int, siz
         fps: frames per second of HR.
 
     Raises:
-        VSRError: the frames are too small, too few, or end up in a size other than the recipe's scale gives.
+        VSRError: the frames are too small, too few, or end up in a size other than the recipe's
+            scale gives.
     """
     scale = scale_of(recipe)
     target = lr_size(size, scale)
@@ -158,7 +175,9 @@ at = entry_of_frame
 """The name of `entry_of_frame` in the first release."""
 
 
-def _draw_steps(steps: Sequence[params.Step], generator: np.random.Generator, state: ClipState) -> list[Entry]:
+def _draw_steps(
+    steps: Sequence[params.Step], generator: np.random.Generator, state: ClipState
+) -> list[Entry]:
     entries = []
     for step in steps:
         if isinstance(step, params.Choice):

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 Entry = dict[str, Any]
-"""A step's `op` and drawn values. Values that change from frame to frame are lists under `frames`."""
+"""A step's `op` and drawn values. Values that differ between frames are lists under `frames`."""
 
 Size = tuple[int, int]
 """(height, width) in pixels."""
@@ -50,7 +50,11 @@ def make_entry(op: str, frames: Sequence[Mapping[str, object]]) -> Entry:
     A value that is equal in all frames is stored once.
     """
     columns = {key: [frame[key] for frame in frames] for key in frames[0]}
-    varying = {key: column for key, column in columns.items() if any(value != column[0] for value in column)}
+    varying = {
+        key: column
+        for key, column in columns.items()
+        if any(value != column[0] for value in column)
+    }
     equal = {key: value for key, value in frames[0].items() if key not in varying}
     return {"op": op, **equal, **({"frames": varying} if varying else {})}
 
@@ -58,18 +62,28 @@ def make_entry(op: str, frames: Sequence[Mapping[str, object]]) -> Entry:
 def entry_of_frame(entry: Entry, frame: int) -> Entry:
     """An entry with the values of one frame, whose number it holds as `frame`."""
     varying = {key: values[frame] for key, values in entry.get("frames", {}).items()}
-    return {**{key: value for key, value in entry.items() if key != "frames"}, **varying, "frame": frame}
+    return {
+        **{key: value for key, value in entry.items() if key != "frames"},
+        **varying,
+        "frame": frame,
+    }
 
 
 def per_clip(value: Drawn, generator: Generator) -> float:
     """A constant as it is, or a value drawn uniformly from a range."""
-    return float(generator.uniform(value.low, value.high)) if isinstance(value, Range) else float(value)
+    return (
+        float(generator.uniform(value.low, value.high))
+        if isinstance(value, Range)
+        else float(value)
+    )
 
 
 def per_frame(value: Drawn, generator: Generator, count: int) -> list[float]:
-    """One value for each of `count` frames: constant, or a random walk if the range has a `walk`."""
+    """One value for each of `count` frames: constant, or a random walk if the range has one."""
     start = per_clip(value, generator)
-    return random_walk(start, value, generator, count) if isinstance(value, Range) else [start] * count
+    return (
+        random_walk(start, value, generator, count) if isinstance(value, Range) else [start] * count
+    )
 
 
 def random_walk(start: float, within: Range, generator: Generator, count: int) -> list[float]:
@@ -102,8 +116,8 @@ def lr_size(size: tuple[int, int], scale: tuple[float, float]) -> tuple[int, int
 def reduced_size(size: tuple[int, int], scale: tuple[float, float]) -> tuple[int, int]:
     """The (height, width) after downsampling a frame of any size.
 
-    A side that is `round(n * scale)` for some n, as every side of a cropped HR frame is, gives n; any other side gives
-    `floor(side / scale)`.
+    A side that is `round(n * scale)` for some n, as every side of a cropped HR frame is, gives n;
+    any other side gives `floor(side / scale)`.
 
     Raises:
         VSRError: see `lr_size`.
@@ -120,7 +134,9 @@ def _floor(quotient: float) -> int:
     return math.floor(quotient + 1e-9)  # 3.3 / 1.1 is just below 3 in floating point
 
 
-def _checked(reduced: tuple[int, int], size: tuple[int, int], scale: tuple[float, float]) -> tuple[int, int]:
+def _checked(
+    reduced: tuple[int, int], size: tuple[int, int], scale: tuple[float, float]
+) -> tuple[int, int]:
     if min(reduced) < 1:
         raise VSRError(
             f"frames of {size[1]}x{size[0]} cannot be downscaled by {max(scale):g}: use a smaller scale or larger frames."

@@ -20,7 +20,9 @@ Border = Literal["reflect", "replicate"]
 """Padding beyond the frame: `reflect` mirrors it without repeating the edge pixel, `replicate` repeats the edge pixel."""
 
 
-def correlate(clip: Tensor, kernels: Tensor, *, border: Border, stride: int = 1, start: int = 0) -> Tensor:
+def correlate(
+    clip: Tensor, kernels: Tensor, *, border: Border, stride: int = 1, start: int = 0
+) -> Tensor:
     """Correlate frames with a 2-D kernel and keep every `stride`-th pixel. Along both axes
 
         out[i] = sum_m kernel[m] clip[start + stride i + m - (size - 1) // 2].
@@ -50,7 +52,9 @@ def correlate(clip: Tensor, kernels: Tensor, *, border: Border, stride: int = 1,
     # last bits of a frame would depend on its position.
     step = 1 if clip.device.type == "cpu" else max(1, len(clip))
     parts = zip(padded.split(step), weights.split(step), strict=True)
-    return torch.cat([_correlate_valid(frames, own, stride) for frames, own in parts]).to(clip.dtype)
+    return torch.cat([_correlate_valid(frames, own, stride) for frames, own in parts]).to(
+        clip.dtype
+    )
 
 
 def bd(clip: Tensor, sigma: float, scale: int, convention: Literal["basicvsr", "duf"]) -> Tensor:
@@ -152,9 +156,15 @@ def _padded(clip: Tensor, dim: int, taps: int, border: Border, stride: int, star
     return torch.cat([beyond(first, 0), inside, beyond(size, stop)], dim)
 
 
-def _correlate_axis(clip: Tensor, dim: int, weights: list[float], border: Border, stride: int, start: int) -> Tensor:
+def _correlate_axis(
+    clip: Tensor, dim: int, weights: list[float], border: Border, stride: int, start: int
+) -> Tensor:
     """`correlate` along one axis, with the same weights for all frames."""
-    taps = _padded(clip, dim, len(weights), border, stride, start).unfold(dim, len(weights), stride).unbind(-1)
+    taps = (
+        _padded(clip, dim, len(weights), border, stride, start)
+        .unfold(dim, len(weights), stride)
+        .unbind(-1)
+    )
     # Element-wise products and sums round every pixel alike, wherever it lies in memory.
     out = taps[0] * weights[0]
     for tap, weight in zip(taps[1:], weights[1:], strict=True):
@@ -172,7 +182,9 @@ def _correlate_valid(frames: Tensor, kernels: Tensor, stride: int) -> Tensor:
 
     def correlated(planes: Tensor) -> Tensor:
         # Transform columns back first, so that only the rows that are kept follow.
-        rows = torch.fft.ifft(torch.fft.rfft2(planes, shape) * transfer, dim=-2)[:, : height - size + 1 : stride]
+        rows = torch.fft.ifft(torch.fft.rfft2(planes, shape) * transfer, dim=-2)[
+            :, : height - size + 1 : stride
+        ]
         return torch.fft.irfft(rows, shape[1])[..., : width - size + 1 : stride]
 
     # One channel at a time needs less memory, which saves a quarter of the time.

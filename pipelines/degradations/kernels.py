@@ -22,7 +22,13 @@ def gaussian_1d(size: int, sigma: float) -> Tensor:
     return _normalised_exp(-0.5 * (_offsets(size) / sigma) ** 2)
 
 
-def gaussian(size: int, sigma_x: float, sigma_y: float, theta: float, centre: tuple[float, float] = (0.0, 0.0)) -> Tensor:
+def gaussian(
+    size: int,
+    sigma_x: float,
+    sigma_y: float,
+    theta: float,
+    centre: tuple[float, float] = (0.0, 0.0),
+) -> Tensor:
     """The anisotropic Gaussian `exp(-d / 2)`, where `d` is the squared Mahalanobis distance from `centre`.
 
     The centre of mass is exactly `centre`: the kernel is symmetric about that point, because samples without a mirror image
@@ -48,12 +54,16 @@ def gaussian(size: int, sigma_x: float, sigma_y: float, theta: float, centre: tu
             )
     dx, dy = centre
     # Keep only samples whose mirror image about the centre is on the grid, too.
-    paired_x, paired_y = ((_offsets(size) - 2 * offset).abs() <= (size - 1) / 2 for offset in (dx, dy))
+    paired_x, paired_y = (
+        (_offsets(size) - 2 * offset).abs() <= (size - 1) / 2 for offset in (dx, dy)
+    )
     exponent = -0.5 * _distance(size, sigma_x, sigma_y, theta, centre)
     return _normalised_exp(exponent.masked_fill(~(paired_y[:, None] & paired_x), -math.inf))
 
 
-def generalized_gaussian(size: int, sigma_x: float, sigma_y: float, theta: float, beta: float) -> Tensor:
+def generalized_gaussian(
+    size: int, sigma_x: float, sigma_y: float, theta: float, beta: float
+) -> Tensor:
     """The generalised Gaussian `exp(-d^beta / 2)`: a Gaussian for `beta` = 1, flatter above 1, more peaked below.
 
     `sigma_x` and `sigma_y` scale `d`; they are standard deviations only for `beta` = 1.
@@ -125,7 +135,11 @@ def make(
         return sinc(size, required("cutoff", cutoff))
     sigma = required("sigma_x", sigma_x)
     anisotropic = kind.endswith("aniso")
-    axes = (sigma, required("sigma_y", sigma_y), required("theta", theta)) if anisotropic else (sigma, sigma, 0.0)
+    axes = (
+        (sigma, required("sigma_y", sigma_y), required("theta", theta))
+        if anisotropic
+        else (sigma, sigma, 0.0)
+    )
     if kind in ("iso", "aniso"):
         return gaussian(size, *axes)
     shape = plateau if kind.startswith("plateau") else generalized_gaussian
@@ -137,10 +151,18 @@ def _offsets(size: int) -> Tensor:
     return torch.arange(size, dtype=torch.float64) - (size - 1) / 2
 
 
-def _distance(size: int, sigma_x: float, sigma_y: float, theta: float, centre: tuple[float, float] = (0.0, 0.0)) -> Tensor:
+def _distance(
+    size: int,
+    sigma_x: float,
+    sigma_y: float,
+    theta: float,
+    centre: tuple[float, float] = (0.0, 0.0),
+) -> Tensor:
     """Squared Mahalanobis distance of every sample from `centre`, (size, size)."""
     if not (sigma_x > 0 and sigma_y > 0):
-        raise VSRError(f"the sigmas of a blur kernel are {sigma_x:g} and {sigma_y:g}: both have to be above 0.")
+        raise VSRError(
+            f"the sigmas of a blur kernel are {sigma_x:g} and {sigma_y:g}: both have to be above 0."
+        )
     x, y = _offsets(size) - centre[0], _offsets(size)[:, None] - centre[1]
     along = math.cos(theta) * x + math.sin(theta) * y
     across = math.cos(theta) * y - math.sin(theta) * x

@@ -23,7 +23,9 @@ LUMA = 0.299, 0.587, 0.114
 CELL_BITS = 23
 
 
-def gaussian(clip: Tensor, sigmas: Sequence[float], grey: bool, seed: int, frames: Sequence[int]) -> Tensor:
+def gaussian(
+    clip: Tensor, sigmas: Sequence[float], grey: bool, seed: int, frames: Sequence[int]
+) -> Tensor:
     """Add Gaussian noise and clip to [0, 255].
 
     Args:
@@ -43,11 +45,15 @@ def gaussian(clip: Tensor, sigmas: Sequence[float], grey: bool, seed: int, frame
     count, channels, height, width = clip.shape
     channels = 1 if grey else channels
     # Inverse transform sampling: one 32-bit random number per value, which limits the noise to ±6.3 sigma.
-    normal = torch.special.ndtri(philox.uniforms(seed, frames, channels * height * width, clip.device))
+    normal = torch.special.ndtri(
+        philox.uniforms(seed, frames, channels * height * width, clip.device)
+    )
     return _add(clip, normal.view(count, channels, height, width), sigmas)
 
 
-def poisson(clip: Tensor, scales: Sequence[float], grey: bool, seed: int, frames: Sequence[int]) -> Tensor:
+def poisson(
+    clip: Tensor, scales: Sequence[float], grey: bool, seed: int, frames: Sequence[int]
+) -> Tensor:
     """Add Poisson noise and clip to [0, 255].
 
     The noise of a frame is `scale * (Poisson(x * v) / v - x)`. Here x is the frame rounded to 8 bits (half to even) and divided
@@ -93,7 +99,9 @@ def _add(clip: Tensor, noise: Tensor, strengths: Sequence[float]) -> Tensor:
 def _poisson_noise(levels: Tensor, words: Tensor) -> Tensor:
     """Poisson noise of one frame, in levels, from its 8-bit levels and one random 32-bit word for each."""
     distinct = int(torch.bincount(levels.flatten(), minlength=256).count_nonzero())
-    ends, noise, cells = (table.to(levels.device) for table in _poisson_table(1 << (distinct - 1).bit_length()))
+    ends, noise, cells = (
+        table.to(levels.device) for table in _poisson_table(1 << (distinct - 1).bit_length())
+    )
 
     def drawn(levels: Tensor, words: Tensor) -> Tensor:
         # The interval of a number is the count of ends at or below it. Its cell gives that count up to one, except in the

@@ -19,7 +19,9 @@ KEY_STEPS = 0x9E3779B9, 0xBB67AE85
 CHUNK = 1 << 17
 
 
-def philox(key: tuple[int, int], counters: tuple[Tensor, Tensor, Tensor, Tensor]) -> tuple[Tensor, Tensor, Tensor, Tensor]:
+def philox(
+    key: tuple[int, int], counters: tuple[Tensor, Tensor, Tensor, Tensor]
+) -> tuple[Tensor, Tensor, Tensor, Tensor]:
     """Four random 32-bit words for each counter of four 32-bit words. All words are held in int64; shapes broadcast."""
     key_0, key_1 = key
     c0, c1, c2, c3 = torch.broadcast_tensors(*counters)
@@ -52,14 +54,20 @@ def words(seed: int, streams: Sequence[int], count: int, device: torch.device | 
     """
     for number in (seed, *streams):
         if not 0 <= number < 1 << 64:
-            raise ValueError(f"{number} is not a valid seed or stream of random numbers: use 0 to 2^64 - 1.")
+            raise ValueError(
+                f"{number} is not a valid seed or stream of random numbers: use 0 to 2^64 - 1."
+            )
     block = torch.arange(-(-count // 4), device=device)[None]
     low, high = (
-        torch.tensor([stream >> shift & WORD for stream in streams], dtype=torch.int64, device=device)[:, None]
+        torch.tensor(
+            [stream >> shift & WORD for stream in streams], dtype=torch.int64, device=device
+        )[:, None]
         for shift in (0, 32)
     )
     key, zero = (seed & WORD, seed >> 32), torch.zeros_like(low)
-    out = [torch.stack(philox(key, (chunk, low, high, zero)), -1) for chunk in block.split(CHUNK, 1)]
+    out = [
+        torch.stack(philox(key, (chunk, low, high, zero)), -1) for chunk in block.split(CHUNK, 1)
+    ]
     return torch.cat(out, 1).flatten(1)[:, :count]
 
 

@@ -1,7 +1,8 @@
 """Degrades clips by a recipe: clips of a store, footage, and batches of a training.
 
-The random values of a recipe are first drawn for a clip (`draw.py`), then the drawn recipe is applied to its frames
-(`apply.py`). The manifest of the LR clips holds the drawn recipe, from which a clip or one of its frames can be reproduced.
+The random values of a recipe are first drawn for a clip (`draw.py`), then the drawn recipe is
+applied to its frames (`apply.py`). The manifest of the LR clips holds the drawn recipe, from which
+a clip or one of its frames can be reproduced.
 """
 
 from __future__ import annotations
@@ -60,18 +61,20 @@ def degrade(
     Args:
         recipe: the steps.
         frames: HR, (H, W, 3) uint8 RGB.
-        degradation: the name of the degradation. It seeds the random values together with the name of the clip.
+        degradation: the name of the degradation. It seeds the random values together with the name
+            of the clip.
         clip: the name of the clip.
         count: the number of HR frames.
         size: (H, W) of HR.
         fps: frames per second of HR.
 
     Returns:
-        The LR frames, (h, w, 3) uint8 RGB, and the drawn recipe. The entry of a codec holds its measurements as soon as the
-        first LR frame has been read.
+        The LR frames, (h, w, 3) uint8 RGB, and the drawn recipe. The entry of a codec holds its
+        measurements as soon as the first LR frame has been read.
 
     Raises:
-        VSRError: the recipe does not fit the size or length of the clip; raised before any frame is read.
+        VSRError: the recipe does not fit the size or length of the clip; raised before any frame is
+            read.
     """
     drawn = draw(recipe, rng(degradation, clip), count, size, float(fps))
     return remake(drawn, frames), drawn
@@ -84,13 +87,17 @@ def hr_indices(drawn: Recorded) -> range:
 
 
 def remake(drawn: Recorded, frames: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
-    """Apply a drawn recipe to HR frames (H, W, 3), uint8 RGB. The LR frames are the same to the bit every time.
+    """Apply a drawn recipe to HR frames (H, W, 3), uint8 RGB.
 
-    Computed in float64, one frame at a time; only codecs see more than one.
+    The LR frames are the same to the bit every time. Computed in float64, one frame at a time; only
+    codecs see more than one.
     """
     with contextlib.ExitStack() as stack:
         chunks = ([_cropped(frame, drawn)] for frame in frames)
-        yield from map(quantise, itertools.chain.from_iterable(apply_entries(drawn["steps"], chunks, _pixels, stack)))
+        yield from map(
+            quantise,
+            itertools.chain.from_iterable(apply_entries(drawn["steps"], chunks, _pixels, stack)),
+        )
 
 
 def remake_frame(drawn: Recorded, frames: Sequence[np.ndarray], index: int) -> np.ndarray:
@@ -98,8 +105,8 @@ def remake_frame(drawn: Recorded, frames: Sequence[np.ndarray], index: int) -> n
 
     Args:
         drawn: the drawn recipe.
-        frames: all HR frames, (H, W, 3) uint8 RGB. Only those that the LR frame depends on are read; all, if the recipe has a
-            codec.
+        frames: all HR frames, (H, W, 3) uint8 RGB. Only those that the LR frame depends on are
+            read; all, if the recipe has a codec.
         index: the number of the LR frame.
     """
     if any(step_class(entry["op"]).whole_clip for entry in drawn["steps"]):
@@ -111,20 +118,24 @@ def remake_frame(drawn: Recorded, frames: Sequence[np.ndarray], index: int) -> n
             start, stop = start * entry["factor"], (stop - 1) * entry["factor"] + entry["window"]
     with contextlib.ExitStack() as stack:
         chunks = ([_cropped(frames[number], drawn)] for number in range(start, stop))
-        (frame,) = itertools.chain.from_iterable(apply_entries(drawn["steps"], chunks, _pixels, stack, start=start))
+        (frame,) = itertools.chain.from_iterable(
+            apply_entries(drawn["steps"], chunks, _pixels, stack, start=start)
+        )
     return quantise(frame)
 
 
 def apply(drawn: DrawnRecipe, clip: Tensor) -> Tensor:
-    """Apply a drawn recipe to an HR clip in memory, all frames at once. Trainings that degrade in every step use this.
+    """Apply a drawn recipe to an HR clip in memory, all frames at once, as in training.
 
     Args:
         drawn: the drawn recipe.
-        clip: (T, C, H, W) in 8-bit levels, of a floating-point type, in which it is computed. Codecs and JPEG always run on the CPU.
+        clip: (T, C, H, W) in 8-bit levels, of a floating-point type, in which it is computed.
+            Codecs and JPEG always run on the CPU.
 
     Returns:
-        (t, C, h, w), rounded to 8-bit levels, on the clip's device and of its type. It is within one level of the result of
-        `remake`. Below float64, codecs, JPEG and Poisson noise can differ by several levels, because they round their input.
+        (t, C, h, w), rounded to 8-bit levels, on the clip's device and of its type. It is within
+        one level of the result of `remake`. Below float64, codecs, JPEG and Poisson noise can
+        differ by several levels, because they round their input.
     """
     height, width = drawn["crop"]
 
@@ -133,12 +144,14 @@ def apply(drawn: DrawnRecipe, clip: Tensor) -> Tensor:
 
     with contextlib.ExitStack() as stack:
         chunks = iter([list(clip[..., :height, :width].unbind())])
-        frames = itertools.chain.from_iterable(apply_entries(drawn["steps"], chunks, tensor, stack, size=len(clip)))
+        frames = itertools.chain.from_iterable(
+            apply_entries(drawn["steps"], chunks, tensor, stack, size=len(clip))
+        )
         return torch.stack(list(frames)).add(0.5).floor().clamp(0, 255)
 
 
 def spatial_steps(drawn: Recorded, size: tuple[int, int]) -> DrawnRecipe:
-    """A drawn recipe without its temporal steps, for frames of another (H, W) `size`, e.g. for its own LR frames.
+    """A drawn recipe without its temporal steps, for frames of another (H, W) `size`.
 
     Raises:
         VSRError: the recipe does more than downsample all frames by one kernel.
@@ -152,7 +165,15 @@ def spatial_steps(drawn: Recorded, size: tuple[int, int]) -> DrawnRecipe:
             )
     scale = drawn["scale"][0], drawn["scale"][1]
     steps = [entry for entry in drawn["steps"] if entry["op"] != "temporal"]
-    return cast(DrawnRecipe, {**drawn, "crop": list(crop_size(size, scale)), "size": list(lr_size(size, scale)), "steps": steps})
+    return cast(
+        DrawnRecipe,
+        {
+            **drawn,
+            "crop": list(crop_size(size, scale)),
+            "size": list(lr_size(size, scale)),
+            "steps": steps,
+        },
+    )
 
 
 def temporal_steps(drawn: DrawnRecipe, size: tuple[int, int]) -> DrawnRecipe:
@@ -161,7 +182,9 @@ def temporal_steps(drawn: DrawnRecipe, size: tuple[int, int]) -> DrawnRecipe:
     return {**drawn, "scale": [1, 1], "crop": list(size), "size": list(size), "steps": steps}
 
 
-def intermediate_frames(drawn: DrawnRecipe, frames: Sequence[np.ndarray], index: int) -> list[tuple[Entry, np.ndarray]]:
+def intermediate_frames(
+    drawn: DrawnRecipe, frames: Sequence[np.ndarray], index: int
+) -> list[tuple[Entry, np.ndarray]]:
     """One frame after every step of a drawn recipe, for a preview.
 
     Args:
@@ -170,14 +193,21 @@ def intermediate_frames(drawn: DrawnRecipe, frames: Sequence[np.ndarray], index:
         index: the number of the frame.
 
     Returns:
-        For every step, its entry with the values of that frame, and the frame after the step, (h, w, 3) uint8 RGB.
+        For every step, its entry with the values of that frame, and the frame after the step, (h,
+        w, 3) uint8 RGB.
     """
     previews = []
     with contextlib.ExitStack() as stack:
         chunk = [_cropped(frame, drawn) for frame in frames]
         for entry in drawn["steps"]:
-            chunk = list(itertools.chain.from_iterable(apply_entries([entry], iter([chunk]), _pixels, stack)))
-            index = min(index // entry["factor"], len(chunk) - 1) if entry["op"] == "temporal" else index
+            chunk = list(
+                itertools.chain.from_iterable(apply_entries([entry], iter([chunk]), _pixels, stack))
+            )
+            index = (
+                min(index // entry["factor"], len(chunk) - 1)
+                if entry["op"] == "temporal"
+                else index
+            )
             previews.append((entry_of_frame(entry, index), quantise(chunk[index])))
     return previews
 
@@ -189,7 +219,7 @@ kept, stages, Drawn = hr_indices, intermediate_frames, DrawnRecipe
 def _pixels(frame: np.ndarray) -> Tensor:
     """A view of (H, W, C) uint8 as (C, H, W)."""
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", UserWarning)  # frames of a store are read-only; nothing writes to them here
+        warnings.simplefilter("ignore", UserWarning)  # a store's frames are read-only
         return torch.from_numpy(frame).permute(2, 0, 1)
 
 
@@ -210,8 +240,8 @@ class ClipJob:
 class Degrade:
     """A worker that makes the LR clips of a degradation.
 
-    A call yields lists of frames (`rgb`) and finally the attributes of the LR clip. Their `parameters` are the name of the
-    degradation and the drawn recipe.
+    A call yields lists of frames (`rgb`) and finally the attributes of the LR clip. Their
+    `parameters` are the name of the degradation and the drawn recipe.
 
     Args:
         recipe: the steps.
@@ -242,4 +272,6 @@ class Degrade:
         )
         yield from batches({"rgb": frame} for frame in frames)
         height, width = drawn["size"]
-        yield ClipAttributes(hr.split, drawn["fps"], height, width, hr.source, {"degradation": self.name, **drawn})
+        yield ClipAttributes(
+            hr.split, drawn["fps"], height, width, hr.source, {"degradation": self.name, **drawn}
+        )

@@ -37,5 +37,7 @@ def bicubic(clip: Tensor, scale: tuple[float, float]) -> Tensor:
     # Take the scale from the two sizes, as `imresize` does. A nominal scale such as 3.5 would shift LR against HR by up to half a
     # pixel at the bottom and right edges.
     reduced = resize_rows(lines, height / rows, dtype, height)
-    planes = reduced.view(frames, height, columns, channels).permute(0, 3, 1, 2).reshape(-1, columns)
+    planes = (
+        reduced.view(frames, height, columns, channels).permute(0, 3, 1, 2).reshape(-1, columns)
+    )
     return resize_columns(planes, width / columns, width).view(frames, channels, height, width)

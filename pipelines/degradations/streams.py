@@ -1,7 +1,8 @@
-"""A clip on its way through the steps of a recipe, on a CPU or GPU, frame by frame or all at a time.
+"""Streams a clip through the steps of a recipe, on a CPU or GPU, in chunks of frames.
 
-Frames are (C, H, W) tensors in 8-bit levels, 0 to 255, neither rounded nor clipped between steps. A clip is a list of
-frames and not one tensor, because a real-world recipe may resize every frame differently.
+Frames are (C, H, W) tensors in 8-bit levels, 0 to 255, neither rounded nor clipped between steps. A
+clip is a list of frames and not one tensor, because a real-world recipe may resize every frame
+differently.
 """
 
 from __future__ import annotations
@@ -10,15 +11,12 @@ import itertools
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
-from typing import TypeVar, cast
 
 import numpy as np
 import torch
 from torch import Tensor
 
 from pipelines.degradations.entries import Entry, entry_of_frame
-
-V = TypeVar("V")
 
 Chunk = list[Tensor]
 """Consecutive frames."""
@@ -46,29 +44,44 @@ class Stream:
 Apply = Callable[[Entry, Stream], Stream]
 
 
-def framewise(function: Callable[[Tensor, Sequence[V]], Tensor], *, integers: bool = False) -> Apply:
+def framewise(
+    function: Callable[[Tensor, list[Entry]], Tensor], *, integers: bool = False
+) -> Apply:
     """Apply a step that treats every frame by itself.
 
     Args:
-        function: takes frames (F, C, H, W) and the values of each, see `entry_of_frame`. Values named `height` and `width`
-            are the size of its result, and the same for all frames of a call.
-        integers: the function takes 8-bit frames as they are. Otherwise they are converted to float64.
+        function: takes frames (F, C, H, W) and the values of each, see `entry_of_frame`. Values
+            named `height` and `width` are the size of its result, and the same for all frames of a
+            call.
+        integers: the function takes 8-bit frames as they are. Otherwise they are converted to
+            float64.
     """
 
     def apply_to_chunk(values: Sequence[Entry], chunk: Chunk) -> Iterator[Tensor]:
-        sizes = [(frame.shape, value.get("height"), value.get("width")) for frame, value in zip(chunk, values, strict=True)]
+        sizes = [
+            (frame.shape, value.get("height"), value.get("width"))
+            for frame, value in zip(chunk, values, strict=True)
+        ]
         for _, group in itertools.groupby(range(len(chunk)), key=sizes.__getitem__):
             indices = list(group)
             # A single frame is not copied: it may be a memory-mapped one of a store.
-            clip = torch.stack([chunk[index] for index in indices]) if len(indices) > 1 else chunk[indices[0]][None]
+            clip = (
+                torch.stack([chunk[index] for index in indices])
+                if len(indices) > 1
+                else chunk[indices[0]][None]
+            )
             if not (integers or clip.is_floating_point()):
                 clip = clip.to(torch.float64, memory_format=torch.contiguous_format)
-            yield from function(clip, [cast(V, values[index]) for index in indices]).unbind()
+            yield from function(clip, [values[index] for index in indices]).unbind()
 
     def chunks(entry: Entry, stream: Stream) -> Iterator[Chunk]:
         start = stream.start
         for chunk in stream.chunks:
-            yield list(apply_to_chunk([entry_of_frame(entry, start + index) for index in range(len(chunk))], chunk))
+            yield list(
+                apply_to_chunk(
+                    [entry_of_frame(entry, start + index) for index in range(len(chunk))], chunk
+                )
+            )
             start += len(chunk)
 
     return lambda entry, stream: replace(stream, chunks=chunks(entry, stream))

@@ -14,8 +14,7 @@ RENDERED = "rendered"
 GIVEN = "given"
 """The name of the degradation of the LR clips of `Pairs` and `Unpaired`."""
 
-PROMPTED = ("star",)
-"""The networks that take the `prompt` of a corpus. They are named here, because asking a network takes the import of torch."""
+PROMPTED = ("star",)  # for programs written against 0.3; networks now subclass `Prompted`
 
 
 class Rendered(Strict):

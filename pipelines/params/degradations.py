@@ -12,7 +12,15 @@ from contextvars import ContextVar
 from functools import cache
 from typing import Annotated, Any, Literal, TypeVar, Union, get_args
 
-from pydantic import AfterValidator, Field, GetCoreSchemaHandler, GetJsonSchemaHandler, PositiveInt, TypeAdapter, model_validator
+from pydantic import (
+    AfterValidator,
+    Field,
+    GetCoreSchemaHandler,
+    GetJsonSchemaHandler,
+    PositiveInt,
+    TypeAdapter,
+    model_validator,
+)
 from pydantic_core import CoreSchema, core_schema
 
 from pipelines.params.base import Strict
@@ -81,7 +89,9 @@ def _odd(size: int) -> int:
 Odd = Annotated[PositiveInt, AfterValidator(_odd)]
 Scale = Annotated[float, Field(ge=1)]
 Share = Annotated[float, Field(ge=0, le=1)]
-Kernel = Literal["iso", "aniso", "generalized_iso", "generalized_aniso", "plateau_iso", "plateau_aniso", "sinc"]
+Kernel = Literal[
+    "iso", "aniso", "generalized_iso", "generalized_aniso", "plateau_iso", "plateau_aniso", "sinc"
+]
 Mode = Literal["area", "bilinear", "bicubic"]
 K = TypeVar("K")
 
@@ -110,19 +120,25 @@ class Step(Strict):
         return None
 
     @classmethod
-    def __get_pydantic_core_schema__(cls, source: Any, handler: GetCoreSchemaHandler, /) -> CoreSchema:
+    def __get_pydantic_core_schema__(
+        cls, source: Any, handler: GetCoreSchemaHandler, /
+    ) -> CoreSchema:
         if source.__base__ is not Strict:
             return handler(source)
         # The union is built at the first validation, because the steps import this module.
-        return core_schema.no_info_plain_validator_function(lambda value: _any_step().validate_python(value))
+        return core_schema.no_info_plain_validator_function(
+            lambda value: _any_step().validate_python(value)
+        )
 
     @classmethod
-    def __get_pydantic_json_schema__(cls, schema: CoreSchema, handler: GetJsonSchemaHandler, /) -> dict[str, Any]:
+    def __get_pydantic_json_schema__(
+        cls, schema: CoreSchema, handler: GetJsonSchemaHandler, /
+    ) -> dict[str, Any]:
         if cls is not Step:
             return handler(schema)
         reference = core_schema.definition_reference_schema("Step")
-        if _describing.get():  # within the options of a choice
-            return {"anyOf": [handler(reference)]}  # pydantic would resolve a bare reference too early
+        if _describing.get():  # within a choice; pydantic would resolve a bare reference too early
+            return {"anyOf": [handler(reference)]}
         token = _describing.set(True)
         try:
             union = core_schema.union_schema([_any_step().core_schema], ref="Step")
@@ -177,17 +193,24 @@ def step_classes() -> dict[str, Any]:
     for file in pkgutil.iter_modules(package.__path__):
         module = importlib.import_module(f".{file.name}", package.__name__)
         for value in vars(module).values():
-            if isinstance(value, type) and issubclass(value, Step) and value.__module__ == module.__name__:
+            if (
+                isinstance(value, type)
+                and issubclass(value, Step)
+                and value.__module__ == module.__name__
+            ):
                 for op in get_args(value.model_fields["op"].annotation):
                     if op != file.name:
-                        raise VSRError(f"{module.__file__} defines the step {op!r}: move it to {op}.py.")
+                        raise VSRError(
+                            f"{module.__file__} defines the step {op!r}: move it to {op}.py."
+                        )
                     classes[op] = value
     return classes
 
 
 @cache
 def _any_step() -> TypeAdapter[Step]:
-    return TypeAdapter(Annotated[Union[*step_classes().values(), Choice], Field(discriminator="op")])
+    union: Any = Annotated[Union[*step_classes().values(), Choice], Field(discriminator="op")]
+    return TypeAdapter(union)
 
 
 _RELEASED = "anisotropic bicubic blur fit gaussian gaussian_noise jpeg mpeg4 poisson_noise resize sharpen temporal x264"

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Literal, TypedDict
+from typing import TYPE_CHECKING, Literal
 
 from pydantic import PositiveInt
 
@@ -14,16 +13,6 @@ from pipelines.params.degradations import Drawn, Positive
 if TYPE_CHECKING:
     from numpy.random import Generator
     from torch import Tensor
-
-
-class Values(TypedDict):
-    size: int
-    scale: int
-    sigma_x: float
-    sigma_y: float
-    theta: float
-    kernel: list[list[float]]
-    """(size, size), from the other values."""
 
 
 class Anisotropic(BaseStep):
@@ -47,15 +36,27 @@ class Anisotropic(BaseStep):
         from pipelines.degradations import filtering
 
         state.sizes = [lr_size(size, (self.scale, self.scale)) for size in state.sizes]
-        shapes = [per_frame(value, generator, state.count) for value in (self.sigma_x, self.sigma_y, self.theta)]
+        shapes = [
+            per_frame(value, generator, state.count)
+            for value in (self.sigma_x, self.sigma_y, self.theta)
+        ]
         frames = []
         for sigma_x, sigma_y, theta in zip(*shapes, strict=True):
             kernel = filtering.block_kernel(self.size, sigma_x, sigma_y, theta, self.scale).tolist()
-            frames.append(Values(size=self.size, scale=self.scale, sigma_x=sigma_x, sigma_y=sigma_y, theta=theta, kernel=kernel))
+            frames.append(
+                dict(
+                    size=self.size,
+                    scale=self.scale,
+                    sigma_x=sigma_x,
+                    sigma_y=sigma_y,
+                    theta=theta,
+                    kernel=kernel,
+                )
+            )
         return [make_entry(self.op, frames)]
 
     @staticmethod
-    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+    def apply(clip: Tensor, values: list[Entry]) -> Tensor:
         import torch
 
         from pipelines.degradations import filtering
@@ -67,4 +68,4 @@ class Anisotropic(BaseStep):
         return before[0] * self.scale, before[1] * self.scale
 
 
-draw, apply = Anisotropic.draw, Anisotropic.apply  # their names in release 0.3
+draw, apply, Values = Anisotropic.draw, Anisotropic.apply, dict  # their names in release 0.3

@@ -1,9 +1,8 @@
-"""Bicubic downscaling as in MATLAB, the BI degradation of papers; see `pipelines.degradations.resize`."""
+"""Bicubic downscaling as in MATLAB, the BI degradation of papers; see `resize.bicubic`."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Literal, TypedDict
+from typing import TYPE_CHECKING, Literal
 
 from pydantic import model_validator
 
@@ -16,11 +15,6 @@ from pipelines.support.errors import VSRError
 if TYPE_CHECKING:
     from numpy.random import Generator
     from torch import Tensor
-
-
-class Values(TypedDict):
-    scale: list[float]
-    """[height, width]"""
 
 
 class Bicubic(BaseStep):
@@ -45,10 +39,10 @@ class Bicubic(BaseStep):
     def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
         factors = self._factors()
         state.sizes = [reduced_size(size, factors) for size in state.sizes]
-        return [make_entry(self.op, [Values(scale=list(factors))])]
+        return [make_entry(self.op, [dict(scale=list(factors))])]
 
     @staticmethod
-    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+    def apply(clip: Tensor, values: list[Entry]) -> Tensor:
         from pipelines.degradations.resize import bicubic
 
         y, x = values[0]["scale"]
@@ -62,12 +56,16 @@ class Bicubic(BaseStep):
         return self.scale if isinstance(self.scale, Range) else None
 
     def side_after(self, side: float) -> float:
-        return side / middle(self.scale) if isinstance(self.scale, Range) else super().side_after(side)
+        return (
+            side / middle(self.scale) if isinstance(self.scale, Range) else super().side_after(side)
+        )
 
     def _factors(self) -> Scale:
         if isinstance(self.scale, Range):
-            raise VSRError("only a training can draw the bicubic scale from a range: give the bicubic step one scale.")
+            raise VSRError(
+                "only a training can draw the bicubic scale from a range: give the bicubic step one scale."
+            )
         return self.scale if isinstance(self.scale, tuple) else (self.scale, self.scale)
 
 
-draw, apply, scale = Bicubic.draw, Bicubic.apply, Bicubic.scale_after  # their names in release 0.3
+draw, apply, scale, Values = Bicubic.draw, Bicubic.apply, Bicubic.scale_after, dict  # as in 0.3

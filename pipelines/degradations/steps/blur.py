@@ -1,32 +1,26 @@
-"""Blur by a kernel of random kind, size and shape, as in Real-ESRGAN (Wang et al., ICCVW 2021, section 3.1)."""
+"""Blur by a random kernel, as in Real-ESRGAN (Wang et al., ICCVW 2021, section 3.1)."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Annotated, Literal, NotRequired, TypedDict
+from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field, model_validator
 
 from pipelines.degradations.base import BaseStep
-from pipelines.degradations.entries import ClipState, Entry, choose, make_entry, per_frame, random_walk
+from pipelines.degradations.entries import (
+    ClipState,
+    Entry,
+    choose,
+    make_entry,
+    per_frame,
+    random_walk,
+)
 from pipelines.params.degradations import Drawn, Kernel, Odd, Positive, Range, Shares
 
 if TYPE_CHECKING:
     from numpy.random import Generator
     from torch import Tensor
-
-
-class Values(TypedDict):
-    """The arguments of `kernels.make` that the kind needs."""
-
-    kind: Kernel
-    size: int
-    sigma_x: NotRequired[float]
-    sigma_y: NotRequired[float]
-    theta: NotRequired[float]
-    beta: NotRequired[float]
-    cutoff: NotRequired[float]
 
 
 class Blur(BaseStep):
@@ -55,10 +49,16 @@ class Blur(BaseStep):
         if self.smallest > self.largest:
             raise ValueError("smallest must not be above largest")
         if self.cutoff is not None and self.cutoff_walk:
-            raise ValueError("cutoff_walk is for the default cutoff: set the walk of cutoff instead")
+            raise ValueError(
+                "cutoff_walk is for the default cutoff: set the walk of cutoff instead"
+            )
         for kind, share in self.shares.items():
             needed = [] if kind == "sinc" or not share else ["sigma", "theta"]
-            needed += [f"beta_{word}" for word in ("generalized", "plateau") if kind.startswith(word) and share]
+            needed += [
+                f"beta_{word}"
+                for word in ("generalized", "plateau")
+                if kind.startswith(word) and share
+            ]
             for name in needed:
                 if getattr(self, name) is None:
                     raise ValueError(f"kernels of kind {kind} need {name}")
@@ -69,32 +69,42 @@ class Blur(BaseStep):
         kind = choose(list(self.shares), generator, list(self.shares.values()))
         size = self.smallest + 2 * int(generator.integers((self.largest - self.smallest) // 2 + 1))
         if kind == "sinc":
-            default = Range(low=math.pi / (3 if size < 13 else 5), high=math.pi, walk=self.cutoff_walk)
+            default = Range(
+                low=math.pi / (3 if size < 13 else 5), high=math.pi, walk=self.cutoff_walk
+            )
             cutoffs = per_frame(default if self.cutoff is None else self.cutoff, generator, count)
-            return [make_entry(self.op, [Values(kind=kind, size=size, cutoff=cutoff) for cutoff in cutoffs])]
+            return [
+                make_entry(
+                    self.op, [dict(kind=kind, size=size, cutoff=cutoff) for cutoff in cutoffs]
+                )
+            ]
         assert self.sigma is not None and self.theta is not None  # the schema checks that
         anisotropic = kind.endswith("aniso")
         sigmas_x = per_frame(self.sigma, generator, count)
         sigmas_y = per_frame(self.sigma, generator, count) if anisotropic else sigmas_x
         thetas = per_frame(self.theta, generator, count) if anisotropic else [0.0] * count
         frames = [
-            Values(kind=kind, size=size, sigma_x=sigma_x, sigma_y=sigma_y, theta=theta)
+            dict(kind=kind, size=size, sigma_x=sigma_x, sigma_y=sigma_y, theta=theta)
             for sigma_x, sigma_y, theta in zip(sigmas_x, sigmas_y, thetas, strict=True)
         ]
-        beta = {"generalized": self.beta_generalized, "plateau": self.beta_plateau}.get(kind.split("_")[0])
+        beta = {"generalized": self.beta_generalized, "plateau": self.beta_plateau}.get(
+            kind.split("_")[0]
+        )
         if beta is not None:
             for frame, value in zip(frames, _betas(beta, generator, count), strict=True):
                 frame["beta"] = value
         return [make_entry(self.op, frames)]
 
     @staticmethod
-    def apply(clip: Tensor, values: Sequence[Entry]) -> Tensor:
+    def apply(clip: Tensor, values: list[Entry]) -> Tensor:
         import torch
 
         from pipelines.degradations import filtering, kernels
 
         shape = "sigma_x", "sigma_y", "theta", "beta", "cutoff"
-        weights = [kernels.make(value["kind"], value["size"], *map(value.get, shape)) for value in values]
+        weights = [
+            kernels.make(value["kind"], value["size"], *map(value.get, shape)) for value in values
+        ]
         return filtering.blur(clip, torch.stack(weights))
 
 
@@ -109,4 +119,4 @@ def _betas(beta: Drawn, generator: Generator, count: int) -> list[float]:
     return random_walk(float(generator.uniform(first, last)), beta, generator, count)
 
 
-draw, apply = Blur.draw, Blur.apply  # their names in release 0.3
+draw, apply, Values = Blur.draw, Blur.apply, dict  # their names in release 0.3

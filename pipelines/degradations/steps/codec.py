@@ -1,10 +1,12 @@
 """The base class of video codec steps, which encode the whole clip and decode it again.
 
-Papers on compressed video super-resolution use two settings. Test sets are encoded by `ffmpeg -c:v libx264 -crf {15,25,35}
--preset medium -pix_fmt yuv420p` from the LR frames at the clip's own frame rate. Training sets have a bit rate of 10,000 to
-100,000 at one frame per second, i.e. that many bits per frame (Chan et al., "Investigating Tradeoffs in Real-World Video
-Super-Resolution", CVPR 2022). Papers specify neither the GOP size nor the colour matrix. Here they are the encoder's default
-and BT.601 limited range; the parameters of every clip record them with the exact ffmpeg arguments.
+Papers on compressed video super-resolution use two settings. Test sets are encoded by `ffmpeg -c:v
+libx264 -crf {15,25,35} -preset medium -pix_fmt yuv420p` from the LR frames at the clip's own frame
+rate. Training sets have a bit rate of 10,000 to 100,000 at one frame per second, i.e. that many
+bits per frame (Chan et al., "Investigating Tradeoffs in Real-World Video Super-Resolution", CVPR
+2022). Papers specify neither the GOP size nor the colour matrix. Here they are the encoder's
+default and BT.601 limited range; the parameters of every clip record them with the exact ffmpeg
+arguments.
 """
 
 from __future__ import annotations
@@ -13,7 +15,7 @@ import math
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from itertools import chain
-from typing import TYPE_CHECKING, ClassVar, NotRequired, TypedDict, cast
+from typing import TYPE_CHECKING, ClassVar, cast
 
 from pipelines.degradations.base import BaseStep, step_class
 from pipelines.degradations.entries import ClipState, Entry, per_clip
@@ -28,20 +30,8 @@ if TYPE_CHECKING:
     from pipelines.degradations.streams import Stream
 
 
-class Values(TypedDict):
-    """`op` is `x264` or `mpeg4`; the others are the arguments of `video.recompressed`."""
-
-    op: str
-    fps: float
-    bit_rate: NotRequired[int | None]
-    crf: NotRequired[int | None]
-    preset: NotRequired[str]
-    gop: NotRequired[int | None]
-    pixel_format: NotRequired[video.PixelFormat]
-
-
 class Codec(BaseStep):
-    """A step that compresses by an ffmpeg encoder. Subclasses have the fields `bit_rate` and `fps`."""
+    """Compression by an ffmpeg encoder. Subclasses have the fields `bit_rate` and `fps`."""
 
     whole_clip = True
     encoder: ClassVar[video.Encoder]
@@ -52,7 +42,11 @@ class Codec(BaseStep):
 
     def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
         # A video stream has one frame size: that of the first frame.
-        resized = [resize.entry_for("bilinear", state.sizes[:1] * state.count, state)] if len(set(state.sizes)) > 1 else []
+        resized = (
+            [resize.entry_for("bilinear", state.sizes[:1] * state.count, state)]
+            if len(set(state.sizes)) > 1
+            else []
+        )
         bit_rate = None if self.bit_rate is None else round(per_clip(self.bit_rate, generator))
         entry = {**self.model_dump(), "bit_rate": bit_rate, "fps": self.fps or state.fps}
         if "pixel_format" in entry:
@@ -64,14 +58,16 @@ class Codec(BaseStep):
         """Encode the whole stream, and add the encoder's record to the entry as `measured`."""
         from pipelines.clips.levels import quantise
 
-        decoded, entry["measured"] = stream.stack.enter_context(compress(cast(Values, entry), map(quantise, stream.frames())))
+        decoded, entry["measured"] = stream.stack.enter_context(
+            compress(entry, map(quantise, stream.frames()))
+        )
         return stream.with_frames(map(stream.tensor, decoded))
 
     def check(self) -> None:
         check([self.op])
 
     def bits_level(self, pixels: float) -> float:
-        """The binary logarithm of the typical bits per pixel, for frames that have `pixels` pixels."""
+        """The binary logarithm of the typical bits per pixel, for frames of `pixels` pixels."""
         assert self.bit_rate is not None
         return math.log2(middle(self.bit_rate) / (self.fps or 25) / pixels)
 
@@ -90,18 +86,21 @@ def check(ops: Iterable[str]) -> None:
 
 
 @contextmanager
-def compress(step: Values, frames: Iterable[np.ndarray]) -> Iterator[tuple[Iterator[np.ndarray], dict[str, object]]]:
+def compress(
+    step: Entry, frames: Iterable[np.ndarray]
+) -> Iterator[tuple[Iterator[np.ndarray], dict[str, object]]]:
     """Encode and decode a clip.
 
     If the pixel format subsamples chroma along an odd side, the last row or column is repeated for
     the encoder and cropped again.
 
     Args:
-        step: a drawn entry.
+        step: a drawn entry: `op`, and the arguments of `video.recompressed`.
         frames: (H, W, 3) uint8 RGB. All are read on entering the context, one at a time.
 
     Returns:
-        A context of the decoded frames, (H, W, 3) uint8 RGB, and of a record of the encoding, see `video.recompressed`.
+        A context of the decoded frames, (H, W, 3) uint8 RGB, and of a record of the encoding, see
+        `video.recompressed`.
     """
     import numpy as np
 
@@ -131,4 +130,4 @@ def compress(step: Values, frames: Iterable[np.ndarray]) -> Iterator[tuple[Itera
         yield (frame[:height, :width] for frame in decoded) if bottom or right else decoded, info
 
 
-draw, apply = Codec.draw, Codec.apply_to_stream  # their names in release 0.3
+draw, apply, Values = Codec.draw, Codec.apply_to_stream, dict  # their names in release 0.3

@@ -2,23 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Literal, TypedDict
+from typing import TYPE_CHECKING, Literal
 
 from pydantic import PositiveFloat, PositiveInt
 
 from pipelines.degradations.base import BaseStep
-from pipelines.degradations.entries import ClipState, Entry, Scale, lr_size, make_entry
+from pipelines.degradations.entries import ClipState, Entry, Scale, lr_size
 
 if TYPE_CHECKING:
     from numpy.random import Generator
     from torch import Tensor
-
-
-class Values(TypedDict):
-    sigma: float
-    scale: int
-    convention: Literal["basicvsr", "duf"]
 
 
 class Gaussian(BaseStep):
@@ -37,10 +30,10 @@ class Gaussian(BaseStep):
 
     def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
         state.sizes = [lr_size(size, (self.scale, self.scale)) for size in state.sizes]
-        return [make_entry(self.op, [Values(sigma=self.sigma, scale=self.scale, convention=self.convention)])]
+        return [self.model_dump()]
 
     @staticmethod
-    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+    def apply(clip: Tensor, values: list[Entry]) -> Tensor:
         from pipelines.degradations import filtering
 
         return filtering.bd(clip, values[0]["sigma"], values[0]["scale"], values[0]["convention"])
@@ -49,4 +42,4 @@ class Gaussian(BaseStep):
         return before[0] * self.scale, before[1] * self.scale
 
 
-draw, apply = Gaussian.draw, Gaussian.apply  # their names in release 0.3
+draw, apply, Values = Gaussian.draw, Gaussian.apply, dict  # their names in release 0.3

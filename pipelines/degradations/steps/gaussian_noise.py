@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Literal, NotRequired, TypedDict
+from typing import TYPE_CHECKING, Literal
 
 from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, make_entry, per_frame
@@ -14,17 +13,10 @@ if TYPE_CHECKING:
     from torch import Tensor
 
 
-class Values(TypedDict):
-    grey: bool
-    seed: int
-    sigma: float
-    frame: NotRequired[int]
-    """Added by `entry_of_frame`."""
-
-
 class GaussianNoise(BaseStep):
-    """Gaussian noise with a standard deviation of `sigma` levels. `grey` is the probability of
-    equal noise in all channels.
+    """Gaussian noise with a standard deviation of `sigma` levels.
+
+    `grey` is the probability of equal noise in all channels.
     """
 
     op: Literal["gaussian_noise"]
@@ -36,14 +28,14 @@ class GaussianNoise(BaseStep):
     def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
         sigmas = per_frame(self.sigma, generator, state.count)
         grey, seed = bool(generator.random() < self.grey), int(generator.integers(2**63))
-        return [make_entry(self.op, [Values(grey=grey, seed=seed, sigma=sigma) for sigma in sigmas])]
+        return [make_entry(self.op, [dict(grey=grey, seed=seed, sigma=sigma) for sigma in sigmas])]
 
     @staticmethod
-    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+    def apply(clip: Tensor, values: list[Entry]) -> Tensor:
         from pipelines.degradations import noise
 
         sigmas, frames = [value["sigma"] for value in values], [value["frame"] for value in values]
         return noise.gaussian(clip, sigmas, values[0]["grey"], values[0]["seed"], frames)
 
 
-draw, apply = GaussianNoise.draw, GaussianNoise.apply  # their names in release 0.3
+draw, apply, Values = GaussianNoise.draw, GaussianNoise.apply, dict  # their names in release 0.3

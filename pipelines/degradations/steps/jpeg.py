@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import math
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Literal, TypedDict
+from typing import TYPE_CHECKING, Literal
 
 from pydantic import model_validator
 
@@ -30,11 +30,8 @@ LUMINANCE = [
     [49, 64, 78, 87, 103, 121, 120, 101],
     [72, 92, 95, 98, 112, 100, 103, 99],
 ]
-CHROMINANCE_CORNER = [[17, 18, 24, 47], [18, 21, 26, 66], [24, 26, 56, 99], [47, 66, 99, 99]]  # the rest is 99
-
-
-class Values(TypedDict):
-    quality: int
+_CORNER = [[17, 18, 24, 47], [18, 21, 26, 66], [24, 26, 56, 99], [47, 66, 99, 99]]
+CHROMINANCE = [row + [99] * 4 for row in _CORNER] + [[99] * 8] * 4
 
 
 class Jpeg(BaseStep):
@@ -51,11 +48,17 @@ class Jpeg(BaseStep):
 
     def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
         return [
-            make_entry(self.op, [Values(quality=round(quality)) for quality in per_frame(self.quality, generator, state.count)])
+            make_entry(
+                self.op,
+                [
+                    dict(quality=round(quality))
+                    for quality in per_frame(self.quality, generator, state.count)
+                ],
+            )
         ]
 
     @staticmethod
-    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+    def apply(clip: Tensor, values: list[Entry]) -> Tensor:
         return jpeg(clip, [value["quality"] for value in values])
 
     def compression(self, pixels: float) -> tuple[str, float]:
@@ -68,7 +71,7 @@ def jpeg_level(quality: float) -> float:
 
 
 def quantisation(quality: int) -> tuple[np.ndarray, np.ndarray]:
-    """Quantisation tables of luminance and chrominance for a quality from 1 to 100, (8, 8) int64 each.
+    """The (8, 8) int64 quantisation tables of luma and chroma for a quality from 1 to 100.
 
     Raises:
         ValueError: the quality is out of range.
@@ -78,8 +81,9 @@ def quantisation(quality: int) -> tuple[np.ndarray, np.ndarray]:
     if not 1 <= quality <= 100:
         raise ValueError(f"JPEG quality {quality} is out of range: use 1 to 100.")
     percent = 5000 // quality if quality < 50 else 200 - 2 * quality
-    tables = np.array(LUMINANCE), np.pad(CHROMINANCE_CORNER, (0, 4), constant_values=99)
-    luminance, chrominance = (((table * percent + 50) // 100).clip(1, 255) for table in tables)
+    luminance, chrominance = (
+        ((table * percent + 50) // 100).clip(1, 255) for table in np.array([LUMINANCE, CHROMINANCE])
+    )
     return luminance, chrominance
 
 
@@ -102,8 +106,13 @@ def jpeg(clip: Tensor, qualities: Sequence[int]) -> Tensor:
     from pipelines.clips.levels import quantise
 
     if len(clip) != len(qualities):
-        raise ValueError(f"{len(clip)} frames but {len(qualities)} JPEG qualities: give one quality per frame.")
-    frames = [_compressed(quantise(frame.double()), quality) for frame, quality in zip(clip, qualities, strict=True)]
+        raise ValueError(
+            f"{len(clip)} frames but {len(qualities)} JPEG qualities: give one quality per frame."
+        )
+    frames = [
+        _compressed(quantise(frame.double()), quality)
+        for frame, quality in zip(clip, qualities, strict=True)
+    ]
     return torch.from_numpy(np.stack(frames)).permute(0, 3, 1, 2).contiguous().to(clip)
 
 
@@ -117,4 +126,4 @@ def _compressed(frame: np.ndarray, quality: int) -> np.ndarray:
     return np.asarray(Image.open(file))
 
 
-draw, apply = Jpeg.draw, Jpeg.apply  # their names in release 0.3
+draw, apply, Values = Jpeg.draw, Jpeg.apply, dict  # their names in release 0.3

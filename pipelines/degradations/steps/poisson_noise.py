@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Literal, NotRequired, TypedDict
+from typing import TYPE_CHECKING, Literal
 
 from pipelines.degradations.base import BaseStep
 from pipelines.degradations.entries import ClipState, Entry, make_entry, per_frame
@@ -12,14 +11,6 @@ from pipelines.params.degradations import NotNegative, Share
 if TYPE_CHECKING:
     from numpy.random import Generator
     from torch import Tensor
-
-
-class Values(TypedDict):
-    grey: bool
-    seed: int
-    scale: float
-    frame: NotRequired[int]
-    """Added by `entry_of_frame`."""
 
 
 class PoissonNoise(BaseStep):
@@ -36,14 +27,14 @@ class PoissonNoise(BaseStep):
     def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
         scales = per_frame(self.scale, generator, state.count)
         grey, seed = bool(generator.random() < self.grey), int(generator.integers(2**63))
-        return [make_entry(self.op, [Values(grey=grey, seed=seed, scale=scale) for scale in scales])]
+        return [make_entry(self.op, [dict(grey=grey, seed=seed, scale=scale) for scale in scales])]
 
     @staticmethod
-    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+    def apply(clip: Tensor, values: list[Entry]) -> Tensor:
         from pipelines.degradations import noise
 
         scales, frames = [value["scale"] for value in values], [value["frame"] for value in values]
         return noise.poisson(clip, scales, values[0]["grey"], values[0]["seed"], frames)
 
 
-draw, apply = PoissonNoise.draw, PoissonNoise.apply  # their names in release 0.3
+draw, apply, Values = PoissonNoise.draw, PoissonNoise.apply, dict  # their names in release 0.3

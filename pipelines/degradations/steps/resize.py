@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Annotated, Literal, TypedDict
+from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field, PositiveFloat, model_validator
 
@@ -19,12 +18,6 @@ if TYPE_CHECKING:
 
 
 MODES = "area", "bilinear", "bicubic"
-
-
-class Values(TypedDict):
-    mode: Mode
-    height: int
-    width: int
 
 
 class Resize(BaseStep):
@@ -50,21 +43,32 @@ class Resize(BaseStep):
 
     def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
         direction = choose(list(self.shares), generator, list(self.shares.values()))
-        first, last = {"up": (1.0, self.factor.high), "down": (self.factor.low, 1.0), "keep": (1.0, 1.0)}[direction]
-        factors = random_walk(float(generator.uniform(first, last)), self.factor, generator, state.count)
-        origins = [(state.hr[0] / self.of, state.hr[1] / self.of)] * state.count if self.of else state.sizes
+        first, last = {
+            "up": (1.0, self.factor.high),
+            "down": (self.factor.low, 1.0),
+            "keep": (1.0, 1.0),
+        }[direction]
+        factors = random_walk(
+            float(generator.uniform(first, last)), self.factor, generator, state.count
+        )
+        origins = (
+            [(state.hr[0] / self.of, state.hr[1] / self.of)] * state.count
+            if self.of
+            else state.sizes
+        )
 
         def resized(side: float, factor: float) -> int:
             pixels = max(1, math.floor(side * factor + 1e-9))
             return pixels + pixels % 2 if self.even else pixels
 
         sizes = [
-            (resized(height, factor), resized(width, factor)) for factor, (height, width) in zip(factors, origins, strict=True)
+            (resized(height, factor), resized(width, factor))
+            for factor, (height, width) in zip(factors, origins, strict=True)
         ]
         return [entry_for(choose(self.modes, generator), sizes, state)]
 
     @staticmethod
-    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+    def apply(clip: Tensor, values: list[Entry]) -> Tensor:
         return interpolate(clip, values[0]["height"], values[0]["width"], values[0]["mode"])
 
     def side_after(self, side: float) -> float:
@@ -76,15 +80,17 @@ class Resize(BaseStep):
 def entry_for(mode: Mode, sizes: list[Size], state: ClipState) -> Entry:
     """Build the entry that resizes each frame to its size in `sizes`, and update `state`."""
     state.sizes = sizes
-    return make_entry("resize", [Values(mode=mode, height=height, width=width) for height, width in sizes])
+    return make_entry(
+        "resize", [dict(mode=mode, height=height, width=width) for height, width in sizes]
+    )
 
 
 def interpolate(clip: Tensor, height: int, width: int, mode: str) -> Tensor:
     """Resize every frame as `torch.nn.functional.interpolate` does with `align_corners=False`.
 
-    `area` averages all source pixels that an output pixel touches, with equal weights. `bilinear` and `bicubic` (a = -0.75) use
-    the nearest 2x2 and 4x4 pixels at any scale, so downsampling aliases. Borders are replicated. Computed in float64; bicubic
-    may overshoot [0, 255].
+    `area` averages all source pixels that an output pixel touches, with equal weights. `bilinear`
+    and `bicubic` (a = -0.75) use the nearest 2x2 and 4x4 pixels at any scale, so downsampling
+    aliases. Borders are replicated. Computed in float64; bicubic may overshoot [0, 255].
 
     Args:
         clip: (F, C, H, W).
@@ -105,10 +111,13 @@ def interpolate(clip: Tensor, height: int, width: int, mode: str) -> Tensor:
     corners = None if mode == "area" else False
 
     def resized(frame: Tensor) -> Tensor:
-        return functional.interpolate(frame[None], (height, width), mode=mode, align_corners=corners)[0]
+        return functional.interpolate(
+            frame[None], (height, width), mode=mode, align_corners=corners
+        )[0]
 
-    # One contiguous frame at a time: batch size and memory layout decide how PyTorch splits the work, and so the last bits.
+    # One contiguous frame at a time: batch size and memory layout decide how PyTorch splits the
+    # work, and so the last bits.
     return torch.stack([resized(frame.double().contiguous()).to(clip.dtype) for frame in clip])
 
 
-draw, apply = Resize.draw, Resize.apply  # their names in release 0.3
+draw, apply, Values = Resize.draw, Resize.apply, dict  # their names in release 0.3

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from functools import lru_cache
-from typing import TYPE_CHECKING, Annotated, Literal, TypedDict
+from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field, PositiveFloat
 
 from pipelines.degradations.base import BaseStep
-from pipelines.degradations.entries import ClipState, Entry, make_entry
+from pipelines.degradations.entries import ClipState, Entry
 from pipelines.params.degradations import Odd
 
 if TYPE_CHECKING:
@@ -18,14 +17,9 @@ if TYPE_CHECKING:
     from torch import Tensor
 
 
-# Output rows or columns per matrix product: large enough to be fast, small enough to skip most zeros of the band matrix.
+# Output rows or columns per matrix product: large enough to be fast, small enough to skip most
+# zeros of the band matrix.
 TILE = 48
-
-
-class Values(TypedDict):
-    weight: float
-    radius: int
-    threshold: float
 
 
 class Sharpen(BaseStep):
@@ -41,24 +35,26 @@ class Sharpen(BaseStep):
     threshold: Annotated[float, Field(ge=0)]
 
     def draw(self, generator: Generator, state: ClipState) -> list[Entry]:
-        return [make_entry(self.op, [Values(weight=self.weight, radius=self.radius, threshold=self.threshold)])]
+        return [self.model_dump()]
 
     @staticmethod
-    def apply(clip: Tensor, values: Sequence[Values]) -> Tensor:
+    def apply(clip: Tensor, values: list[Entry]) -> Tensor:
         return unsharp(clip, values[0]["weight"], values[0]["radius"], values[0]["threshold"])
 
 
 def unsharp(clip: Tensor, weight: float, radius: int, threshold: float) -> Tensor:
-    """Sharpen pixels that differ from the blurred frame by more than a threshold, with a soft transition to the others.
+    """Sharpen pixels that differ from the blurred frame by more than a threshold.
 
-    With the blur B(x) of a frame x, the residual r = x - B(x) and the mask M = B([|r| > threshold]), the result is
-    M * clip(x + weight * r, 0, 255) + (1 - M) * x. Computed in float64, per channel.
+    With the blur B(x) of a frame x, the residual r = x - B(x) and the mask M = B([|r| >
+    threshold]), the result is M * clip(x + weight * r, 0, 255) + (1 - M) * x. Computed in float64,
+    per channel.
 
     Args:
         clip: (F, C, H, W) in 8-bit levels.
         weight: factor of the residual.
-        radius: side length of the Gaussian kernel in pixels, odd (51 as published). As in OpenCV, its sigma is
-            0.15 * radius + 0.35, and borders are reflected without repeating the edge pixel.
+        radius: side length of the Gaussian kernel in pixels, odd (51 as published). As in OpenCV,
+            its sigma is 0.15 * radius + 0.35, and borders are reflected without repeating the edge
+            pixel.
         threshold: in levels.
 
     Returns:
@@ -84,9 +80,11 @@ def unsharp(clip: Tensor, weight: float, radius: int, threshold: float) -> Tenso
         mask = blur((residual.abs() > threshold).double())
         return plane.lerp(plane.add(residual, alpha=weight).clamp_(0, 255), mask)
 
-    # One plane at a time, in its own memory: it fits a CPU cache, and the last bits of a matrix product may depend on its
-    # size and alignment.
-    planes = (plane.double().clone(memory_format=torch.contiguous_format) for plane in clip.flatten(0, 1))
+    # One plane at a time, in its own memory: it fits a CPU cache, and the last bits of a matrix
+    # product may depend on its size and alignment.
+    planes = (
+        plane.double().clone(memory_format=torch.contiguous_format) for plane in clip.flatten(0, 1)
+    )
     return torch.stack([sharpened(plane).to(clip.dtype) for plane in planes]).view(clip.shape)
 
 
@@ -95,7 +93,8 @@ def _bands(length: int, side: int, device: torch.device) -> list[tuple[slice, Te
     """Gaussian blur along an axis as a band matrix (length, length), with reflected borders.
 
     Returns:
-        For every `TILE` rows of the matrix, the range of columns that are not all zero, and the matrix of these rows and columns.
+        For every `TILE` rows of the matrix, the range of columns that are not all zero, and the
+        matrix of these rows and columns.
     """
     import numpy as np
     import torch
@@ -118,4 +117,4 @@ def _bands(length: int, side: int, device: torch.device) -> list[tuple[slice, Te
     return bands
 
 
-draw, apply = Sharpen.draw, Sharpen.apply  # their names in release 0.3
+draw, apply, Values = Sharpen.draw, Sharpen.apply, dict  # their names in release 0.3

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING, Literal, TypedDict, cast
+from typing import TYPE_CHECKING, Literal
 
 from pydantic import PositiveInt
 
 from pipelines.degradations.base import BaseStep
-from pipelines.degradations.entries import ClipState, Entry, make_entry
+from pipelines.degradations.entries import ClipState, Entry
 from pipelines.params.degradations import Odd
 from pipelines.support.errors import VSRError
 
@@ -18,11 +18,6 @@ if TYPE_CHECKING:
     from torch import Tensor
 
     from pipelines.degradations.streams import Stream
-
-
-class Values(TypedDict):
-    factor: int
-    window: int
 
 
 class Temporal(BaseStep):
@@ -40,18 +35,19 @@ class Temporal(BaseStep):
                 f"a clip of {state.count} frames is shorter than the temporal window of {self.window}: use longer clips."
             )
         if len(set(state.sizes)) > 1:
-            raise VSRError("a temporal step cannot average frames of different sizes: put a `fit` step before it.")
+            raise VSRError(
+                "a temporal step cannot average frames of different sizes: put a `fit` step before it."
+            )
         state.sizes = [state.sizes[index] for index in centres]
         state.first += state.factor * reach
         state.factor *= self.factor
         state.fps /= self.factor
-        return [make_entry(self.op, [Values(factor=self.factor, window=self.window)])]
+        return [self.model_dump()]
 
     @classmethod
     def apply_to_stream(cls, entry: Entry, stream: Stream) -> Stream:
-        values = cast(Values, entry)
-        frames = _subsample(stream.frames(), values["factor"], values["window"])
-        return replace(stream.with_frames(frames), start=stream.start // values["factor"])
+        frames = _subsample(stream.frames(), entry["factor"], entry["window"])
+        return replace(stream.with_frames(frames), start=stream.start // entry["factor"])
 
     def time_factor(self) -> int:
         return self.factor
@@ -75,9 +71,11 @@ def _subsample(frames: Iterator[Tensor], factor: int, length: int) -> Iterator[T
             if length == 1:
                 yield frame
             else:
-                yield torch.stack([each if each.is_floating_point() else each.double() for each in window]).mean(0)
+                yield torch.stack(
+                    [each if each.is_floating_point() else each.double() for each in window]
+                ).mean(0)
             skip = max(0, factor - length)
             del window[:factor]
 
 
-draw, apply = Temporal.draw, Temporal.apply_to_stream  # their names in release 0.3
+draw, apply, Values = Temporal.draw, Temporal.apply_to_stream, dict  # their names in release 0.3

@@ -21,7 +21,17 @@ class X264(Codec):
     op: Literal["x264"]
     crf: Annotated[int, Field(ge=0, le=51)] | None = None
     bit_rate: Positive | None = None
-    preset: Literal["ultrafast", "superfast", "veryfast", "faster", "fast", "medium", "slow", "slower", "veryslow"]
+    preset: Literal[
+        "ultrafast",
+        "superfast",
+        "veryfast",
+        "faster",
+        "fast",
+        "medium",
+        "slow",
+        "slower",
+        "veryslow",
+    ]
     fps: PositiveFloat | None = None
     gop: PositiveInt | None = None
     pixel_format: Literal["yuv420p", "yuv422p", "yuv444p"] | None = None

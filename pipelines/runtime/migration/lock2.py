@@ -28,9 +28,16 @@ def of_third_release(entries: Entries, root: Path) -> Entries:
 
     The report is left out, because it is quickly made again.
     """
-    recorded = {name: lockfile.released_code(entry) for name, entry in entries.items() if name != "report"}
-    today = {path: _md5(fingerprints.content(Path(path), root)) for path in {path for code in recorded.values() for path in code}}
-    return {name: entries[name] for name, code in recorded.items() if not code.items() <= today.items()}
+    recorded = {
+        name: lockfile.released_code(entry) for name, entry in entries.items() if name != "report"
+    }
+    today = {
+        path: _md5(fingerprints.content(Path(path), root))
+        for path in {path for code in recorded.values() for path in code}
+    }
+    return {
+        name: entries[name] for name, code in recorded.items() if not code.items() <= today.items()
+    }
 
 
 def fingerprint(path: str) -> Path | None:
@@ -38,26 +45,45 @@ def fingerprint(path: str) -> Path | None:
     if fingerprints.is_fingerprint(Path(path)):
         return Path(path)
     if links := lockfile.LINKS.fullmatch(path):
-        return (fingerprints.STAGES if links[1] == "stages" else fingerprints.NETWORKS) / f"{links[2]}.json"
+        return (
+            fingerprints.STAGES if links[1] == "stages" else fingerprints.NETWORKS
+        ) / f"{links[2]}.json"
     return fingerprints.PARALLAX if path.rstrip("/") == params2.PARALLAX else None
 
 
 def _converted(name: str, entry: Entry, root: Path) -> Entry:
     recorded = lockfile.by_path(entry, "deps")
-    code = {*filter(None, map(fingerprint, recorded)), *_of_steps(name, entry)}
+    code = {*filter(None, map(fingerprint, recorded)), *_added_since(name, entry)}
     deps = [dep for path, dep in recorded.items() if not fingerprint(path)]
     # A network or recipe that was deleted has no fingerprint.
-    deps += [lockfile.item(str(path), _md5((root / path).read_bytes())) for path in sorted(code) if (root / path).is_file()]
-    return params2.convert_values(entry) | {"cmd": entry["cmd"].replace(checkout.PLAIN, checkout.python(root), 1), "deps": deps}
+    deps += [
+        lockfile.item(str(path), _md5((root / path).read_bytes()))
+        for path in sorted(code)
+        if (root / path).is_file()
+    ]
+    return params2.convert_values(entry) | {
+        "cmd": entry["cmd"].replace(checkout.PLAIN, checkout.python(root), 1),
+        "deps": deps,
+    }
 
 
-def _of_steps(name: str, entry: Entry) -> list[Path]:
-    """The fingerprints of degradation steps that a stage has depended on since release 0.4."""
+def _added_since(name: str, entry: Entry) -> list[Path]:
+    """The fingerprints that a stage has depended on only since release 0.4."""
     group, _, key = name.partition("@")
     if group == "degrade" or group.startswith("score"):
         return [fingerprints.RECIPES / f"{key.rpartition('-')[2]}.json"]
-    experiments = [value for _, keys, value in lockfile.values(entry) if group == "train" and keys == ["experiments", key]]
-    return [fingerprints.PROFILES / f"{each['method']}.{each['profile']}.json" for each in experiments]
+    own = [
+        value
+        for _, keys, value in lockfile.values(entry)
+        if keys in (["experiments", key], ["baselines", key])
+    ]
+    if group.startswith("guide"):
+        return [fingerprints.NETWORKS / f"{each['method']}.json" for each in own]
+    return [
+        fingerprints.PROFILES / f"{each['method']}.{each['profile']}.json"
+        for each in own
+        if group == "train"
+    ]
 
 
 def _md5(content: bytes) -> str:

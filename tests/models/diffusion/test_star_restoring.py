@@ -14,7 +14,6 @@ from torch.nn import functional as F
 
 import models
 from models.common.frozen import Frozen
-from models.common.registry import network_class
 from models.diffusion.star import guided_sampling, star_release, text
 from models.diffusion.star.frequency import dynamic_frequency
 from models.diffusion.star.temporal_vae import TemporalAutoencoder
@@ -49,12 +48,18 @@ def slow_sigmas() -> list[float]:
         late = index / 999
         angle = (1 - late) * math.atan(math.exp(-7.5)) + late * math.atan(math.exp(7.5))
         cosine = -2 * math.log(math.tan(angle))
-        log_snr = (1 - late) * (cosine + 2 * math.log(1 / 2)) + late * (cosine + 2 * math.log(1 / 4))
+        log_snr = (1 - late) * (cosine + 2 * math.log(1 / 2)) + late * (
+            cosine + 2 * math.log(1 / 4)
+        )
         found.append(1 / math.sqrt(1 + math.exp(log_snr)))
-    return [found[0] + (sigma - found[0]) / (found[-1] - found[0]) * (1 - found[0]) for sigma in found]
+    return [
+        found[0] + (sigma - found[0]) / (found[-1] - found[0]) * (1 - found[0]) for sigma in found
+    ]
 
 
-def slow_sample(network: Any, hint: Tensor, texts: Tensor, times: list[float], owners: list[int], draw: Any) -> Tensor:
+def slow_sample(
+    network: Any, hint: Tensor, texts: Tensor, times: list[float], owners: list[int], draw: Any
+) -> Tensor:
     """In the variance-exploding form of Karras et al., where the project keeps the variance; in double precision.
     `owners` has for every frame the first frame of the chunk of four that it is taken from."""
     sigmas = slow_sigmas()
@@ -62,17 +67,24 @@ def slow_sample(network: Any, hint: Tensor, texts: Tensor, times: list[float], o
 
     def level(time: float) -> float:
         low, share = int(time), time - int(time)
-        return (sigmas[low] / alphas[low]) ** (1 - share) * (sigmas[low + 1] / alphas[low + 1]) ** share
+        return (sigmas[low] / alphas[low]) ** (1 - share) * (
+            sigmas[low + 1] / alphas[low + 1]
+        ) ** share
 
     def denoise(x: Tensor, time: int) -> Tensor:
         clean = {}
         for first in set(owners):
             noisy, lr = x[:, first : first + 4], hint[:, first : first + 4]
-            positive, negative = (network(noisy.float(), lr, torch.tensor([time]), each[None]).double() for each in texts)
+            positive, negative = (
+                network(noisy.float(), lr, torch.tensor([time]), each[None]).double()
+                for each in texts
+            )
             v = negative + 7.5 * (positive - negative)
             v = 0.2 * v * positive.std() / v.std() + 0.8 * v
             clean[first] = alphas[time] * noisy - sigmas[time] * v
-        return torch.stack([clean[first][:, frame - first] for frame, first in enumerate(owners)], dim=1)
+        return torch.stack(
+            [clean[first][:, frame - first] for frame, first in enumerate(owners)], dim=1
+        )
 
     levels = [level(time) for time in times]
     x = levels[0] * (alphas[899] * hint.double() + sigmas[899] * draw())
@@ -92,8 +104,12 @@ def slow_sample(network: Any, hint: Tensor, texts: Tensor, times: list[float], o
 
 def slow_embed(parts: Path, *texts: str) -> Tensor:
     tokenizer = transformers.CLIPTokenizer.from_pretrained(parts / "tokenizer")
-    numbers = tokenizer(list(texts), padding="max_length", truncation=True, return_tensors="pt").input_ids
-    return transformers.CLIPTextModel.from_pretrained(parts / "text_encoder")(numbers).last_hidden_state
+    numbers = tokenizer(
+        list(texts), padding="max_length", truncation=True, return_tensors="pt"
+    ).input_ids
+    return transformers.CLIPTextModel.from_pretrained(parts / "text_encoder")(
+        numbers
+    ).last_hidden_state
 
 
 FAST = [899, 799, 699, 599, 500, 454.5, 408.9, 363.4, 317.8, 272.3, 226.7, 181.2, 135.6, 90.1]
@@ -102,7 +118,9 @@ FAST = [899, 799, 699, 599, 500, 454.5, 408.9, 363.4, 317.8, 272.3, 226.7, 181.2
 def test_time_steps() -> None:
     assert guided_sampling.times("fast") == pytest.approx(FAST, abs=0.05)
     assert guided_sampling.times(2) == [899, 599] and guided_sampling.times(1) == [899]
-    assert guided_sampling.times(50) == pytest.approx(torch.arange(899, -1, -900 / 51)[:50].tolist(), abs=1e-3)
+    assert guided_sampling.times(50) == pytest.approx(
+        torch.arange(899, -1, -900 / 51)[:50].tolist(), abs=1e-3
+    )
 
 
 @pytest.mark.slow
@@ -117,7 +135,12 @@ def test_the_sampler_against_a_slow_one(parts: Path, steps: int | str, owners: l
     generator = torch.Generator().manual_seed(5)
     texts = slow_embed(parts, f"cat {star_release.POSITIVE}", star_release.NEGATIVE)
     expected = slow_sample(
-        network, hint, texts, guided_sampling.times(steps), owners, lambda: torch.randn(hint.shape, generator=generator)
+        network,
+        hint,
+        texts,
+        guided_sampling.times(steps),
+        owners,
+        lambda: torch.randn(hint.shape, generator=generator),
     )
     found = network.sample(hint, torch.Generator().manual_seed(5))
     assert (found - expected).abs().max() < 1e-4 < 0.1 < expected.std()
@@ -142,10 +165,14 @@ def test_frames_against_diffusers_and_the_slow_sampler(parts: Path) -> None:
     latents = slow_sample(network, hint, texts, [899, 599], [0] * 4, draw)[0].float() / 0.18215
     decoded = torch.cat([vae.decode(latents[:3], 3).sample, vae.decode(latents[3:], 1).sample])
     found = network(clip)
-    for frame, lr, restored in zip((decoded[..., 2:14, 6:26] / 2 + 0.5).clamp(0, 1), clip[0], found[0], strict=True):
+    for frame, lr, restored in zip(
+        (decoded[..., 2:14, 6:26] / 2 + 0.5).clamp(0, 1), clip[0], found[0], strict=True
+    ):
         for plane, like, ours in zip(frame, lr, restored, strict=True):
             spread = math.sqrt((like.var(correction=0) + 1e-5) / (plane.var(correction=0) + 1e-5))
-            assert (((plane - plane.mean()) * spread + like.mean()).clamp(0, 1) - ours).abs().max() < 0.1 / 255
+            assert (
+                ((plane - plane.mean()) * spread + like.mean()).clamp(0, 1) - ours
+            ).abs().max() < 0.1 / 255
 
 
 # ---------------------------------------------------------------- the published size
@@ -155,15 +182,32 @@ def test_the_published_parts_and_sizes() -> None:
     """No file is read. The numbers of parameters of the frozen parts are those of their configurations in today's classes."""
     with torch.device("meta"):
         network = models.create("star", learns="control")
-    assert network.options_of(network.state_dict()) == {} and network.build(state := network.state_dict()) is state
+    assert (
+        network.options_of(network.state_dict()) == {}
+        and network.build(state := network.state_dict()) is state
+    )
     learning = {name for name, parameter in network.named_parameters() if parameter.requires_grad}
-    assert sum(state[name].numel() for name in learning if name.startswith("VideoControlNet.")) == 629_886_414
+    assert (
+        sum(state[name].numel() for name in learning if name.startswith("VideoControlNet."))
+        == 629_886_414
+    )
     assert len([name for name in learning if not name.startswith("VideoControlNet.")]) == 50
     modules = {name: network.frozen[name].module(NOTHING) for name in ("vae", "text_encoder")}
-    counts = {name: sum(parameter.numel() for parameter in module.parameters()) for name, module in modules.items()}
+    counts = {
+        name: sum(parameter.numel() for parameter in module.parameters())
+        for name, module in modules.items()
+    }
     assert counts == {"vae": 97_742_847, "text_encoder": 340_387_840}
-    padded = {size: network._padding(size, network.canvas, 8) for size in [(720, 1280), (400, 600), (960, 1704), (1080, 1920)]}
-    assert list(padded.values()) == [(0, 0, 0, 0), (340, 340, 160, 160), (0, 24, 0, 16), (0, 0, 0, 24)]
+    padded = {
+        size: network._padding(size, network.canvas, 8)
+        for size in [(720, 1280), (400, 600), (960, 1704), (1080, 1920)]
+    }
+    assert list(padded.values()) == [
+        (0, 0, 0, 0),
+        (340, 340, 160, 160),
+        (0, 24, 0, 16),
+        (0, 0, 0, 24),
+    ]
 
 
 @pytest.mark.slow
@@ -176,7 +220,9 @@ def test_every_published_tensor_takes_part(monkeypatch: pytest.MonkeyPatch) -> N
     used: set[int] = set()
 
     class Watch(TorchFunctionMode):
-        def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        def __torch_function__(
+            self, func: Any, types: Any, args: Any = (), kwargs: Any = None
+        ) -> Any:
             if getattr(func, "__name__", "") != "__get__":
                 used.update(map(id, (*args, *(kwargs or {}).values())))
             return func(*args, **(kwargs or {}))
@@ -187,18 +233,33 @@ def test_every_published_tensor_takes_part(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr(network.frozen["vae"], "module", lambda like: vae)
     with Watch():
         work(network, 32, 180, 320)
-    assert [name for part in (network, vae) for name, parameter in part.named_parameters() if id(parameter) not in used] == []
+    assert [
+        name
+        for part in (network, vae)
+        for name, parameter in part.named_parameters()
+        if id(parameter) not in used
+    ] == []
 
 
 @pytest.mark.slow
 def test_venhancer_is_a_start_whose_gates_alone_are_new(tmp_path: Path) -> None:
     options = {"channels": [64], "attention": [False], "blocks": 1, "first_heads": 1, "context": 4}
-    state = {name: value for name, value in models.create("star", **options).state_dict().items() if ".local" not in name}
-    extra = {f"VideoControlNet.{name}.weight": torch.ones(1) for name in ("hint_time_zero_linear", "scale_cond.0")}
+    state = {
+        name: value
+        for name, value in models.create("star", **options).state_dict().items()
+        if ".local" not in name
+    }
+    extra = {
+        f"VideoControlNet.{name}.weight": torch.ones(1)
+        for name in ("hint_time_zero_linear", "scale_cond.0")
+    }
     torch.save({"state_dict": state | extra}, tmp_path / "venhancer_v2.pt")
     one, again = (models.load(tmp_path / "venhancer_v2.pt", expect="star") for _ in range(2))
     assert one.options.items() >= options.items()
-    assert all(torch.equal(value, state.get(name, again.state_dict()[name])) for name, value in one.state_dict().items())
+    assert all(
+        torch.equal(value, state.get(name, again.state_dict()[name]))
+        for name, value in one.state_dict().items()
+    )
     torch.save(state, tmp_path / "damaged.pt")
     with pytest.raises(ValueError, match="looks like a checkpoint of star, but it lacks .*local1"):
         models.load(tmp_path / "damaged.pt", expect="star")
@@ -212,7 +273,9 @@ def test_tokens_are_those_of_openclip(parts: Path) -> None:
     tokenizer = handles(parts)["tokenizer"]
     number = tokenizer.load().get_vocab()
     start, end = number["<|startoftext|>"], number["<|endoftext|>"]
-    empty, cry, long, mark = text.tokens(tokenizer, ["", "A!", "a " * 99, "<|startoftext|>"], TOKENS).tolist()
+    empty, cry, long, mark = text.tokens(
+        tokenizer, ["", "A!", "a " * 99, "<|startoftext|>"], TOKENS
+    ).tolist()
     assert empty == [start, end, *[0] * (TOKENS - 2)]
     assert cry[:5] == [start, number["a</w>"], number["!</w>"], end, 0]
     assert long == [start, *[number["a</w>"]] * (TOKENS - 2), end]
@@ -221,10 +284,14 @@ def test_tokens_are_those_of_openclip(parts: Path) -> None:
 
 @pytest.mark.slow
 @torch.no_grad()
-def test_the_prompt_and_the_seed_change_the_frames_and_nothing_else_does(parts: Path, tmp_path: Path) -> None:
+def test_the_prompt_and_the_seed_change_the_frames_and_nothing_else_does(
+    parts: Path, tmp_path: Path
+) -> None:
     network, clips = lively(parts), clip_of(2, count=2)
     plain = network(clips)
-    assert plain.shape == (2, 2, 3, 12, 20) and torch.allclose(network(clips[1:]), plain[1:], atol=1e-4)
+    assert plain.shape == (2, 2, 3, 12, 20) and torch.allclose(
+        network(clips[1:]), plain[1:], atol=1e-4
+    )
     network.prompt = "cat"
     assert (network(clips) - plain).abs().max() > 1 / 255
     models.save(network, tmp_path / "star.safetensors")
@@ -239,24 +306,42 @@ def test_tiles_of_the_autoencoder(parts: Path) -> None:
     whole, tiles = TemporalAutoencoder(module, None), TemporalAutoencoder(module, 64)
     frames = F.interpolate(clip_of(2, 2, 8)[0], (16, 128), mode="bilinear")
     latents = whole.encode(frames)[0]
-    for found, expected in (tiles.encode(frames)[0], latents), (tiles.decode(latents[None]), whole.decode(latents[None])):
+    for found, expected in (
+        (tiles.encode(frames)[0], latents),
+        (tiles.decode(latents[None]), whole.decode(latents[None])),
+    ):
         assert 0 < F.mse_loss(found, expected) < 1e-10 * (expected.max() - expected.min()) ** 2
 
 
 def test_parts_that_do_not_fit(parts: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(ValueError, match="option 'context' of star is 4, but the pretrained text_encoder has 16"):
+    with pytest.raises(
+        ValueError, match="option 'context' of star is 4, but the pretrained text_encoder has 16"
+    ):
         lively(parts, context=4)
-    with pytest.raises(ValueError, match="option 'context' of star is 16, but the pretrained text_encoder has 1024"):
+    with pytest.raises(
+        ValueError, match="option 'context' of star is 16, but the pretrained text_encoder has 1024"
+    ):
         lively()(clip_of(1))
     monkeypatch.setattr(Frozen, "config", {"_class_name": "AutoencoderKL", "num_hidden_layers": 24})
-    for name, said in ("vae", "not an AutoencoderKL: leave it out"), ("text_encoder", "has 24 layers"):
+    for name, said in (
+        ("vae", "not an AutoencoderKL: leave it out"),
+        ("text_encoder", "has 24 layers"),
+    ):
         with pytest.raises(ValueError, match=said):
             lively().attach({name: Frozen(name)})
 
 
 @pytest.mark.parametrize(
     "wrong",
-    [{"steps": 0}, {"steps": "slow"}, {"guidance": 0.5}, {"canvas": [720]}, {"overlap": 2}, {"learns": "x"}, {"frequency": "x"}],
+    [
+        {"steps": 0},
+        {"steps": "slow"},
+        {"guidance": 0.5},
+        {"canvas": [720]},
+        {"overlap": 2},
+        {"learns": "x"},
+        {"frequency": "x"},
+    ],
 )
 def test_impossible_options(wrong: dict[str, Any]) -> None:
     with pytest.raises(ValueError, match=f"{next(iter(wrong))}'? of star"):
@@ -264,10 +349,9 @@ def test_impossible_options(wrong: dict[str, Any]) -> None:
 
 
 def test_the_networks_that_get_prompts_are_those_that_take_them() -> None:
-    from models.diffusion.prompted import Prompted
-    from pipelines.params.corpora import PROMPTED
+    from stages.guide import takes_prompt
 
-    assert {name for name in models.names() if issubclass(network_class(name), Prompted)} == set(PROMPTED)
+    assert set(filter(takes_prompt, models.names())) == {"star"}
 
 
 # ---------------------------------------------------------------- learning
@@ -277,7 +361,11 @@ def gradients(network: Any, loss: str) -> dict[str, Tensor]:
     torch.manual_seed(0)
     network.zero_grad()
     network.train().learn(clip_of(4, 4, 4), truth=clip_of(4, 16, 16))[loss].backward()
-    return {name: parameter.grad for name, parameter in network.named_parameters() if parameter.grad is not None}
+    return {
+        name: parameter.grad
+        for name, parameter in network.named_parameters()
+        if parameter.grad is not None
+    }
 
 
 @pytest.mark.slow
@@ -290,12 +378,20 @@ def test_both_losses_reach_the_control_branch_and_the_gates_only(parts: Path, lo
     twin = copy.deepcopy(network)
     twin.recomputes = True
     found, again = gradients(network, loss), gradients(twin, loss)
-    assert found.keys() == {name for name in network.state_dict() if name.startswith("VideoControlNet.") or ".local" in name}
-    assert all(gradient.any() for name, gradient in found.items() if ".local" in name or "hint" in name)
+    assert found.keys() == {
+        name
+        for name in network.state_dict()
+        if name.startswith("VideoControlNet.") or ".local" in name
+    }
+    assert all(
+        gradient.any() for name, gradient in found.items() if ".local" in name or "hint" in name
+    )
     assert all(torch.allclose(gradient, again[name], atol=1e-7) for name, gradient in found.items())
 
 
-def test_the_exact_denoiser_has_nothing_to_learn_and_half_the_prompts_are_dropped(parts: Path) -> None:
+def test_the_exact_denoiser_has_nothing_to_learn_and_half_the_prompts_are_dropped(
+    parts: Path,
+) -> None:
     network, texts = lively(parts, frequency="none"), []
     network.prompt, clean = "cat", torch.randn(40, 1, 4, 2, 2)
     network._encode = lambda *_: clean
@@ -308,7 +404,10 @@ def test_the_exact_denoiser_has_nothing_to_learn_and_half_the_prompts_are_droppe
     network.predict = exact
     losses = network.learn(clip_of(1, 2, 2, 40), truth=clip_of(1, 8, 8, 40))
     assert losses.keys() == {"velocity"} and losses["velocity"] < 1e-8
-    with_prompt, without = (sum(torch.allclose(each, one, atol=1e-5) for each in texts) for one in slow_embed(parts, "cat", ""))
+    with_prompt, without = (
+        sum(torch.allclose(each, one, atol=1e-5) for each in texts)
+        for one in slow_embed(parts, "cat", "")
+    )
     assert with_prompt + without == 40 and 10 < without < 30
 
 
@@ -316,5 +415,8 @@ def test_the_ablations_of_the_frequency_loss() -> None:
     found, truth = torch.randn(2, 1, 1, 3, 8, 8).unbind()
     noisy, clean = torch.ones(1), torch.zeros(1)
     low, high = (dynamic_frequency(found, truth, time, "paper") for time in (noisy, clean))
-    assert [dynamic_frequency(found, truth, time, "inverse") for time in (noisy, clean)] == [high, low]
+    assert [dynamic_frequency(found, truth, time, "inverse") for time in (noisy, clean)] == [
+        high,
+        low,
+    ]
     assert torch.allclose(dynamic_frequency(found, truth, noisy, "unseparated"), low + high)

@@ -36,7 +36,11 @@ def dependencies() -> dict[str, tuple[str, list[Path]]]:
         module = stage["cmd"].split()[2].removeprefix("stages.")
         found[name] = (
             module,
-            [Path(path) for path in stage["deps"] if path.startswith(("stages", "pipelines", "models", "data/code"))],
+            [
+                Path(path)
+                for path in stage["deps"]
+                if path.startswith(("stages", "pipelines", "models", "data/code"))
+            ],
         )
     del found["code"], found["check"]  # they make no result
     return found
@@ -48,26 +52,44 @@ DEPENDENCIES = dependencies()
 @pytest.mark.parametrize("stage", DEPENDENCIES)
 def test_a_stage_depends_on_the_files_that_it_imports_and_on_no_other_code(stage: str) -> None:
     module, paths = DEPENDENCIES[stage]
-    of_networks = {fingerprints.NETWORKS / "${item.method}.json", fingerprints.NETWORKS / "${item.network}.json"}
+    of_networks = {
+        fingerprints.NETWORKS / "${item.method}.json",
+        fingerprints.NETWORKS / "${item.network}.json",
+    }
     of_recipe = {fingerprints.RECIPES / "${item.degradation}.json"}
     of_profile = {fingerprints.PROFILES / "${item.method}.${item.profile}.json"}
-    of_steps = {"degrade": of_recipe, "score": of_recipe, "train": of_profile, "report": {fingerprints.RECIPES}}
-    assert {*paths} - of_networks == {fingerprints.STAGES / f"{module}.json", *of_steps.get(module, ())}
-    makes_networks = {"start", "train", "adopt"}
+    of_steps = {
+        "degrade": of_recipe,
+        "score": of_recipe,
+        "train": of_profile,
+        "report": {fingerprints.RECIPES},
+    }
+    assert {*paths} - of_networks == {
+        fingerprints.STAGES / f"{module}.json",
+        *of_steps.get(module, ()),
+    }
+    makes_networks = {"start", "train", "adopt", "guide"}
     assert bool(of_networks & {*paths}) == (module in makes_networks)
 
 
 def test_data_files_count(tmp_path: Path) -> None:
     found = fingerprints.of(fingerprints.STAGES / "report.json", tmp_path)
     assert {
-        f"pipelines/report/{name}" for name in ("render/page.html.j2", "render/style.css.j2", "papers/published.csv")
+        f"pipelines/report/{name}"
+        for name in ("render/page.html.j2", "render/style.css.j2", "papers/published.csv")
     } <= found.keys()
 
 
 def test_modules_without_effect_exist() -> None:
-    names = [*code_deps.WITHOUT_EFFECT, *(name for names in code_deps.OF_STAGES.values() for name in names)]
+    names = [
+        *code_deps.WITHOUT_EFFECT,
+        *(name for names in code_deps.OF_STAGES.values() for name in names),
+    ]
     gone = [
-        name for name in names if not (file := ROOT.joinpath(*name.split("."))).is_dir() and not file.with_suffix(".py").is_file()
+        name
+        for name in names
+        if not (file := ROOT.joinpath(*name.split("."))).is_dir()
+        and not file.with_suffix(".py").is_file()
     ]
     assert not gone
 
@@ -83,14 +105,22 @@ def test_executed_imports_are_followed(tmp_path: Path) -> None:
         "pipelines/sub/__init__.py": "from . import d\nfrom .. import unreached_name\n",
         "pipelines/sub/c.py": "from stages import work\n",
         "models/__init__.py": "",
-        **{f"pipelines/{name}.py": "" for name in ("checked", "unchecked", "said", "sub/d", "idle")},
+        **{
+            f"pipelines/{name}.py": "" for name in ("checked", "unchecked", "said", "sub/d", "idle")
+        },
     }
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
     found = follow("stages.work", tmp_path)
     pipelines = ["a", "b", "sub", "sub.c", "sub.d", "unchecked"]
-    assert list(found) == ["models", "pipelines", *(f"pipelines.{name}" for name in pipelines), "stages", "stages.work"]
+    assert list(found) == [
+        "models",
+        "pipelines",
+        *(f"pipelines.{name}" for name in pipelines),
+        "stages",
+        "stages.work",
+    ]
     assert found["pipelines.sub"] == tmp_path / "pipelines/sub/__init__.py"
     beyond = follow("stages.work", tmp_path, excluded=["pipelines.sub"])
     assert {"pipelines.sub", "pipelines.sub.c"}.isdisjoint(beyond) and "models" in beyond
@@ -102,14 +132,26 @@ def test_executed_imports_are_followed(tmp_path: Path) -> None:
 def test_all_modules_that_python_imports_are_found() -> None:
     modules = [f"stages.{name}" for name in {module for module, _ in DEPENDENCIES.values()}]
     report = "import importlib, json, sys\nfor name in sys.argv[1:]: importlib.import_module(name)\nprint(json.dumps(list(sys.modules)))"
-    shown = subprocess.run([sys.executable, "-c", report, *modules], cwd=ROOT, capture_output=True, text=True, check=True).stdout
-    loaded = {name for name in json.loads(shown) if name.partition(".")[0] in ("stages", "pipelines", "models")}
+    shown = subprocess.run(
+        [sys.executable, "-c", report, *modules],
+        cwd=ROOT,
+        capture_output=True,
+        text=True,
+        check=True,
+    ).stdout
+    loaded = {
+        name
+        for name in json.loads(shown)
+        if name.partition(".")[0] in ("stages", "pipelines", "models")
+    }
     packages = [
         "pipelines.clips.footage",
         "pipelines.clips.video",
         "pipelines.weights",
     ]  # they import all of their modules, of which a stage uses some
-    packages += [step.__module__ for step in step_classes().values()]  # in the fingerprints of recipes
+    packages += [
+        step.__module__ for step in step_classes().values()
+    ]  # in the fingerprints of recipes
     found = {name for module in (*modules, *packages) for name in follow(module, ROOT)}
     of_networks = {name for network in NAMES for name in follow(f"models.{network}", ROOT)}
     assert loaded >= {"stages.train", "pipelines.training.loop", "models.common.registry"}
@@ -132,7 +174,9 @@ def test_of_a_package_of_exports_only_what_is_used_counts(tmp_path: Path) -> Non
         (tmp_path / name).write_text(text)
     for user, used in {"attribute": "a", "name": "b", "dotted": "b", "whole": "ab"}.items():
         found = follow(f"pipelines.{user}", tmp_path)
-        assert {name[-1] for name in found if name.startswith("pipelines.video.")} == set(used), user
+        assert {name[-1] for name in found if name.startswith("pipelines.video.")} == set(used), (
+            user
+        )
 
 
 def digest(code: str) -> str:
@@ -142,9 +186,21 @@ def digest(code: str) -> str:
 def test_only_code_changes_a_digest() -> None:
     code = "def f(x, y=1.0):\n    return f'{x!r:>{y}} a' + 'b'\n"
     assert digest(code).startswith("ce988d500b244334")  # in every version of Python
-    assert digest(code) == digest('"""A."""\r\n# b\r\ndef f(x,\r\n y = 1.):\r\n  "c"\r\n  return (f"{x!r:>{y}} a" + "b")')
-    edits = {"1.0": "1", "!r": "!s", " a": " b", "'b'": "b'b'", "+": "-", "x, y=1.0": "x, *, y=1.0", "return": "yield"}
-    assert len({digest(code), *(digest(code.replace(old, new)) for old, new in edits.items())}) == 1 + len(edits)
+    assert digest(code) == digest(
+        '"""A."""\r\n# b\r\ndef f(x,\r\n y = 1.):\r\n  "c"\r\n  return (f"{x!r:>{y}} a" + "b")'
+    )
+    edits = {
+        "1.0": "1",
+        "!r": "!s",
+        " a": " b",
+        "'b'": "b'b'",
+        "+": "-",
+        "x, y=1.0": "x, *, y=1.0",
+        "return": "yield",
+    }
+    assert len(
+        {digest(code), *(digest(code.replace(old, new)) for old, new in edits.items())}
+    ) == 1 + len(edits)
     assert digest("x[1:]") != digest("x[:1]") and digest("{**a, b: c}") != digest("{b: a, **c}")
 
 
@@ -153,7 +209,9 @@ def code(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A workspace with a copy of the code, and its fingerprints."""
     shutil.copy(ROOT / "params.yaml", tmp_path)
     for package in ("models", "pipelines", "stages", "recipes"):
-        shutil.copytree(ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__"))
+        shutil.copytree(
+            ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__")
+        )
     monkeypatch.setattr(checkout, "CODE", tmp_path)
     fingerprints.write(tmp_path)
     return tmp_path
@@ -163,22 +221,38 @@ def affected(root: Path, file: str, line: str = "EDITED = True") -> set[str]:
     """The fingerprints that change with a new last line of a file."""
     with (root / file).open("a") as edited:
         edited.write(f"{line}\n")
-    return {str(path.relative_to(fingerprints.FOLDER).with_suffix("")) for path in fingerprints.write(root)}
+    return {
+        str(path.relative_to(fingerprints.FOLDER).with_suffix(""))
+        for path in fingerprints.write(root)
+    }
 
 
 @pytest.mark.slow
 def test_an_edit_affects_only_what_uses_it(code: Path) -> None:
     recurrent = {
-        name for name in NAMES if any(parent.__module__ == "models.backbones.recurrent" for parent in network_class(name).__mro__)
+        name
+        for name in NAMES
+        if any(
+            parent.__module__ == "models.backbones.recurrent"
+            for parent in network_class(name).__mro__
+        )
     }
     assert {"basicvsr", "iconvsr", "basicvsr_plusplus_lte", "seem_basicvsr"} <= recurrent
     found = affected(code, "models/backbones/recurrent.py")
-    assert {f"networks/{name}" for name in recurrent} <= found and all(name.startswith("networks/") for name in found)
-    assert found.isdisjoint(f"networks/{name}" for name in ("bicubic", "edvr_m", "edvr_l", "spynet"))
+    assert {f"networks/{name}" for name in recurrent} <= found and all(
+        name.startswith("networks/") for name in found
+    )
+    assert found.isdisjoint(
+        f"networks/{name}" for name in ("bicubic", "edvr_m", "edvr_l", "spynet")
+    )
     assert affected(code, "pipelines/clips/video/vmaf.py") == {"stages/score", "stages/report"}
     assert affected(code, "pipelines/clips/parallax/scene.py") == {"parallax"}
     assert not affected(code, "models/common/resize.py", '# a comment\n"""and a docstring"""')
-    for words in ("pipelines/support/progress.py", "pipelines/monitoring/progress.py", "pipelines/support/errors.py"):
+    for words in (
+        "pipelines/support/progress.py",
+        "pipelines/monitoring/progress.py",
+        "pipelines/support/errors.py",
+    ):
         assert not affected(code, words)
 
 
@@ -187,7 +261,9 @@ def test_an_edit_of_a_step_affects_the_recipes_and_profiles_that_use_it(code):
     loaded = params.load(code / "params.yaml")
     users = {f"recipes/{name}": str(steps) for name, steps in loaded.recipes.items()}
     users |= {
-        f"profiles/{method}.{name}": str(each) for method in loaded.methods for name, each in loaded.methods[method].items()
+        f"profiles/{method}.{name}": str(each)
+        for method in loaded.methods
+        for name, each in loaded.methods[method].items()
     }
     for op in ("poisson_noise", "mpeg4", "temporal"):
         wanted = {name for name, text in users.items() if f"op='{op}'" in text}
@@ -250,10 +326,14 @@ def test_a_new_step_is_one_file_and_changes_no_other_fingerprint(code):
     (code / "pipelines/degradations/steps/grain.py").write_text(GRAIN)
     with (code / "recipes/degradations.yaml").open("a") as file:
         file.write("grainy: [{op: grain, level: 7}]\n")
-    done = subprocess.run([sys.executable, "-c", USE_GRAIN], cwd=code, capture_output=True, text=True)
+    done = subprocess.run(
+        [sys.executable, "-c", USE_GRAIN], cwd=code, capture_output=True, text=True
+    )
     assert done.returncode == 0, done.stderr
     assert json.loads(done.stdout) == [["data/code/recipes/grainy.json"], [7], 30, True]
-    assert "pipelines/degradations/steps/grain.py" in json.loads((code / "data/code/recipes/grainy.json").read_text())
+    assert "pipelines/degradations/steps/grain.py" in json.loads(
+        (code / "data/code/recipes/grainy.json").read_text()
+    )
 
 
 @pytest.mark.slow
@@ -267,7 +347,10 @@ def test_the_networks_of_a_workspace_have_fingerprints(code: Path) -> None:
         fingerprints.write(code)
     (code / "networks/part.py").unlink()
     assert fingerprints.edited([fingerprints.NETWORKS / "mine.json"], code) == ["networks/part.py"]
-    assert len(fingerprints.write(code)) == 2 and not (code / fingerprints.NETWORKS / "part.json").exists()
+    assert (
+        len(fingerprints.write(code)) == 2
+        and not (code / fingerprints.NETWORKS / "part.json").exists()
+    )
     with pytest.raises(VSRError, match="networks/bicubic.py is named like a module"):
         affected(code, "networks/bicubic.py")
 
@@ -283,7 +366,9 @@ def schemas(kind: type[BaseModel] = Strict) -> Iterator[type[BaseModel]]:
 
 @pytest.mark.parametrize("schema", sorted(set(schemas()), key=lambda schema: schema.__name__))
 def test_defaults_of_params_mean_absent(schema: type[BaseModel]) -> None:
-    optional = {name: field for name, field in schema.model_fields.items() if not field.is_required()}
+    optional = {
+        name: field for name, field in schema.model_fields.items() if not field.is_required()
+    }
     chosen = {
         name: default
         for name, field in optional.items()

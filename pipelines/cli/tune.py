@@ -19,10 +19,18 @@ Clip = Annotated[Path, typer.Argument(metavar="CLIP", help="A video file or a fo
 
 def tune(
     clip: Clip,
-    folder: Annotated[Path, typer.Argument(metavar="DIR", help="A new folder for the workspace, or that of an earlier run.")],
+    folder: Annotated[
+        Path,
+        typer.Argument(
+            metavar="DIR", help="A new folder for the workspace, or that of an earlier run."
+        ),
+    ],
     footage: Annotated[
         Path | None,
-        typer.Option(metavar="CLEAN", help="Clean footage that resembles the clip, to train on in place of generated clips."),
+        typer.Option(
+            metavar="CLEAN",
+            help="Clean footage that resembles the clip, to train on in place of generated clips.",
+        ),
     ] = None,
     minutes: Annotated[float, typer.Option(metavar="N", help="How long to train.")] = 10,
     scale: Annotated[int, typer.Option(metavar="1|2|4", help="The factor to upscale by.")] = 4,
@@ -38,7 +46,9 @@ def tune(
 
     DIR becomes an ordinary workspace, with the best network as best.safetensors. Run the command again to resume."""
     if scale not in (1, 2, 4):
-        raise VSRError(f"--scale is {scale}: give 1, 2 or 4; `vsr restore --scale` resizes the result to any other.")
+        raise VSRError(
+            f"--scale is {scale}: give 1, 2 or 4; `vsr restore --scale` resizes the result to any other."
+        )
     if not 0 < minutes < math.inf:
         raise VSRError(f"--minutes is {minutes:g}: give a number above 0.")
     prepare_process()
@@ -48,9 +58,11 @@ def tune(
 
     folder = folder.expanduser()
     named = [str(Path(text).resolve()) if Path(text).exists() else text for text in weights or ()]
-    result = tuning.tune(clip, folder, Request(str(footage.resolve()) if footage else None, minutes, scale, named))
+    result, command = tuning.tune(
+        clip, folder, Request(str(footage.resolve()) if footage else None, minutes, scale, named)
+    )
     _show(result, folder / "report" / "index.html")
-    print(f"\nRestore the whole clip with:\n{tuning.restore_command(clip, folder, scale)}")
+    print(f"\nRestore the whole clip with:\n{command}")
 
 
 def preview(
@@ -58,7 +70,10 @@ def preview(
     folder: Annotated[Path, typer.Argument(metavar="DIR", help="A new folder for the page.")],
     weights: Annotated[
         list[str] | None,
-        typer.Option(metavar="FILE|NAME", help="A network to show; can be repeated. By default lite_blind and lite_clean."),
+        typer.Option(
+            metavar="FILE|NAME",
+            help="A network to show; can be repeated. By default lite_blind and lite_clean.",
+        ),
     ] = None,
     scale: Annotated[float, typer.Option(help="The factor to upscale by.")] = 4,
 ) -> None:
@@ -73,7 +88,9 @@ def preview(
         from pipelines.support.atomic import atomic_folder
 
     sample = side_by_side.open_sample(clip)
-    models = {text: load(text) for text in weights or ("lite_blind", "lite_clean")} | {"bicubic": load(method="bicubic")}
+    models = {text: load(text) for text in weights or ("lite_blind", "lite_clean")} | {
+        "bicubic": load(method="bicubic")
+    }
     with atomic_folder(folder.resolve()) as building:
         result = side_by_side.restore_excerpt(sample, models, scale, building)
         player.write_page(result, building)

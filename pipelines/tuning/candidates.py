@@ -28,7 +28,9 @@ class Candidate:
     registered: bool
 
 
-def choose(named: Sequence[str], gpu: bool, taken: Collection[str]) -> tuple[list[Candidate], list[str]]:
+def choose(
+    named: Sequence[str], gpu: bool, taken: Collection[str]
+) -> tuple[list[Candidate], list[str]]:
     """The networks that --weights names, or else a default, followed by those of the benchmark that are on this machine.
 
     Args:
@@ -49,7 +51,11 @@ def choose(named: Sequence[str], gpu: bool, taken: Collection[str]) -> tuple[lis
             named = [ON_GPU]
         except weights.Missing as error:
             notes.append(f"{ON_CPU} is fine-tuned in place of {ON_GPU}, which {error.brief}.")
-    offered = [entry["weights"] for entry in studies.shipped()[STUDY].tree["baselines"].values() if "weights" in entry]
+    offered = [
+        entry["weights"]
+        for entry in studies.shipped()[STUDY].tree["baselines"].values()
+        if "weights" in entry
+    ]
     candidates: dict[str, Candidate] = {}
     for text in dict.fromkeys([*named, ON_CPU, *filter(weights.local, offered)]):
         path = weights_file(text)
@@ -58,7 +64,11 @@ def choose(named: Sequence[str], gpu: bool, taken: Collection[str]) -> tuple[lis
             raise VSRError(
                 f"--weights {text}: {network.name} needs priors or a pipeline, or adds frames: compare it by `vsr repro`."
             )
-        name = text if registered else "file_" + re.sub("[^a-z0-9]+", "_", path.stem.lower()).strip("_")
+        name = (
+            text
+            if registered
+            else "file_" + re.sub("[^a-z0-9]+", "_", path.stem.lower()).strip("_")
+        )
         while name in candidates or name in taken:
             name += "_2"
         candidates[name] = Candidate(name, path, network, registered)

@@ -14,6 +14,7 @@ from pipelines.params import Split
 from pipelines.support.atomic import atomic_folder
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
+from pipelines.training.batches.clip_sets import evenly_spaced
 
 _DECODED = 3000
 """Frames that are read in all, from the beginning of each clip."""
@@ -34,17 +35,27 @@ def cut(source: Path, folder: Path, count: int, frames: int, side: int) -> dict[
     Raises:
         VSRError: the source cannot be read, or yields fewer than three excerpts.
     """
-    clips = footage.open_source(source, reading=footage.Reading(deep=True, alpha="drop", side="hr")).values()
-    usable = [clip for clip in clips if clip.count >= frames and min(clip.size) >= side][: _DECODED // frames]
+    clips = footage.open_source(
+        source, reading=footage.Reading(deep=True, alpha="drop", side="hr")
+    ).values()
+    usable = [clip for clip in clips if clip.count >= frames and min(clip.size) >= side][
+        : _DECODED // frames
+    ]
     rng = np.random.default_rng(0)
     names: list[str] = []
     with atomic_folder(folder) as building, Progress("footage", len(usable)) as progress:
         if unfit := [clip.name for clip in clips if clip.count < frames or min(clip.size) < side]:
-            progress.note(f"left out, as they have fewer than {frames} frames or {side} pixels a side: {', '.join(unfit)}.")
+            progress.note(
+                f"left out, as they have fewer than {frames} frames or {side} pixels a side: {', '.join(unfit)}."
+            )
         for clip in usable:
             spans = min(clip.count, _DECODED // len(usable)) // frames
-            tiles = list(product(range(spans), *(range(0, length - side + 1, side) for length in clip.size)))
-            chosen = sorted(tiles[index] for index in rng.permutation(len(tiles))[: -(-count // len(usable))])
+            tiles = list(
+                product(range(spans), *(range(0, length - side + 1, side) for length in clip.size))
+            )
+            chosen = sorted(
+                tiles[index] for index in rng.permutation(len(tiles))[: -(-count // len(usable))]
+            )
             stream = progress.counted(map(to_uint8, clip.frames()))
             for span in range(chosen[-1][0] + 1):
                 images = list(islice(stream, frames))
@@ -62,4 +73,4 @@ def cut(source: Path, folder: Path, count: int, frames: int, side: int) -> dict[
             )
     held_out = 2 * max(1, min(_HELD_OUT, len(names) // 8))
     splits: tuple[Split, Split] = ("validation", "test")
-    return {names[(2 * index + 1) * len(names) // (2 * held_out)]: splits[index % 2] for index in range(held_out)}
+    return {name: splits[index % 2] for index, name in enumerate(evenly_spaced(names, held_out))}

@@ -11,6 +11,7 @@ from models import Network
 from models.common.resize import imresize
 from models.common.threads import limit_threads
 from pipelines.params import Training
+from pipelines.restoring.speed import tensor_float
 from pipelines.training.groups import groups
 from pipelines.training.learners import Learner
 from pipelines.training.losses import charbonnier
@@ -20,7 +21,9 @@ _OVERHEAD = 1.2
 """A step of a real training over a timed one: it also reads its crops, and waits for the slowest worker."""
 
 
-def steps_in(minutes: float, network: Network, training: Training, device: str, workers: int, threads: int) -> int:
+def steps_in(
+    minutes: float, network: Network, training: Training, device: str, workers: int, threads: int
+) -> int:
     """The number of steps of a recipe that take this long, at least one. It trains the network on noise, so pass a copy.
 
     Args:
@@ -33,9 +36,11 @@ def steps_in(minutes: float, network: Network, training: Training, device: str, 
     shape = (-(-training.batch // workers), training.clip_length, 3, training.crop, training.crop)
     lr = torch.rand(shape, generator=torch.Generator().manual_seed(0)).to(device)
     hr, seconds = imresize(lr, network.scale), []
-    with limit_threads(threads):
+    with limit_threads(threads), tensor_float(training.precision, torch.device(device)):
         for _ in range(_WARM_UP + _TIMED):
             began = time.perf_counter()
-            learner.update({"loss": charbonnier(network(lr), hr)}, 0)  # reading the loss waits for the device
+            learner.update(
+                {"loss": charbonnier(network(lr), hr)}, 0
+            )  # reading the loss waits for the device
             seconds.append(time.perf_counter() - began)
     return max(1, round(60 * minutes / (_OVERHEAD * statistics.median(seconds[_WARM_UP:]))))

@@ -24,18 +24,25 @@ class Ranking:
 
     def written(self, method: str) -> dict[str, str]:
         """The scores of a method as text, by the metrics' labels."""
-        return {metric.label: _written(metric, value) for metric, value in zip(self.metrics, self.scores[method], strict=True)}
+        return {
+            metric.label: _written(metric, value)
+            for metric, value in zip(self.metrics, self.scores[method], strict=True)
+        }
 
     def verdict(self) -> str:
         """Sentences that name the best method by the first metric with its lead, and the best by every other metric."""
         first, *others = self.metrics
         sentences = [f"{self.best} is best by {first.label}"]
         for method in list(self.scores)[1:2]:
-            sentences[0] += f", {_written(first, abs(self.scores[self.best][0] - self.scores[method][0]))} ahead of {method}"
+            sentences[0] += (
+                f", {_written(first, abs(self.scores[self.best][0] - self.scores[method][0]))} ahead of {method}"
+            )
         for place, metric in enumerate(others, 1):
             values = {method: scores[place] for method, scores in self.scores.items()}
             leader = (max if metric.higher_is_better else min)(values, key=values.__getitem__)
-            against = f"{_written(metric, values[leader])} against {_written(metric, values[self.best])}"
+            against = (
+                f"{_written(metric, values[leader])} against {_written(metric, values[self.best])}"
+            )
             disagrees = f"{metric.label} disagrees and prefers {leader} ({against}): compare the two on your clip"
             sentences.append(f"{metric.label} agrees" if leader == self.best else disagrees)
         return ". ".join(sentences) + "."
@@ -45,11 +52,20 @@ def rank(suite: Suite, cells: Iterable[Cell]) -> Ranking:
     """Rank the methods of a suite that have results on its first test pair."""
     used = tuple(map(metrics.get, suite.metrics))
     pair = suite.corpora[0], suite.degradations[0]
-    on_pair = {cell.method: cell for cell in cells if (cell.corpus, cell.degradation) == pair and cell.applicable}
-    scores = {
-        name: tuple(on_pair[name].lead.metrics[metric.name] for metric in used) for name in suite.methods if name in on_pair
+    on_pair = {
+        cell.method: cell
+        for cell in cells
+        if (cell.corpus, cell.degradation) == pair and cell.applicable
     }
-    return Ranking(used, dict(sorted(scores.items(), key=lambda item: item[1][0], reverse=used[0].higher_is_better)))
+    scores = {
+        name: tuple(on_pair[name].lead.metrics[metric.name] for metric in used)
+        for name in suite.methods
+        if name in on_pair
+    }
+    return Ranking(
+        used,
+        dict(sorted(scores.items(), key=lambda item: item[1][0], reverse=used[0].higher_is_better)),
+    )
 
 
 def _written(metric: Metric, value: float) -> str:

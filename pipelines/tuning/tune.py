@@ -35,11 +35,11 @@ OVERHEAD = 4
 _REQUEST = Path(".vsr/tune.json")
 
 
-def tune(clip: Path, root: Path, request: Request) -> Preview:
+def tune(clip: Path, root: Path, request: Request) -> tuple[Preview, str]:
     """Fine-tune a network for a clip in the workspace `root`, rank it, preview the clip, and leave the best network as `BEST`.
 
     Returns:
-        The preview, whose tracks are in the order of the ranking.
+        The preview, whose tracks are in the order of the ranking, and the command that restores the whole clip.
 
     Raises:
         VSRError: the clip, the footage or the weights cannot be used, `root` holds something else, or a stage failed.
@@ -52,27 +52,42 @@ def tune(clip: Path, root: Path, request: Request) -> Preview:
     else:
         _begin(root, asked, sample, request, gpu)
     loaded = params.load(root / "params.yaml")
-    environment = {"VSR_TRAIN_WORKERS": str(workspace.workers(gpu, workspace.training_of(loaded).batch))}
+    environment = {
+        "VSR_TRAIN_WORKERS": str(workspace.workers(gpu, workspace.training_of(loaded).batch))
+    }
     environment["VSR_TRAIN_CPUS"] = str(
-        all_threads() // int(os.environ.get("VSR_TRAIN_WORKERS", environment["VSR_TRAIN_WORKERS"])) or 1
+        all_threads() // int(os.environ.get("VSR_TRAIN_WORKERS", environment["VSR_TRAIN_WORKERS"]))
+        or 1
     )
     suite = loaded.suites[NAME]
     _repro(
-        root, environment, [loaded.stage("score", method, suite.corpora[0], suite.degradations[0]) for method in suite.methods]
+        root,
+        environment,
+        [
+            loaded.stage("score", method, suite.corpora[0], suite.degradations[0])
+            for method in suite.methods
+        ],
     )
     ranking = rank(suite, results.load(root / "results"))
     atomic.write(root / BEST, _trained(root, ranking.best).read_bytes())
     preview = _preview(root, sample, ranking, request.scale)
     _repro(root, environment, [])
-    return preview
+    return preview, restore_command(clip, sample, root, request.scale)
 
 
-def restore_command(clip: Path, root: Path, scale: int) -> str:
+def restore_command(clip: Path, sample: Sample, root: Path, scale: int) -> str:
     """The command that restores the whole clip with the best network, for the working directory."""
-    sample = side_by_side.open_sample(clip)
-    suffix = "" if sample.whole.info is None else clip.suffix if clip.suffix.lower() in (".mp4", ".mov", ".mkv") else ".mkv"
+    suffix = (
+        ""
+        if sample.whole.info is None
+        else clip.suffix
+        if clip.suffix.lower() in (".mp4", ".mov", ".mkv")
+        else ".mkv"
+    )
     paths = (clip, Path(f"{sample.whole.name}_restored{suffix}"), root / BEST)
-    source, destination, best = (f"./{path}" if str(path).startswith("-") else str(path) for path in paths)
+    source, destination, best = (
+        f"./{path}" if str(path).startswith("-") else str(path) for path in paths
+    )
     options = ["--scale", str(scale)] * (scale != 4) + ["--deinterlace"] * bool(sample.part.fields)
     return shlex.join(["vsr", "restore", source, destination, "--weights", best, *options])
 
@@ -80,13 +95,23 @@ def restore_command(clip: Path, root: Path, scale: int) -> str:
 def _check_folder(root: Path, asked: dict[str, object]) -> None:
     if (root / _REQUEST).is_file():
         before = json.loads((root / _REQUEST).read_text())
-        if changed := [f"{name} {before.get(name)}" for name, value in asked.items() if before.get(name) != value]:
-            raise VSRError(f"{root} was tuned with {' and '.join(changed)}: repeat that to resume, or choose another DIR.")
+        if changed := [
+            f"{name} {before.get(name)}"
+            for name, value in asked.items()
+            if before.get(name) != value
+        ]:
+            raise VSRError(
+                f"{root} was tuned with {' and '.join(changed)}: repeat that to resume, or choose another DIR."
+            )
     elif root.exists() and (not root.is_dir() or any(root.iterdir())):
-        raise VSRError(f"{root} exists and was not made by `vsr tune`: choose a new or empty folder.")
+        raise VSRError(
+            f"{root} exists and was not made by `vsr tune`: choose a new or empty folder."
+        )
 
 
-def _begin(root: Path, asked: dict[str, object], sample: Sample, request: Request, gpu: bool) -> None:
+def _begin(
+    root: Path, asked: dict[str, object], sample: Sample, request: Request, gpu: bool
+) -> None:
     """Make the workspace. If that fails, the folder is left as it was."""
     diagnosis = diagnose(sample.part)
     chosen, notes = candidates.choose(request.weights, gpu, (TUNED, BICUBIC))
@@ -94,7 +119,9 @@ def _begin(root: Path, asked: dict[str, object], sample: Sample, request: Reques
     say(
         f"This takes about {request.minutes + OVERHEAD:.0f} minutes, {request.minutes:g} of them for training. Ctrl-C loses nothing."
     )
-    say(f"{diagnosis.name}: {diagnosis.severity or 'too little detail to estimate blur and noise'}.")
+    say(
+        f"{diagnosis.name}: {diagnosis.severity or 'too little detail to estimate blur and noise'}."
+    )
     for note in notes:
         say(note)
     before = set(root.iterdir()) if root.exists() else None
@@ -112,9 +139,15 @@ def _repro(root: Path, defaults: dict[str, str], targets: list[str]) -> None:
     """Run the outdated stages of the workspace that the targets need, or all of them."""
     command = [sys.executable, "-P", "-m", "pipelines.tuning", *targets]
     environment = defaults | dict(os.environ)
-    if folders := environment.get("VSR_WEIGHTS"):  # relative ones would mean others in the workspace
-        environment["VSR_WEIGHTS"] = os.pathsep.join(os.path.abspath(folder) for folder in folders.split(os.pathsep) if folder)
-    with subprocess.Popen(command, cwd=root, env=environment, stdout=sys.stderr.fileno(), start_new_session=True) as process:
+    if folders := environment.get(
+        "VSR_WEIGHTS"
+    ):  # relative ones would mean others in the workspace
+        environment["VSR_WEIGHTS"] = os.pathsep.join(
+            os.path.abspath(folder) for folder in folders.split(os.pathsep) if folder
+        )
+    with subprocess.Popen(
+        command, cwd=root, env=environment, stdout=sys.stderr.fileno(), start_new_session=True
+    ) as process:
         try:
             process.wait()
         except BaseException:
@@ -122,7 +155,9 @@ def _repro(root: Path, defaults: dict[str, str], targets: list[str]) -> None:
             process.wait()
             raise
     if process.returncode:
-        raise VSRError(f"a stage in {root} failed: correct the error above, and run the same command again to resume.")
+        raise VSRError(
+            f"a stage in {root} failed: correct the error above, and run the same command again to resume."
+        )
 
 
 def _trained(root: Path, method: str) -> Path:

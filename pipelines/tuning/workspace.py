@@ -60,19 +60,30 @@ def initial_recipe(start: Candidate, scale: int) -> tuple[dict[str, Any], Traini
         VSRError: the network has no such recipe, or no such scale.
     """
     methods, network = params.load(checkout.SHIPPED / "params.yaml").methods, start.network
-    training = methods[network.name][PROFILE].training if PROFILE in methods.get(network.name, ()) else None
+    training = (
+        methods[network.name][PROFILE].training
+        if PROFILE in methods.get(network.name, ())
+        else None
+    )
     if training is None:
         tunable = ", ".join(name for name, profiles in methods.items() if PROFILE in profiles)
         raise VSRError(
             f"{network.name} has no recipe `{PROFILE}`: give the weights of one of {tunable} first, which is the one tuned."
         )
     if network.scale != scale and "scale" not in network.options:
-        raise VSRError(f"{network.name} restores only at the scale {network.scale:g}: leave --scale out, or tune other weights.")
+        raise VSRError(
+            f"{network.name} restores only at the scale {network.scale:g}: leave --scale out, or tune other weights."
+        )
     return network.options | ({} if network.scale == scale else {"scale": scale}), training
 
 
 def make(
-    root: Path, diagnosis: Diagnosis, candidates: Sequence[Candidate], request: Request, gpu: bool, say: Callable[[str], None]
+    root: Path,
+    diagnosis: Diagnosis,
+    candidates: Sequence[Candidate],
+    request: Request,
+    gpu: bool,
+    say: Callable[[str], None],
 ) -> None:
     """Write the workspace into `root`, and commit it. The first candidate is fine-tuned.
 
@@ -84,31 +95,59 @@ def make(
         say(f"{note[0].upper()}{note[1:]}.")
     start = candidates[0]
     options, training = _training(start, request, diagnosis, gpu)
-    say(f"{request.minutes:g} minutes are {training.iterations} steps of {start.name} on this machine.")
-    entries: dict[tuple[str, ...], dict[str, Any]] = {("corpora",): {CORPUS: _corpus(root, request)}}
-    entries["baselines",] = {BICUBIC: {"method": BICUBIC, "profile": "published", "prior": NO_PRIOR}}
+    say(
+        f"{request.minutes:g} minutes are {training.iterations} steps of {start.name} on this machine."
+    )
+    entries: dict[tuple[str, ...], dict[str, Any]] = {
+        ("corpora",): {CORPUS: _corpus(root, request)}
+    }
+    entries["baselines",] = {
+        BICUBIC: {"method": BICUBIC, "profile": "published", "prior": NO_PRIOR}
+    }
     entries["experiments",] = {TUNED: _experiment(start.network.name, TUNED, start.name)}
     profiles = {
-        (start.network.name, TUNED): {"options": options, "training": training.model_dump(mode="json", exclude_defaults=True)}
+        (start.network.name, TUNED): {
+            "options": options,
+            "training": training.model_dump(mode="json", exclude_defaults=True),
+        }
     }
     ranked = [TUNED]
     for candidate in candidates:
         name, network = candidate.name, candidate.network
-        entries["baselines",][name] = {"method": network.name, "profile": name, "prior": NO_PRIOR, **_weights(root, candidate)}
+        entries["baselines",][name] = {
+            "method": network.name,
+            "profile": name,
+            "prior": NO_PRIOR,
+            **_weights(root, candidate),
+        }
         profiles[network.name, name] = {"options": network.options}
         if network.scale != request.scale and not network.any_scale:
-            profiles["resized", name] = {"options": {"network": network.name, "options": network.options}}
+            profiles["resized", name] = {
+                "options": {"network": network.name, "options": network.options}
+            }
             entries["experiments",][f"{name}_resized"] = _experiment("resized", name, name)
             name = f"{name}_resized"
         ranked.append(name)
-    scored = ["psnr", next(name for name in PERCEPTUAL if metrics.unavailable(metrics.get(name)) is None)]
+    scored = [
+        "psnr",
+        next(name for name in PERCEPTUAL if metrics.unavailable(metrics.get(name)) is None),
+    ]
     entries["tests", "corpora"] = {
-        CORPUS: {"split": "test", "passes": {"window": 100, "overlap": 10}, "protocols": ["y"], "metrics": scored}
+        CORPUS: {
+            "split": "test",
+            "passes": {"window": 100, "overlap": 10},
+            "protocols": ["y"],
+            "metrics": scored,
+        }
     }
     texts = _recipes(root, steps, profiles)
-    text = recipe.with_suite(_params(entries), NAME, [*ranked, BICUBIC], [CORPUS], [diagnosis], scored)
+    text = recipe.with_suite(
+        _params(entries), NAME, [*ranked, BICUBIC], [CORPUS], [diagnosis], scored
+    )
     editing.check(root, {**texts, Path("params.yaml"): text})
-    texts[Path(".gitignore")] = templates.files(root)[Path(".gitignore")] + f"/footage/\n/preview/\n/weights/\n/{BEST}\n"
+    texts[Path(".gitignore")] = (
+        templates.files(root)[Path(".gitignore")] + f"/footage/\n/preview/\n/weights/\n/{BEST}\n"
+    )
     creating.create(root, text, texts)
     creating.commit(root)
 
@@ -123,22 +162,31 @@ def training_of(loaded: Params) -> Training:
     experiment = params.entry("experiment", loaded.experiments, TUNED)
     training = experiment.training(loaded.methods[experiment.method][experiment.profile])
     if training is None:
-        raise VSRError(f"the profile of the experiment {TUNED} has no `training`: restore it, or run `vsr repro` instead.")
+        raise VSRError(
+            f"the profile of the experiment {TUNED} has no `training`: restore it, or run `vsr repro` instead."
+        )
     return training
 
 
-def _training(start: Candidate, request: Request, diagnosis: Diagnosis, gpu: bool) -> tuple[dict[str, Any], Training]:
+def _training(
+    start: Candidate, request: Request, diagnosis: Diagnosis, gpu: bool
+) -> tuple[dict[str, Any], Training]:
     options, training = initial_recipe(start, request.scale)
     count = workers(gpu)
     changes: dict[str, object] = {
         "batch": max(training.batch, _MOST_WORKERS if gpu else count),
-        "upright": diagnosis.estimate("blur", "theta") is not None,  # a flipped crop would have another blur
+        "upright": diagnosis.estimate("blur", "theta")
+        is not None,  # a flipped crop would have another blur
         "initial": training.initial if start.network.scale == request.scale else "near_base",
     }
     training = training.model_copy(update=changes)
     trial = networks.create(start.network.name, **options)
-    iterations = pace.steps_in(request.minutes, trial, training, "cuda" if gpu else "cpu", count, all_threads() // count)
-    return options, training.model_copy(update={"iterations": iterations, "validate_every": -(-iterations // _VALIDATIONS)})
+    iterations = pace.steps_in(
+        request.minutes, trial, training, "cuda" if gpu else "cpu", count, all_threads() // count
+    )
+    return options, training.model_copy(
+        update={"iterations": iterations, "validate_every": -(-iterations // _VALIDATIONS)}
+    )
 
 
 def _corpus(root: Path, request: Request) -> dict[str, object]:
@@ -146,7 +194,9 @@ def _corpus(root: Path, request: Request) -> dict[str, object]:
     count = min(max(round(_CLIPS_PER_MINUTE * request.minutes), _CLIPS[0]), _CLIPS[1])
     held_out = min(_HELD_OUT, count // 4)
     if request.footage:
-        splits = excerpts.cut(Path(request.footage), root / "footage", count + 2 * held_out, _FRAMES, side)
+        splits = excerpts.cut(
+            Path(request.footage), root / "footage", count + 2 * held_out, _FRAMES, side
+        )
         return {"kind": "frames", "source": "footage", "split": "train", "splits": splits}
     sizes = {
         "height": side,
@@ -163,7 +213,14 @@ def _corpus(root: Path, request: Request) -> dict[str, object]:
 
 
 def _experiment(method: str, profile: str, start: str = SCRATCH) -> dict[str, str]:
-    return {"method": method, "profile": profile, "corpus": CORPUS, "degradation": NAME, "prior": NO_PRIOR, "start": start}
+    return {
+        "method": method,
+        "profile": profile,
+        "corpus": CORPUS,
+        "degradation": NAME,
+        "prior": NO_PRIOR,
+        "start": start,
+    }
 
 
 def _weights(root: Path, candidate: Candidate) -> dict[str, str]:
@@ -184,17 +241,28 @@ def _params(entries: dict[tuple[str, ...], dict[str, Any]]) -> str:
     return text
 
 
-def _recipes(root: Path, steps: list[dict[str, Any]], profiles: dict[tuple[str, str], dict[str, Any]]) -> dict[Path, str]:
+def _recipes(
+    root: Path, steps: list[dict[str, Any]], profiles: dict[tuple[str, str], dict[str, Any]]
+) -> dict[Path, str]:
     """The two files of recipes: the shipped ones with the clip's degradation and with these profiles, by method and name."""
-    shipped, methods, degradations = templates.files(root), params.FILES["methods"], params.FILES["recipes"]
+    shipped, methods, degradations = (
+        templates.files(root),
+        params.FILES["methods"],
+        params.FILES["recipes"],
+    )
     text = shipped[methods]
     known = params.load(checkout.SHIPPED / "params.yaml").methods
     for (method, name), profile in profiles.items():
         if method in known:
             text = editing.with_entry(text, (method,), f"{name}: {editing.flow(profile)}")
         else:  # a network of the user's own
-            text, known = f"{text}\n{method}:\n  {name}: {editing.flow(profile)}\n", {**known, method: {}}
+            text, known = (
+                f"{text}\n{method}:\n  {name}: {editing.flow(profile)}\n",
+                {**known, method: {}},
+            )
     return {
         methods: text,
-        degradations: shipped[degradations] + f"{NAME}:\n" + "".join(f"  - {editing.flow(step)}\n" for step in steps),
+        degradations: shipped[degradations]
+        + f"{NAME}:\n"
+        + "".join(f"  - {editing.flow(step)}\n" for step in steps),
     }

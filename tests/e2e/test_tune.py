@@ -29,7 +29,9 @@ NAME = '<b>&"'
 
 def photographed(count, height=64, width=96):
     image = skimage.data.chelsea()[::2, ::2]
-    return [np.ascontiguousarray(image[t : t + height, 2 * t : 2 * t + width]) for t in range(count)]
+    return [
+        np.ascontiguousarray(image[t : t + height, 2 * t : 2 * t + width]) for t in range(count)
+    ]
 
 
 def compressed(path, frames, *options):
@@ -64,8 +66,14 @@ def _only_shipped_weights(monkeypatch, tmp_path):
 @pytest.mark.timeout(1200)
 def test_from_a_clip_to_its_best_network_with_an_interruption(clip, tmp_path):
     command, root = [VSR, "tune", clip, "out", "--minutes", "0.03"], tmp_path / "out"
-    environment = {name: value for name, value in os.environ.items() if name not in ("MLFLOW_TRACKING_URI", "RAY_ADDRESS")}
-    with subprocess.Popen(command, cwd=tmp_path, env=environment, stderr=subprocess.PIPE, text=True) as first:
+    environment = {
+        name: value
+        for name, value in os.environ.items()
+        if name not in ("MLFLOW_TRACKING_URI", "RAY_ADDRESS")
+    }
+    with subprocess.Popen(
+        command, cwd=tmp_path, env=environment, stderr=subprocess.PIPE, text=True
+    ) as first:
         assert "This takes about" in first.stderr.readline()
         next(line for line in first.stderr if line.startswith("[ingest@clean] done"))
         first.send_signal(signal.SIGINT)
@@ -77,34 +85,55 @@ def test_from_a_clip_to_its_best_network_with_an_interruption(clip, tmp_path):
     assert (root / "recipes/methods.yaml").read_bytes() == recipes
     psnr = {cell.method: cell.lead.metrics["psnr"] for cell in results.load(root / "results")}
     best = max(psnr, key=psnr.get)
-    assert psnr.keys() == {"tuned", "lite_blind", "lite_clean", "bicubic"} and f"{best} is best by PSNR" in done.stdout
-    assert (root / "best.safetensors").read_bytes() == (root / "data/trained" / best / "model.safetensors").read_bytes()
+    assert (
+        psnr.keys() == {"tuned", "lite_blind", "lite_clean", "bicubic"}
+        and f"{best} is best by PSNR" in done.stdout
+    )
+    assert (root / "best.safetensors").read_bytes() == (
+        root / "data/trained" / best / "model.safetensors"
+    ).read_bytes()
     page = (root / "report/index.html").read_text()
     assert page.index('class="player"') < page.index("For your footage") and NAME not in page
     assert re.search("kept step|nothing was gained", page)
-    assert all((root / "report" / source).is_file() for source in re.findall(r'src="(\.\./[^"]+)"', page))
+    assert all(
+        (root / "report" / source).is_file() for source in re.findall(r'src="(\.\./[^"]+)"', page)
+    )
 
     subprocess.run([VSR, *shlex.split(done.stdout.splitlines()[-1])[1:]], cwd=tmp_path, check=True)
     assert api.read(tmp_path / f"{NAME}_restored.mp4").shape == (6, 256, 384, 3)
-    left = subprocess.run([VSR, "repro", "--dry"], cwd=root, env=environment, capture_output=True, text=True)
-    assert "up to date" in left.stdout or left.stdout.startswith("1 stage to run: 1 code"), left.stdout
+    left = subprocess.run(
+        [VSR, "repro", "--dry"], cwd=root, env=environment, capture_output=True, text=True
+    )
+    assert "up to date" in left.stdout or left.stdout.startswith("1 stage to run: 1 code"), (
+        left.stdout
+    )
 
 
 def made(folder, source, **options):
     """The params of the workspace that `vsr tune` makes, without running it."""
-    request = workspace.Request(**{"footage": None, "minutes": 0.5, "scale": 4, "weights": [], **options})
+    request = workspace.Request(
+        **{"footage": None, "minutes": 0.5, "scale": 4, "weights": [], **options}
+    )
     tune._begin(folder, {}, open_sample(source), request, gpu=False)
     return params.load(folder / "params.yaml")
 
 
 @pytest.mark.slow
 def test_another_scale_own_footage_and_weights_from_a_file(clip, tmp_path):
-    weights = shutil.copyfile(candidates.weights_file("lite_clean"), tmp_path / "My Net.safetensors")
+    weights = shutil.copyfile(
+        candidates.weights_file("lite_clean"), tmp_path / "My Net.safetensors"
+    )
     footage = put(tmp_path / "clean", moving(16, 200, 200))
     loaded = made(tmp_path / "out", clip, scale=2, weights=[str(weights)], footage=str(footage))
     tuned = loaded.experiments["tuned"]
-    assert tuned.start == "file_my_net" and (tmp_path / "out" / loaded.baselines[tuned.start].weights).is_file()
-    assert loaded.methods["lite"]["tuned"].options["scale"] == 2 and loaded.corpora["clean"].source == "footage"
+    assert (
+        tuned.start == "file_my_net"
+        and (tmp_path / "out" / loaded.baselines[tuned.start].weights).is_file()
+    )
+    assert (
+        loaded.methods["lite"]["tuned"].options["scale"] == 2
+        and loaded.corpora["clean"].source == "footage"
+    )
     assert loaded.suites["mine"].methods == [
         "tuned",
         "file_my_net_resized",
@@ -113,27 +142,48 @@ def test_another_scale_own_footage_and_weights_from_a_file(clip, tmp_path):
         "bicubic",
     ]
     assert workspace.training_of(loaded).keep == "best"
-    assert not subprocess.run(["git", "status", "--porcelain"], cwd=tmp_path / "out", capture_output=True).stdout
+    assert not subprocess.run(
+        ["git", "status", "--porcelain"], cwd=tmp_path / "out", capture_output=True
+    ).stdout
 
 
 def test_training_covers_the_intervals_of_the_estimates(clip):
     diagnosis = diagnose(open_sample(clip).part)
     (blur, noise, codec), _ = over_intervals(diagnosis, 4)
-    blur, sigma = blur["of"][0]["steps"][0] if "of" in blur else blur, diagnosis.estimate("blur", "sigma_x")
-    assert blur["sigma_x"] == pytest.approx({"low": 4 * sigma.low, "high": 4 * sigma.high}, abs=1e-3)
+    blur, sigma = (
+        blur["of"][0]["steps"][0] if "of" in blur else blur,
+        diagnosis.estimate("blur", "sigma_x"),
+    )
+    assert blur["sigma_x"] == pytest.approx(
+        {"low": 4 * sigma.low, "high": 4 * sigma.high}, abs=1e-3
+    )
     assert noise["sigma"]["high"] >= HIDDEN and codec["crf"] == 28
 
 
 def test_an_interlaced_clip_is_deinterlaced(tmp_path):
-    source = compressed(tmp_path / "tape.mp4", photographed(40), "-vf", "interlace=lowpass=0", "-flags", "+ildct+ilme")
-    assert tune.restore_command(source, Path("out"), 2).endswith("--weights out/best.safetensors --scale 2 --deinterlace")
+    source = compressed(
+        tmp_path / "tape.mp4",
+        photographed(40),
+        "-vf",
+        "interlace=lowpass=0",
+        "-flags",
+        "+ildct+ilme",
+    )
+    assert tune.restore_command(source, open_sample(source), Path("out"), 2).endswith(
+        "--weights out/best.safetensors --scale 2 --deinterlace"
+    )
 
 
 def test_excerpts_share_no_pixel(tmp_path):
-    frames = [np.stack([*np.mgrid[:20, :30], np.full((20, 30), t)], -1).astype(np.uint8) for t in range(9)]
+    frames = [
+        np.stack([*np.mgrid[:20, :30], np.full((20, 30), t)], -1).astype(np.uint8) for t in range(9)
+    ]
     splits = excerpts.cut(put(tmp_path / "clean", frames), tmp_path / "out", 100, 4, 10)
     pixels = np.stack([api.read(folder) for folder in (tmp_path / "out").iterdir()])
-    assert pixels.shape == (12, 4, 10, 10, 3) and len(np.unique(pixels.reshape(-1, 3), axis=0)) == 12 * 400
+    assert (
+        pixels.shape == (12, 4, 10, 10, 3)
+        and len(np.unique(pixels.reshape(-1, 3), axis=0)) == 12 * 400
+    )
     assert sorted(splits.values()) == ["test", "validation"]
     with pytest.raises(VSRError, match="yields 0 excerpts"):
         excerpts.cut(tmp_path / "clean", tmp_path / "none", 100, 4, 40)
@@ -145,8 +195,13 @@ def test_the_verdict_says_where_the_metrics_disagree():
 
     used = metrics.get("psnr"), metrics.get("lpips_squeeze")
     said = Ranking(used, {"smooth": (25.5, 0.3), "sharp": (25.0, 0.2)}).verdict()
-    assert said.startswith("smooth is best by PSNR, 0.50 dB ahead of sharp.") and "disagrees and prefers sharp" in said
-    assert Ranking(used, {"smooth": (25.5, 0.1), "sharp": (25.0, 0.2)}).verdict().endswith(" agrees.")
+    assert (
+        said.startswith("smooth is best by PSNR, 0.50 dB ahead of sharp.")
+        and "disagrees and prefers sharp" in said
+    )
+    assert (
+        Ranking(used, {"smooth": (25.5, 0.1), "sharp": (25.0, 0.2)}).verdict().endswith(" agrees.")
+    )
 
 
 @pytest.mark.slow
@@ -156,7 +211,9 @@ def test_bad_requests_get_one_sentence_and_leave_nothing(vsr, clip, tmp_path):
     assert "above 0" in error(vsr("tune", clip, out, "--minutes", 0))
     assert "does not exist" in error(vsr("tune", tmp_path / "none.mp4", out))
     assert "single frame" in error(vsr("tune", put(tmp_path / "one", photographed(1)), out))
-    assert "does not exist" in error(vsr("tune", clip, out, "--minutes", 0.01, "--footage", tmp_path / "none"))
+    assert "does not exist" in error(
+        vsr("tune", clip, out, "--minutes", 0.01, "--footage", tmp_path / "none")
+    )
     assert not out.exists()
     assert "was not made by `vsr tune`" in error(vsr("tune", clip, tmp_path / "one"))
     (out / ".vsr").mkdir(parents=True)
@@ -169,7 +226,10 @@ def test_the_player_works_by_pointer_and_keyboard_on_a_phone(vsr, browser, clip,
     done = vsr("preview", clip, tmp_path / "page", "--weights", "lite_blind")
     assert done.code == 0 and "lite_blind" in done.out
     expected = api.restore(api.load(method="bicubic"), api.read(clip))[3]
-    assert np.abs(np.asarray(Image.open(tmp_path / "page/1/3.jpg")).astype(int) - expected).mean() < 1.5
+    assert (
+        np.abs(np.asarray(Image.open(tmp_path / "page/1/3.jpg")).astype(int) - expected).mean()
+        < 1.5
+    )
 
     page, heard = browser.new_page(viewport={"width": 360, "height": 740}), []
     page.on("console", lambda message: heard.append(message.text))
@@ -177,7 +237,8 @@ def test_the_player_works_by_pointer_and_keyboard_on_a_phone(vsr, browser, clip,
     page.goto((tmp_path / "page/index.html").as_uri())
     stage, images = page.locator(".stage"), page.locator(".stage img")
     assert (
-        page.locator("h2").inner_text() == f"Your clip: {NAME}" and page.evaluate("document.documentElement.scrollWidth") <= 360
+        page.locator("h2").inner_text() == f"Your clip: {NAME}"
+        and page.evaluate("document.documentElement.scrollWidth") <= 360
     )
     box = stage.bounding_box()
 

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import TypeVar
 
 from pipelines.clips.store import Clip, Store
 from pipelines.support.errors import VSRError
+
+T = TypeVar("T")
 
 MOST_HELD_OUT = 8
 _NAMED = 20
@@ -21,7 +25,14 @@ class ClipSet:
     notes: list[str]
 
 
-def clip_set(store: Store, split: str, side: int, frames: int, setting: str | None = None, hold_out: bool = False) -> ClipSet:
+def clip_set(
+    store: Store,
+    split: str,
+    side: int,
+    frames: int,
+    setting: str | None = None,
+    hold_out: bool = False,
+) -> ClipSet:
     """Divide the clips of a split. Those too short or too small for a crop are left out.
 
     Args:
@@ -33,7 +44,11 @@ def clip_set(store: Store, split: str, side: int, frames: int, setting: str | No
         VSRError: no clip is left to train on.
     """
     clips = store.split(split)
-    faults = {clip.name: fault for clip in clips if (fault := _fault(clip, side, frames, setting or f"`crop` {side}"))}
+    faults = {
+        clip.name: fault
+        for clip in clips
+        if (fault := _fault(clip, side, frames, setting or f"`crop` {side}"))
+    }
     clips = [clip for clip in clips if clip.name not in faults]
     if not clips:
         raise VSRError(
@@ -48,9 +63,16 @@ def clip_set(store: Store, split: str, side: int, frames: int, setting: str | No
             "add a clip, or set `keep: last` without `patience`."
         )
     count = min(MOST_HELD_OUT, max(1, len(clips) // 4))
-    held_out = {clip.name: clip for clip in (clips[(2 * index + 1) * len(clips) // (2 * count)] for index in range(count))}
+    held_out = {clip.name: clip for clip in evenly_spaced(clips, count)}
     notes.append(f"held out for validation: {', '.join(held_out)}")
-    return ClipSet([clip for clip in clips if clip.name not in held_out], list(held_out.values()), notes)
+    return ClipSet(
+        [clip for clip in clips if clip.name not in held_out], list(held_out.values()), notes
+    )
+
+
+def evenly_spaced(items: Sequence[T], count: int) -> list[T]:
+    """The middle item of each of `count` equal parts."""
+    return [items[(2 * index + 1) * len(items) // (2 * count)] for index in range(count)]
 
 
 def listed(faults: dict[str, str]) -> str:

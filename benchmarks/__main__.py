@@ -35,19 +35,29 @@ NAMES = (
 
 def main() -> None:
     """Run the benchmarks that the command line names."""
-    parser = argparse.ArgumentParser(prog="python -m benchmarks", description="Print speed tables and say what has moved.")
-    parser.add_argument("names", nargs="*", metavar="name", help=f"{', '.join(NAMES)}; all if none is named")
-    parser.add_argument("--keep", action="store_true", help="keep the new ratios, to compare the next runs with")
+    parser = argparse.ArgumentParser(
+        prog="python -m benchmarks", description="Print speed tables and say what has moved."
+    )
+    parser.add_argument(
+        "names", nargs="*", metavar="name", help=f"{', '.join(NAMES)}; all if none is named"
+    )
+    parser.add_argument(
+        "--keep", action="store_true", help="keep the new ratios, to compare the next runs with"
+    )
     options = parser.parse_args()
     if unknown := set(options.names) - set(NAMES):
-        parser.error(f"there is no benchmark {', '.join(sorted(unknown))}: choose from {', '.join(NAMES)}")
+        parser.error(
+            f"there is no benchmark {', '.join(sorted(unknown))}: choose from {', '.join(NAMES)}"
+        )
     found: ratios.Ratios = {}
     for name in options.names or NAMES:
         module = importlib.import_module(f"benchmarks.{name}")
         print(f"\n{(module.__doc__ or name).strip().splitlines()[0]}", flush=True)
         found |= {(name, case): ratio for case, ratio in module.main().items()}
     kept = ratios.read()
-    print(f"\nRatios that moved by more than {ratios.TOLERANCE:.0%}, or have nothing to compare with")
+    print(
+        f"\nRatios that moved by more than {ratios.TOLERANCE:.0%}, or have nothing to compare with"
+    )
     for line in ratios.moved(kept, found) or ["none"]:
         print(f"  {line}")
     if options.keep:

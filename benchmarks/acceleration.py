@@ -41,7 +41,11 @@ def main(
     chosen: Sequence[str] = (),
 ) -> None:
     """Print the table for a clip of LR frames, `float32` and the chosen ways, by default all but `tf32`."""
-    ways = {way: speed for way, speed in WAYS.items() if way in ("float32", *chosen) or not chosen and way != "tf32"}
+    ways = {
+        way: speed
+        for way, speed in WAYS.items()
+        if way in ("float32", *chosen) or not chosen and way != "tf32"
+    }
     threads = torch.get_num_threads()
     torch.set_num_threads(THREADS)
     frames, (height, width, _) = len(clip), clip[0].shape
@@ -52,7 +56,10 @@ def main(
     for name in names:
         file = (weights or {}).get(name)
         print(f"  {name}, {'weights of ' + file.name if file else 'random parameters'}")
-        calls = {way: partial(_restored, restoring.network(name, file), clip, speed, device) for way, speed in ways.items()}
+        calls = {
+            way: partial(_restored, restoring.network(name, file), clip, speed, device)
+            for way, speed in ways.items()
+        }
         first, made = {}, {}
         for way, call in calls.items():
             start = time.perf_counter()
@@ -62,17 +69,26 @@ def main(
         for way, value in seconds.items():
             psnr, most = restoring.difference(made[way], made["float32"])
             cells = f"{'equal':>10}{'':>9}" if most == 0 else f"{psnr:>10.1f}{most:>9}"
-            print(f"    {way:<34}{value / frames:>9.3f}{value / seconds['float32']:>8.2f}{cells}{first[way]:>14.1f}", flush=True)
+            print(
+                f"    {way:<34}{value / frames:>9.3f}{value / seconds['float32']:>8.2f}{cells}{first[way]:>14.1f}",
+                flush=True,
+            )
     torch.set_num_threads(threads)
 
 
-def _restored(network: torch.nn.Module, clip: list[np.ndarray], speed: Speed, device: str) -> np.ndarray:
-    return np.stack(list(restore(network, clip, window=len(clip), overlap=0, device=device, speed=speed)))  # type: ignore[arg-type]
+def _restored(
+    network: torch.nn.Module, clip: list[np.ndarray], speed: Speed, device: str
+) -> np.ndarray:
+    return np.stack(
+        list(restore(network, clip, window=len(clip), overlap=0, device=device, speed=speed))
+    )  # type: ignore[arg-type]
 
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--weights", type=named_path, action="append", default=[], metavar="NETWORK=FILE")
+    parser.add_argument(
+        "--weights", type=named_path, action="append", default=[], metavar="NETWORK=FILE"
+    )
     parser.add_argument("--lr", type=frame_size, default="64x112", metavar="HxW")
     parser.add_argument("--frames", type=int, default=5)
     parser.add_argument("--device", default="cpu")

@@ -21,13 +21,21 @@ def main() -> dict[str, float]:
     ratios: dict[str, float] = {}
     print(f"  {'':<40}{'PyTorch ms':>12}{'here ms':>10}{'ratio':>8}")
     for size, inputs, outputs, side in CASES:
-        plain = nn.Conv2d(inputs, outputs, size, padding=size // 2).to(memory_format=torch.channels_last)
+        plain = nn.Conv2d(inputs, outputs, size, padding=size // 2).to(
+            memory_format=torch.channels_last
+        )
         native = copy.deepcopy(plain)
         use_native(native)
-        x = torch.rand(1, inputs, side, side).contiguous(memory_format=torch.channels_last).requires_grad_()
+        x = (
+            torch.rand(1, inputs, side, side)
+            .contiguous(memory_format=torch.channels_last)
+            .requires_grad_()
+        )
         for name, run in ("frame", _frame), ("step", _step):
             with limit_threads(1):
-                slow, fast = best({"PyTorch": partial(run, plain, x), "here": partial(run, native, x)}, rounds=15).values()
+                slow, fast = best(
+                    {"PyTorch": partial(run, plain, x), "here": partial(run, native, x)}, rounds=15
+                ).values()
             case = f"{name}, {size}x{size}, {inputs} to {outputs} channels, {side}"
             print(f"  {case:<40}{1000 * slow:>12.2f}{1000 * fast:>10.2f}{slow / fast:>8.1f}")
             ratios[case] = fast / slow

@@ -31,7 +31,11 @@ def main() -> dict[str, float]:
         store = Store(root / "store")
         memory = np.stack(frames)
         crops = [
-            (int(random.integers(FRAMES)), int(random.integers(HEIGHT - SIDE)), int(random.integers(WIDTH - SIDE)))
+            (
+                int(random.integers(FRAMES)),
+                int(random.integers(HEIGHT - SIDE)),
+                int(random.integers(WIDTH - SIDE)),
+            )
             for _ in range(CROPS)
         ]
 

@@ -20,15 +20,22 @@ def main() -> dict[str, float]:
     ratios: dict[str, float] = {}
     before = torch.get_num_threads()
     torch.set_num_threads(1)
-    print(f"  {'':<26}{'torchvision ms':>16}{'here ms':>10}{'ratio':>8}{'restoring':>16}{'here ms':>10}{'ratio':>8}")
+    print(
+        f"  {'':<26}{'torchvision ms':>16}{'here ms':>10}{'ratio':>8}{'restoring':>16}{'here ms':>10}{'ratio':>8}"
+    )
     for channels, groups, side in CASES:
         torch.manual_seed(0)
         shapes = ((channels,), (2 * groups * TAPS,), (groups * TAPS,))
         maps = [torch.rand(1, *shape, side, side, requires_grad=True) for shape in shapes]
-        weight, bias = torch.rand(channels, channels, 3, 3, requires_grad=True), torch.rand(channels, requires_grad=True)
+        weight, bias = (
+            torch.rand(channels, channels, 3, 3, requires_grad=True),
+            torch.rand(channels, requires_grad=True),
+        )
         inputs = (*maps, weight, bias)
         detached = [tensor.detach() for tensor in inputs]
-        channels_last = [tensor.contiguous(memory_format=torch.channels_last) for tensor in detached[:3]] + detached[3:]
+        channels_last = [
+            tensor.contiguous(memory_format=torch.channels_last) for tensor in detached[:3]
+        ] + detached[3:]
         seconds = best(
             {
                 "step": partial(_step, by_operator, inputs),

@@ -25,7 +25,10 @@ def main() -> dict[str, float]:
         for _ in recipes.degrade(recipe, frames, degradation=name, clip="noise", **size)[0]:  # type: ignore[arg-type]
             pass
 
-    shipped = {name: (lambda name=name, recipe=recipe: degrade(name, recipe)) for name, recipe in params.load().recipes.items()}
+    shipped = {
+        name: (lambda name=name, recipe=recipe: degrade(name, recipe))
+        for name, recipe in params.load().recipes.items()
+    }
     rounds = best({"torch": lambda: [_torch(frame) for frame in frames], **shipped}, rounds=3)
     torch.set_num_threads(threads)
     return table({name: seconds / FRAMES for name, seconds in rounds.items()}, "torch", of="frame")
@@ -33,5 +36,7 @@ def main() -> dict[str, float]:
 
 def _torch(frame: np.ndarray) -> np.ndarray:
     planes = torch.from_numpy(frame).permute(2, 0, 1)[None].float()
-    small = interpolate(planes, scale_factor=0.25, mode="bicubic", antialias=True, align_corners=False)
+    small = interpolate(
+        planes, scale_factor=0.25, mode="bicubic", antialias=True, align_corners=False
+    )
     return small.round_().clamp_(0, 255).to(torch.uint8)[0].permute(1, 2, 0).contiguous().numpy()

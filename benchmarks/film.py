@@ -30,7 +30,9 @@ from pipelines.restoring.speed import PLAIN, accelerate
 from pipelines.support.errors import VSRError
 
 
-def main(video: Path | None = None, weights: Path | None = None, method: str = "basicvsr") -> dict[str, float]:
+def main(
+    video: Path | None = None, weights: Path | None = None, method: str = "basicvsr"
+) -> dict[str, float]:
     """Print the frames per second of both, and return the time of `vsr restore` relative to that of the network.
 
     Raises:
@@ -38,7 +40,9 @@ def main(video: Path | None = None, weights: Path | None = None, method: str = "
     """
     network = restoring.network(method, weights)
     if not network.skips or network.priors:
-        raise VSRError(f"{network.name} is not a recurrent network without priors: choose one like basicvsr.")
+        raise VSRError(
+            f"{network.name} is not a recurrent network without priors: choose one like basicvsr."
+        )
     with tempfile.TemporaryDirectory() as folder:
         if video is None:
             encode(restoring.clip(300, 54, 96), video := Path(folder, "rendered.mp4"), 25)
@@ -51,7 +55,16 @@ def main(video: Path | None = None, weights: Path | None = None, method: str = "
         bare.start()
         assert bare.pid is not None
         ready.wait()
-        words = [sys.executable, "-m", "pipelines.cli", "restore", str(video), f"{folder}/restored.mp4", "--weights", str(file)]
+        words = [
+            sys.executable,
+            "-m",
+            "pipelines.cli",
+            "restore",
+            str(video),
+            f"{folder}/restored.mp4",
+            "--weights",
+            str(file),
+        ]
         with subprocess.Popen([*words, "--device", "cpu"]) as command:
             alone, whole = in_turns([bare.pid, command.pid])
         bare.join()
@@ -69,7 +82,10 @@ def main(video: Path | None = None, weights: Path | None = None, method: str = "
 def _network_alone(video: Path, weights: Path, ready: Event) -> None:
     try:
         (clip,) = footage.open_source(video).values()
-        frames, network = list(to_tensor(list(clip.frames()))), accelerate(models.load(weights), PLAIN)
+        frames, network = (
+            list(to_tensor(list(clip.frames()))),
+            accelerate(models.load(weights), PLAIN),
+        )
     finally:
         ready.set()
     runner = Runner(network, torch.device("cpu"), PLAIN, mirrored=False)
@@ -79,7 +95,9 @@ def _network_alone(video: Path, weights: Path, ready: Event) -> None:
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("video", type=Path, nargs="?")
     parser.add_argument("--weights", type=Path, metavar="FILE")
     parser.add_argument("--method", default="basicvsr")

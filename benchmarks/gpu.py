@@ -54,7 +54,9 @@ def main(
             official.main(folder, clip, 1, weights, device, Speed(precision=precision))
     print("\nReduced precision and compilation, whole clips", flush=True)
     has_tf32 = device == "cuda" and torch.cuda.get_device_capability() >= (8, 0)
-    acceleration.main(clip, weights, device, CLIPS, ("bfloat16", "bfloat16, compiled", *["tf32"] * has_tf32))
+    acceleration.main(
+        clip, weights, device, CLIPS, ("bfloat16", "bfloat16, compiled", *["tf32"] * has_tf32)
+    )
     print("\nBFloat16 and CUDA graphs, frame by frame", flush=True)
     acceleration.main(clip, weights, device, ONLINE, ("bfloat16", "compiled", "bfloat16, compiled"))
     print("\nUpsampling to any scale", flush=True)
@@ -70,28 +72,39 @@ def _train(name: str, frames: int, device: str) -> None:
     crop = to_tensor(restoring.texture(network.window or frames, CROP, CROP))[None].to(device)
 
     def step(precision: torch.dtype) -> float:
-        with torch.autocast(torch.device(device).type, precision, enabled=precision != torch.float32):
+        with torch.autocast(
+            torch.device(device).type, precision, enabled=precision != torch.float32
+        ):
             restored: Tensor = network(crop)
         loss = restored.float().square().mean()
         loss.backward()  # type: ignore[no-untyped-call]
         network.zero_grad()
         return loss.item()  # waits for the GPU
 
-    precisions = {str(precision).removeprefix("torch."): precision for precision in (torch.float32, torch.bfloat16)}
+    precisions = {
+        str(precision).removeprefix("torch."): precision
+        for precision in (torch.float32, torch.bfloat16)
+    }
     timing.table(
-        timing.best({f"{name}, {key}": partial(step, value) for key, value in precisions.items()}, 3),
+        timing.best(
+            {f"{name}, {key}": partial(step, value) for key, value in precisions.items()}, 3
+        ),
         f"{name}, float32",
         of="step",
     )
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--official", type=Path, metavar="FOLDER")
     parser.add_argument("--weights", type=named_path, nargs="*", default=[], metavar="NETWORK=FILE")
     parser.add_argument("--lr", type=frame_size, default="180x320", metavar="HxW")
     parser.add_argument("--frames", type=int, default=10)
-    parser.add_argument("--device", default="cuda", help="another device, e.g. cpu, to try this without a GPU")
+    parser.add_argument(
+        "--device", default="cuda", help="another device, e.g. cpu, to try this without a GPU"
+    )
     options = parser.parse_args()
     if options.device == "cuda" and not torch.cuda.is_available():
         sys.exit(

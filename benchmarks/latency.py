@@ -37,13 +37,19 @@ PAIRS = (
 )
 
 
-def main(frames: int = 3, rounds: int = 3, threads: int = 1, device: str = "cpu", profiled: bool = False) -> None:
+def main(
+    frames: int = 3, rounds: int = 3, threads: int = 1, device: str = "cpu", profiled: bool = False
+) -> None:
     """Print the table."""
     before = torch.get_num_threads()
     torch.set_num_threads(threads)
     clock = time.process_time if device == "cpu" and threads == 1 else time.perf_counter
-    print(f"  {hardware(device)}, {threads} threads, float32, passes of {frames} frames, best of {rounds}")
-    print(f"  {'':<30}{'LR':>9}{'GMAC':>9}{'ms/frame':>10}{'GMAC/s':>8}{'ratio':>8}{'published':>11}")
+    print(
+        f"  {hardware(device)}, {threads} threads, float32, passes of {frames} frames, best of {rounds}"
+    )
+    print(
+        f"  {'':<30}{'LR':>9}{'GMAC':>9}{'ms/frame':>10}{'GMAC/s':>8}{'ratio':>8}{'published':>11}"
+    )
     for pair in PAIRS:
         made = {name: _network(name) for name in (pair.ours, pair.other)}
         calls = {name: _calls(network, pair.lr, frames, device) for name, network in made.items()}
@@ -83,11 +89,15 @@ def _profile(name: str, calls: Calls, device: str) -> None:
     activities = [ProfilerActivity.CPU] + ([ProfilerActivity.CUDA] if device == "cuda" else [])
     with profile(activities=activities) as found:
         frame_times(calls, device, 1)
-    print(f"  {name}\n{found.key_averages().table(sort_by=f'self_{device}_time_total', row_limit=12, max_name_column_width=40)}")
+    print(
+        f"  {name}\n{found.key_averages().table(sort_by=f'self_{device}_time_total', row_limit=12, max_name_column_width=40)}"
+    )
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--frames", type=int, default=3)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--threads", type=int, default=1)

@@ -58,7 +58,9 @@ def main(
     print(
         f"  {NETWORK}, {frames} frames of {lr[1]}x{lr[0]} LR, {THREADS} threads, {weights or 'random parameters'}{', fast' if fast else ''}"
     )
-    print(f"  {'':<74}{'peak GB':>9}{'above start':>13}{'s/frame':>9}   against whole: PSNR dB, largest")
+    print(
+        f"  {'':<74}{'peak GB':>9}{'above start':>13}{'s/frame':>9}   against whole: PSNR dB, largest"
+    )
     with tempfile.TemporaryDirectory() as folder:
         file = weights or Path(folder) / "random.safetensors"
         if not weights:
@@ -66,14 +68,28 @@ def main(
         for number, (name, case) in enumerate(found.items()):
             out = Path(folder) / f"{number}.raw"
             measured = _in_new_process(
-                {"frames": frames, "lr": lr, "weights": str(file), "fast": fast, "case": case, "out": str(out)}
+                {
+                    "frames": frames,
+                    "lr": lr,
+                    "weights": str(file),
+                    "fast": fast,
+                    "case": case,
+                    "out": str(out),
+                }
             )
             if name == "whole":
                 whole = out
-            compared = _compared(out, whole, lr) if name != "whole" and not case.get("first") and "whole" in found else ""
+            compared = (
+                _compared(out, whole, lr)
+                if name != "whole" and not case.get("first") and "whole" in found
+                else ""
+            )
             label = f"{name} ({', '.join(f'{key} {value}' for key, value in case.items())})"
             peak, start = measured["peak"] / 2**30, measured["start"] / 2**30
-            print(f"    {label:<72}{peak:>9.2f}{peak - start:>13.2f}{measured['seconds']:>9.1f}   {compared}", flush=True)
+            print(
+                f"    {label:<72}{peak:>9.2f}{peak - start:>13.2f}{measured['seconds']:>9.1f}   {compared}",
+                flush=True,
+            )
 
 
 def _compared(ours: Path, theirs: Path, lr: tuple[int, int]) -> str:
@@ -81,7 +97,9 @@ def _compared(ours: Path, theirs: Path, lr: tuple[int, int]) -> str:
     from benchmarks.support.restoring import difference
 
     shape = (-1, SCALE * lr[0], SCALE * lr[1], 3)
-    pairs = zip(*(np.memmap(path, np.uint8, "r").reshape(shape) for path in (ours, theirs)), strict=True)
+    pairs = zip(
+        *(np.memmap(path, np.uint8, "r").reshape(shape) for path in (ours, theirs)), strict=True
+    )
     found = [difference(one, other) for one, other in pairs]
     error = np.mean([10 ** (-psnr / 10) for psnr, _ in found])
     return f"{-10 * np.log10(error):.1f}, {max(most for _, most in found)}" if error else "equal"

@@ -55,7 +55,10 @@ def main() -> dict[str, float]:
         with patch.object(pool, "Direct", Unreached):
             (streamed, wanted), fixed_streamed = _store(STORED + 1), _store(1)[0]
     assert digests == wanted, "the two stores differ"
-    driver = {"driver's CPU, workers write": written - fixed, "driver's CPU, workers stream": streamed - fixed_streamed}
+    driver = {
+        "driver's CPU, workers write": written - fixed,
+        "driver's CPU, workers stream": streamed - fixed_streamed,
+    }
     return {
         **table({"pool": clips, "bare call": calls}, "bare call", CLIPS, of="clip"),
         **table(driver, "driver's CPU, workers stream", STORED, of="clip"),
@@ -82,9 +85,13 @@ def _store(clips: int) -> tuple[float, list[str]]:
     with tempfile.TemporaryDirectory() as folder:
         out, jobs = Path(folder, "store"), {str(index): index for index in range(clips)}
         start = time.process_time()
-        store_builder.build(jobs, Noise, {"store": (out, None)}, Path(folder, "work"), label="noise")
+        store_builder.build(
+            jobs, Noise, {"store": (out, None)}, Path(folder, "work"), label="noise"
+        )
         seconds = time.process_time() - start
-        return seconds, [hashlib.sha256(file.read_bytes()).hexdigest() for file in sorted(out.iterdir())]
+        return seconds, [
+            hashlib.sha256(file.read_bytes()).hexdigest() for file in sorted(out.iterdir())
+        ]
 
 
 class Noise:

@@ -23,22 +23,36 @@ stages:
 """
 COMMANDS = {
     "dvc repro": ["-m", "dvc", "repro"],
-    "vsr repro": ["-c", "from pathlib import Path; from pipelines.runtime.dvc.repro import repro; assert repro(Path(), 2)"],
+    "vsr repro": [
+        "-c",
+        "from pathlib import Path; from pipelines.runtime.dvc.repro import repro; assert repro(Path(), 2)",
+    ],
 }
 
 
 def main() -> dict[str, float]:
     """Print the seconds of both commands. Return those of `vsr repro` relative to those of `dvc repro`."""
     with tempfile.TemporaryDirectory() as folder:
-        waiting = {name: _seconds(command, _project(Path(folder, name), WAITING, SECONDS)) for name, command in COMMANDS.items()}
+        waiting = {
+            name: _seconds(command, _project(Path(folder, name), WAITING, SECONDS))
+            for name, command in COMMANDS.items()
+        }
         done = _project(Path(folder, "done"), DONE, 0)
-        for command in COMMANDS.values():  # the first `vsr repro` in a workspace also analyses the code
+        for (
+            command
+        ) in COMMANDS.values():  # the first `vsr repro` in a workspace also analyses the code
             _seconds(command, done)
         nothing = {name: _seconds(command, done) for name, command in COMMANDS.items()}
     ratios = {}
-    for case, seconds in {f"{WAITING} stages of {SECONDS} s": waiting, f"{DONE} stages, nothing to do": nothing}.items():
+    for case, seconds in {
+        f"{WAITING} stages of {SECONDS} s": waiting,
+        f"{DONE} stages, nothing to do": nothing,
+    }.items():
         ratios[case] = seconds["vsr repro"] / seconds["dvc repro"]
-        print(f"  {case:<28}" + "".join(f"{name} {taken:6.1f} s   " for name, taken in seconds.items()))
+        print(
+            f"  {case:<28}"
+            + "".join(f"{name} {taken:6.1f} s   " for name, taken in seconds.items())
+        )
     return ratios
 
 
@@ -59,5 +73,12 @@ def _seconds(command: list[str], root: Path) -> float:
 
 
 def _run(command: list[str], root: Path) -> None:
-    environment = {**os.environ, "PYTHONPATH": str(ROOT), "RAY_ADDRESS": "", "DVC_NO_ANALYTICS": "1"}
-    subprocess.run([sys.executable, *command], cwd=root, env=environment, capture_output=True, check=True)
+    environment = {
+        **os.environ,
+        "PYTHONPATH": str(ROOT),
+        "RAY_ADDRESS": "",
+        "DVC_NO_ANALYTICS": "1",
+    }
+    subprocess.run(
+        [sys.executable, *command], cwd=root, env=environment, capture_output=True, check=True
+    )

@@ -39,12 +39,22 @@ def main() -> dict[str, float]:
     for name, workers in {"forked": forked_workers, "started by Ray": nullcontext}.items():
         with workers():
             with local_ray():
-                ray.init("local", num_cpus=2, include_dashboard=False, log_to_driver=False, logging_level="error")
-            _actors(2)  # warm-up: the fork server imports the libraries, and Ray starts its first workers
+                ray.init(
+                    "local",
+                    num_cpus=2,
+                    include_dashboard=False,
+                    log_to_driver=False,
+                    logging_level="error",
+                )
+            _actors(
+                2
+            )  # warm-up: the fork server imports the libraries, and Ray starts its first workers
             actors[name] = _seconds(lambda: _actors(ACTORS))
             trainings[name] = _seconds(_training)
             ray.shutdown()
-    return table(actors, "started by Ray", ACTORS, of="actor") | table(trainings, "started by Ray", of="training")
+    return table(actors, "started by Ray", ACTORS, of="actor") | table(
+        trainings, "started by Ray", of="training"
+    )
 
 
 def _seconds(call: Callable[[], None]) -> float:

@@ -52,15 +52,26 @@ class PngCrops(Dataset[tuple[Tensor, Tensor]]):
         return self._training.iterations * self._training.batch
 
     def __getitem__(self, index: int) -> tuple[Tensor, Tensor]:
-        rng, side, length = np.random.default_rng(index), self._training.crop, self._training.clip_length
-        first, top, left = rng.integers([FRAMES - length + 1, HEIGHT // SCALE - side, WIDTH // SCALE - side])
+        rng, side, length = (
+            np.random.default_rng(index),
+            self._training.crop,
+            self._training.clip_length,
+        )
+        first, top, left = rng.integers(
+            [FRAMES - length + 1, HEIGHT // SCALE - side, WIDTH // SCALE - side]
+        )
         flipped = [axis for axis in (1, 2) if rng.random() < 0.5]
 
         def read(name: str, scale: int) -> Tensor:
             files = (self._root / f"{name}{frame}.png" for frame in range(first, first + length))
             frames = (np.asarray(cv2.imread(str(file)), np.float32) / 255 for file in files)
-            crops = [frame[top * scale : (top + side) * scale, left * scale : (left + side) * scale] for frame in frames]
-            return torch.from_numpy(np.flip(np.stack(crops), [*flipped, 3]).transpose(0, 3, 1, 2).copy())
+            crops = [
+                frame[top * scale : (top + side) * scale, left * scale : (left + side) * scale]
+                for frame in frames
+            ]
+            return torch.from_numpy(
+                np.flip(np.stack(crops), [*flipped, 3]).transpose(0, 3, 1, 2).copy()
+            )
 
         return read("lr", 1), read("hr", SCALE)
 
@@ -80,9 +91,18 @@ def main(names: Sequence[str] = tuple(STEPS), cores: Sequence[int] = (1, 2)) -> 
             for count in cores:
                 clock = time.process_time if count == 1 else time.perf_counter
                 with limit_threads(count):
-                    rounds = [(_plain(name, training, root, count, clock), _ours(name, training, root, clock)) for _ in range(2)]
+                    rounds = [
+                        (
+                            _plain(name, training, root, count, clock),
+                            _ours(name, training, root, clock),
+                        )
+                        for _ in range(2)
+                    ]
                 plain, ours = np.min(rounds, axis=0) / training.batch
-                print(f"  {name:<20}{count:>6}{1 / plain:>9.2f}{1 / ours:>9.2f}{plain / ours:>7.2f}", flush=True)
+                print(
+                    f"  {name:<20}{count:>6}{1 / plain:>9.2f}{1 / ours:>9.2f}{plain / ours:>7.2f}",
+                    flush=True,
+                )
                 ratios[f"{name}, cores: {count}"] = ours / plain
                 if count == 1 and routine.supported():
                     network = initial_network(name, {}, training, None)
@@ -93,7 +113,15 @@ def main(names: Sequence[str] = tuple(STEPS), cores: Sequence[int] = (1, 2)) -> 
 
 def _write_clip(root: Path) -> None:
     """Write one clip as the stores `hr` and `lr`, and as PNG files."""
-    spec = Collage(kind="collage", source="", seed=0, height=HEIGHT, width=WIDTH, frames=FRAMES, clips={"train": 1})
+    spec = Collage(
+        kind="collage",
+        source="",
+        seed=0,
+        height=HEIGHT,
+        width=WIDTH,
+        frames=FRAMES,
+        clips={"train": 1},
+    )
     hr = np.stack([frame["rgb"] for frame in collage.render(spec, "clip", "train")])
     for name, frames in ("hr", hr), ("lr", api.degrade(hr, "bi_x4")):
         for index, frame in enumerate(frames):
@@ -118,7 +146,9 @@ def _plain(name: str, training: Training, root: Path, cores: int, clock: Clock) 
     """The seconds of a step of a plain loop. With several cores, a process of its own reads the crops."""
     network = initial_network(name, {}, training, None).train()
     kind = Muon if training.optimiser.kind == "muon" else torch.optim.Adam
-    optimiser = kind(network.parameters(), lr=training.rate, betas=training.optimiser.betas, weight_decay=0)
+    optimiser = kind(
+        network.parameters(), lr=training.rate, betas=training.optimiser.betas, weight_decay=0
+    )
     terms = objective.terms(training.losses, network)
     ends = []
     with mock.patch.object(routine, "_AVAILABLE", False):  # warping would use native code by itself
@@ -138,7 +168,11 @@ def _step(ends: Sequence[float]) -> float:
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("names", nargs="*", default=list(STEPS), metavar="NETWORK", help=", ".join(STEPS))
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument(
+        "names", nargs="*", default=list(STEPS), metavar="NETWORK", help=", ".join(STEPS)
+    )
     parser.add_argument("--cores", type=int, nargs="+", default=[1, 2])
     main(**vars(parser.parse_args()))

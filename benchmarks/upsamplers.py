@@ -28,7 +28,11 @@ SCALE = 4
 
 
 def main(
-    lr: tuple[int, int] = (180, 320), rounds: int = 1, threads: int = 2, device: str = "cpu", heads: Sequence[str] = HEADS
+    lr: tuple[int, int] = (180, 320),
+    rounds: int = 1,
+    threads: int = 2,
+    device: str = "cpu",
+    heads: Sequence[str] = HEADS,
 ) -> dict[str, float]:
     """Print the table. Return the time of each upsampler relative to pixel shuffle, or to the first where that is left out."""
     before = torch.get_num_threads()
@@ -48,7 +52,9 @@ def main(
             backbone = min(backbone, (_now(device) - start) / FRAMES)
             for head in heads:
                 # Without its table, DCGU predicts filters at every point, as it does for sizes with too many distinct offsets.
-                with patch.object(dcgu, "FILTER_TABLE", 0 if head == EVERYWHERE else dcgu.FILTER_TABLE):
+                with patch.object(
+                    dcgu, "FILTER_TABLE", 0 if head == EVERYWHERE else dcgu.FILTER_TABLE
+                ):
                     seconds[head] = min(seconds[head], _latency(head, clip, features, to_previous))
     print(
         f"  {lr[1]}x{lr[0]} to {SCALE * lr[1]}x{SCALE * lr[0]} on {device}, {threads} threads; "
@@ -58,7 +64,9 @@ def main(
     base = seconds.get(SHUFFLE, next(iter(seconds.values())))
     for head, value in seconds.items():
         whole = backbone + value
-        print(f"  {head:<32}{1000 * value:>14.1f}{value / base:>8.2f}{1000 * whole:>14.1f}{whole / (backbone + base):>8.2f}")
+        print(
+            f"  {head:<32}{1000 * value:>14.1f}{value / base:>8.2f}{1000 * whole:>14.1f}{whole / (backbone + base):>8.2f}"
+        )
     torch.set_num_threads(before)
     return {head: value / base for head, value in seconds.items()}
 

@@ -38,11 +38,22 @@ def main() -> dict[str, float]:
             with _limit_cores(cores), patch.dict(os.environ, VSR_WORKERS=str(workers)), connect():
                 for name, recipe in RECIPES.items():
                     start = time.perf_counter()
-                    made, work = (root / f"{kind}-{name}-{workers}-{cores}" for kind in ("made", "work"))
-                    store_builder.build(jobs, partial(recipes.Degrade, recipe, name), {"lr": (made, None)}, work, label=name)
+                    made, work = (
+                        root / f"{kind}-{name}-{workers}-{cores}" for kind in ("made", "work")
+                    )
+                    store_builder.build(
+                        jobs,
+                        partial(recipes.Degrade, recipe, name),
+                        {"lr": (made, None)},
+                        work,
+                        label=name,
+                    )
                     seconds[name].append(time.perf_counter() - start)
     for name, (one, helped, two) in seconds.items():
-        print(f"  {name:<10} 1 worker {one:5.1f} s   2 workers {two:5.1f} s   efficiency {one / (2 * two):.2f}", end="")
+        print(
+            f"  {name:<10} 1 worker {one:5.1f} s   2 workers {two:5.1f} s   efficiency {one / (2 * two):.2f}",
+            end="",
+        )
         print(f"   1 worker on 2 cores {helped:5.1f} s, {helped / (2 * two):.2f}")
     return {name: two / one for name, (one, _, two) in seconds.items()}
 

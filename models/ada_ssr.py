@@ -52,5 +52,7 @@ class AdaSSR(FramewiseNetwork):
 
     def restore(self, frames: Tensor) -> Tensor:
         shallow = self.conv_first(frames)
-        restored: Tensor = self.conv_last(self.upsample(self.conv_body(self.body(shallow)) + shallow))
+        restored: Tensor = self.conv_last(
+            self.upsample(self.conv_body(self.body(shallow)) + shallow)
+        )
         return add_base(restored, frames, self.upsample_base)

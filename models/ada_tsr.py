@@ -42,7 +42,9 @@ class AdaTSR(Network):
         check_positive("ada_tsr", channels=channels, blocks=blocks)
         if module not in MODULES:
             raise ValueError(unknown_name("module of ada_tsr", str(module), MODULES))
-        self.residue = Volume(channels, blocks) if module == "conv3d" else Profiles(channels, blocks)
+        self.residue = (
+            Volume(channels, blocks) if module == "conv3d" else Profiles(channels, blocks)
+        )
         self.lookahead = interpolation_lookahead(self.residue.reach)
         nn.init.zeros_(self.last.weight)  # the initial output is the interpolated clip
         nn.init.zeros_(self.last.bias)  # type: ignore[arg-type]
@@ -94,7 +96,9 @@ class ReplicatedConv3d(nn.Conv3d):
 
     def forward(self, x: Tensor) -> Tensor:
         reach = self.kernel_size[0] // 2
-        return super().forward(F.pad(x, (0, 0, 0, 0, reach, reach), mode="replicate") if reach else x)
+        return super().forward(
+            F.pad(x, (0, 0, 0, 0, reach, reach), mode="replicate") if reach else x
+        )
 
 
 class Profiles(nn.Module):
@@ -109,7 +113,10 @@ class Profiles(nn.Module):
 
     def forward(self, clip: Tensor) -> Tensor:
         """Keeps the shape (N, T, 3, H, W)."""
-        return (along_slices(self._restore_slices, clip, 3) + along_slices(self._restore_slices, clip, 4)) / 2
+        return (
+            along_slices(self._restore_slices, clip, 3)
+            + along_slices(self._restore_slices, clip, 4)
+        ) / 2
 
     def _restore_slices(self, slices: Tensor) -> Tensor:
         output: Tensor = self.last(self.body(leaky_relu(self.first(slices))))

@@ -13,7 +13,17 @@ from torch.nn import functional as F
 
 from models.common.base import add_base, optional_base_upsampler
 from models.common.registry import Network, check_booleans, check_positive, register
-from models.diffusion.latent import AfterBlock, AfterLevel, Run, autoencoder, check_widths, decode, encode, identity, plainly
+from models.diffusion.latent import (
+    AfterBlock,
+    AfterLevel,
+    Run,
+    autoencoder,
+    check_widths,
+    decode,
+    encode,
+    identity,
+    plainly,
+)
 
 LATENT_SCALE = 0.18215
 """Scale factor of Stable Diffusion's latents, which gives them unit variance."""
@@ -100,12 +110,18 @@ class Autoencoder(Network):
         return moments, features
 
     def decode(
-        self, latents: Tensor, after_block: AfterBlock = identity, after_level: AfterLevel = identity, run: Run = plainly
+        self,
+        latents: Tensor,
+        after_block: AfterBlock = identity,
+        after_level: AfterLevel = identity,
+        run: Run = plainly,
     ) -> Tensor:
         """Decode latents (N, C, h, w) to frames, RGB, not clamped. The callbacks refine decoder features, see
         `models.diffusion.latent`."""
         raw = latents * self.deviation + self.mean
-        frames = decode(self.kl.decoder, self.kl.post_quant_conv(raw), after_block, after_level, run)
+        frames = decode(
+            self.kl.decoder, self.kl.post_quant_conv(raw), after_block, after_level, run
+        )
         return (add_base(frames, raw[:, :3], self.upsample_base) + 1) / 2
 
     def train_on(self, frames: Tensor) -> dict[str, Tensor]:

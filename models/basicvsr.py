@@ -23,21 +23,33 @@ WEIGHTS = {
         "basicvsr",
         "basicvsr_reds4_20120409-0e599677.pth",
         trained_on="reds/bi_x4",
-        reported=measured(reds4__bi_x4=(31.4170, 0.8909), vimeo90k__bi_x4=(36.2848, 0.9395), vid4__bi_x4=(27.2694, 0.8318)),
+        reported=measured(
+            reds4__bi_x4=(31.4170, 0.8909),
+            vimeo90k__bi_x4=(36.2848, 0.9395),
+            vid4__bi_x4=(27.2694, 0.8318),
+        ),
         source=SOURCE,
     ),
     "basicvsr_vimeo90k_bi": openmmlab(
         "basicvsr",
         "basicvsr_vimeo90k_bi_20210409-d2d8f760.pth",
         trained_on="vimeo90k/bi_x4",
-        reported=measured(reds4__bi_x4=(30.3128, 0.8660), vimeo90k__bi_x4=(37.2026, 0.9434), vid4__bi_x4=(27.2755, 0.8248)),
+        reported=measured(
+            reds4__bi_x4=(30.3128, 0.8660),
+            vimeo90k__bi_x4=(37.2026, 0.9434),
+            vid4__bi_x4=(27.2755, 0.8248),
+        ),
         source=SOURCE,
     ),
     "basicvsr_vimeo90k_bd": openmmlab(
         "basicvsr",
         "basicvsr_vimeo90k_bd_20210409-0154dd64.pth",
         trained_on="vimeo90k/bd_x4",
-        reported=measured(udm10__bd_x4=(39.9953, 0.9695), vimeo90k__bd_x4=(37.5501, 0.9499), vid4__bd_x4=(27.9791, 0.8556)),
+        reported=measured(
+            udm10__bd_x4=(39.9953, 0.9695),
+            vimeo90k__bd_x4=(37.5501, 0.9499),
+            vid4__bd_x4=(27.9791, 0.8556),
+        ),
         source=SOURCE,
     ),
     "basicvsr_reds4_basicsr": basicsr(
@@ -89,7 +101,9 @@ class BasicVSR(BasicVSRFeatures, RecurrentNetwork):
         super().__init__(channels, blocks, flow)
         self.add_upsampler(channels, upsample_channels, base, scale)
 
-    def forward(self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None) -> Tensor:
+    def forward(
+        self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
+    ) -> Tensor:
         """(N, T, 3, H, W) to (N, T, 3, sH, sW); the keywords are those of `RecurrentNetwork.forward`. Other methods share each step."""
         kept = kept or range(clip.shape[1])
         # Alignment: flow between neighbours, by SPyNet (backbones/recurrent.py).

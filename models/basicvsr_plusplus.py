@@ -13,7 +13,13 @@ from torch.nn import functional as F
 
 from models.backbones.basicvsr_plusplus import BasicVSRPlusPlusFeatures, feature_options
 from models.backbones.recurrent import RecurrentNetwork
-from models.common.blocks import LEAK, ConvResidualBlocks, check_scale, count_blocks, upsampler_options
+from models.common.blocks import (
+    LEAK,
+    ConvResidualBlocks,
+    check_scale,
+    count_blocks,
+    upsampler_options,
+)
 from models.common.priors import FLOW_CHANNELS, check_prior
 from models.common.registry import Options, register
 from models.common.weights import measured, openmmlab
@@ -28,21 +34,33 @@ WEIGHTS = {
         "basicvsr_plusplus",
         "basicvsr_plusplus_c64n7_8x1_600k_reds4_20210217-db622b2f.pth",
         trained_on="reds/bi_x4",
-        reported=measured(reds4__bi_x4=(32.3855, 0.9069), vimeo90k__bi_x4=(36.4445, 0.9411), vid4__bi_x4=(27.7674, 0.8444)),
+        reported=measured(
+            reds4__bi_x4=(32.3855, 0.9069),
+            vimeo90k__bi_x4=(36.4445, 0.9411),
+            vid4__bi_x4=(27.7674, 0.8444),
+        ),
         source=SOURCE,
     ),
     "basicvsr_plusplus_vimeo90k_bi": openmmlab(
         "basicvsr_plusplus",
         "basicvsr_plusplus_c64n7_8x1_300k_vimeo90k_bi_20210305-4ef437e2.pth",
         trained_on="vimeo90k/bi_x4",
-        reported=measured(reds4__bi_x4=(31.0126, 0.8804), vimeo90k__bi_x4=(37.7864, 0.9500), vid4__bi_x4=(27.7882, 0.8401)),
+        reported=measured(
+            reds4__bi_x4=(31.0126, 0.8804),
+            vimeo90k__bi_x4=(37.7864, 0.9500),
+            vid4__bi_x4=(27.7882, 0.8401),
+        ),
         source=SOURCE,
     ),
     "basicvsr_plusplus_vimeo90k_bd": openmmlab(
         "basicvsr_plusplus",
         "basicvsr_plusplus_c64n7_8x1_300k_vimeo90k_bd_20210305-ab315ab1.pth",
         trained_on="vimeo90k/bd_x4",
-        reported=measured(udm10__bd_x4=(40.7216, 0.9722), vimeo90k__bd_x4=(38.2054, 0.9550), vid4__bd_x4=(29.0400, 0.8753)),
+        reported=measured(
+            udm10__bd_x4=(40.7216, 0.9722),
+            vimeo90k__bd_x4=(38.2054, 0.9550),
+            vid4__bd_x4=(29.0400, 0.8753),
+        ),
         source=SOURCE,
     ),
 }
@@ -95,31 +113,50 @@ class BasicVSRPlusPlus(BasicVSRPlusPlusFeatures, RecurrentNetwork):
                 ConvResidualBlocks(channels, channels, count),
             )
 
-    def forward(self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None) -> Tensor:
+    def forward(
+        self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
+    ) -> Tensor:
         if self.scale != 1:
             return super().forward(clip, flow=flow, kept=kept)
         kept = kept or range(clip.shape[1])
         padded = _padded(clip)
-        small = F.interpolate(padded.flatten(0, 1), scale_factor=1 / REDUCTION, mode="bicubic").unflatten(0, clip.shape[:2])
+        small = F.interpolate(
+            padded.flatten(0, 1), scale_factor=1 / REDUCTION, mode="bicubic"
+        ).unflatten(0, clip.shape[:2])
         if "flow" in self.priors:
             given = _padded(check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS))
-            flow = F.avg_pool2d(given.flatten(0, 1), REDUCTION).unflatten(0, clip.shape[:2]) / REDUCTION
+            flow = (
+                F.avg_pool2d(given.flatten(0, 1), REDUCTION).unflatten(0, clip.shape[:2])
+                / REDUCTION
+            )
         restored = self.restore(self.features(padded, *self.flows(small, flow), kept), padded, kept)
         return restored[..., : clip.shape[-2], : clip.shape[-1]]
 
     @staticmethod
     def options_of(state: Mapping[str, Tensor]) -> Options | None:
         strided = "feat_extract.4.main.0.weight" in state
-        plain = {key.replace("feat_extract.4.", "feat_extract."): value for key, value in state.items()}
+        plain = {
+            key.replace("feat_extract.4.", "feat_extract."): value for key, value in state.items()
+        }
         try:
-            options = {**feature_options(plain), **upsampler_options(state), **({"scale": 1} if strided else {})}
+            options = {
+                **feature_options(plain),
+                **upsampler_options(state),
+                **({"scale": 1} if strided else {}),
+            }
         except KeyError:
             return None
         extraction = count_blocks(plain, "feat_extract.main.2.")
-        return options if extraction == options["outer_blocks"] else {**options, "extraction_blocks": extraction}
+        return (
+            options
+            if extraction == options["outer_blocks"]
+            else {**options, "extraction_blocks": extraction}
+        )
 
 
 def _padded(clip: Tensor) -> Tensor:
     """(N, T, C, H, W) with its last row and column repeated, up to multiples of `REDUCTION`."""
     below, right = (-side % REDUCTION for side in clip.shape[-2:])
-    return F.pad(clip.flatten(0, 1), (0, right, 0, below), mode="replicate").unflatten(0, clip.shape[:2])
+    return F.pad(clip.flatten(0, 1), (0, right, 0, below), mode="replicate").unflatten(
+        0, clip.shape[:2]
+    )

@@ -51,4 +51,7 @@ class BasicVSRPlusPlusDCGU(BasicVSRPlusPlusFeatures, AnyScaleNetwork):
     ) -> None:
         super().__init__(channels, blocks, outer_blocks, groups, flow)
         options = channels, hidden, neighbours, patch, context, points, gate, gps, range_filter
-        self.add_head(DCGU(*options) if lps is None and tbfm is None else DCGUVersion1(*options, lps, tbfm), base)
+        self.add_head(
+            DCGU(*options) if lps is None and tbfm is None else DCGUVersion1(*options, lps, tbfm),
+            base,
+        )

@@ -26,7 +26,11 @@ class Bicubic(Network):
 
     def __init__(self, scale: float = 4) -> None:
         super().__init__()
-        if not isinstance(scale, (int, float)) or isinstance(scale, bool) or not 0 < scale < math.inf:
+        if (
+            not isinstance(scale, (int, float))
+            or isinstance(scale, bool)
+            or not 0 < scale < math.inf
+        ):
             raise ValueError(f"option 'scale' of bicubic is {scale!r}: give a positive number.")
         self.scale = scale
 

@@ -30,12 +30,25 @@ class Cascade(Network):
     time_scale = 2
     min_frames = 2
 
-    def __init__(self, interpolate: str = "linear", network: str = "bicubic", options: Options | None = None) -> None:
+    def __init__(
+        self, interpolate: str = "linear", network: str = "bicubic", options: Options | None = None
+    ) -> None:
         super().__init__()
         if interpolate not in INTERPOLATIONS:
-            raise ValueError(unknown_name("value of interpolate of cascade", str(interpolate), INTERPOLATIONS))
-        self.restorer = Bicubic() if network == "bicubic" and not options else create(network, **(options or {}))
-        if self.restorer.priors or self.restorer.window or self.restorer.time_scale > 1 or not self.restorer.restores:
+            raise ValueError(
+                unknown_name("value of interpolate of cascade", str(interpolate), INTERPOLATIONS)
+            )
+        self.restorer = (
+            Bicubic()
+            if network == "bicubic" and not options
+            else create(network, **(options or {}))
+        )
+        if (
+            self.restorer.priors
+            or self.restorer.window
+            or self.restorer.time_scale > 1
+            or not self.restorer.restores
+        ):
             raise ValueError(
                 f"option 'network' of cascade is {network!r}: give one that restores every frame of a clip without priors."
             )
@@ -53,7 +66,9 @@ class Cascade(Network):
         """
         self.check_length(clip)
         if self.interpolate == "flow":
-            doubled = interpolate_along_flow(clip, check_prior("cascade", "flow", clip, flow, FLOW_CHANNELS))
+            doubled = interpolate_along_flow(
+                clip, check_prior("cascade", "flow", clip, flow, FLOW_CHANNELS)
+            )
         else:
             doubled = interpolate_frames(clip, self.interpolate)
         restored: Tensor = self.restorer(doubled)

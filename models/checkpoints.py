@@ -23,7 +23,15 @@ from torch import Tensor
 
 from models.common import formats, inert
 from models.common.frozen import Source
-from models.common.registry import Network, Options, create, names, network_class, unknown_name, weights
+from models.common.registry import (
+    Network,
+    Options,
+    create,
+    names,
+    network_class,
+    unknown_name,
+    weights,
+)
 
 METADATA = "vsr"
 """The only metadata key. The order of several keys in the file would differ from run to run."""
@@ -33,8 +41,29 @@ VERSION = 3
 of pretrained parts. Networks without any are written as version 2, which earlier releases read."""
 
 WRAPPERS = (
-    *("params_ema", "params-ema", "generator_ema", "net_g_ema", "model_ema", "ema_model", "state_dict_ema", "ema"),
-    *("params", "state_dict", "model_state_dict", "generator", "net_g", "netG", "model", "net", "weights", "module", "_orig_mod"),
+    *(
+        "params_ema",
+        "params-ema",
+        "generator_ema",
+        "net_g_ema",
+        "model_ema",
+        "ema_model",
+        "state_dict_ema",
+        "ema",
+    ),
+    *(
+        "params",
+        "state_dict",
+        "model_state_dict",
+        "generator",
+        "net_g",
+        "netG",
+        "model",
+        "net",
+        "weights",
+        "module",
+        "_orig_mod",
+    ),
 )
 """Keys under which checkpoints nest the parameters, or prefixes of the parameter names. Averaged parameters (EMA), with which
 papers report results, come first. Everything else, such as a discriminator, is ignored."""
@@ -96,7 +125,9 @@ def identify(network: Network) -> str:
     """The name and options of a network and the sources of its frozen parts, as the JSON text that its files hold under `METADATA`."""
     sources = {name: asdict(source) for name, source in network.frozen_sources.items()}
     version = {"version": VERSION, "frozen": sources} if sources else {"version": 2}
-    return json.dumps({"network": network.name, "options": network.options, **version}, sort_keys=True)
+    return json.dumps(
+        {"network": network.name, "options": network.options, **version}, sort_keys=True
+    )
 
 
 def trained_weights(state: Mapping[str, Any]) -> dict[str, Tensor]:
@@ -146,7 +177,9 @@ def load(path: Path | str, expect: str | None = None) -> Network:
         raise ValueError(f"{path}: {error}") from error
     difference = _difference(network.state_dict(), state)
     if difference:
-        raise ValueError(f"{path} looks like a checkpoint of {name}, but it {difference}: {VARIANT}.")
+        raise ValueError(
+            f"{path} looks like a checkpoint of {name}, but it {difference}: {VARIANT}."
+        )
     network.load_state_dict(state)
     for part, source in json.loads(metadata.get(METADATA, "{}")).get("frozen", {}).items():
         network.frozen[part].source = Source(**source)
@@ -157,7 +190,9 @@ Identity = tuple[str, Options]
 """The name and the options of a network."""
 
 
-def _search(path: Path, content: object, expect: str | None) -> tuple[dict[str, Tensor], Identity | None]:
+def _search(
+    path: Path, content: object, expect: str | None
+) -> tuple[dict[str, Tensor], Identity | None]:
     """The parameters in a file of others and their network; if none is recognised, the likeliest parameters and None.
 
     Raises:
@@ -165,7 +200,9 @@ def _search(path: Path, content: object, expect: str | None) -> tuple[dict[str, 
     """
     candidates = list(_unwrap(content, (), set()))
     if not candidates:
-        state_only = isinstance(content, Mapping) and any("optimizer" in str(key) for key in content)
+        state_only = isinstance(content, Mapping) and any(
+            "optimizer" in str(key) for key in content
+        )
         advice = "give the network that was saved with this training state, such as BasicSR's net_g_5000.pth"
         raise ValueError(
             f"{path} contains no parameters but {_describe(content)}: "
@@ -173,7 +210,9 @@ def _search(path: Path, content: object, expect: str | None) -> tuple[dict[str, 
         )
     guesses: dict[str, tuple[dict[str, Tensor], Identity]] = {}
     for keys, state in candidates:
-        found = (_recognise(state, [expect]) if expect else None) or _recognise(state, _candidates(state))
+        found = (_recognise(state, [expect]) if expect else None) or _recognise(
+            state, _candidates(state)
+        )
         if found is None:
             continue
         identity = found[0], {**found[1], **_published_options(path, found[0])}
@@ -183,10 +222,15 @@ def _search(path: Path, content: object, expect: str | None) -> tuple[dict[str, 
             guesses[".".join(keys)] = state, identity
     averaged = [key for key in guesses if re.search(r"(?<![a-z])ema(?![a-z])", key.lower())]
     if len(meant := averaged or list(guesses)) > 1:
-        raise ValueError(f"{path} holds several networks, under {' and '.join(meant)}: save the one to use in a file of its own.")
+        raise ValueError(
+            f"{path} holds several networks, under {' and '.join(meant)}: save the one to use in a file of its own."
+        )
     if meant:
         return guesses[meant[0]]
-    return max((state for _, state in reversed(candidates)), key=lambda state: (bool(_family(state)), len(state))), None
+    return max(
+        (state for _, state in reversed(candidates)),
+        key=lambda state: (bool(_family(state)), len(state)),
+    ), None
 
 
 def _identity(stored: Mapping[str, Any], path: Path) -> tuple[str, Options]:
@@ -206,16 +250,28 @@ def _identity(stored: Mapping[str, Any], path: Path) -> tuple[str, Options]:
 def _tensors(content: object) -> dict[str, Tensor]:
     """The tensors of a mapping, by name."""
     items = content.items() if isinstance(content, Mapping) else ()
-    return {key: value for key, value in items if isinstance(key, str) and isinstance(value, Tensor)}
+    return {
+        key: value for key, value in items if isinstance(key, str) and isinstance(value, Tensor)
+    }
 
 
-def _unwrap(content: object, keys: tuple[str, ...], seen: set[int]) -> Iterator[tuple[tuple[str, ...], dict[str, Tensor]]]:
+def _unwrap(
+    content: object, keys: tuple[str, ...], seen: set[int]
+) -> Iterator[tuple[tuple[str, ...], dict[str, Tensor]]]:
     """Yield the candidates for the parameters with the keys that lead to them, renamed to the names of this project: the content
     itself, what it holds under `WRAPPERS`, and then under other keys. `seen` are the containers that were searched."""
-    if not isinstance(content, Mapping | list | tuple) or len(keys) > MAX_NESTING or id(content) in seen:
+    if (
+        not isinstance(content, Mapping | list | tuple)
+        or len(keys) > MAX_NESTING
+        or id(content) in seen
+    ):
         return
     seen.add(id(content))
-    content = inert.state_of(content) or content if isinstance(content, Mapping) else dict(enumerate(content))
+    content = (
+        inert.state_of(content) or content
+        if isinstance(content, Mapping)
+        else dict(enumerate(content))
+    )
     state = _tensors(content)
     if state:
         yield keys, _rename(state)
@@ -224,10 +280,16 @@ def _unwrap(content: object, keys: tuple[str, ...], seen: set[int]) -> Iterator[
         prefix, dot, rest = key.partition(".")
         if dot and not OTHER_PARTS.fullmatch(prefix):
             prefixed.setdefault(prefix, {})[rest] = value
-    if len({re.sub(r"_?ema_?", "", prefix) for prefix in prefixed}) > 1:  # the layers of a network, of which none is the whole
+    if (
+        len({re.sub(r"_?ema_?", "", prefix) for prefix in prefixed}) > 1
+    ):  # the layers of a network, of which none is the whole
         prefixed = {prefix: part for prefix, part in prefixed.items() if prefix in WRAPPERS}
-    nested = {str(key): value for key, value in content.items() if not OTHER_PARTS.fullmatch(str(key))} | prefixed
-    for key in sorted(nested, key=lambda key: WRAPPERS.index(key) if key in WRAPPERS else len(WRAPPERS)):
+    nested = {
+        str(key): value for key, value in content.items() if not OTHER_PARTS.fullmatch(str(key))
+    } | prefixed
+    for key in sorted(
+        nested, key=lambda key: WRAPPERS.index(key) if key in WRAPPERS else len(WRAPPERS)
+    ):
         # The parts by prefix are new objects, whose identities may be used again.
         yield from _unwrap(nested[key], (*keys, key), set() if key in prefixed else seen)
 
@@ -262,10 +324,14 @@ def _candidates(state: Mapping[str, Tensor]) -> list[str]:
 
 def _family(state: Mapping[str, Tensor]) -> str | None:
     """The entry of `SIGNATURES` that parameters match."""
-    return next((name for name, keys in SIGNATURES.items() if all(key in state for key in keys)), None)
+    return next(
+        (name for name, keys in SIGNATURES.items() if all(key in state for key in keys)), None
+    )
 
 
-def _recognise(state: Mapping[str, Tensor], candidates: Iterable[str]) -> tuple[str, Options] | None:
+def _recognise(
+    state: Mapping[str, Tensor], candidates: Iterable[str]
+) -> tuple[str, Options] | None:
     """The first network whose pretrained weights match, with its options."""
     for name in candidates:
         options = network_class(name).options_of(state)
@@ -278,23 +344,39 @@ def _published_options(path: Path, name: str) -> Mapping[str, object]:
     """The options of a published file of a network. Its parameters do not determine all of them."""
     known = [published for published in weights(name).values() if published.options]
     sha256 = hashlib.sha256(path.read_bytes()).hexdigest() if known else ""
-    return next((published.options for published in known if sha256.startswith(published.sha256)), {})
+    return next(
+        (published.options for published in known if sha256.startswith(published.sha256)), {}
+    )
 
 
-def _mismatch(path: Path, state: Mapping[str, Tensor], found: str | None, expect: str | None) -> str:
+def _mismatch(
+    path: Path, state: Mapping[str, Tensor], found: str | None, expect: str | None
+) -> str:
     """The error message for a checkpoint of another network than the expected one, or of an unknown network."""
     like = found or _family(state)
     nearest = _nearest(state, like)
     reference = expect or next(iter(nearest), None)
-    difference = _difference(_shapes(reference), state) if reference else f"holds {len(state)} tensors, {_first_tensors(state)}"
-    likeness = f"looks like a checkpoint of {like}" if like else "looks like a checkpoint of no known network"
+    difference = (
+        _difference(_shapes(reference), state)
+        if reference
+        else f"holds {len(state)} tensors, {_first_tensors(state)}"
+    )
+    likeness = (
+        f"looks like a checkpoint of {like}"
+        if like
+        else "looks like a checkpoint of no known network"
+    )
     wanted = f", not of {expect}" if expect else ""
     compared = "" if expect or not reference else f"; compared with {reference},"
-    mend = f"give a checkpoint of {expect or ' or '.join(nearest) or 'a network of docs/methods.md'}."
+    mend = (
+        f"give a checkpoint of {expect or ' or '.join(nearest) or 'a network of docs/methods.md'}."
+    )
     if not expect:
         mend = f"{mend[:-1]}, or add its network to the folder networks/."
     if expect in (None, FALLBACK) and importlib.util.find_spec("spandrel") is None:
-        mend = f"{mend[:-1]}, or `pip install spandrel` to have networks of single images recognised."
+        mend = (
+            f"{mend[:-1]}, or `pip install spandrel` to have networks of single images recognised."
+        )
     return f"{path} {likeness}{wanted}{compared or ':'} it {difference}; {mend}"
 
 
@@ -310,7 +392,11 @@ def _shapes(name: str) -> dict[str, Tensor]:
 
 def _nearest(state: Mapping[str, Tensor], family: str | None) -> list[str]:
     """The networks of a family, those first that differ from a checkpoint in the fewest parameter names."""
-    members = [family] if family in names() else [name for name in names() if family and name.startswith(f"{family}_")]
+    members = (
+        [family]
+        if family in names()
+        else [name for name in names() if family and name.startswith(f"{family}_")]
+    )
     return sorted(map(str, members), key=lambda name: len(_shapes(name).keys() ^ state.keys()))
 
 
@@ -318,7 +404,9 @@ def _difference(wanted: Mapping[str, Tensor], found: Mapping[str, Tensor]) -> st
     """Describe missing and unexpected parameters, or the first wrong shape; empty if the parameters match."""
     missing = [key for key in wanted if key not in found]
     unexpected = [key for key in found if key not in wanted]
-    parts = [f"lacks {_summarise(missing)}"] * bool(missing) + [f"has unexpected {_summarise(unexpected)}"] * bool(unexpected)
+    parts = [f"lacks {_summarise(missing)}"] * bool(missing) + [
+        f"has unexpected {_summarise(unexpected)}"
+    ] * bool(unexpected)
     if parts:
         return " and ".join(parts)
     for key, value in wanted.items():
@@ -329,7 +417,9 @@ def _difference(wanted: Mapping[str, Tensor], found: Mapping[str, Tensor]) -> st
 
 def _first_tensors(state: Mapping[str, Tensor]) -> str:
     """Describe the first tensors of a file with their shapes."""
-    return ", ".join(f"{key!r} {tuple(state[key].shape)}" for key in list(state)[:3]) + " …" * (len(state) > 3)
+    return ", ".join(f"{key!r} {tuple(state[key].shape)}" for key in list(state)[:3]) + " …" * (
+        len(state) > 3
+    )
 
 
 def _summarise(keys: Iterable[str]) -> str:

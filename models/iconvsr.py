@@ -27,7 +27,11 @@ WEIGHTS = {
         "iconvsr",
         "iconvsr_reds4_20210413-9e09d621.pth",
         trained_on="reds/bi_x4",
-        reported=measured(reds4__bi_x4=(31.6926, 0.8951), vimeo90k__bi_x4=(36.4983, 0.9416), vid4__bi_x4=(27.4809, 0.8354)),
+        reported=measured(
+            reds4__bi_x4=(31.6926, 0.8951),
+            vimeo90k__bi_x4=(36.4983, 0.9416),
+            vid4__bi_x4=(27.4809, 0.8354),
+        ),
         source=SOURCE,
     ),
     "iconvsr_vimeo90k_bi": openmmlab(
@@ -35,7 +39,11 @@ WEIGHTS = {
         "iconvsr_vimeo90k_bi_20210413-7c7418dc.pth",
         trained_on="vimeo90k/bi_x4",
         options={"temporal_padding": 3},
-        reported=measured(reds4__bi_x4=(30.3452, 0.8659), vimeo90k__bi_x4=(37.3729, 0.9467), vid4__bi_x4=(27.4238, 0.8297)),
+        reported=measured(
+            reds4__bi_x4=(30.3452, 0.8659),
+            vimeo90k__bi_x4=(37.3729, 0.9467),
+            vid4__bi_x4=(27.4238, 0.8297),
+        ),
         source=SOURCE,
     ),
     "iconvsr_vimeo90k_bd": openmmlab(
@@ -43,7 +51,11 @@ WEIGHTS = {
         "iconvsr_vimeo90k_bd_20210414-5f38cb34.pth",
         trained_on="vimeo90k/bd_x4",
         options={"temporal_padding": 3},
-        reported=measured(udm10__bd_x4=(40.0640, 0.9697), vimeo90k__bd_x4=(37.7573, 0.9517), vid4__bd_x4=(28.2464, 0.8612)),
+        reported=measured(
+            udm10__bd_x4=(40.0640, 0.9697),
+            vimeo90k__bd_x4=(37.7573, 0.9517),
+            vid4__bd_x4=(28.2464, 0.8612),
+        ),
         source=SOURCE,
     ),
 }
@@ -85,7 +97,12 @@ class IconVSR(RecurrentNetwork):
     ) -> None:
         super().__init__()
         check_positive(self.name, channels=channels, blocks=blocks, keyframe_stride=keyframe_stride)
-        check_positive(self.name, temporal_padding=temporal_padding, extraction_blocks=extraction_blocks, groups=groups)
+        check_positive(
+            self.name,
+            temporal_padding=temporal_padding,
+            extraction_blocks=extraction_blocks,
+            groups=groups,
+        )
         self.channels = channels
         self.temporal_padding = temporal_padding
         self.min_frames = 2 * temporal_padding + 1
@@ -113,7 +130,9 @@ class IconVSR(RecurrentNetwork):
         except KeyError:
             return None
 
-    def forward(self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None) -> Tensor:
+    def forward(
+        self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
+    ) -> Tensor:
         """Restore a clip.
 
         Args:
@@ -131,14 +150,20 @@ class IconVSR(RecurrentNetwork):
         height, width = clip.shape[-2:]
         if "flow" in self.priors:
             flow = pad_flow(check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS), MULTIPLE)
-        return super().forward(pad_to_multiple(clip, MULTIPLE), flow=flow, kept=kept)[..., : 4 * height, : 4 * width]
+        return super().forward(pad_to_multiple(clip, MULTIPLE), flow=flow, kept=kept)[
+            ..., : 4 * height, : 4 * width
+        ]
 
-    def features(self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range) -> Iterator[Tensor]:
+    def features(
+        self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range
+    ) -> Iterator[Tensor]:
         frames = clip.shape[1]
         keyframes = self.keyframes(clip)
         state = clip.new_zeros(clip.shape[0], self.channels, *clip.shape[-2:])
         backward_features: list[Tensor] = []
-        for t in reversed(range(frames)):  # those before `kept` too, as the forward direction needs them
+        for t in reversed(
+            range(frames)
+        ):  # those before `kept` too, as the forward direction needs them
             if t < frames - 1:
                 state = flow_warp(state, to_next[:, t])
             if t in keyframes:
@@ -168,5 +193,7 @@ class IconVSR(RecurrentNetwork):
         keyframes = sorted({*range(0, frames, self.period), frames - 1})
         windows = [clip[:, padded[t : t + 2 * padding + 1]] for t in keyframes]
         half = len(windows) // 2
-        first, second = run_both(map(self.edvr, windows[:half]), map(self.edvr, windows[half:]), clip.device)
+        first, second = run_both(
+            map(self.edvr, windows[:half]), map(self.edvr, windows[half:]), clip.device
+        )
         return dict(zip(keyframes, [*first, *second], strict=True))

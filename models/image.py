@@ -45,7 +45,9 @@ class Image(FramewiseNetwork):
         except ImportError as error:
             raise ValueError(INSTALL) from error
         try:
-            model = spandrel.MAIN_REGISTRY.load({key.removeprefix(PARAMETER_PREFIX): value for key, value in state.items()})
+            model = spandrel.MAIN_REGISTRY.load(
+                {key.removeprefix(PARAMETER_PREFIX): value for key, value in state.items()}
+            )
         except spandrel.UnsupportedModelError as error:
             raise ValueError(
                 "spandrel does not recognise these parameters: give a checkpoint of an architecture it supports."
@@ -55,7 +57,10 @@ class Image(FramewiseNetwork):
             raise ValueError(
                 f"spandrel cannot build a network from these parameters ({reason}): they may be of a variant that it does not know."
             ) from error
-        if model.purpose not in PURPOSES or (model.input_channels, model.output_channels) not in ((3, 3), (1, 1)):
+        if model.purpose not in PURPOSES or (model.input_channels, model.output_channels) not in (
+            (3, 3),
+            (1, 1),
+        ):
             raise ValueError(
                 f"{model.architecture.name} maps {model.input_channels} channels to {model.output_channels} for {model.purpose}: "
                 "give a network that restores RGB or grey images."
@@ -65,7 +70,9 @@ class Image(FramewiseNetwork):
 
     def restore(self, frames: Tensor) -> Tensor:
         if self.descriptor is None:
-            raise ValueError("the network 'image' is defined by its checkpoint: give one as its weights.")
+            raise ValueError(
+                "the network 'image' is defined by its checkpoint: give one as its weights."
+            )
         # Unwrapped from spandrel's inference mode, under which the operations of some architectures cannot be counted.
         call = inspect.unwrap(type(self.descriptor).__call__)
         images = frames.unflatten(1, (-1, self.descriptor.input_channels)).flatten(0, 1)

@@ -82,7 +82,9 @@ class Propagation(nn.Module):
             nn.init.kaiming_normal_(self.first.weight, a=LEAK)
             self.update.weight.mul_(0.3)
             taps = torch.from_numpy(weight_matrix(5 * FINE, 1 / FINE)[2, FINE:-FINE]).view(3, FINE)
-            self.downscale.weight.copy_(torch.einsum("ya,xb->abyx", taps, taps).reshape(1, PHASES, 3, 3) / taps.sum() ** 2)
+            self.downscale.weight.copy_(
+                torch.einsum("ya,xb->abyx", taps, taps).reshape(1, PHASES, 3, 3) / taps.sum() ** 2
+            )
 
     def forward(
         self, clip: Tensor, flows: Tensor, order: range, context: Callable[[], tuple[Tensor, ...]]
@@ -104,7 +106,10 @@ class Propagation(nn.Module):
         coverage = self.downscale(clip.new_ones(1, PHASES, height, width))
         for step, t in enumerate(order):
             frame = clip[:, t]
-            luma = sum(plane * (GAIN * weight) for plane, weight in zip(frame.split(1, dim=1), LUMA, strict=True))
+            luma = sum(
+                plane * (GAIN * weight)
+                for plane, weight in zip(frame.split(1, dim=1), LUMA, strict=True)
+            )
             base = _pack(imresize(luma.float(), FINE))
             if estimate is None:
                 carried, error = torch.zeros_like(base), torch.zeros_like(luma)
@@ -114,9 +119,13 @@ class Propagation(nn.Module):
                 carried, error = warped - base, 2 * (luma * coverage - self.downscale(warped))
                 memory = flow_warp(memory, flow)
                 if step >= TRAINED_FRAMES:
-                    damping = 1 - LEAK_AT_REST * (flow.abs().amax(dim=1, keepdim=True) < AT_REST).to(carried.dtype)
+                    damping = 1 - LEAK_AT_REST * (
+                        flow.abs().amax(dim=1, keepdim=True) < AT_REST
+                    ).to(carried.dtype)
                     carried, memory = carried * damping, memory * damping
-            features = self.body(self.first(concatenate(2 * frame - 1, error, carried, memory, *context())))
+            features = self.body(
+                self.first(concatenate(2 * frame - 1, error, carried, memory, *context()))
+            )
             added, gate, memory = self.update(features).split([PHASES, PHASES, MEMORY], dim=1)
             detail = torch.addcmul(added, gate.sigmoid(), carried)
             estimate = base + detail
@@ -139,7 +148,9 @@ class Lite(RecurrentFeatures, Network):
 
     skips = True
 
-    def __init__(self, channels: int = 48, blocks: int = 2, flow: str = "dis", scale: int = 4) -> None:
+    def __init__(
+        self, channels: int = 48, blocks: int = 2, flow: str = "dis", scale: int = 4
+    ) -> None:
         super().__init__()
         check_positive(self.name, channels=channels, blocks=blocks)
         check_scale(self.name, scale)
@@ -152,7 +163,9 @@ class Lite(RecurrentFeatures, Network):
         for parameter in self.last.parameters():
             nn.init.zeros_(parameter)
 
-    def forward(self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None) -> Tensor:
+    def forward(
+        self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
+    ) -> Tensor:
         """(N, T, 3, h, w) to (N, T, 3, sh, sw); the keywords are those of `RecurrentNetwork.forward`."""
         kept = kept or range(clip.shape[1])
         to_next, to_previous = self.flows(clip, flow)
@@ -160,7 +173,9 @@ class Lite(RecurrentFeatures, Network):
         # Popping the backward features frees their memory in inference.
         forward = self.forward_trunk(clip, to_previous, range(kept.stop), backward.pop)
         with recycling():
-            restored = (self.upsample(clip[:, t], *state) for t, state in enumerate(forward) if t in kept)
+            restored = (
+                self.upsample(clip[:, t], *state) for t, state in enumerate(forward) if t in kept
+            )
             return torch.stack(list(self.counted(restored)), dim=1)
 
     def upsample(self, frame: Tensor, features: Tensor, detail: Tensor) -> Tensor:

@@ -24,7 +24,9 @@ class Pipeline(Network):
     def __init__(self, parts: Sequence[str] | None = None) -> None:
         super().__init__()
         if isinstance(parts, str):
-            raise ValueError(f"option 'parts' of {self.name} is {parts!r}: give a list, such as [{parts}].")
+            raise ValueError(
+                f"option 'parts' of {self.name} is {parts!r}: give a list, such as [{parts}]."
+            )
         for part in parts or ():
             if part not in LAYOUTS:
                 raise ValueError(unknown_name(f"value in parts of {self.name}", str(part), LAYOUTS))

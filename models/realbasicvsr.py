@@ -80,11 +80,15 @@ class RealBasicVSR(BasicVSR):
         super().__init__(channels, blocks, upsample_channels, base, flow, scale)
         check_positive("realbasicvsr", cleaning_blocks=cleaning_blocks)
         if not isinstance(threshold, int | float) or isinstance(threshold, bool) or threshold <= 0:
-            raise ValueError(f"option 'threshold' of realbasicvsr is {threshold!r}: give a number of levels above 0.")
+            raise ValueError(
+                f"option 'threshold' of realbasicvsr is {threshold!r}: give a number of levels above 0."
+            )
         self.threshold = threshold / 255
         self.image_cleaning = Cleaning(channels, cleaning_blocks)
 
-    def forward(self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None) -> Tensor:
+    def forward(
+        self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
+    ) -> Tensor:
         return super().forward(self.clean(clip), flow=flow, kept=kept)
 
     def learn(self, clip: Tensor, **given: Any) -> dict[str, Tensor]:
@@ -95,7 +99,9 @@ class RealBasicVSR(BasicVSR):
     def clean(self, clip: Tensor) -> Tensor:
         """Clean clips (N, T, 3, h, w), RGB in [0, 1], each independently."""
         if self.training:
-            return clip + run_in_batches(self.image_cleaning, clip.flatten(0, 1)).unflatten(0, clip.shape[:2])
+            return clip + run_in_batches(self.image_cleaning, clip.flatten(0, 1)).unflatten(
+                0, clip.shape[:2]
+            )
         return torch.stack([self._clean_repeatedly(frames) for frames in clip])
 
     def _clean_repeatedly(self, frames: Tensor) -> Tensor:
@@ -112,4 +118,7 @@ class RealBasicVSR(BasicVSR):
         if "image_cleaning.1.weight" not in state:
             return None
         options = BasicVSR.features_of(state)
-        return options and {**options, "cleaning_blocks": count_blocks(state, "image_cleaning.0.main.2.")}
+        return options and {
+            **options,
+            "cleaning_blocks": count_blocks(state, "image_cleaning.0.main.2."),
+        }

@@ -40,7 +40,9 @@ class RealESRGeneral(CompactNetwork):
 
     discriminator = UNetDiscriminator
 
-    def __init__(self, channels: int = 64, layers: int = LAYERS, scale: int = 4, base: str = "nearest") -> None:
+    def __init__(
+        self, channels: int = 64, layers: int = LAYERS, scale: int = 4, base: str = "nearest"
+    ) -> None:
         super().__init__()
         self.add_layers(channels, layers, scale, base)
 

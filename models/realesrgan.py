@@ -68,7 +68,14 @@ class RealESRGAN(FramewiseNetwork):
 
     discriminator = UNetDiscriminator
 
-    def __init__(self, channels: int = 64, blocks: int = 23, growth: int = 32, scale: int = 4, base: str = "none") -> None:
+    def __init__(
+        self,
+        channels: int = 64,
+        blocks: int = 23,
+        growth: int = 32,
+        scale: int = 4,
+        base: str = "none",
+    ) -> None:
         super().__init__()
         check_positive("realesrgan", channels=channels, blocks=blocks, growth=growth)
         if scale not in UNSHUFFLE:
@@ -90,7 +97,9 @@ class RealESRGAN(FramewiseNetwork):
 
     def restore(self, frames: Tensor) -> Tensor:
         height, width = (int(self.scale * side) for side in frames.shape[-2:])
-        unshuffled = F.pixel_unshuffle(pad_to_multiple(frames[:, None], self.unshuffle)[:, 0], self.unshuffle)
+        unshuffled = F.pixel_unshuffle(
+            pad_to_multiple(frames[:, None], self.unshuffle)[:, 0], self.unshuffle
+        )
         x = self.conv_first(unshuffled)
         x = x + self.conv_body(self.body(x))
         # Features at the output resolution need 16 times the memory.

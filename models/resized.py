@@ -29,16 +29,30 @@ class Resized(Network):
         super().__init__()
         self.restorer = create(network, **(options or {}))
         # The state of an online network would be lost between passes of one frame.
-        state = isinstance(self.restorer, OnlineNetwork) and not isinstance(self.restorer, FramewiseNetwork)
-        if state or self.restorer.priors or self.restorer.window or self.restorer.time_scale > 1 or not self.restorer.restores:
+        state = isinstance(self.restorer, OnlineNetwork) and not isinstance(
+            self.restorer, FramewiseNetwork
+        )
+        if (
+            state
+            or self.restorer.priors
+            or self.restorer.window
+            or self.restorer.time_scale > 1
+            or not self.restorer.restores
+        ):
             raise ValueError(
                 f"option 'network' of resized is {network!r}: give one that restores every frame of a clip, without priors or a state."
             )
-        self.scale, self.min_frames, self.lookahead = self.restorer.scale, self.restorer.min_frames, self.restorer.lookahead
+        self.scale, self.min_frames, self.lookahead = (
+            self.restorer.scale,
+            self.restorer.min_frames,
+            self.restorer.lookahead,
+        )
 
     def forward(self, clip: Tensor, size: tuple[int, int] | None = None) -> Tensor:
         """Restore a clip: (N, T, 3, h, w) RGB in [0, 1] to (N, T, 3, *size), by default at the other network's scale; not clamped."""
         restored: Tensor = self.restorer(clip)
         if size is None or tuple(size) == restored.shape[-2:]:
             return restored
-        return torch.stack([imresize_to(frames.clamp(0, 1), size) for frames in restored.unbind(1)], dim=1)
+        return torch.stack(
+            [imresize_to(frames.clamp(0, 1), size) for frames in restored.unbind(1)], dim=1
+        )

@@ -52,11 +52,15 @@ class SAFMN(FeatureNetwork):
         ValueError: an option has an invalid value.
     """
 
-    def __init__(self, channels: int = 36, blocks: int = 8, variant: str = "paper", base: str = "none") -> None:
+    def __init__(
+        self, channels: int = 36, blocks: int = 8, variant: str = "paper", base: str = "none"
+    ) -> None:
         super().__init__()
         check_positive("safmn", channels=channels, blocks=blocks)
         if channels % LEVELS:
-            raise ValueError(f"option 'channels' of safmn is {channels}: give a multiple of {LEVELS}.")
+            raise ValueError(
+                f"option 'channels' of safmn is {channels}: give a multiple of {LEVELS}."
+            )
         if variant not in VARIANTS:
             raise ValueError(unknown_name("variant of safmn", str(variant), VARIANTS))
         self.is_entry = variant == "ntire"
@@ -75,7 +79,10 @@ class SAFMN(FeatureNetwork):
             options = feature_options(state)
         except KeyError:
             return None
-        return {**options, **(dict(variant="ntire", base="bilinear") if "norm.gamma" in state else {})}
+        return {
+            **options,
+            **(dict(variant="ntire", base="bilinear") if "norm.gamma" in state else {}),
+        }
 
 
 class Block(nn.Module):
@@ -103,7 +110,9 @@ class Modulation(nn.Module):
         super().__init__()
         part = channels // LEVELS
         self.finest = 4 if entry else 2
-        self.mfr = nn.ModuleList(nn.Conv2d(part, part, 3, padding=1, groups=part, bias=not entry) for _ in range(LEVELS))
+        self.mfr = nn.ModuleList(
+            nn.Conv2d(part, part, 3, padding=1, groups=part, bias=not entry) for _ in range(LEVELS)
+        )
         self.aggr = nn.Conv2d(channels, channels, 1, bias=not entry)
 
     def forward(self, x: Tensor, skip: Tensor | None = None) -> Tensor:
@@ -145,7 +154,9 @@ class ChannelNorm(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         # One kernel instead of five; with channels last, as on a processor, `permute` copies nothing.
-        return F.layer_norm(x.permute(0, 2, 3, 1), self.weight.shape, self.weight, self.bias, EPSILON).permute(0, 3, 1, 2)
+        return F.layer_norm(
+            x.permute(0, 2, 3, 1), self.weight.shape, self.weight, self.bias, EPSILON
+        ).permute(0, 3, 1, 2)
 
 
 class ResponseNorm(nn.Module):
@@ -159,4 +170,8 @@ class ResponseNorm(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         energies = energy(x)
-        return x + self.gamma * x * energies / (energies.mean(dim=1, keepdim=True) + EPSILON) + self.beta
+        return (
+            x
+            + self.gamma * x * energies / (energies.mean(dim=1, keepdim=True) + EPSILON)
+            + self.beta
+        )

@@ -140,46 +140,100 @@ class SDATC(Network):
         if stage not in STAGES:
             raise ValueError(unknown_name(f"value of stage of {self.name}", str(stage), STAGES))
         if predicts not in PREDICTIONS:
-            raise ValueError(unknown_name(f"value of predicts of {self.name}", str(predicts), PREDICTIONS))
+            raise ValueError(
+                unknown_name(f"value of predicts of {self.name}", str(predicts), PREDICTIONS)
+            )
         for module in modules:
             if module not in MODULES:
-                raise ValueError(unknown_name(f"value in modules of {self.name}", str(module), MODULES))
+                raise ValueError(
+                    unknown_name(f"value in modules of {self.name}", str(module), MODULES)
+                )
         for part in [pretrained] if isinstance(pretrained, str) else pretrained:
             if part not in PRETRAINED:
-                raise ValueError(unknown_name(f"value in pretrained of {self.name}", str(part), PRETRAINED))
+                raise ValueError(
+                    unknown_name(f"value in pretrained of {self.name}", str(part), PRETRAINED)
+                )
         if "unet" in pretrained and predicts == "residual":
-            raise ValueError(f"a pretrained unet predicts no residual: set the option 'predicts' of {self.name} to noise.")
-        check_positive(self.name, dcm_channels=dcm_channels, dcm_blocks=dcm_blocks, dcm_layers=dcm_layers, dcm_heads=dcm_heads)
+            raise ValueError(
+                f"a pretrained unet predicts no residual: set the option 'predicts' of {self.name} to noise."
+            )
         check_positive(
-            self.name, window=window, dcm_hidden=dcm_hidden, control_channels=control_channels, layers=layers, head=head
+            self.name,
+            dcm_channels=dcm_channels,
+            dcm_blocks=dcm_blocks,
+            dcm_layers=dcm_layers,
+            dcm_heads=dcm_heads,
         )
-        check_positive(self.name, context=context, tokens=tokens, vae_layers=vae_layers, latents=latents, groups=groups)
-        check_positive(self.name, prompts=prompts, steps=steps, chunk=chunk, overlap=overlap, seed=seed, tile=tile)
+        check_positive(
+            self.name,
+            window=window,
+            dcm_hidden=dcm_hidden,
+            control_channels=control_channels,
+            layers=layers,
+            head=head,
+        )
+        check_positive(
+            self.name,
+            context=context,
+            tokens=tokens,
+            vae_layers=vae_layers,
+            latents=latents,
+            groups=groups,
+        )
+        check_positive(
+            self.name,
+            prompts=prompts,
+            steps=steps,
+            chunk=chunk,
+            overlap=overlap,
+            seed=seed,
+            tile=tile,
+        )
         check_booleans(self.name, vae_attention=vae_attention)
         levels = check_widths(self.name, "channels", channels)
         vae_levels = check_widths(self.name, "vae_channels", vae_channels)
         multiples = check_widths(self.name, "control_multiples", control_multiples)
         if len(vae_levels) < 2:
-            raise ValueError(f"option 'vae_channels' of {self.name} has a single level: give at least two.")
+            raise ValueError(
+                f"option 'vae_channels' of {self.name} has a single level: give at least two."
+            )
         if not len(levels) == len(multiples) == len(attention):
             raise ValueError(
                 f"options 'channels', 'attention' and 'control_multiples' of {self.name} have different lengths: "
                 "give one value per level in each."
             )
         chunks.check(self.name, chunk, overlap)
-        self.stage, self.predicts, self.steps, self.guidance, self.fidelity = stage, predicts, steps, guidance, fidelity
-        self.chunk, self.overlap, self.seed, self.latents, self.tile = chunk, overlap, seed, latents, tile
+        self.stage, self.predicts, self.steps, self.guidance, self.fidelity = (
+            stage,
+            predicts,
+            steps,
+            guidance,
+            fidelity,
+        )
+        self.chunk, self.overlap, self.seed, self.latents, self.tile = (
+            chunk,
+            overlap,
+            seed,
+            latents,
+            tile,
+        )
         self.schedule = noise.scaled_linear()
         self.dcm = (
-            DistortionControl(self.name, dcm_channels, dcm_blocks, dcm_layers, dcm_heads, window, dcm_hidden, base)
+            DistortionControl(
+                self.name, dcm_channels, dcm_blocks, dcm_layers, dcm_heads, window, dcm_hidden, base
+            )
             if "dcm" in modules
             else Bicubic()
         )
         blanks = {
             "unet": partial(denoiser, levels, attention, layers, latents, context, head, groups),
-            "vae": partial(latent.autoencoder, vae_levels, vae_layers, latents, groups, vae_attention),
+            "vae": partial(
+                latent.autoencoder, vae_levels, vae_layers, latents, groups, vae_attention
+            ),
         }
-        self.frozen = {part: Frozen(part, blank=blanks[part]) for part in PRETRAINED if part in pretrained}
+        self.frozen = {
+            part: Frozen(part, blank=blanks[part]) for part in PRETRAINED if part in pretrained
+        }
         self.reduction = 2 ** (len(vae_levels) - 1)
         self.vae = (
             PretrainedAutoencoder(self.frozen["vae"])
@@ -200,15 +254,20 @@ class SDATC(Network):
             self.vae_prompts = self._prompts(vae_levels, prompts, "capm" in modules)
             blocks = vae_layers + 1 if "stam" in modules else 0
             self.stam = nn.ModuleList(
-                nn.ModuleList(SpatioTemporalAttention(width) for _ in range(blocks)) for width in vae_levels
+                nn.ModuleList(SpatioTemporalAttention(width) for _ in range(blocks))
+                for width in vae_levels
             )
             # At neither the finest nor the coarsest level.
             inner = range(1, max(2, len(vae_levels) - 1)) if "cfw" in modules else ()
-            self.cfw = nn.ModuleDict({str(level): FeatureWarping(vae_levels[level], groups) for level in inner})
+            self.cfw = nn.ModuleDict(
+                {str(level): FeatureWarping(vae_levels[level], groups) for level in inner}
+            )
 
     @staticmethod
     def _prompts(widths: Sequence[int], prompts: int, used: bool) -> nn.ModuleList:
-        return nn.ModuleList(CompressionPrompts(width, prompts, 16) if used else nn.Identity() for width in widths)
+        return nn.ModuleList(
+            CompressionPrompts(width, prompts, 16) if used else nn.Identity() for width in widths
+        )
 
     @property
     def period(self) -> int:  # type: ignore[override]
@@ -226,9 +285,15 @@ class SDATC(Network):
                         "set the option to that, or choose another pipeline."
                     )
         if with_unet and parts.keys() >= {"text_encoder", "tokenizer"}:
-            self.prompt.copy_(stable_diffusion.empty_prompt(parts["text_encoder"], parts["tokenizer"], self.prompt))
+            self.prompt.copy_(
+                stable_diffusion.empty_prompt(
+                    parts["text_encoder"], parts["tokenizer"], self.prompt
+                )
+            )
         elif with_unet and "unet" in parts and not self.prompt.any():
-            raise ValueError(f"{self.name} needs the text_encoder and the tokenizer of its unet: start from the whole pipeline.")
+            raise ValueError(
+                f"{self.name} needs the text_encoder and the tokenizer of its unet: start from the whole pipeline."
+            )
         super().attach(parts)
 
     def forward(self, clip: Tensor, *, flow: Tensor | None = None) -> Tensor:
@@ -249,14 +314,21 @@ class SDATC(Network):
         padded, motion = pad_to_multiple(clip, self.multiple), pad_flow(flow, self.multiple)
         restored = []
         for part, keep in chunks.chunks(clip.shape[1], self.chunk, self.overlap):
-            frames = self.restore_chunk(padded[:, part], motion[:, part], self.fidelity)[:, keep, :, : size[0], : size[1]]
+            frames = self.restore_chunk(padded[:, part], motion[:, part], self.fidelity)[
+                :, keep, :, : size[0], : size[1]
+            ]
             lr = clip[:, part][:, keep]
             bicubic = imresize_to(lr.flatten(0, 1), size).unflatten(0, lr.shape[:2])
             restored.append(adain(frames, bicubic).clamp(0, 1))
         return torch.cat(restored, dim=1)
 
     def learn(  # type: ignore[override]
-        self, clip: Tensor, *, truth: Tensor, flow: Tensor | None = None, latents: Tensor | None = None
+        self,
+        clip: Tensor,
+        *,
+        truth: Tensor,
+        flow: Tensor | None = None,
+        latents: Tensor | None = None,
     ) -> dict[str, Tensor]:
         """See `Network`. The stage "denoiser" returns the mean squared error of what the denoiser predicts, under
         that name, and `cleaned`, the condition as frames. The stage "decoder" returns `restored`, decoded from the denoiser's latents
@@ -271,25 +343,47 @@ class SDATC(Network):
         height, width = truth.shape[-2:]
         clip = pad_to_multiple(clip, self.multiple)
         if self.stage == "decoder":
-            return {"restored": self.restore_chunk(clip, flow, 1.0, learning=True, latents=latents)[..., :height, :width]}
+            return {
+                "restored": self.restore_chunk(clip, flow, 1.0, learning=True, latents=latents)[
+                    ..., :height, :width
+                ]
+            }
         run = latent.recomputing if self.recomputes else latent.plainly
         truth = pad_to_multiple(truth, 4 * self.multiple)
         with torch.no_grad():
             latents, _ = self.vae.encode(truth.flatten(0, 1))
         # Frame by frame, the backward pass holds the attention maps of only one.
         frames = clip.flatten(0, 1)
-        cleaned = torch.cat([run(self.dcm, frame) for frame in frames.split(1)]) if self.recomputes else self.dcm(frames)
+        cleaned = (
+            torch.cat([run(self.dcm, frame) for frame in frames.split(1)])
+            if self.recomputes
+            else self.dcm(frames)
+        )
         condition, _ = self.vae.encode(cleaned, run)
-        times = torch.randint(noise.LEVELS, (len(clip),), device=clip.device).repeat_interleave(clip.shape[1])
+        times = torch.randint(noise.LEVELS, (len(clip),), device=clip.device).repeat_interleave(
+            clip.shape[1]
+        )
         added = torch.randn_like(latents)
         alpha, sigma = self.schedule.at(times, latents)
         predicted = self.predict(alpha * latents + sigma * added, condition, times)
-        targets = {"noise": added, "velocity": alpha * added - sigma * latents, "residual": latents - condition}
+        targets = {
+            "noise": added,
+            "velocity": alpha * added - sigma * latents,
+            "residual": latents - condition,
+        }
         error = F.mse_loss(predicted, targets[self.predicts])
-        return {self.predicts: error, "cleaned": cleaned.unflatten(0, clip.shape[:2])[..., :height, :width]}
+        return {
+            self.predicts: error,
+            "cleaned": cleaned.unflatten(0, clip.shape[:2])[..., :height, :width],
+        }
 
     def restore_chunk(
-        self, clip: Tensor, flow: Tensor, fidelity: float, learning: bool = False, latents: Tensor | None = None
+        self,
+        clip: Tensor,
+        flow: Tensor,
+        fidelity: float,
+        learning: bool = False,
+        latents: Tensor | None = None,
     ) -> Tensor:
         """Restore one padded chunk, (N, T, 3, h, w) to (N, T, 3, 4h, 4w), without colour transfer. Given `latents` are not sampled again."""
         with torch.set_grad_enabled(torch.is_grad_enabled() and not learning):
@@ -311,13 +405,21 @@ class SDATC(Network):
     def _condition(self, clip: Tensor) -> tuple[Tensor, list[Tensor]]:
         """The latents of the cleaned frames of a padded chunk, (N, T, C, H, W), and the features of the encoder."""
         frames, run = clip.flatten(0, 1), self._run(clip, self.scale)
-        cleaned = torch.cat([self.dcm(frame) for frame in frames.split(1)]) if isinstance(run, InTiles) else self.dcm(frames)
+        cleaned = (
+            torch.cat([self.dcm(frame) for frame in frames.split(1)])
+            if isinstance(run, InTiles)
+            else self.dcm(frames)
+        )
         condition, features = self.vae.encode(cleaned, run)
         return condition.unflatten(0, clip.shape[:2]), features
 
     def _run(self, like: Tensor, factor: int) -> Run:
         """How to call the blocks of the autoencoder for frames that are `factor` times as large as a tensor."""
-        if "vae" in self.frozen and not torch.is_grad_enabled() and factor * max(like.shape[-2:]) > self.tile:
+        if (
+            "vae" in self.frozen
+            and not torch.is_grad_enabled()
+            and factor * max(like.shape[-2:]) > self.tile
+        ):
             return InTiles(self.tile, factor * like.shape[-1], like.device)
         return latent.recomputing if self.recomputes else latent.plainly
 
@@ -327,20 +429,32 @@ class SDATC(Network):
         generator = torch.Generator().manual_seed(self.seed)
         # All clips of a batch get the same noise, so that the result does not depend on the batch.
         latents = noise.draw((1, frames, *shape), condition, generator).expand_as(condition)
-        motion_error = MotionError(resize_flow(flow, (shape[-2], shape[-1]))) if self.guidance and frames > 1 else None
+        motion_error = (
+            MotionError(resize_flow(flow, (shape[-2], shape[-1])))
+            if self.guidance and frames > 1
+            else None
+        )
         for time, following in alike(noise.steps(self.steps)):
             flat = latents.flatten(0, 1)
             times = torch.full((len(flat),), time, device=flat.device)
-            predicted = self.predict(flat, condition.flatten(0, 1), times).unflatten(0, condition.shape[:2])
+            predicted = self.predict(flat, condition.flatten(0, 1), times).unflatten(
+                0, condition.shape[:2]
+            )
             alpha, sigma = float(self.schedule.alpha[time]), float(self.schedule.sigma[time])
             if self.predicts == "residual":
                 clean = condition + predicted
             else:
-                clean = (latents - sigma * predicted) / alpha if self.predicts == "noise" else alpha * latents - sigma * predicted
+                clean = (
+                    (latents - sigma * predicted) / alpha
+                    if self.predicts == "noise"
+                    else alpha * latents - sigma * predicted
+                )
             mean, variance = noise.posterior(self.schedule, time, following, latents, clean)
             latents = mean
             if following is not None:
-                latents = latents + variance**0.5 * noise.draw((1, frames, *shape), condition, generator)
+                latents = latents + variance**0.5 * noise.draw(
+                    (1, frames, *shape), condition, generator
+                )
             if motion_error is not None and variance:
                 latents = latents - self.guidance * variance * motion_error.gradient(latents)
         return latents
@@ -351,9 +465,13 @@ class SDATC(Network):
         context = self.prompt.expand(len(noisy), -1, -1)
         unet = self.frozen["unet"].module(noisy) if "unet" in self.frozen else self.unet
         run = latent.recomputing if self.recomputes else latent.plainly
-        return predict_noise(unet, noisy, times, context, control, lambda x, level: self.unet_prompts[level](x), run)
+        return predict_noise(
+            unet, noisy, times, context, control, lambda x, level: self.unet_prompts[level](x), run
+        )
 
-    def decode(self, latents: Tensor, features: list[Tensor], frames: int, fidelity: float) -> Tensor:
+    def decode(
+        self, latents: Tensor, features: list[Tensor], frames: int, fidelity: float
+    ) -> Tensor:
         """Decode latents (N * T, C, h, w) to frames. `features` are the encoder features of the condition, and `frames` is T."""
         run = self._run(latents, self.reduction)
         if self.stage == "denoiser":
@@ -364,7 +482,11 @@ class SDATC(Network):
 
         def after_level(x: Tensor, level: int) -> Tensor:
             x = run(self.vae_prompts[level], x)
-            return run(self.cfw[str(level)], x, features[level], fidelity) if str(level) in self.cfw else x
+            return (
+                run(self.cfw[str(level)], x, features[level], fidelity)
+                if str(level) in self.cfw
+                else x
+            )
 
         return self.vae.decode(latents, after_block, after_level, run)
 

@@ -56,4 +56,6 @@ class SDATCMini(SDATC):
         pretrained: Sequence[str] = (),
         tile: int = 512,
     ) -> None:
-        super().__init__(**{name: value for name, value in locals().items() if name not in ("self", "__class__")})
+        super().__init__(
+            **{name: value for name, value in locals().items() if name not in ("self", "__class__")}
+        )

@@ -77,11 +77,19 @@ def with_three_layers(state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
     for module in (key.removesuffix(".fc_up.bias") for key in state if key.endswith(".fc_up.bias")):
         weight, bias = state[f"{module}.fc_up.weight"], state[f"{module}.fc_up.bias"]
         channels, reduced = weight.shape
-        converted |= {f"{module}.fc_up.weight": torch.eye(channels, reduced), f"{module}.fc_up.bias": torch.zeros_like(bias)}
-        converted |= {f"{module}.fc.weight": F.pad(weight, (0, channels - reduced)), f"{module}.fc.bias": bias}
+        converted |= {
+            f"{module}.fc_up.weight": torch.eye(channels, reduced),
+            f"{module}.fc_up.bias": torch.zeros_like(bias),
+        }
+        converted |= {
+            f"{module}.fc.weight": F.pad(weight, (0, channels - reduced)),
+            f"{module}.fc.bias": bias,
+        }
     return converted
 
 
 def modules(channels: int, places: tuple[str, ...]) -> nn.ModuleDict:
     """One `Representation`, named `fr`, and one `SEEM` for each place in a network where features are refined."""
-    return nn.ModuleDict({"fr": Representation(channels), **{place: SEEM(channels) for place in places}})
+    return nn.ModuleDict(
+        {"fr": Representation(channels), **{place: SEEM(channels) for place in places}}
+    )

@@ -56,18 +56,28 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
     ) -> None:
         super().__init__(channels, blocks, flow)
         if branches not in BRANCHES:
-            raise ValueError(unknown_name(f"value of branches of {self.name}", str(branches), BRANCHES))
+            raise ValueError(
+                unknown_name(f"value of branches of {self.name}", str(branches), BRANCHES)
+            )
         check_booleans(self.name, propagate_enhanced=propagate_enhanced)
         self.propagate_enhanced = propagate_enhanced
         self.directions = BRANCHES[branches]
-        self.seem = seem.modules(channels, tuple(f"{branch}_{place}" for branch in self.directions for place in ("pre", "post")))
+        self.seem = seem.modules(
+            channels,
+            tuple(f"{branch}_{place}" for branch in self.directions for place in ("pre", "post")),
+        )
         self.add_upsampler(channels, upsample_channels, base)
 
     def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
         return seem.with_three_layers(state)
 
     def forward(
-        self, clip: Tensor, masks: Tensor | None = None, *, flow: Tensor | None = None, kept: range | None = None
+        self,
+        clip: Tensor,
+        masks: Tensor | None = None,
+        *,
+        flow: Tensor | None = None,
+        kept: range | None = None,
     ) -> Tensor:
         """Restore a clip.
 
@@ -84,12 +94,18 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
             ValueError: the masks are missing or do not match the clip; or see `flows`.
         """
         masks = check_prior(self.name, "masks", clip, masks, MASK_CHANNELS)
-        representation = run_in_batches(self.seem["fr"], clip.flatten(0, 1), masks.flatten(0, 1)).unflatten(0, clip.shape[:2])
+        representation = run_in_batches(
+            self.seem["fr"], clip.flatten(0, 1), masks.flatten(0, 1)
+        ).unflatten(0, clip.shape[:2])
         kept = kept or range(clip.shape[1])
-        features = self.propagate(clip, *self.flows(clip, flow), kept, partial(self.guided_step, representation))
+        features = self.propagate(
+            clip, *self.flows(clip, flow), kept, partial(self.guided_step, representation)
+        )
         return self.restore(features, clip, kept)
 
-    def guided_step(self, representation: Tensor, direction: str, t: int, inputs: Tensor) -> tuple[Tensor, Tensor]:
+    def guided_step(
+        self, representation: Tensor, direction: str, t: int, inputs: Tensor
+    ) -> tuple[Tensor, Tensor]:
         """The propagation step with SEEM (Eq. 13 and 14), see `models.backbones.basicvsr.Step`. `representation` is
         (N, T, channels, H, W)."""
         if direction not in self.directions:

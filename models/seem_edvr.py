@@ -40,7 +40,16 @@ class SEEMEDVR(EDVR):
         upsample_channels: int = 64,
         base: str = "bilinear",
     ) -> None:
-        super().__init__(channels, frames, extraction_blocks, reconstruction_blocks, groups, tsa, upsample_channels, base)
+        super().__init__(
+            channels,
+            frames,
+            extraction_blocks,
+            reconstruction_blocks,
+            groups,
+            tsa,
+            upsample_channels,
+            base,
+        )
         self.seem = seem.modules(channels, ("align", "fusion", "recon"))
 
     def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:

@@ -95,7 +95,11 @@ class Aggregation(nn.Module):
         height, width = x.shape[-2:]
         local, context = fused(self.linear_0, x, normalise=normalise).chunk(2, dim=1)
         maxima = adaptive_max_pool(context, (max(1, height // AREA), max(1, width // AREA)))
-        weights = fused(self.linear_1, self.dw_conv(maxima) * self.alpha + variance(context) * self.belt, gelu=True)
+        weights = fused(
+            self.linear_1,
+            self.dw_conv(maxima) * self.alpha + variance(context) * self.belt,
+            gelu=True,
+        )
         return fused(self.linear_2, self.lde(local, skip=context, skip_gate=weights), skip=skip)
 
 
@@ -106,13 +110,19 @@ class LocalDetail(nn.Module):
     def __init__(self, channels: int) -> None:
         super().__init__()
         wide = 2 * channels
-        self.conv_0 = nn.Sequential(nn.Conv2d(channels, wide, 3, padding=1, groups=channels), nn.Conv2d(wide, wide, 1))
+        self.conv_0 = nn.Sequential(
+            nn.Conv2d(channels, wide, 3, padding=1, groups=channels), nn.Conv2d(wide, wide, 1)
+        )
         self.conv_1 = nn.Conv2d(wide, channels, 1)
 
-    def forward(self, x: Tensor, skip: Tensor | None = None, skip_gate: Tensor | None = None) -> Tensor:
+    def forward(
+        self, x: Tensor, skip: Tensor | None = None, skip_gate: Tensor | None = None
+    ) -> Tensor:
         """(N, C, h, w) to the same shape, plus `skip` times the enlarged `skip_gate`."""
         depthwise, mix = self.conv_0
-        return fused(self.conv_1, fused(mix, depthwise(x), gelu=True), skip=skip, skip_gate=skip_gate)
+        return fused(
+            self.conv_1, fused(mix, depthwise(x), gelu=True), skip=skip, skip_gate=skip_gate
+        )
 
 
 class PartialMixer(nn.Module):
@@ -129,5 +139,7 @@ class PartialMixer(nn.Module):
 
     def forward(self, x: Tensor, normalise: bool = False, skip: Tensor | None = None) -> Tensor:
         """(N, C, h, w) to the same shape, plus `skip`. `normalise` first scales the pixels to unit length."""
-        convolved, kept = fused(self.conv_0, x, normalise=normalise, gelu=True).split(self.parts, dim=1)
+        convolved, kept = fused(self.conv_0, x, normalise=normalise, gelu=True).split(
+            self.parts, dim=1
+        )
         return fused(self.conv_2, fused(self.conv_1, convolved, gelu=True), kept, skip=skip)

@@ -35,7 +35,9 @@ WEIGHTS = {
         "VRT, release v0.0",
     ),
     # The initial flow network of mmagic's models.
-    "spynet_mmagic": openmmlab("basicvsr", "spynet_20210409-c6c1bd09.pth", source="mmagic, configs/basicvsr/README.md"),
+    "spynet_mmagic": openmmlab(
+        "basicvsr", "spynet_20210409-c6c1bd09.pth", source="mmagic, configs/basicvsr/README.md"
+    ),
 }
 
 
@@ -114,9 +116,13 @@ class SPyNet(Network, OwnInitialisation):
     def _coarse_to_fine(self, refs: list[Tensor], supps: list[Tensor]) -> Tensor:
         count, _, height, width = refs[0].shape
         flow = refs[0].new_zeros(count, 2, height, width)
-        for level, (module, ref, supp) in enumerate(zip(self.basic_module, refs, supps, strict=True)):
+        for level, (module, ref, supp) in enumerate(
+            zip(self.basic_module, refs, supps, strict=True)
+        ):
             if level:
                 # Only this upsampling aligns the corners, as in the training of the pretrained weights.
                 flow = 2 * F.interpolate(flow, scale_factor=2, mode="bilinear", align_corners=True)
-            flow = flow + module(torch.cat([ref, flow_warp(supp, flow, padding="border"), flow], dim=1))
+            flow = flow + module(
+                torch.cat([ref, flow_warp(supp, flow, padding="border"), flow], dim=1)
+            )
         return flow

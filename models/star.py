@@ -69,7 +69,17 @@ class STAR(ControlledVideoUNet, Network, Prompted):
 
     scale = 4
     needs_truth = True
-    adjustable = ("learns", "frequency", "steps", "guidance", "canvas", "chunk", "overlap", "tile", "seed")
+    adjustable = (
+        "learns",
+        "frequency",
+        "steps",
+        "guidance",
+        "canvas",
+        "chunk",
+        "overlap",
+        "tile",
+        "seed",
+    )
 
     def __init__(
         self,
@@ -94,7 +104,13 @@ class STAR(ControlledVideoUNet, Network, Prompted):
     ) -> None:
         levels = check_widths(self.name, "channels", channels)
         check_positive(
-            self.name, blocks=blocks, head=head, first_heads=first_heads, context=context, latents=latents, groups=groups
+            self.name,
+            blocks=blocks,
+            head=head,
+            first_heads=first_heads,
+            context=context,
+            latents=latents,
+            groups=groups,
         )
         check_positive(self.name, chunk=chunk, overlap=overlap, tile=tile, seed=seed)
         for option, value, forms in (
@@ -103,25 +119,43 @@ class STAR(ControlledVideoUNet, Network, Prompted):
             ("frequency", frequency, (*loss.FORMS, *loss.ABLATIONS)),
         ):
             if value not in forms:
-                raise ValueError(unknown_name(f"value of {option} of {self.name}", str(value), forms))
-        if steps != guided_sampling.FAST and not (type(steps) is int and 0 < steps < guided_sampling.FIRST):
+                raise ValueError(
+                    unknown_name(f"value of {option} of {self.name}", str(value), forms)
+                )
+        if steps != guided_sampling.FAST and not (
+            type(steps) is int and 0 < steps < guided_sampling.FIRST
+        ):
             raise ValueError(
                 f"option 'steps' of {self.name} is {steps!r}: give fast, or a positive integer below {guided_sampling.FIRST}."
             )
         if type(guidance) not in (int, float) or not 1 <= guidance < math.inf:
-            raise ValueError(f"option 'guidance' of {self.name} is {guidance!r}: give a number, at least 1.")
+            raise ValueError(
+                f"option 'guidance' of {self.name} is {guidance!r}: give a number, at least 1."
+            )
         if len(check_widths(self.name, "canvas", canvas)) != 2:
-            raise ValueError(f"option 'canvas' of {self.name} is {canvas!r}: give a height and a width.")
+            raise ValueError(
+                f"option 'canvas' of {self.name} is {canvas!r}: give a height and a width."
+            )
         chunks.check(self.name, chunk, overlap)
-        super().__init__(UNetConfig(latents, levels, attention, blocks, head, first_heads, context, groups, liem))
-        self.latents, self.frequency, self.steps, self.guidance, self.canvas = latents, frequency, steps, guidance, canvas
+        super().__init__(
+            UNetConfig(latents, levels, attention, blocks, head, first_heads, context, groups, liem)
+        )
+        self.latents, self.frequency, self.steps, self.guidance, self.canvas = (
+            latents,
+            frequency,
+            steps,
+            guidance,
+            canvas,
+        )
         self.chunk, self.overlap, self.tile, self.seed = chunk, overlap, tile, seed
         self.schedule = noise.shifted_cosine()
         self.frozen = {part: star_release.Part(part) for part in star_release.SOURCES}
         self._embedded: dict[tuple[object, ...], Tensor] = {}
         if learns == "control":
             for name, parameter in self.named_parameters():
-                parameter.requires_grad_(name.startswith("VideoControlNet.") or star_release.is_gate(name))
+                parameter.requires_grad_(
+                    name.startswith("VideoControlNet.") or star_release.is_gate(name)
+                )
 
     @property
     def period(self) -> int:  # type: ignore[override]
@@ -134,7 +168,11 @@ class STAR(ControlledVideoUNet, Network, Prompted):
         return self.chunk + 3 * self.period
 
     def forward(
-        self, noisy: Tensor, hint: Tensor | None = None, times: Tensor | None = None, text: Tensor | None = None
+        self,
+        noisy: Tensor,
+        hint: Tensor | None = None,
+        times: Tensor | None = None,
+        text: Tensor | None = None,
     ) -> Tensor:
         """`restore` for one argument, the LR clip; the denoiser alone for all four, see `ControlledVideoUNet.predict`."""
         if hint is None and times is None and text is None:
@@ -178,11 +216,15 @@ class STAR(ControlledVideoUNet, Network, Prompted):
                 predict = partial(self.predict, noisy[:, part], hint[:, part], times)
                 found = predict(wanted).to(noisy.dtype)
                 if self.guidance != 1:
-                    found = guided_sampling.guided(found, predict(unwanted).to(noisy.dtype), self.guidance)
+                    found = guided_sampling.guided(
+                        found, predict(unwanted).to(noisy.dtype), self.guidance
+                    )
                 whole[:, part.start + keep.start : part.start + keep.stop] = found[:, keep]
             return whole
 
-        return guided_sampling.sample(velocity, hint, self.schedule, guided_sampling.times(self.steps), generator)
+        return guided_sampling.sample(
+            velocity, hint, self.schedule, guided_sampling.times(self.steps), generator
+        )
 
     def learn(self, clip: Tensor, *, truth: Tensor) -> dict[str, Tensor]:  # type: ignore[override]
         """See `Network`. Returns `velocity`, the mean squared error of the denoiser, and, if there is a frequency loss,
@@ -218,8 +260,12 @@ class STAR(ControlledVideoUNet, Network, Prompted):
             first = int(torch.randint(max(1, clip.shape[1] - GROUP + 1), (), device="cpu"))
             group, level = slice(first, first + GROUP), times / (noise.LEVELS - 1)
             with torch.set_grad_enabled(torch.is_grad_enabled() and self.frequency != "released"):
-                frames = vae.decode((alpha * noisy - sigma * predicted)[:, group])[..., :height, :width]
-            frequency = loss.dynamic_frequency(2 * frames - 1, 2 * truth[:, group] - 1, level, self.frequency)
+                frames = vae.decode((alpha * noisy - sigma * predicted)[:, group])[
+                    ..., :height, :width
+                ]
+            frequency = loss.dynamic_frequency(
+                2 * frames - 1, 2 * truth[:, group] - 1, level, self.frequency
+            )
             losses["frequency"] = ((1 - level) * frequency).mean()
         return losses
 
@@ -253,7 +299,9 @@ class STAR(ControlledVideoUNet, Network, Prompted):
             self._embedded[key] = embed(tokenizer, encoder, texts, like)
         return self._embedded[key]
 
-    def _padding(self, size: tuple[int, int], canvas: Sequence[int], reduction: int) -> tuple[int, int, int, int]:
+    def _padding(
+        self, size: tuple[int, int], canvas: Sequence[int], reduction: int
+    ) -> tuple[int, int, int, int]:
         """Pixels to add at the left, right, top and bottom of frames of `size`, to fill the canvas and then to reach the next
         size that the denoiser takes, see `ControlledVideoUNet`."""
         multiple = reduction * 2**self.halvings

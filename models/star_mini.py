@@ -88,7 +88,13 @@ class STARMini(Network):
         levels = check_widths(self.name, "channels", channels)
         vae_levels = check_widths(self.name, "vae_channels", vae_channels)
         check_positive(
-            self.name, blocks=blocks, head=head, context=context, vae_layers=vae_layers, latents=latents, groups=groups
+            self.name,
+            blocks=blocks,
+            head=head,
+            context=context,
+            vae_layers=vae_layers,
+            latents=latents,
+            groups=groups,
         )
         check_positive(self.name, steps=steps, first=first, chunk=chunk, overlap=overlap, seed=seed)
         for option, value, forms in (
@@ -97,20 +103,32 @@ class STARMini(Network):
             ("frequency", frequency, loss.FORMS),
         ):
             if value not in forms:
-                raise ValueError(unknown_name(f"value of {option} of {self.name}", str(value), forms))
+                raise ValueError(
+                    unknown_name(f"value of {option} of {self.name}", str(value), forms)
+                )
         if not len(levels) == len(attention) <= 2:
             raise ValueError(
                 f"options 'channels' and 'attention' of {self.name} have {len(levels)} and {len(attention)} levels: give both one or two."
             )
         if first >= noise.LEVELS:
-            raise ValueError(f"option 'first' of {self.name} is {first}: give a time step below {noise.LEVELS}.")
+            raise ValueError(
+                f"option 'first' of {self.name} is {first}: give a time step below {noise.LEVELS}."
+            )
         chunks.check(self.name, chunk, overlap)
-        self.predicts, self.frequency, self.steps, self.first, self.seed = predicts, frequency, steps, first, seed
+        self.predicts, self.frequency, self.steps, self.first, self.seed = (
+            predicts,
+            frequency,
+            steps,
+            first,
+            seed,
+        )
         self.chunk, self.overlap = chunk, overlap
         self.schedule = noise.shifted_cosine()
         self.vae = Autoencoder(vae_levels, vae_layers, latents, groups, False, base)
         heads = max(1, levels[0] // head)
-        self.denoiser = ControlledVideoUNet(UNetConfig(latents, levels, attention, blocks, head, heads, context, groups, liem))
+        self.denoiser = ControlledVideoUNet(
+            UNetConfig(latents, levels, attention, blocks, head, heads, context, groups, liem)
+        )
         self.register_buffer("text", torch.zeros(1, 1, context))
 
     @property
@@ -127,9 +145,13 @@ class STARMini(Network):
         size = (4 * clip.shape[-2], 4 * clip.shape[-1])
         restored = []
         for part, keep in chunks.chunks(clip.shape[1], self.chunk, self.overlap):
-            hint = self.vae.encode(self._upsample(clip[:, part]).flatten(0, 1))[0].unflatten(0, clip[:, part].shape[:2])
+            hint = self.vae.encode(self._upsample(clip[:, part]).flatten(0, 1))[0].unflatten(
+                0, clip[:, part].shape[:2]
+            )
             latents = self.sample(hint)[:, keep]
-            frames = self.vae.decode(latents.flatten(0, 1))[..., : size[0], : size[1]].unflatten(0, latents.shape[:2])
+            frames = self.vae.decode(latents.flatten(0, 1))[..., : size[0], : size[1]].unflatten(
+                0, latents.shape[:2]
+            )
             lr = clip[:, part][:, keep]
             bicubic = imresize_to(lr.flatten(0, 1), size).unflatten(0, lr.shape[:2])
             restored.append(adain(frames, bicubic).clamp(0, 1))
@@ -160,7 +182,10 @@ class STARMini(Network):
             output, target = self._clean(noisy, hint, predicted, alpha, sigma), latents
             if self.frequency == "released":
                 with torch.no_grad():
-                    output, target = (self.vae.decode(x.flatten(0, 1)).unflatten(0, x.shape[:2]) for x in (output, target))
+                    output, target = (
+                        self.vae.decode(x.flatten(0, 1)).unflatten(0, x.shape[:2])
+                        for x in (output, target)
+                    )
             frequency = loss.dynamic_frequency(output, target, noise_level, self.frequency)
             losses["frequency"] = ((1 - noise_level) * frequency).mean()
         return losses
@@ -168,24 +193,43 @@ class STARMini(Network):
     def sample(self, hint: Tensor) -> Tensor:
         """Sample latents (N, T, C, h, w), conditioned on those of the LR clip."""
         generator = torch.Generator().manual_seed(self.seed)
-        shape = (1, *hint.shape[1:])  # the same noise for all clips, so that the result does not depend on the batch
+        shape = (
+            1,
+            *hint.shape[1:],
+        )  # the same noise for all clips, so that the result does not depend on the batch
         text = self.text.expand(len(hint), -1, -1)
-        alpha, sigma = float(self.schedule.alpha[self.first]), float(self.schedule.sigma[self.first])
+        alpha, sigma = (
+            float(self.schedule.alpha[self.first]),
+            float(self.schedule.sigma[self.first]),
+        )
         latents = alpha * hint + sigma * noise.draw(shape, hint, generator)
         second_order = noise.SecondOrder(self.schedule)
         for time, following in noise.steps(self.steps, self.first):
             alpha, sigma = float(self.schedule.alpha[time]), float(self.schedule.sigma[time])
             times = torch.full((len(hint),), time, device=hint.device)
-            clean = self._clean(latents, hint, self.denoiser.predict(latents, hint, times, text), alpha, sigma)
-            mean, variance = noise.posterior(self.schedule, time, following, latents, second_order(time, following, clean))
+            clean = self._clean(
+                latents, hint, self.denoiser.predict(latents, hint, times, text), alpha, sigma
+            )
+            mean, variance = noise.posterior(
+                self.schedule, time, following, latents, second_order(time, following, clean)
+            )
             latents = mean
             if following is not None:
                 latents = latents + variance**0.5 * noise.draw(shape, hint, generator)
         return latents
 
-    def _clean(self, noisy: Tensor, hint: Tensor, predicted: Tensor, alpha: Tensor | float, sigma: Tensor | float) -> Tensor:
+    def _clean(
+        self,
+        noisy: Tensor,
+        hint: Tensor,
+        predicted: Tensor,
+        alpha: Tensor | float,
+        sigma: Tensor | float,
+    ) -> Tensor:
         """The clean latents according to the output of the denoiser."""
-        return alpha * noisy - sigma * predicted if self.predicts == "velocity" else hint + predicted
+        return (
+            alpha * noisy - sigma * predicted if self.predicts == "velocity" else hint + predicted
+        )
 
     @property
     def _multiple(self) -> int:
@@ -196,4 +240,6 @@ class STARMini(Network):
     def _upsample(self, clip: Tensor) -> Tensor:
         """Upsample a clip to the output resolution and pad it."""
         size = (4 * clip.shape[-2], 4 * clip.shape[-1])
-        return pad_to_multiple(bilinear(clip.flatten(0, 1), size).unflatten(0, clip.shape[:2]), self._multiple)
+        return pad_to_multiple(
+            bilinear(clip.flatten(0, 1), size).unflatten(0, clip.shape[:2]), self._multiple
+        )

@@ -35,9 +35,13 @@ class TemporalProfile(SubPixelNetwork):
     time_scale = 2
     min_frames = 2
 
-    def __init__(self, channels: int = 64, profile_blocks: int = 10, blocks: int = 30, base: str = "bicubic") -> None:
+    def __init__(
+        self, channels: int = 64, profile_blocks: int = 10, blocks: int = 30, base: str = "bicubic"
+    ) -> None:
         super().__init__()
-        check_positive("temporal_profile", channels=channels, profile_blocks=profile_blocks, blocks=blocks)
+        check_positive(
+            "temporal_profile", channels=channels, profile_blocks=profile_blocks, blocks=blocks
+        )
         self.lookahead = interpolation_lookahead(2 * profile_blocks + 3)
         self.upsample_base = optional_base_upsampler("temporal_profile", base)
         self.profile_first = ReplicatedConv2d(3, channels)
@@ -62,12 +66,15 @@ class TemporalProfile(SubPixelNetwork):
         profile = interpolate_frames(clip)
         profile_features = [along_slices(self._profile_features, profile, axis) for axis in (3, 4)]
         residue = sum(
-            along_slices(self.profile_last, features, axis) for features, axis in zip(profile_features, (3, 4), strict=True)
+            along_slices(self.profile_last, features, axis)
+            for features, axis in zip(profile_features, (3, 4), strict=True)
         )
         between = profile + residue / 2
         # Each frame is refined from itself, its two neighbours, and the profile features of its rows and columns.
         around = torch.cat([_shift_frames(between, -1), between, _shift_frames(between, 1)], dim=2)
-        frames = run_in_batches(self._restore, *(part.flatten(0, 1) for part in (between, around, *profile_features)))
+        frames = run_in_batches(
+            self._restore, *(part.flatten(0, 1) for part in (between, around, *profile_features))
+        )
         return {"restored": frames.unflatten(0, between.shape[:2]), "between": between}
 
     def _profile_features(self, slices: Tensor) -> Tensor:

@@ -14,7 +14,13 @@ from torch import Tensor, nn
 
 from models.backbones.edvr import MULTIPLE, PyramidAlignment
 from models.common.base import add_base, optional_base_upsampler
-from models.common.blocks import SubPixelNetwork, leaky_relu, pad_to_multiple, residual_blocks, run_in_batches
+from models.common.blocks import (
+    SubPixelNetwork,
+    leaky_relu,
+    pad_to_multiple,
+    residual_blocks,
+    run_in_batches,
+)
 from models.common.interpolation import interleave, interpolate_frames
 from models.common.registry import check_positive, register
 
@@ -71,13 +77,19 @@ class ZoomingSlowMo(SubPixelNetwork):
         self.check_length(clip)
         height, width = clip.shape[-2:]
         padded = pad_to_multiple(clip, MULTIPLE)
-        extracted = self.feature_extraction(leaky_relu(self.conv_first(padded.flatten(0, 1)))).unflatten(0, clip.shape[:2])
-        between = [self.between(extracted[:, t], extracted[:, t + 1]) for t in range(clip.shape[1] - 1)]
+        extracted = self.feature_extraction(
+            leaky_relu(self.conv_first(padded.flatten(0, 1)))
+        ).unflatten(0, clip.shape[:2])
+        between = [
+            self.between(extracted[:, t], extracted[:, t + 1]) for t in range(clip.shape[1] - 1)
+        ]
         features = interleave(extracted, torch.stack(between, dim=1))
         both = [self.recurrent(features), self.recurrent(features.flip(1)).flip(1)]
         fused = self.fuse(torch.cat(both, dim=2).flatten(0, 1))
         output = run_in_batches(self.reconstruct, fused)[..., : 4 * height, : 4 * width]
-        frames = add_base(output, interpolate_frames(clip, "linear").flatten(0, 1), self.upsample_base)
+        frames = add_base(
+            output, interpolate_frames(clip, "linear").flatten(0, 1), self.upsample_base
+        )
         return frames.unflatten(0, features.shape[:2])
 
     def reconstruct(self, features: Tensor) -> Tensor:
@@ -95,7 +107,10 @@ class FeatureInterpolation(nn.Module):
         self.conv_l2_2 = nn.Conv2d(channels, channels, 3, padding=1)
         self.conv_l3_1 = nn.Conv2d(channels, channels, 3, stride=2, padding=1)
         self.conv_l3_2 = nn.Conv2d(channels, channels, 3, padding=1)
-        self.from_first, self.from_second = PyramidAlignment(channels, groups), PyramidAlignment(channels, groups)
+        self.from_first, self.from_second = (
+            PyramidAlignment(channels, groups),
+            PyramidAlignment(channels, groups),
+        )
         self.blend = nn.Conv2d(2 * channels, channels, 1)
 
     def forward(self, first: Tensor, second: Tensor) -> Tensor:
@@ -115,7 +130,10 @@ class DeformableConvLSTM(nn.Module):
 
     def __init__(self, channels: int, groups: int) -> None:
         super().__init__()
-        self.align_hidden, self.align_cell = FeatureInterpolation(channels, groups), FeatureInterpolation(channels, groups)
+        self.align_hidden, self.align_cell = (
+            FeatureInterpolation(channels, groups),
+            FeatureInterpolation(channels, groups),
+        )
         self.gates = nn.Conv2d(2 * channels, 4 * channels, 3, padding=1)
 
     def forward(self, features: Tensor) -> Tensor:
@@ -124,7 +142,9 @@ class DeformableConvLSTM(nn.Module):
         states = []
         for current in features.unbind(1):
             hidden, cell = self.align_hidden(current, hidden), self.align_cell(current, cell)
-            forget, update, output, candidate = self.gates(torch.cat([current, hidden], dim=1)).chunk(4, dim=1)
+            forget, update, output, candidate = self.gates(
+                torch.cat([current, hidden], dim=1)
+            ).chunk(4, dim=1)
             cell = torch.sigmoid(forget) * cell + torch.sigmoid(update) * torch.tanh(candidate)
             hidden = torch.sigmoid(output) * torch.tanh(cell)
             states.append(hidden)

@@ -55,18 +55,25 @@ def read(path: str | Path) -> np.ndarray:
     """
     clips = open_source(Path(path))
     if len(clips) > 1:
-        raise VSRError(f"{path} has {len(clips)} clips: give one of them, such as {next(iter(clips.values())).path}.")
+        raise VSRError(
+            f"{path} has {len(clips)} clips: give one of them, such as {next(iter(clips.values())).path}."
+        )
     (clip,) = clips.values()
     return np.stack(list(clip.frames()))
 
 
-def restore(model: Model, frames: Iterable[np.ndarray], options: Options | None = None) -> np.ndarray:
+def restore(
+    model: Model, frames: Iterable[np.ndarray], options: Options | None = None
+) -> np.ndarray:
     """Restore a clip (T, h, w, 3), uint8 or uint16, to (T, H, W, 3) of the same type, as `vsr restore` does.
 
     Raises:
         VSRError: the frames or the options do not fit the network.
     """
-    clip, restorer = _clip(frames, "restore", (np.uint8, np.uint16)), Restorer(model, options or Options())
+    clip, restorer = (
+        _clip(frames, "restore", (np.uint8, np.uint16)),
+        Restorer(model, options or Options()),
+    )
     sizes = restorer.sizes(clip)
     for note in sizes.notes:
         say(f"{note}.")
@@ -74,7 +81,9 @@ def restore(model: Model, frames: Iterable[np.ndarray], options: Options | None 
     return np.stack(list(restorer.frames(clip, sizes, Cuts(), say)))
 
 
-def degrade(frames: Iterable[np.ndarray], recipe: str, *, name: str = "clip", fps: float = 25) -> np.ndarray:
+def degrade(
+    frames: Iterable[np.ndarray], recipe: str, *, name: str = "clip", fps: float = 25
+) -> np.ndarray:
     """Degrade a clip (T, H, W, 3) by a recipe, as `vsr degrade` does.
 
     Args:
@@ -88,7 +97,13 @@ def degrade(frames: Iterable[np.ndarray], recipe: str, *, name: str = "clip", fp
     """
     clip = _clip(frames, "degrade")
     lr, _ = recipes.degrade(
-        steps_of(recipe), clip.frames(), degradation=recipe, clip=name, count=clip.count, size=clip.size, fps=fps
+        steps_of(recipe),
+        clip.frames(),
+        degradation=recipe,
+        clip=name,
+        count=clip.count,
+        size=clip.size,
+        fps=fps,
     )
     return np.stack(list(lr))
 
@@ -113,10 +128,19 @@ def score(
     clip = _clip(restored, "score")
     measured, skipped = scoring.computable(metrics, truth is not None)
     if skipped:
-        raise VSRError(f"{'; '.join(f'{name} {reason}' for name, reason in skipped.items())}: leave it out.")
+        raise VSRError(
+            f"{'; '.join(f'{name} {reason}' for name, reason in skipped.items())}: leave it out."
+        )
     other = clip if truth is None else _clip(truth, "score")
     chosen = scoring.protocol_of(protocol, channel, crop, skip)
-    return summarise([score_clip(clip.frames(), other.frames(), chosen, measured, clip="clip", frames=clip.count)], {}).metrics
+    return summarise(
+        [
+            score_clip(
+                clip.frames(), other.frames(), chosen, measured, clip="clip", frames=clip.count
+            )
+        ],
+        {},
+    ).metrics
 
 
 def score_files(
@@ -139,7 +163,9 @@ def score_files(
         VSRError: a clip cannot be scored.
     """
     chosen = scoring.protocol_of(protocol, channel, crop, skip)
-    scored = scoring.score_files(Path(restored), Path(truth) if truth else None, chosen, metrics, common=common, align=align)
+    scored = scoring.score_files(
+        Path(restored), Path(truth) if truth else None, chosen, metrics, common=common, align=align
+    )
     scored.check()
     summary = summarise(scored.scores, scored.skipped, lenient=True)
     for line in (
@@ -148,8 +174,12 @@ def score_files(
         *_left_out(scored.scores),
     ):
         say(line)
-    table = pd.DataFrame([{"clip": name, "frames": one.frames, **one.metrics} for name, one in summary.clips.items()])
-    return table.set_index("clip").assign(**{name: value for name, value in summary.metrics.items() if name not in table})
+    table = pd.DataFrame(
+        [{"clip": name, "frames": one.frames, **one.metrics} for name, one in summary.clips.items()]
+    )
+    return table.set_index("clip").assign(
+        **{name: value for name, value in summary.metrics.items() if name not in table}
+    )
 
 
 def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd.DataFrame:
@@ -174,9 +204,20 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
         cost = cell.cost.model_dump(include={"parameters", "gmacs"}) if cell.cost else {}
         cost |= cell.timing.model_dump(include={"seconds_per_frame"}) if cell.timing else {}
         for protocol, scores in cell.protocols.items():
-            key = {"method": cell.method, "corpus": cell.corpus, "degradation": cell.degradation, "protocol": protocol}
-            parts = [({"clip": name}, one) for name, one in scores.clips.items()] if by_clip else [({}, scores)]
-            rows += [{**key, **clip, "frames": one.frames, **one.metrics, **cost} for clip, one in parts]
+            key = {
+                "method": cell.method,
+                "corpus": cell.corpus,
+                "degradation": cell.degradation,
+                "protocol": protocol,
+            }
+            parts = (
+                [({"clip": name}, one) for name, one in scores.clips.items()]
+                if by_clip
+                else [({}, scores)]
+            )
+            rows += [
+                {**key, **clip, "frames": one.frames, **one.metrics, **cost} for clip, one in parts
+            ]
     return pd.DataFrame(rows)
 
 

@@ -149,7 +149,11 @@ def current(name: str) -> str:
 _PARENT = __name__.removesuffix("pipelines.moved")
 """Empty, or the prefix that `import vsr` gives this package beside a user's own `pipelines`."""
 
-_OWN_FILES = {"models": "basicvsr_plusplus_dcgu.py", "pipelines": "moved.py", "stages": "ray_train.py"}
+_OWN_FILES = {
+    "models": "basicvsr_plusplus_dcgu.py",
+    "pipelines": "moved.py",
+    "stages": "ray_train.py",
+}
 """A file by which each package is recognised. Its place does not tell: Ray uploads them apart."""
 
 
@@ -162,15 +166,21 @@ def _target(name: str) -> str:
 def _is_ours(package: str) -> bool:
     """Whether an imported package is this project's, and not one of the user with the same name."""
     file = getattr(sys.modules.get(package), "__file__", None)
-    return file is not None and Path(file).with_name(_OWN_FILES[package.rpartition(".")[2]]).is_file()
+    return (
+        file is not None and Path(file).with_name(_OWN_FILES[package.rpartition(".")[2]]).is_file()
+    )
 
 
 class _Importer:
     """A finder and loader of former names, see `importlib.abc`."""
 
-    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+    def find_spec(
+        self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
         former = name.removeprefix(_PARENT)
-        if current(former) == former or not _is_ours(name.removesuffix(former) + former.partition(".")[0]):
+        if current(former) == former or not _is_ours(
+            name.removesuffix(former) + former.partition(".")[0]
+        ):
             return None
         return ModuleSpec(name, self)  # type: ignore[arg-type]  # importlib.abc is slow to import
 

@@ -16,7 +16,9 @@ from pipelines.support.errors import VSRError
 
 
 def _locate(part: str, source: frozen.Source, whole: bool) -> Path:
-    from pipelines.weights import pretrained  # imported here, because other networks restore without the schema of params.yaml
+    from pipelines.weights import (
+        pretrained,  # imported here, because other networks restore without the schema of params.yaml
+    )
 
     return pretrained.locate(part, source, whole)
 
@@ -69,9 +71,14 @@ def load_as(path: Path, name: str, options: Mapping[str, object]) -> Network:
         VSRError: as `create` and `load`, or the checkpoint has other options that are not `adjustable`.
     """
     wanted, network = create(name, **options), load(path, expect=name)
-    differing = {option for option, value in wanted.options.items() if network.options[option] != value}
+    differing = {
+        option for option, value in wanted.options.items() if network.options[option] != value
+    }
     if other := sorted(differing.difference(wanted.adjustable)):
-        has, asked = (" and ".join(f"{option} {each.options[option]!r}" for option in other) for each in (network, wanted))
+        has, asked = (
+            " and ".join(f"{option} {each.options[option]!r}" for option in other)
+            for each in (network, wanted)
+        )
         raise VSRError(
             f"{path} is a checkpoint of {name} with {has}, not {asked}: choose other weights or other options in params.yaml."
         )
@@ -96,5 +103,6 @@ def subnetworks(network: Network) -> list[str]:
     return [
         name
         for name, child in network.named_children()
-        if getattr(child, "pretrained", isinstance(child, Network)) and any(True for _ in child.parameters())
+        if getattr(child, "pretrained", isinstance(child, Network))
+        and any(True for _ in child.parameters())
     ]

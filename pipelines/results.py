@@ -252,7 +252,12 @@ def sample(folder: Path, clip: str) -> Path:
     return folder / SAMPLES / file_name(clip)
 
 
-def write(folder: Path, result: Result, values: Iterable[FrameValue], pictures: Mapping[str, Mapping[str, bytes]]) -> None:
+def write(
+    folder: Path,
+    result: Result,
+    values: Iterable[FrameValue],
+    pictures: Mapping[str, Mapping[str, bytes]],
+) -> None:
     """Write a result, replacing an older one atomically. The same result gives the same bytes.
 
     Args:
@@ -308,8 +313,12 @@ def read_measured(folder: Path) -> tuple[Cost | None, Timing | None]:
     if not folder.is_dir():
         return None, None
     if (folder / UNCOUNTED).exists():
-        return None, _parse(Timing, _read(folder, TIMING), folder, TIMING) if (folder / TIMING).exists() else None
-    return _parse(Cost, _read(folder, COST), folder, COST), _parse(Timing, _read(folder, TIMING), folder, TIMING)
+        return None, _parse(Timing, _read(folder, TIMING), folder, TIMING) if (
+            folder / TIMING
+        ).exists() else None
+    return _parse(Cost, _read(folder, COST), folder, COST), _parse(
+        Timing, _read(folder, TIMING), folder, TIMING
+    )
 
 
 def read(folder: Path) -> Result:
@@ -334,7 +343,9 @@ def _measured_by_version_1(found: Mapping[str, object], folder: Path) -> tuple[C
     cost = _parse(Cost, found["cost"], folder, METRICS)
     if not (folder / TIMING).is_file():
         return cost, None
-    unknown = dict.fromkeys(("seconds_p95", "seconds_p99", "frames", "throughput", "delay", "delay_frames", "fps"))
+    unknown = dict.fromkeys(
+        ("seconds_p95", "seconds_p99", "frames", "throughput", "delay", "delay_frames", "fps")
+    )
     return cost, _parse(Timing, {**unknown, **_read(folder, TIMING)}, folder, TIMING)
 
 
@@ -349,7 +360,9 @@ def _cell(path: Path) -> Cell:
             f"delete the folder {'/'.join(place)} and run `vsr repro`."
         )
     cost, timing = read_measured(folder.with_name(MEASURED)) if result.applicable else (None, None)
-    if (measured := cost or timing) and measured.lr != result.lr:  # networks for any scale are measured at one
+    if (
+        measured := cost or timing
+    ) and measured.lr != result.lr:  # networks for any scale are measured at one
         cost = timing = None
     if cost is None and found.get("cost"):
         cost, timing = _measured_by_version_1(found, folder)
@@ -363,7 +376,9 @@ def _read(folder: Path, name: str) -> dict[str, object]:
         raise _damaged(folder, f"{name}: {error}") from error
     if not isinstance(found, dict):
         raise _damaged(folder, f"{name} is not a mapping")
-    check_version("result" if name == METRICS else "measurement", folder / name, found.get("version"), VERSION)
+    check_version(
+        "result" if name == METRICS else "measurement", folder / name, found.get("version"), VERSION
+    )
     return found
 
 
@@ -372,8 +387,12 @@ def _parse(kind: type[T], found: object, folder: Path, name: str) -> T:
         return kind.model_validate(found)
     except ValidationError as error:
         fault = error.errors()[0]
-        raise _damaged(folder, f"{'.'.join(map(str, fault['loc'])) or name}: {fault['msg']}") from error
+        raise _damaged(
+            folder, f"{'.'.join(map(str, fault['loc'])) or name}: {fault['msg']}"
+        ) from error
 
 
 def _damaged(folder: Path, fault: str) -> VSRError:
-    return VSRError(f"the result in {folder} is damaged ({fault}): delete the folder and run `vsr repro`.")
+    return VSRError(
+        f"the result in {folder} is damaged ({fault}): delete the folder and run `vsr repro`."
+    )

@@ -19,10 +19,14 @@ STARTED = time.time()
 if importlib.util.find_spec("cv2") is None:
     _python = Path(__file__).resolve().parent.parent / ".venv" / "bin" / "python"
     if not _python.exists() or Path(sys.executable) == _python:
-        sys.exit("error: this Python lacks the project's packages: run `make setup`, then `source .venv/bin/activate`.")
+        sys.exit(
+            "error: this Python lacks the project's packages: run `make setup`, then `source .venv/bin/activate`."
+        )
     os.execv(_python, [str(_python), *sys.orig_argv[1:]])
 
-if sys.argv[0] == "-m":  # Python is about to import the stage: report errors of its imports as a stage does
+if (
+    sys.argv[0] == "-m"
+):  # Python is about to import the stage: report errors of its imports as a stage does
     from pipelines.support.exits import set_hooks
 
     set_hooks()

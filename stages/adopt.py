@@ -21,11 +21,16 @@ def run(arguments: Namespace) -> None:
     if baseline.weights:
         path = weights.checkpoint(baseline.weights, baseline.sha256)
         network = networks.load_as(path, baseline.method, profile.options)
-        note, origin = weights.describe(baseline.weights, path), {**weights.record(baseline.weights, path)}
+        note, origin = (
+            weights.describe(baseline.weights, path),
+            {**weights.record(baseline.weights, path)},
+        )
     else:
         network = networks.create(baseline.method, **profile.options)
         if network.needs_weights:
-            raise VSRError(f"params.yaml: baselines.{name} has no parameters: set its `weights`, or make it an experiment.")
+            raise VSRError(
+                f"params.yaml: baselines.{name} has no parameters: set its `weights`, or make it an experiment."
+            )
         note = "closed form, nothing trained"
     record: saved_network.Record = {
         "name": name,
@@ -33,7 +38,9 @@ def run(arguments: Namespace) -> None:
         "run_key": stage.run_key,
         "trained_on": None,
         "notes": [note],
-        "params": saved_network.flat({"profile": baseline.profile, **origin, **profile.model_dump()}),
+        "params": saved_network.flat(
+            {"profile": baseline.profile, **origin, **profile.model_dump()}
+        ),
     }
     verify(stage)
     saved_network.write(data("trained", name), network, record)

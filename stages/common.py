@@ -46,7 +46,9 @@ def begin(name: str) -> tuple[lineage.Stage, params.Params]:
     loaded = params.load()  # again after the key, so that `end` notices an edit in between
     edited = lineage.edited_since(stage, STARTED)
     if edited:
-        raise VSRError(f"{name}: {' and '.join(edited)} changed while the stage was starting: run it again.")
+        raise VSRError(
+            f"{name}: {' and '.join(edited)} changed while the stage was starting: run it again."
+        )
     lineage.start_work(stage)
     return stage, loaded
 

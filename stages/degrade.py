@@ -40,4 +40,6 @@ def degrade(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(degrade, "corpus", "degradation", about="Make the LR clips of a corpus under a degradation.")
+    main(
+        degrade, "corpus", "degradation", about="Make the LR clips of a corpus under a degradation."
+    )

@@ -74,4 +74,8 @@ def errors(estimated: Store, corpus: str) -> dict[str, float]:
 
 
 if __name__ == "__main__":
-    main(estimate, "flows", about="Estimate the optical flow between the HR or LR frames of a corpus.")
+    main(
+        estimate,
+        "flows",
+        about="Estimate the optical flow between the HR or LR frames of a corpus.",
+    )

@@ -41,7 +41,9 @@ def run(arguments: Namespace) -> None:
             )
         if isinstance(corpus, params.Pairs):
             stored = list(Store(out).clips.values())
-            for warning in misalignment.warnings(stored, "LR frames", pairs.stated(corpus), f"corpora.{name}"):
+            for warning in misalignment.warnings(
+                stored, "LR frames", pairs.stated(corpus), f"corpora.{name}"
+            ):
                 print(f"given {name}: {warning}", file=sys.stderr)
     else:
         assemble(stage.work, [], out)

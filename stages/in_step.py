@@ -18,4 +18,8 @@ def run(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(run, "corpus", about="Make the placeholder for LR clips that are degraded in the training step.")
+    main(
+        run,
+        "corpus",
+        about="Make the placeholder for LR clips that are degraded in the training step.",
+    )

@@ -23,7 +23,10 @@ def ingest(arguments: Namespace) -> None:
     stage, loaded = begin(f"ingest@{name}")
     corpus = params.entry("corpus", loaded.corpora, name)
     hr_clips, lr_clips = readers.list_clips(corpus, ROOT), readers.list_rendered(corpus, ROOT)
-    outputs: dict[str, store_builder.Output] = {"hr": (data("hr", name), ["rgb"]), "truth": (data("truth", name), None)}
+    outputs: dict[str, store_builder.Output] = {
+        "hr": (data("hr", name), ["rgb"]),
+        "truth": (data("truth", name), None),
+    }
     rendered: dict[str, store_builder.Output] = {
         "lr": (data("lr", name, params.RENDERED), ["rgb"]),
         "buffers": (prior_store(params.RENDERED, f"lr/{name}/{params.RENDERED}"), None),

@@ -19,7 +19,9 @@ def run(arguments: Namespace) -> None:
     stage, loaded = begin(f"join@{name}")
     join = params.entry("join", loaded.joins, name)
     folders = {"first": data("trained", join.first), "second": data("trained", join.second)}
-    parts = {f"{place}.safetensors": saved_network.read(folder) for place, folder in folders.items()}
+    parts = {
+        f"{place}.safetensors": saved_network.read(folder) for place, folder in folders.items()
+    }
     record = {
         "name": name,
         "notes": [f"{part['name']}: {note}" for part in parts.values() for note in part["notes"]],
@@ -29,7 +31,9 @@ def run(arguments: Namespace) -> None:
     with atomic_folder(data("trained", name)) as building:
         for file, folder in zip(parts, folders.values(), strict=True):
             shutil.copyfile(folder / saved_network.WEIGHTS, building / file)
-        (building / saved_network.RECORD).write_text(json.dumps(record, indent=2, sort_keys=True) + "\n")
+        (building / saved_network.RECORD).write_text(
+            json.dumps(record, indent=2, sort_keys=True) + "\n"
+        )
     end(stage)
 
 

@@ -41,7 +41,9 @@ def run(arguments: Namespace) -> None:
     record = {**saved_network.read(start), LATENTS: f"{entry.corpus}/{entry.degradation}"}
     with atomic_folder(data("trained", name)) as building:
         shutil.copyfile(start / saved_network.WEIGHTS, building / saved_network.WEIGHTS)
-        (building / saved_network.RECORD).write_text(json.dumps(record, indent=2, sort_keys=True) + "\n")
+        (building / saved_network.RECORD).write_text(
+            json.dumps(record, indent=2, sort_keys=True) + "\n"
+        )
         shutil.move(store, building / LATENTS)
     end(stage)
 

@@ -24,7 +24,9 @@ def run(arguments: Namespace) -> None:
     stage, loaded = begin(params.load().stage("measure", name, corpus))
     test = params.entry("tested corpus", loaded.tests.corpora, corpus)
     record = saved_network.read(data("trained", name))
-    counted, timing = on_gpu(partial(measured, data("trained", name), record, data("hr", corpus), test))
+    counted, timing = on_gpu(
+        partial(measured, data("trained", name), record, data("hr", corpus), test)
+    )
     verify(stage)
     results.write_measured(ROOT / "results" / name / corpus / MEASURED, counted, timing)
     print(
@@ -37,7 +39,9 @@ def run(arguments: Namespace) -> None:
     end(stage)
 
 
-def measured(trained: Path, record: saved_network.Record, hr: Path, test: params.Test) -> tuple[Cost, Timing]:
+def measured(
+    trained: Path, record: saved_network.Record, hr: Path, test: params.Test
+) -> tuple[Cost, Timing]:
     """The cost of a network on LR frames of a corpus's size, on the device of `device_here`.
 
     Args:
@@ -57,11 +61,15 @@ def measured(trained: Path, record: saved_network.Record, hr: Path, test: params
     store = Store(hr)
     first = store.split(test.split)[0]
     device = device_here()
-    clip = of_corpus(store, first, record["scale"], first.attributes.fps / record["time_scale"], FRAMES[device])
+    clip = of_corpus(
+        store, first, record["scale"], first.attributes.fps / record["time_scale"], FRAMES[device]
+    )
     weights = trained / saved_network.WEIGHTS
     timing = measure(weights, clip, test.passes, device, saved_network.adaptation(record))
     network = networks.load(weights)
-    counted = Cost.model_validate({**cost(network, *clip.lr, size=clip.size if network.any_scale else None), "lr": clip.lr})
+    counted = Cost.model_validate(
+        {**cost(network, *clip.lr, size=clip.size if network.any_scale else None), "lr": clip.lr}
+    )
     return counted, timing
 
 

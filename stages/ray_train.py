@@ -37,31 +37,63 @@ def train(
             meanwhile.
     """
     if finished.restore(stage, out):
-        return print("only `validate_every` has changed, which changes no weight: kept the trained network")
-    unused = getattr(build(), "notes", [])  # building reports errors in the recipe here instead of in a worker later
+        return print(
+            "only `validate_every` has changed, which changes no weight: kept the trained network"
+        )
+    unused = getattr(
+        build(), "notes", []
+    )  # building reports errors in the recipe here instead of in a worker later
     for note in unused:
         print(f"warning: {note}." if note.startswith("left out") else f"{note}.", flush=True)
     tracking.preflight()
-    recorded = {key: value for key, value in record["params"].items() if key != f"training.{lineage.VALIDATE_EVERY}"}
-    record = {**record, "run_key": stage.run_key, "params": recorded, "notes": [*record["notes"], *unused]}
+    recorded = {
+        key: value
+        for key, value in record["params"].items()
+        if key != f"training.{lineage.VALIDATE_EVERY}"
+    }
+    record = {
+        **record,
+        "run_key": stage.run_key,
+        "params": recorded,
+        "notes": [*record["notes"], *unused],
+    }
     with connect():
         run = tracked.training(record, stage.inputs, loaded)
         with run.working():
-            state = load(trainer.run(build, schedule, name=stage.run_key, storage=stage.work.parent, tracker=run))
+            state = load(
+                trainer.run(
+                    build, schedule, name=stage.run_key, storage=stage.work.parent, tracker=run
+                )
+            )
             verify(stage)
             network.load_state_dict(final_weights(state))
             outcome = state.get("selection", {}).get("outcome")
-            notes = describe(outcome, schedule.iterations, getattr(schedule, "keep", None) == "best") if outcome else []
+            notes = (
+                describe(outcome, schedule.iterations, getattr(schedule, "keep", None) == "best")
+                if outcome
+                else []
+            )
             if notes:
-                first = record["notes"][0].replace(f" {schedule.iterations} steps", f" {outcome['steps']} steps")
+                first = record["notes"][0].replace(
+                    f" {schedule.iterations} steps", f" {outcome['steps']} steps"
+                )
                 record |= {"kept": outcome, "notes": [first, *notes, *record["notes"][1:]]}
-            record = saved_network.write(out, network, {**record, "device": devices_used.of(stage.work)})
+            record = saved_network.write(
+                out, network, {**record, "device": devices_used.of(stage.work)}
+            )
             Outbox(run, stage.work / trainer.UNSENT).flush()
-            run.tag(tracking.device_tags(device=record["device"]) | tracked.outcome_tags(record, schedule.iterations))
+            run.tag(
+                tracking.device_tags(device=record["device"])
+                | tracked.outcome_tags(record, schedule.iterations)
+            )
             # Only networks that restore clips are registered as models, not the flow networks inside them.
             registered = tracked.MODEL if network.restores else None
             tracking.register_model(
-                run, record["name"], str((out / saved_network.WEIGHTS).relative_to(ROOT)), record["sha256"], registered=registered
+                run,
+                record["name"],
+                str((out / saved_network.WEIGHTS).relative_to(ROOT)),
+                record["sha256"],
+                registered=registered,
             )
     if notes:
         print("; ".join(notes))

@@ -27,7 +27,9 @@ def run(arguments: Namespace) -> None:
     stage, loaded = begin(f"start@{name}")
     start = params.entry("start", loaded.starts, name)
     if (start.training is None) == (start.weights is None):
-        raise VSRError(f"params.yaml: starts.{name} needs either `training` or `weights`: set exactly one of them.")
+        raise VSRError(
+            f"params.yaml: starts.{name} needs either `training` or `weights`: set exactly one of them."
+        )
     chosen = start.model_dump(exclude={"sha256"})
     record: saved_network.Record = {
         "name": name,
@@ -60,7 +62,10 @@ def run(arguments: Namespace) -> None:
         assert start.weights
         path = weights.checkpoint(start.weights, start.sha256)
         network = networks.load_as(path, start.network, start.options)
-        record |= {"run_key": stage.run_key, "notes": [f"{start.network} with {weights.describe(start.weights)}"]}
+        record |= {
+            "run_key": stage.run_key,
+            "notes": [f"{start.network} with {weights.describe(start.weights)}"],
+        }
         record |= {"params": saved_network.flat({**chosen, **weights.record(start.weights, path)})}
         verify(stage)
         saved_network.write(out, network, record)
@@ -73,7 +78,9 @@ def task_builder(start: params.Start) -> Callable[[], Task]:
     hr = data("hr", start.corpus)
     if start.network == AUTOENCODER:
         return partial(autoencoding_task, start.options, start.training, hr)
-    return partial(flow_task, start.network, start.options, start.training, hr, data("truth", start.corpus))
+    return partial(
+        flow_task, start.network, start.options, start.training, hr, data("truth", start.corpus)
+    )
 
 
 if __name__ == "__main__":

@@ -51,7 +51,10 @@ def run(arguments: Namespace) -> None:
     notes = [f"trained for {training.iterations} steps on {facts['trained_on']}"]
     beginning = begin_with(network, start)
     notes += [beginning.note] if beginning.note else []
-    notes += [*adaptation_note(profile), *profile_note(loaded.methods[experiment.method], experiment)]
+    notes += [
+        *adaptation_note(profile),
+        *profile_note(loaded.methods[experiment.method], experiment),
+    ]
     choices: dict[str, object] = {"start": experiment.start, "profile": experiment.profile}
     for part, source in network.frozen_sources.items():
         choices[f"pretrained.{part}"] = {"sha256": source.sha256, "licence": source.licence}
@@ -65,7 +68,9 @@ def run(arguments: Namespace) -> None:
         "precision": training.precision,
         "frozen": frozen,
         "notes": notes,
-        "params": saved_network.flat({**choices, **described(profile), "training": training.model_dump()}),
+        "params": saved_network.flat(
+            {**choices, **described(profile), "training": training.model_dump()}
+        ),
     }
     train(stage, loaded, build, training, network, record, data("trained", name))
     end(stage)
@@ -78,7 +83,9 @@ def prompted(build: Callable[[], Restoration], prompt: str) -> Restoration:
     return task
 
 
-def _adopt_start(stage: Stage, name: str, experiment: Experiment, profile: Profile, network: Network) -> None:
+def _adopt_start(
+    stage: Stage, name: str, experiment: Experiment, profile: Profile, network: Network
+) -> None:
     """Make the network of an experiment without training from the parameters of its start, which then run in another profile or as a part of
     another network."""
     start = data("trained", experiment.start)
@@ -88,18 +95,29 @@ def _adopt_start(stage: Stage, name: str, experiment: Experiment, profile: Profi
             "profile with a `training`."
         )
     source = saved_network.read(start)
-    inherited = {key: value for key, value in source.get("params", {}).items() if key.startswith("training.")}
+    inherited = {
+        key: value for key, value in source.get("params", {}).items() if key.startswith("training.")
+    }
     record: saved_network.Record = {
         "name": name,
         "method": experiment.method,
         "run_key": stage.run_key,
         "random": [],
-        "notes": [f"{experiment.start} as it is", *adaptation_note(profile), *source.get("notes", [])],
+        "notes": [
+            f"{experiment.start} as it is",
+            *adaptation_note(profile),
+            *source.get("notes", []),
+        ],
         **adaptation(profile),
-        **cast(saved_network.Record, {key: value for key, value in source.items() if key in OF_TRAINING}),
+        **cast(
+            saved_network.Record,
+            {key: value for key, value in source.items() if key in OF_TRAINING},
+        ),
         "params": {
             **inherited,
-            **saved_network.flat({"start": experiment.start, "profile": experiment.profile, **described(profile)}),
+            **saved_network.flat(
+                {"start": experiment.start, "profile": experiment.profile, **described(profile)}
+            ),
         },
     }
     verify(stage)
@@ -123,7 +141,9 @@ def adaptation_note(profile: Profile) -> list[str]:
     if how is None:
         return []
     steps = f"{how.steps} step{'' if how.steps == 1 else 's'}"
-    return [f"learns from every clip before it restores it: {steps} of {how.optimiser} at {how.rate:g}, kernel {how.kernel}"]
+    return [
+        f"learns from every clip before it restores it: {steps} of {how.optimiser} at {how.rate:g}, kernel {how.kernel}"
+    ]
 
 
 def profile_note(profiles: Container[str], experiment: Experiment) -> list[str]:

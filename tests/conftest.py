@@ -27,14 +27,23 @@ if TYPE_CHECKING:  # importing torch takes seconds
 REPOSITORY = Path(__file__).resolve().parent.parent
 # Ray's workers and the commands that tests start import this checkout and the tests' own helpers.
 os.environ["PYTHONPATH"] = os.pathsep.join([str(REPOSITORY), os.environ.get("PYTHONPATH", "")])
-os.environ["DVC_NO_ANALYTICS"] = "1"  # each command in a repository of a test would start a process that reports it
-os.environ["RAY_TRAIN_HEALTH_CHECK_INTERVAL_S"] = "0.5"  # trainings of a second would wait two for their end
+os.environ["DVC_NO_ANALYTICS"] = (
+    "1"  # each command in a repository of a test would start a process that reports it
+)
+os.environ["RAY_TRAIN_HEALTH_CHECK_INTERVAL_S"] = (
+    "0.5"  # trainings of a second would wait two for their end
+)
 os.environ["VSR_OFFLINE"] = "1"  # no test asks a publisher, except those that lift this
 
 prepare_process()
 
-for number, handler in ((signal.SIGINT, signal.default_int_handler), (signal.SIGHUP, signal.SIG_DFL)):
-    if signal.getsignal(number) == signal.SIG_IGN:  # as in the background of a shell or under nohup; commands of tests inherit it
+for number, handler in (
+    (signal.SIGINT, signal.default_int_handler),
+    (signal.SIGHUP, signal.SIG_DFL),
+):
+    if (
+        signal.getsignal(number) == signal.SIG_IGN
+    ):  # as in the background of a shell or under nohup; commands of tests inherit it
         signal.signal(number, handler)
 
 LONGEST = (
@@ -78,7 +87,11 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             if numbers[test] % sampled.args[0]:
                 item.add_marker(pytest.mark.long)
             numbers[test] += 1
-    items.sort(key=lambda item: LONGEST.index(item.path.name) if item.path.name in LONGEST else len(LONGEST))
+    items.sort(
+        key=lambda item: (
+            LONGEST.index(item.path.name) if item.path.name in LONGEST else len(LONGEST)
+        )
+    )
 
 
 def _shared(variable: str, folder: str) -> Path:
@@ -145,7 +158,9 @@ def narrow_flow_network() -> Iterator[tuple[int, ...]]:
 
 
 @pytest.fixture
-def full_flow_network(narrow_flow_network: tuple[int, ...], monkeypatch: pytest.MonkeyPatch) -> None:
+def full_flow_network(
+    narrow_flow_network: tuple[int, ...], monkeypatch: pytest.MonkeyPatch
+) -> None:
     """SPyNet as it is, for tests that count parameters in a module with `narrow_flow_network`."""
     from models import spynet
 
@@ -261,7 +276,12 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
     place = tmp_path / "disk"
     place.mkdir()
     mounted = os.geteuid() == 0 and shutil.which("mount")
-    if not mounted or subprocess.run(["mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs", place], capture_output=True).returncode:
+    if (
+        not mounted
+        or subprocess.run(
+            ["mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs", place], capture_output=True
+        ).returncode
+    ):
         pytest.skip("needs the right to mount a disk")
     try:
         yield place
@@ -272,11 +292,19 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Any]:
     """Chromium, the system's or playwright's own."""
-    sync_api = pytest.importorskip("playwright.sync_api", reason="needs playwright: pip install playwright")
-    found = shutil.which("chromium") or shutil.which("chromium-browser") or shutil.which("google-chrome")
+    sync_api = pytest.importorskip(
+        "playwright.sync_api", reason="needs playwright: pip install playwright"
+    )
+    found = (
+        shutil.which("chromium")
+        or shutil.which("chromium-browser")
+        or shutil.which("google-chrome")
+    )
     with sync_api.sync_playwright() as playwright:
         if not found and not Path(playwright.chromium.executable_path).is_file():
             pytest.skip("needs Chromium: apt-get install chromium, or playwright install chromium")
-        running = playwright.chromium.launch(executable_path=found, args=["--no-sandbox", "--disable-gpu"])
+        running = playwright.chromium.launch(
+            executable_path=found, args=["--no-sandbox", "--disable-gpu"]
+        )
         yield running
         running.close()

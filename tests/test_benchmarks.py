@@ -43,8 +43,18 @@ def test_processes_take_turns_with_their_children(tmp_path: Path) -> None:
 
 
 def test_ratios_that_moved_are_named_and_the_largest_comes_first() -> None:
-    before = {("crops", "PNG"): 400.0, ("crops", "memory"): 1.0, ("deform", "step"): 0.5, ("stages", "vsr repro"): 1.0}
-    now = {("crops", "PNG"): 439.0, ("crops", "memory"): 1.2, ("deform", "step"): 0.25, ("flows", "new"): 3.0}
+    before = {
+        ("crops", "PNG"): 400.0,
+        ("crops", "memory"): 1.0,
+        ("deform", "step"): 0.5,
+        ("stages", "vsr repro"): 1.0,
+    }
+    now = {
+        ("crops", "PNG"): 439.0,
+        ("crops", "memory"): 1.2,
+        ("deform", "step"): 0.25,
+        ("flows", "new"): 3.0,
+    }
     assert ratios.moved(before, now) == [
         "deform, step: 0.50 -> 0.25, 50% faster",
         "crops, memory: 1.00 -> 1.20, 20% slower",

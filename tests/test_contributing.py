@@ -60,7 +60,11 @@ def type_in(project: Path, language: str, block: str) -> None:
         file.write_text("".join(lines))
         return
     # A key of YAML may have a comment after it.
-    text = re.sub(r"(?m)^(\w+:) +#.*$", r"\1", file.read_text()) if file.suffix == ".yaml" else file.read_text()
+    text = (
+        re.sub(r"(?m)^(\w+:) +#.*$", r"\1", file.read_text())
+        if file.suffix == ".yaml"
+        else file.read_text()
+    )
     if language == "diff":
         old, new = ("".join(line[1:] for line in lines if line[0] != other) for other in "+-")
     elif f"\n{lines[0]}" in text:
@@ -83,12 +87,18 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
     commands = [["vsr", "degrade", "GT", "LR", "--recipe", "vignette_x4"]]
     for language, block in BLOCKS:
         if language == "sh":
-            commands += [shlex.split(line, comments=True) for line in block.splitlines() if not line.startswith("vsr repro")]
+            commands += [
+                shlex.split(line, comments=True)
+                for line in block.splitlines()
+                if not line.startswith("vsr repro")
+            ]
         else:
             type_in(root, language, block)
     for name, levels in {"GT": [GREY] * 2, "SR": [GREY + ERROR] * 2, "photos": [10, 20]}.items():
         put(root / name, [np.full((32, 32, 3), level, np.uint8) for level in levels])
-    done = subprocess.run([sys.executable, "-c", USE, json.dumps(commands)], cwd=root, capture_output=True, text=True)
+    done = subprocess.run(
+        [sys.executable, "-c", USE, json.dumps(commands)], cwd=root, capture_output=True, text=True
+    )
     assert done.returncode == 0, done.stderr
     return root
 
@@ -107,7 +117,9 @@ def test_a_degradation_step(project: Path) -> None:
     entry = json.loads((project / "LR.json").read_text())["steps"][0]
     assert entry["op"] == "vignette" and 10 <= entry["strength"] <= 60
     y, x = np.meshgrid(*[np.linspace(-1, 1, 32)] * 2)
-    expected = imresize(torch.from_numpy(GREY - entry["strength"] * (x**2 + y**2) / 2)[None, None], 1 / 4)[0, 0].numpy()
+    expected = imresize(
+        torch.from_numpy(GREY - entry["strength"] * (x**2 + y**2) / 2)[None, None], 1 / 4
+    )[0, 0].numpy()
     frame = np.asarray(Image.open(min((project / "LR").glob("*.png"))))
     assert np.abs(frame - expected[..., None]).max() < 0.501
     assert "pipelines.degradations.steps.vignette" not in code_deps.of_stage("degrade", project)
@@ -125,5 +137,10 @@ def test_a_kind_of_corpus(project: Path) -> None:
 @pytest.mark.parametrize("command", ["check", "format --check"])
 def test_the_examples_pass_ruff(project: Path, command: str) -> None:
     files = re.findall(r"(?m)^# (\S+\.py)$", "".join(block for _, block in BLOCKS))
-    done = subprocess.run([sys.executable, "-m", "ruff", *command.split(), *files], cwd=project, capture_output=True, text=True)
+    done = subprocess.run(
+        [sys.executable, "-m", "ruff", *command.split(), *files],
+        cwd=project,
+        capture_output=True,
+        text=True,
+    )
     assert done.returncode == 0, done.stdout

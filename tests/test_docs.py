@@ -30,7 +30,9 @@ from pipelines.weights.registry import REGISTRY, network_weights
 from pipelines.workspace import studies
 
 ROOT = params.ROOT
-LISTED = subprocess.run(["git", "ls-files"], cwd=ROOT, capture_output=True, text=True, check=True).stdout.splitlines()
+LISTED = subprocess.run(
+    ["git", "ls-files"], cwd=ROOT, capture_output=True, text=True, check=True
+).stdout.splitlines()
 PAGES = [name for name in LISTED if name.endswith(".md")]
 MANUAL = [page for page in PAGES if not page.startswith("tests/")]
 """The pages about today's release."""
@@ -74,7 +76,10 @@ def _anchors(page: str) -> set[str]:
     """The anchors that GitHub gives to the headings of a page, and those written in HTML."""
     headings = re.findall(r"^#+ (.*)$", _prose(page), re.MULTILINE)
     written = re.findall(r'<a id="(.*?)">', _prose(page))
-    return {*written, *(re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings)}
+    return {
+        *written,
+        *(re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings),
+    }
 
 
 @pytest.mark.parametrize("page", PAGES)
@@ -90,7 +95,11 @@ def test_links_lead_somewhere(page: str) -> None:
 
 @pytest.mark.parametrize("page", PAGES)
 def test_files_that_are_named_exist(page: str) -> None:
-    folders = "|".join(sorted({name.partition("/")[0] for name in LISTED if "/" in name and name[0] != "."}))
+    folders = "|".join(
+        sorted(
+            {name.partition("/")[0] for name in LISTED if "/" in name and name[0] != "."} - {"vsr"}
+        )
+    )  # also the prefix of MLflow's experiments
     for name in set(re.findall(rf"`((?:{folders})/[\w./-]*)`", _text(page))):
         assert (ROOT / name).exists(), name
 
@@ -118,7 +127,11 @@ def _calls(code: str, complete: bool) -> Iterator[Call]:
         lexer = shlex.shlex(line, posix=True, punctuation_chars="|&;")
         lexer.whitespace_split = True
         for _, group in groupby(lexer, lambda word: word in ("|", "||", "&", "&&", ";")):
-            words = list(takewhile(lambda word: word != ">", dropwhile(lambda word: re.match(r"\w+=", word), group)))
+            words = list(
+                takewhile(
+                    lambda word: word != ">", dropwhile(lambda word: re.match(r"\w+=", word), group)
+                )
+            )
             if words and words[0] in PROGRAMS:
                 yield Call(words[0], words[1:], complete)
 
@@ -148,7 +161,12 @@ def _names() -> dict[str, set[str]]:
     shipped = studies.shipped().values()
     examples = [yaml.safe_load(block) for page in MANUAL for block in _blocks(page, "yaml")]
     trees = [*(study.tree for study in shipped), *examples]
-    tested = {name for tree in trees for key in ("experiments", "baselines", "externals") for name in tree.get(key) or ()}
+    tested = {
+        name
+        for tree in trees
+        for key in ("experiments", "baselines", "externals")
+        for name in tree.get(key) or ()
+    }
     networks = {*models.names(), "nearest"}
     weights = {*REGISTRY, *network_weights()}
     return {
@@ -182,14 +200,25 @@ def _check_vsr(call: Call) -> None:
         assert name in _vsr().commands, f"there is no command {name}"
         command = _vsr().commands[name]
     context = command.context_class(command)
-    valued = {option for each in command.params if not getattr(each, "is_flag", True) for option in each.opts}
+    valued = {
+        option
+        for each in command.params
+        if not getattr(each, "is_flag", True)
+        for option in each.opts
+    }
     if not call.complete and words and words[-1] in valued:
         words = [*words, "VALUE"]
     given, surplus, _ = command.make_parser(context).parse_args(list(words))
     assert not surplus, f"too many arguments: {surplus}"
     for each in command.params:
         value = given.get(each.name)
-        values = [value] if isinstance(value, str) else list(value) if isinstance(value, list | tuple) else []
+        values = (
+            [value]
+            if isinstance(value, str)
+            else list(value)
+            if isinstance(value, list | tuple)
+            else []
+        )
         assert values or not (each.required and call.complete), f"{each.name} is missing"
         if values and each.callback is None and not any(map(_is_placeholder, values)):
             each.process_value(context, value)
@@ -206,7 +235,9 @@ def _check_make(call: Call) -> None:
 
 def _check_dvc(call: Call) -> None:
     if len(call.words) == 1 and not call.complete:
-        assert re.search(rf"^ +{call.words[0]} ", _dvc_parser().format_help(), re.MULTILINE), "there is no such command"
+        assert re.search(rf"^ +{call.words[0]} ", _dvc_parser().format_help(), re.MULTILINE), (
+            "there is no such command"
+        )
         return
     parsed = _dvc_parser().parse_args(call.words)
     if call.words[0] == "repro":
@@ -286,7 +317,9 @@ def _merged(tree: dict[str, Any], fragment: dict[str, Any]) -> dict[str, Any]:
         if isinstance(value, list):
             merged[key] = list(dict.fromkeys([*tree.get(key, ()), *value]))
         else:
-            merged[key] = _merged(tree[key], value) if key == "tests" else {**tree.get(key, {}), **value}
+            merged[key] = (
+                _merged(tree[key], value) if key == "tests" else {**tree.get(key, {}), **value}
+            )
     return merged
 
 
@@ -296,20 +329,39 @@ def _placed(example: dict[str, Any]) -> dict[str, Any]:
     if example.keys() & params.Params.model_fields.keys():
         return example
     if isinstance(first, list):
-        return {"recipes": {name: [step for step in steps if step["op"] != "vignette"] for name, steps in example.items()}}
+        return {
+            "recipes": {
+                name: [step for step in steps if step["op"] != "vignette"]
+                for name, steps in example.items()
+            }
+        }
     return {"experiments" if "method" in first else "methods": example}
 
 
 def _check_examples(blocks: Iterable[str]) -> None:
     """Add YAML examples one after the other to the shipped params.yaml with the study `benchmark`, and check it after each."""
     tree = params.load().model_dump(exclude_unset=True)
-    tree = _merged(tree, {key: value for key, value in studies.shipped()["benchmark"].tree.items() if key != "version"})
+    tree = _merged(
+        tree,
+        {
+            key: value
+            for key, value in studies.shipped()["benchmark"].tree.items()
+            if key != "version"
+        },
+    )
     for block in blocks:
         tree = _merged(tree, _placed(yaml.safe_load(block)))
         loaded = params.Params.model_validate(tree)
         references.check(loaded)
         _check_names("network", loaded.methods)
-        _check_names("weights", (each.weights for each in (*loaded.baselines.values(), *loaded.starts.values()) if each.weights))
+        _check_names(
+            "weights",
+            (
+                each.weights
+                for each in (*loaded.baselines.values(), *loaded.starts.values())
+                if each.weights
+            ),
+        )
         for test in loaded.tests.corpora.values():
             _check_names("metric", test.metrics)
             _check_names("protocol", test.protocols)
@@ -325,7 +377,10 @@ def test_yaml_examples_fit_the_schema(page: str) -> None:
     [
         ("corpora: {a: {kind: videos, source: a, splitt: test}}", "splitt"),
         ("baselines: {a: {method: basicvsr, profile: tiny, prior: none}}", "tiny"),
-        ("baselines: {a: {method: safmn, profile: published, prior: none, weights: safmn_x4}}", "no weights"),
+        (
+            "baselines: {a: {method: safmn, profile: published, prior: none, weights: safmn_x4}}",
+            "no weights",
+        ),
         ("a_x4: [{op: bicubik, scale: 4}]", "bicubik"),
     ],
 )
@@ -344,3 +399,14 @@ def test_folders_of_the_map_exist() -> None:
     for row in re.findall(r"^\| (`pipelines/.*?) \|", _text("docs/architecture.md"), re.MULTILINE):
         for name in re.findall(r"`(?:pipelines/)?(\w+)/`", row):
             assert Path(ROOT / "pipelines" / name).is_dir(), name
+
+
+def test_no_page_or_message_installs_the_vsr_of_pypi() -> None:
+    """That is another project. A path or a URL installs this one."""
+    by_name = re.compile(r"""(install|uv add|uvx)( -\S+)* ['"]?vsr(\[[^\]]*\])?(?![\w/\[.-]| @)""")
+    files = [
+        name
+        for name in LISTED
+        if name.endswith((".md", ".py", ".yaml", ".sh", "file")) and (ROOT / name).is_file()
+    ]
+    assert [name for name in files if by_name.search(_text(name))] == []

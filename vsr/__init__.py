@@ -41,7 +41,9 @@ else:
             raise AttributeError(f"module 'vsr' has no attribute {name!r}")
         from vsr._private import import_own
 
-        return import_own("models") if name == "models" else getattr(import_own("pipelines.api"), name)
+        return (
+            import_own("models") if name == "models" else getattr(import_own("pipelines.api"), name)
+        )
 
     def __dir__() -> list[str]:
         return [*__all__, "__version__", "models"]

@@ -38,14 +38,22 @@ def _is_free(package: str) -> bool:
 
 
 # `pipelines` imports `models`, so it cannot keep its name if `models` does not.
-_PRIVATE = ("models", "pipelines") if not _is_free("models") else () if _is_free("pipelines") else ("pipelines",)
+_PRIVATE = (
+    ("models", "pipelines")
+    if not _is_free("models")
+    else ()
+    if _is_free("pipelines")
+    else ("pipelines",)
+)
 
 
 def _redirected(name: str) -> str:
     return _PREFIX + name if name.partition(".")[0] in _PRIVATE else name
 
 
-def _import(name: str, globals: Any = None, locals: Any = None, fromlist: Any = (), level: int = 0) -> ModuleType:
+def _import(
+    name: str, globals: Any = None, locals: Any = None, fromlist: Any = (), level: int = 0
+) -> ModuleType:
     """The `__import__` of private modules."""
     target = name if level else _redirected(name)
     module = builtins.__import__(target, globals, locals, fromlist, level)
@@ -64,7 +72,9 @@ class _Loader(SourceFileLoader):
 class _Finder:
     """Finds private modules as Python does, and gives them the redirecting loader."""
 
-    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+    def find_spec(
+        self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
         spec = PathFinder.find_spec(name, path) if name.startswith(_PREFIX) else None
         if spec and isinstance(spec.loader, SourceFileLoader):
             spec.loader = _Loader(name, spec.loader.path)

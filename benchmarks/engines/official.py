@@ -36,8 +36,16 @@ from pipelines.support.errors import VSRError
 NETWORKS: dict[str, tuple[str, str, dict[str, object]]] = {
     "edvr_m": ("edvr_arch", "EDVR", {"num_feat": 64, "num_reconstruct_block": 10}),
     "basicvsr": ("basicvsr_arch", "BasicVSR", {"num_feat": 64, "num_block": 30}),
-    "iconvsr": ("basicvsr_arch", "IconVSR", {"num_feat": 64, "num_block": 30, "temporal_padding": 2}),
-    "basicvsr_plusplus": ("basicvsrpp_arch", "BasicVSRPlusPlus", {"mid_channels": 64, "num_blocks": 7, "is_low_res_input": True}),
+    "iconvsr": (
+        "basicvsr_arch",
+        "IconVSR",
+        {"num_feat": 64, "num_block": 30, "temporal_padding": 2},
+    ),
+    "basicvsr_plusplus": (
+        "basicvsrpp_arch",
+        "BasicVSRPlusPlus",
+        {"mid_channels": 64, "num_blocks": 7, "is_low_res_input": True},
+    ),
 }
 """The module, class and arguments of BasicSR's implementation."""
 
@@ -56,9 +64,14 @@ def main(
         VSRError: the folder is not a source package of BasicSR.
     """
     if not (folder / "basicsr" / "archs").is_dir():
-        raise VSRError(f"{folder} has no basicsr/archs: give the folder of an unpacked source package of BasicSR.")
+        raise VSRError(
+            f"{folder} has no basicsr/archs: give the folder of an unpacked source package of BasicSR."
+        )
     height, width, _ = clip[0].shape
-    print(f"  {len(clip)} frames of {width}x{height} on {device}; seconds of BasicSR / ours in {speed.precision}; ", end="")
+    print(
+        f"  {len(clip)} frames of {width}x{height} on {device}; seconds of BasicSR / ours in {speed.precision}; ",
+        end="",
+    )
     print("differences between 8-bit frames")
     print(f"  {f'threads: {threads}':<20}{'time':>24}{'PSNR dB':>10}{'largest':>9}")
     torch.set_num_threads(threads)
@@ -72,11 +85,14 @@ def main(
             torch.save(ours.state_dict(), file.name)
             x = to_tensor(clip[: ours.window])[None].to(device)
             calls = {
-                "BasicSR": lambda name=name, x=x: other.submit(_restore_by_basicsr, name, file.name, x.cpu(), device).result(),
+                "BasicSR": lambda name=name, x=x: other.submit(
+                    _restore_by_basicsr, name, file.name, x.cpu(), device
+                ).result(),
                 "ours": partial(_restore, accelerate(ours, speed), x, speed),
             }
             frames = [
-                np.stack([to_frame(frame) for frame in call().view(-1, 3, 4 * height, 4 * width)]) for call in calls.values()
+                np.stack([to_frame(frame) for frame in call().view(-1, 3, 4 * height, 4 * width)])
+                for call in calls.values()
             ]
             psnr, largest = restoring.difference(*frames)
             slow, fast = best(calls, rounds=4).values()
@@ -109,13 +125,17 @@ def _restore_by_basicsr(name: str, weights: str, clip: Tensor, device: str) -> T
 def _official(name: str, weights: str, device: str) -> nn.Module:
     module, kind, options = NETWORKS[name]
     with patch("torch.cuda.is_available", lambda: True):  # otherwise BasicVSR++ skips its alignment
-        made: nn.Module = getattr(importlib.import_module(f"basicsr.archs.{module}"), kind)(**options)
+        made: nn.Module = getattr(importlib.import_module(f"basicsr.archs.{module}"), kind)(
+            **options
+        )
     made.load_state_dict(torch.load(weights, weights_only=True), strict=True)
     return made.eval().to(device)
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("folder", type=Path)
     parser.add_argument("--lr", type=frame_size, default="64x80", metavar="HxW")
     parser.add_argument("--frames", type=int, default=5)
@@ -123,6 +143,11 @@ if __name__ == "__main__":
     parser.add_argument("--weights", type=named_path, nargs="*", default=[], metavar="NETWORK=FILE")
     given = parser.parse_args()
     try:
-        main(given.folder, restoring.clip(given.frames, *given.lr), given.threads, dict(given.weights))
+        main(
+            given.folder,
+            restoring.clip(given.frames, *given.lr),
+            given.threads,
+            dict(given.weights),
+        )
     except VSRError as error:
         sys.exit(f"error: {error}")

@@ -52,7 +52,8 @@ def print_share(network: nn.Module, clip: Tensor, seconds: float, training: bool
     print(f"    peak of the core: {most / 1e9:.1f} GMAC/s")
     for how, count in ("by Winograd's algorithm", done), ("counted as direct convolutions", direct):
         print(
-            f"    {how}: {count / clip.shape[1] / 1e9:.2g} GMAC per frame, {count / seconds / most:.0%} of the peak", flush=True
+            f"    {how}: {count / clip.shape[1] / 1e9:.2g} GMAC per frame, {count / seconds / most:.0%} of the peak",
+            flush=True,
         )
 
 
@@ -65,12 +66,20 @@ def _multiplications(network: nn.Module, clip: Tensor) -> tuple[float, float]:
         nonlocal direct, done
         assert isinstance(conv, nn.Conv2d)
         size, plain = conv.kernel_size[0], inputs[0][:, 0].numel() * conv.weight.numel()
-        tile = winograd.TILE[size] if isinstance(conv, NativeConv2d) and conv.is_native(inputs[0]) else 1
+        tile = (
+            winograd.TILE[size]
+            if isinstance(conv, NativeConv2d) and conv.is_native(inputs[0])
+            else 1
+        )
         direct += plain
         done += plain * ((tile + size - 1) / (tile * size)) ** 2
 
     use_native(network)
-    hooks = [module.register_forward_pre_hook(count) for module in network.modules() if isinstance(module, nn.Conv2d)]
+    hooks = [
+        module.register_forward_pre_hook(count)
+        for module in network.modules()
+        if isinstance(module, nn.Conv2d)
+    ]
     network(clip)
     for hook in hooks:
         hook.remove()

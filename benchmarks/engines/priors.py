@@ -31,21 +31,37 @@ def main() -> dict[str, float]:
     keep_freed_memory()
     height, width = SIZE
     corpus = params.Parallax(
-        kind="parallax", source="pipelines/clips/parallax", seed=0, height=height, width=width, frames=FRAMES, clips={"test": 1}
+        kind="parallax",
+        source="pipelines/clips/parallax",
+        seed=0,
+        height=height,
+        width=width,
+        frames=FRAMES,
+        clips={"test": 1},
     )
     frames = [frame["rgb"] for frame in parallax.render(corpus, parallax.clips(corpus)[0][0])]
-    worker = Flows(params.Raft(backend="raft", weights="raft_small", updates=12, enlarge=1, batch=4), "cpu")
+    worker = Flows(
+        params.Raft(backend="raft", weights="raft_small", updates=12, enlarge=1, batch=4), "cpu"
+    )
     network = optical_flow.raft_small().eval()
     network.load_state_dict(torch.load(path, weights_only=True))
     flows: dict[str, np.ndarray] = {}
 
     def ours() -> None:
-        flows["ours"] = np.stack([frame["flow_forward"] for frame in worker.stream(frames, SIZE)][:-1])
+        flows["ours"] = np.stack(
+            [frame["flow_forward"] for frame in worker.stream(frames, SIZE)][:-1]
+        )
 
     @torch.inference_mode()
     def theirs() -> None:
-        images = [torch.from_numpy(frame).permute(2, 0, 1)[None].contiguous() / 127.5 - 1 for frame in frames]
-        pairs = [(network(one, other)[-1], network(other, one)[-1]) for one, other in zip(images, images[1:], strict=False)]
+        images = [
+            torch.from_numpy(frame).permute(2, 0, 1)[None].contiguous() / 127.5 - 1
+            for frame in frames
+        ]
+        pairs = [
+            (network(one, other)[-1], network(other, one)[-1])
+            for one, other in zip(images, images[1:], strict=False)
+        ]
         flows["theirs"] = torch.cat([forward for forward, _ in pairs]).permute(0, 2, 3, 1).numpy()
 
     seconds = best({"ours": ours, "torchvision": theirs}, rounds=2, clock=time.process_time)
@@ -53,7 +69,9 @@ def main() -> dict[str, float]:
     for name, taken in seconds.items():
         print(f"  {name:<12} {taken / (FRAMES - 1):.2f} s per pair")
     difference = np.abs(flows["ours"] - flows["theirs"]).max()
-    print(f"  {seconds['torchvision'] / seconds['ours']:.2f} times as fast; the flows differ by at most {difference:.1e} pixels")
+    print(
+        f"  {seconds['torchvision'] / seconds['ours']:.2f} times as fast; the flows differ by at most {difference:.1e} pixels"
+    )
     return {"RAFT-small": seconds["ours"] / seconds["torchvision"]}
 
 

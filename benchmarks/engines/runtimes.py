@@ -71,11 +71,17 @@ def main(
         VSRError: a network is unknown, or an engine is not installed.
     """
     if unknown := set(names) - set(NETWORKS):
-        raise VSRError(f"there is no network {', '.join(sorted(unknown))} in this benchmark: choose from {', '.join(NETWORKS)}.")
+        raise VSRError(
+            f"there is no network {', '.join(sorted(unknown))} in this benchmark: choose from {', '.join(NETWORKS)}."
+        )
     if missing := set(engines.ENGINES) - set(engines.installed()):
-        raise VSRError(f"this benchmark needs {' and '.join(sorted(missing))}: run `pip install onnxruntime openvino`.")
+        raise VSRError(
+            f"this benchmark needs {' and '.join(sorted(missing))}: run `pip install onnxruntime openvino`."
+        )
     vectors = torch.backends.cpu.get_cpu_capability()
-    print(f"  {vectors}: ms per frame of {lr[1]}x{lr[0]}; the faster engine's time / ours; the most levels between their frames")
+    print(
+        f"  {vectors}: ms per frame of {lr[1]}x{lr[0]}; the faster engine's time / ours; the most levels between their frames"
+    )
     columns = "".join(f"{name:>13}" for name in (*engines.ENGINES, OURS))
     print(f"  {'':<20}{'parameters':<11}{'threads':>7}{columns}{'ratio':>7}{'levels':>8}")
     ratios: dict[str, float] = {}
@@ -88,15 +94,28 @@ def main(
             write(network, call, file := Path(folder, "network.onnx"), lr)
             accelerate(network, PLAIN)
             for count in threads:
-                candidates = {engine: partial(start(file, count), inputs) for engine, start in engines.ENGINES.items()}
+                candidates = {
+                    engine: partial(start(file, count), inputs)
+                    for engine, start in engines.ENGINES.items()
+                }
                 # `OnlineNetwork.unroll` recycles memory from step to step, as the engines do from call to call.
-                with limit_threads(count), torch.inference_mode(), nullcontext() if call.frames else recycling():
+                with (
+                    limit_threads(count),
+                    torch.inference_mode(),
+                    nullcontext() if call.frames else recycling(),
+                ):
                     seconds, levels = _compare(
-                        {**candidates, OURS: _ours(call, arguments)}, count, min(rounds, 2) if call.frames else rounds
+                        {**candidates, OURS: _ours(call, arguments)},
+                        count,
+                        min(rounds, 2) if call.frames else rounds,
                     )
                 ratio = min(seconds[engine] for engine in engines.ENGINES) / seconds[OURS]
-                times = "".join(f"{1000 * each / (call.frames or 1):>13.0f}" for each in seconds.values())
-                print(f"  {name:<20}{origin:<11}{count:>7}{times}{ratio:>7.2f}{levels:>8}", flush=True)
+                times = "".join(
+                    f"{1000 * each / (call.frames or 1):>13.0f}" for each in seconds.values()
+                )
+                print(
+                    f"  {name:<20}{origin:<11}{count:>7}{times}{ratio:>7.2f}{levels:>8}", flush=True
+                )
                 ratios[f"{name}, {vectors}, threads: {count}"] = 1 / ratio
                 if name == "basicvsr" and count == 1 and routine.supported():
                     peak.print_share(network, arguments[0], seconds[OURS])
@@ -138,7 +157,9 @@ def _ours(call: calls.Call, arguments: Sequence[Tensor]) -> Callable[[], list[np
     return run
 
 
-def _compare(candidates: Mapping[str, Callable[[], list[np.ndarray]]], threads: int, rounds: int) -> tuple[dict[str, float], int]:
+def _compare(
+    candidates: Mapping[str, Callable[[], list[np.ndarray]]], threads: int, rounds: int
+) -> tuple[dict[str, float], int]:
     """The seconds of each candidate, and the most levels by which the frames of another differ from ours."""
     restored: dict[str, np.ndarray] = {}
 
@@ -147,13 +168,20 @@ def _compare(candidates: Mapping[str, Callable[[], list[np.ndarray]]], threads: 
 
     clock = time.process_time if threads == 1 else time.perf_counter
     seconds = best({name: partial(run, name) for name in candidates}, rounds, clock)
-    frames = {name: np.stack([to_frame(frame) for frame in torch.tensor(clip).flatten(0, -4)]) for name, clip in restored.items()}
+    frames = {
+        name: np.stack([to_frame(frame) for frame in torch.tensor(clip).flatten(0, -4)])
+        for name, clip in restored.items()
+    }
     return seconds, max(restoring.difference(frames[OURS], theirs)[1] for theirs in frames.values())
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("names", nargs="*", default=list(NETWORKS), metavar="NETWORK", help=", ".join(NETWORKS))
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument(
+        "names", nargs="*", default=list(NETWORKS), metavar="NETWORK", help=", ".join(NETWORKS)
+    )
     parser.add_argument("--lr", type=frame_size, default="180x320", metavar="HxW")
     parser.add_argument("--threads", type=int, nargs="+", default=[1, 2])
     parser.add_argument("--frames", type=int, default=3)

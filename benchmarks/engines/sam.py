@@ -43,7 +43,9 @@ def main() -> dict[str, float]:
         print(f"  skipped: {error}")
         return {}
     network = Sam2Model.from_pretrained(weights.resolve(MODEL.weights)).eval()
-    generate = MaskGenerationPipeline(model=network, image_processor=Sam2ImageProcessor(), device=torch.device("cpu"))
+    generate = MaskGenerationPipeline(
+        model=network, image_processor=Sam2ImageProcessor(), device=torch.device("cpu")
+    )
     frame, found = restoring.clip(2, SIDE, SIDE)[0], {}
 
     def ours() -> None:
@@ -58,7 +60,9 @@ def main() -> dict[str, float]:
             stability_score_thresh=MODEL.stability_threshold,
             crops_nms_thresh=MODEL.nms_threshold,
         )
-        found["theirs"], _ = masks.largest(np.stack(made["masks"]).astype(bool), made["scores"].numpy(), MODEL.max_masks)
+        found["theirs"], _ = masks.largest(
+            np.stack(made["masks"]).astype(bool), made["scores"].numpy(), MODEL.max_masks
+        )
 
     with limit_threads(1):
         seconds = best({"ours": ours, "transformers": theirs}, rounds=2, clock=time.process_time)

@@ -28,15 +28,26 @@ def main() -> dict[str, float]:
                 writer.append({"rgb": frame})
             writer.finish(ClipAttributes("test", 25, HEIGHT, WIDTH))
         assemble(root / "parts", ["clip"], root / "lr")
-        factory = partial(Restore, root / "network.safetensors", root / "lr", Passes(window=100, overlap=10))
+        factory = partial(
+            Restore, root / "network.safetensors", root / "lr", Passes(window=100, overlap=10)
+        )
         made = set()
 
         def restore(native: bool) -> None:
             with tempfile.TemporaryDirectory(dir=root) as work:
                 out = Path(work, "restored")
-                store_builder.build({"clip": "clip"}, factory, {"sr": (out, None)}, Path(work), label="restore", native=native)
+                store_builder.build(
+                    {"clip": "clip"},
+                    factory,
+                    {"sr": (out, None)},
+                    Path(work),
+                    label="restore",
+                    native=native,
+                )
                 made.add(b"".join(frame.tobytes() for frame in Store(out).frames("clip")))
 
-        seconds = best({"all cores": partial(restore, True), "one core": partial(restore, False)}, rounds=2)
+        seconds = best(
+            {"all cores": partial(restore, True), "one core": partial(restore, False)}, rounds=2
+        )
     assert len(made) == 1, "the frames differ"
     return table(seconds, "one core", FRAMES, of="frame")

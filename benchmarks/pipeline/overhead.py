@@ -55,7 +55,9 @@ def _round(root: Path, works: Mapping[str, Callable[[], object]]) -> dict[str, d
     forked, seconds = _forked(root), {}
     for kind in KINDS:
         with limit_threads(1):
-            seconds[kind] = best({"work": works[kind]}, 1) | {"vsr repro": forked[workspace.stage(kind)]}
+            seconds[kind] = best({"work": works[kind]}, 1) | {
+                "vsr repro": forked[workspace.stage(kind)]
+            }
     for kind in KINDS:
         seconds[kind] |= best({"dvc repro": partial(_plain, root, kind)}, 1)
     return seconds
@@ -64,15 +66,28 @@ def _round(root: Path, works: Mapping[str, Callable[[], object]]) -> dict[str, d
 def _forked(root: Path) -> dict[str, float]:
     """The times of a `vsr repro` that has to run the stages again, and logs a new run."""
     for made in ("dvc.lock", ".dvc/cache", "data/restored", "results"):
-        shutil.rmtree(root / made) if (root / made).is_dir() else (root / made).unlink(missing_ok=True)
+        shutil.rmtree(root / made) if (root / made).is_dir() else (root / made).unlink(
+            missing_ok=True
+        )
     _forget_runs(root)
-    workspace.finish(root, workspace.start(root, ["pipelines.cli", "repro", "--jobs", "1", workspace.stage("score")]))
+    workspace.finish(
+        root,
+        workspace.start(root, ["pipelines.cli", "repro", "--jobs", "1", workspace.stage("score")]),
+    )
     return workspace.times(root)
 
 
 def _plain(root: Path, kind: str) -> None:
     _forget_runs(root)
-    words = [f"stages.{kind}", "--method", NETWORK, "--corpus", CORPUS, "--degradation", DEGRADATION]
+    words = [
+        f"stages.{kind}",
+        "--method",
+        NETWORK,
+        "--corpus",
+        CORPUS,
+        "--degradation",
+        DEGRADATION,
+    ]
     workspace.finish(root, workspace.start(root, words))
 
 
@@ -85,19 +100,36 @@ def _forget_runs(root: Path) -> None:
 
 def _restoring(root: Path) -> Callable[[], None]:
     lr = Store(root / "data" / "lr" / CORPUS / DEGRADATION)
-    worker = Restore(root / "data" / "trained" / NETWORK / saved_network.WEIGHTS, lr.path, workspace.PASSES)
+    worker = Restore(
+        root / "data" / "trained" / NETWORK / saved_network.WEIGHTS, lr.path, workspace.PASSES
+    )
 
     def restore() -> None:
         with tempfile.TemporaryDirectory(dir=root) as folder:
-            jobs, outputs = {clip: clip for clip in lr.clips}, {"restored": (Path(folder, "restored"), None)}
-            store_builder.build(jobs, lambda: worker, outputs, Path(folder, "work"), label="work", compress=True, here=True)
+            jobs, outputs = (
+                {clip: clip for clip in lr.clips},
+                {"restored": (Path(folder, "restored"), None)},
+            )
+            store_builder.build(
+                jobs,
+                lambda: worker,
+                outputs,
+                Path(folder, "work"),
+                label="work",
+                compress=True,
+                here=True,
+            )
 
     return restore
 
 
 def _scoring(root: Path) -> Callable[[], object]:
     data = root / "data"
-    stores = data / "restored" / NETWORK / CORPUS / DEGRADATION, data / "hr" / CORPUS, data / "lr" / CORPUS / DEGRADATION
+    stores = (
+        data / "restored" / NETWORK / CORPUS / DEGRADATION,
+        data / "hr" / CORPUS,
+        data / "lr" / CORPUS / DEGRADATION,
+    )
 
     def score() -> object:
         worker = Score(*stores, ["y", "rgb"], ["psnr", "ssim"], pictured=())

@@ -36,10 +36,15 @@ def main() -> dict[str, float]:
     for kind, stage in STAGES.items():
         print(
             f"  {kind:<8}"
-            + "".join(f"{seconds[stage]:10.1f} s {peaks[stage] / 1e6:6.0f} MB" for seconds, peaks in found.values())
+            + "".join(
+                f"{seconds[stage]:10.1f} s {peaks[stage] / 1e6:6.0f} MB"
+                for seconds, peaks in found.values()
+            )
         )
         for name in list(SIZES)[1:]:
-            for what, base, larger in zip(("time", "memory"), found["base"], found[name], strict=True):
+            for what, base, larger in zip(
+                ("time", "memory"), found["base"], found[name], strict=True
+            ):
                 ratios[f"{kind}, {name}, {what}"] = larger[stage] / base[stage]
     return ratios
 
@@ -51,7 +56,10 @@ def _run(clips: int, frames: int) -> tuple[dict[str, float], dict[str, float]]:
         words = ["pipelines.cli", "repro", "--jobs", "1", STAGES["flows"], workspace.NETWORK]
         command, peaks = workspace.start(root, words, **{SMALL: "0"}), {"": 0.0}
         while command.poll() is None:
-            stage = ["", *re.findall(r"^\[(\S+)\] started", (root / "output.log").read_text(), re.MULTILINE)][-1]
+            stage = [
+                "",
+                *re.findall(r"^\[(\S+)\] started", (root / "output.log").read_text(), re.MULTILINE),
+            ][-1]
             peaks[stage] = max(peaks.get(stage, 0), _largest(command.pid))
             time.sleep(0.2)
         workspace.finish(root, command)

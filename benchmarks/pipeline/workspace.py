@@ -57,9 +57,17 @@ def create(root: Path, clips: int, frames: int, size: tuple[int, int] = (216, 38
         for index, data in enumerate(np.roll(np.array(texture, object), clip)):
             (folder / f"{index:04d}.png").write_bytes(data)
     torch.manual_seed(0)
-    models.save(models.create("basicvsr", **params.load().methods["basicvsr"]["small"].options), root / "network.safetensors")
+    models.save(
+        models.create("basicvsr", **params.load().methods["basicvsr"]["small"].options),
+        root / "network.safetensors",
+    )
     sha256 = hashlib.sha256((root / "network.safetensors").read_bytes()).hexdigest()
-    creating.create(root, _PARAMS.format(sha256=sha256, passes=PASSES.model_dump_json(exclude={"mirrored"}).replace(":", ": ")))
+    creating.create(
+        root,
+        _PARAMS.format(
+            sha256=sha256, passes=PASSES.model_dump_json(exclude={"mirrored"}).replace(":", ": ")
+        ),
+    )
     return root
 
 
@@ -71,9 +79,18 @@ def stage(kind: str) -> str:
 def start(root: Path, words: Sequence[str], **variables: str) -> subprocess.Popen[bytes]:
     """Start `python -P -m WORDS` there, with its output in a file."""
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
-    environment = {**os.environ, "PATH": path, "RAY_ADDRESS": "", "MLFLOW_TRACKING_URI": "", "DVC_NO_ANALYTICS": "1", **variables}
+    environment = {
+        **os.environ,
+        "PATH": path,
+        "RAY_ADDRESS": "",
+        "MLFLOW_TRACKING_URI": "",
+        "DVC_NO_ANALYTICS": "1",
+        **variables,
+    }
     with (root / "output.log").open("wb") as log:
-        return subprocess.Popen([sys.executable, "-P", "-m", *words], cwd=root, env=environment, stdout=log, stderr=log)
+        return subprocess.Popen(
+            [sys.executable, "-P", "-m", *words], cwd=root, env=environment, stdout=log, stderr=log
+        )
 
 
 def finish(root: Path, process: subprocess.Popen[bytes]) -> None:

@@ -29,7 +29,11 @@ from pipelines.restoring.adapting import adapted
 from pipelines.restoring.restore import restore
 from pipelines.training import saved_network
 
-DEGRADATIONS = tuple(f"{kernel}_x4_{time}" for time in ("t2", "t2_mean") for kernel in ("bi", "iso16", "iso24", "aniso"))
+DEGRADATIONS = tuple(
+    f"{kernel}_x4_{time}"
+    for time in ("t2", "t2_mean")
+    for kernel in ("bi", "iso16", "iso24", "aniso")
+)
 STEPS = (0, 1, 5, 10, 20)
 FRAMES, SIDE = 10, 128
 """Of a clip: its first HR frames, and the middle of them, in pixels a side."""
@@ -59,21 +63,42 @@ def main(
     clips = [clip.name for clip in store.split(split)]
     seeds: dict[str, list[Network]] = {}
     for name, folder in chosen.items():
-        seeds.setdefault(re.sub(r"_\d+$", "", name), []).append(networks.load(folder / saved_network.WEIGHTS))
+        seeds.setdefault(re.sub(r"_\d+$", "", name), []).append(
+            networks.load(folder / saved_network.WEIGHTS)
+        )
     print(f"{len(clips)} clips, {optimiser} {rate:g}, {kernel}\n")
-    print("| degradation | steps | network | PSNR | SSIM | core s per frame |\n|---|--:|---|--:|--:|--:|")
+    print(
+        "| degradation | steps | network | PSNR | SSIM | core s per frame |\n|---|--:|---|--:|--:|--:|"
+    )
     for degradation in degradations:
         pairs = [_pair(store, clip, degradation) for clip in clips]
         for count in steps:
-            how = Adaptation(steps=count, rate=rate, optimiser=optimiser, kernel=kernel) if count else None  # type: ignore[arg-type]
+            how = (
+                Adaptation(steps=count, rate=rate, optimiser=optimiser, kernel=kernel)
+                if count
+                else None
+            )  # type: ignore[arg-type]
             found = {}
             for name, group in seeds.items():
-                found[name] = np.array([np.mean([_restored(network, pair, how) for pair in pairs], axis=0) for network in group])
+                found[name] = np.array(
+                    [
+                        np.mean([_restored(network, pair, how) for pair in pairs], axis=0)
+                        for network in group
+                    ]
+                )
                 mean = found[name].mean(axis=0)
-                print(f"| {degradation} | {count} | {name} | {mean[0]:.3f} | {mean[1]:.4f} | {mean[2]:.4f} |", flush=True)
+                print(
+                    f"| {degradation} | {count} | {name} | {mean[0]:.3f} | {mean[1]:.4f} | {mean[2]:.4f} |",
+                    flush=True,
+                )
             (one, ones), (other, others) = list(found.items())[0], list(found.items())[-1]
             if one != other and len(ones) == len(others) > 1:
-                gain = paired(*({str(seed): float(value) for seed, value in enumerate(each[:, 0])} for each in (others, ones)))
+                gain = paired(
+                    *(
+                        {str(seed): float(value) for seed, value in enumerate(each[:, 0])}
+                        for each in (others, ones)
+                    )
+                )
                 print(
                     f"| {degradation} | {count} | {other} - {one} | {gain.mean:+.3f} ± {gain.high - gain.mean:.3f} | | |",
                     flush=True,
@@ -88,7 +113,13 @@ def _pair(store: Store, clip: str, degradation: str) -> Pair:
         frames.append(frame[top : top + SIDE, left : left + SIDE])
     recipe = params.load().recipes[degradation]
     made, drawn = recipes.degrade(
-        recipe, iter(frames), degradation=degradation, clip=clip, count=len(frames), size=(SIDE, SIDE), fps=25
+        recipe,
+        iter(frames),
+        degradation=degradation,
+        clip=clip,
+        count=len(frames),
+        size=(SIDE, SIDE),
+        fps=25,
     )
     lr, seen = list(made), recipes.hr_indices(drawn)
     return Pair(lr, drawn, frames[seen[0] : seen[-1] + 1])
@@ -101,7 +132,11 @@ def _restored(network: Network, pair: Pair, how: Adaptation | None) -> tuple[flo
     restored = list(restore(learnt, pair.lr, window=len(pair.lr), overlap=0))
     seconds = (time.process_time() - began) / len(restored)
     compared = [(luma(one), luma(true)) for one, true in zip(restored, pair.truth, strict=True)]
-    return float(np.mean([psnr(*both) for both in compared])), float(np.mean([ssim(*both) for both in compared])), seconds
+    return (
+        float(np.mean([psnr(*both) for both in compared])),
+        float(np.mean([ssim(*both) for both in compared])),
+        seconds,
+    )
 
 
 if __name__ == "__main__":
@@ -115,4 +150,13 @@ if __name__ == "__main__":
     parser.add_argument("--degradations", nargs="+", default=DEGRADATIONS)
     parser.add_argument("--steps", nargs="+", type=int, default=STEPS)
     given = parser.parse_args()
-    main(dict(given.networks), given.hr, given.split, given.rate, given.optimiser, given.kernel, given.degradations, given.steps)
+    main(
+        dict(given.networks),
+        given.hr,
+        given.split,
+        given.rate,
+        given.optimiser,
+        given.kernel,
+        given.degradations,
+        given.steps,
+    )

@@ -43,7 +43,9 @@ def main(footage: Path, weights: list[str], frames: int | None) -> None:
                 restored = api.restore(model, lr)
                 seconds = (time.process_time() - began) * PIXELS / lr[..., 0].size
                 lpips = api.score(restored[5::10], truth[5::10], ["lpips_squeeze"])["lpips_squeeze"]
-                values[recipe, method].append((api.score(restored, truth, ["psnr"])["psnr"], lpips, seconds))
+                values[recipe, method].append(
+                    (api.score(restored, truth, ["psnr"])["psnr"], lpips, seconds)
+                )
     head("recipe", "network", "PSNR, dB", "least gain over bicubic", "LPIPS", "ms per frame")
     for (recipe, method), of_clips in values.items():
         psnr, lpips, seconds = np.mean(of_clips, axis=0)
@@ -52,9 +54,13 @@ def main(footage: Path, weights: list[str], frames: int | None) -> None:
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("footage", type=Path)
     parser.add_argument("weights", nargs="+")
-    parser.add_argument("--frames", type=int, help="only the first frames of each clip, at least six")
+    parser.add_argument(
+        "--frames", type=int, help="only the first frames of each clip, at least six"
+    )
     arguments = parser.parse_args()
     main(arguments.footage, arguments.weights, arguments.frames)

@@ -39,7 +39,10 @@ Clip = list[np.ndarray]
 def small(clip: footage.Footage) -> Clip:
     factor = max(HEIGHT / clip.size[0], WIDTH / clip.size[1])
     frames = itertools.islice(clip.frames(), FRAMES)
-    return [cv2.resize(frame, None, fx=factor, fy=factor, interpolation=cv2.INTER_AREA)[:HEIGHT, :WIDTH] for frame in frames]
+    return [
+        cv2.resize(frame, None, fx=factor, fy=factor, interpolation=cv2.INTER_AREA)[:HEIGHT, :WIDTH]
+        for frame in frames
+    ]
 
 
 def encoded(clip: Clip, encoder: str, quality: int) -> tuple[Clip, quantisers.Stream]:
@@ -51,7 +54,19 @@ def encoded(clip: Clip, encoder: str, quality: int) -> tuple[Clip, quantisers.St
             for word in ("-f" if key == "format" else f"-{key}", value)
         ]
         feed(
-            [*raw, "-i", "pipe:", "-pix_fmt", "yuv420p", "-threads", "1", "-c:v", *encoder.split(), str(quality), str(path)],
+            [
+                *raw,
+                "-i",
+                "pipe:",
+                "-pix_fmt",
+                "yuv420p",
+                "-threads",
+                "1",
+                "-c:v",
+                *encoder.split(),
+                str(quality),
+                str(path),
+            ],
             clip,
             encoder,
         )
@@ -59,7 +74,12 @@ def encoded(clip: Clip, encoder: str, quality: int) -> tuple[Clip, quantisers.St
 
 
 def psnr(one: Clip, other: Clip) -> float:
-    return float(10 * np.log10(255**2 / np.mean([(luma(a) - luma(b)) ** 2 for a, b in zip(one, other, strict=True)])))
+    return float(
+        10
+        * np.log10(
+            255**2 / np.mean([(luma(a) - luma(b)) ** 2 for a, b in zip(one, other, strict=True)])
+        )
+    )
 
 
 def main(folder: Path) -> None:
@@ -69,34 +89,60 @@ def main(folder: Path) -> None:
     for name, clip in clips.items():
         results = [encoded(clip, "libx264 -crf", crf) for crf in X264]
         curve = [psnr(frames, clip) for frames, _ in reversed(results)]
-        results += [encoded(clip, encoder, quality) for encoder, qualities in ENCODERS.items() for quality in qualities]
+        results += [
+            encoded(clip, encoder, quality)
+            for encoder, qualities in ENCODERS.items()
+            for quality in qualities
+        ]
         for frames, stream in results:
             crf = float(np.interp(psnr(frames, clip), curve, X264[::-1]))
-            seen.append((crf, traces.has_grid(frames[1::3]), traces.has_halved_colour(frames[1::3])))
+            seen.append(
+                (crf, traces.has_grid(frames[1::3]), traces.has_halved_colour(frames[1::3]))
+            )
             if stream.codec in ("h264", "mpeg4"):
-                points[f"{stream.codec} by bits"].append((name, np.log2(float(stream.bit_rate / RATE) / (HEIGHT * WIDTH)), crf))
+                points[f"{stream.codec} by bits"].append(
+                    (name, np.log2(float(stream.bit_rate / RATE) / (HEIGHT * WIDTH)), crf)
+                )
             if stream.codec != "h264":
                 points[stream.codec].append((name, compression.level(stream), crf))
         for quality in (20, 50, 75, 90):
-            files = [cv2.imencode(".jpg", frame[..., ::-1], [cv2.IMWRITE_JPEG_QUALITY, quality])[1] for frame in clip]
+            files = [
+                cv2.imencode(".jpg", frame[..., ::-1], [cv2.IMWRITE_JPEG_QUALITY, quality])[1]
+                for frame in clip
+            ]
             frames = [np.asarray(cv2.imdecode(file, cv2.IMREAD_COLOR_RGB)) for file in files]
-            points["jpeg"].append((name, compression.jpeg_level(quality), np.interp(psnr(frames, clip), curve, X264[::-1])))
-    print("| scale | results | CRF per level | CRF at level 0 | error on a held-out clip, nine in ten |\n|---|--:|--:|--:|--:|")
+            points["jpeg"].append(
+                (
+                    name,
+                    compression.jpeg_level(quality),
+                    np.interp(psnr(frames, clip), curve, X264[::-1]),
+                )
+            )
+    print(
+        "| scale | results | CRF per level | CRF at level 0 | error on a held-out clip, nine in ten |\n|---|--:|--:|--:|--:|"
+    )
     for scale, found in points.items():
         names, levels, factors = map(np.array, zip(*found, strict=True))
         errors = [
-            np.polyval(np.polyfit(levels[names != name], factors[names != name], 1), levels[names == name])
+            np.polyval(
+                np.polyfit(levels[names != name], factors[names != name], 1), levels[names == name]
+            )
             - factors[names == name]
             for name in clips
         ]
         slope, offset = np.polyfit(levels, factors, 1)
-        print(f"| {scale} | {len(found)} | {slope:.3f} | {offset:.1f} | {np.quantile(np.abs(np.concatenate(errors)), 0.9):.1f} |")
+        print(
+            f"| {scale} | {len(found)} | {slope:.3f} | {offset:.1f} | {np.quantile(np.abs(np.concatenate(errors)), 0.9):.1f} |"
+        )
     factors, grids, halved = map(np.array, zip(*seen, strict=True))
     print(
         f"\nOf {len(seen)} results, {grids.sum()} have a grid, at CRF {np.quantile(factors[grids], [0.05, 0.5, 0.95]).round()},"
     )
     print(f"and {(halved & ~grids).sum()} more have halved colour.")
-    clean = sum(traces.has_grid(clip[1::3]) or traces.has_halved_colour(clip[1::3]) for clip in clips.values())
+    clean = sum(
+        traces.has_grid(clip[1::3]) or traces.has_halved_colour(clip[1::3])
+        for clip in clips.values()
+    )
     print(f"Of the {len(clips)} clips without compression, {clean} have either.")
 
 

@@ -50,7 +50,9 @@ class Real:
 
     def __init__(self, folder: Path, most: int = 96) -> None:
         self.clips: dict[str, Clip] = {}
-        for place in sorted([*(folder / "Vid4" / "GT").iterdir(), *(folder / "video").glob("*.mp4")]):
+        for place in sorted(
+            [*(folder / "Vid4" / "GT").iterdir(), *(folder / "video").glob("*.mp4")]
+        ):
             (source,) = footage.open_source(place).values()
             frames = []
             for frame in itertools.islice(source.frames(), most):
@@ -59,14 +61,19 @@ class Real:
                 frames.append(frame)
             self.clips[place.stem] = np.stack(frames)
 
-    def take(self, rng: np.random.Generator, count: int, size: tuple[int, int] | None = None) -> tuple[str, Clip]:
+    def take(
+        self, rng: np.random.Generator, count: int, size: tuple[int, int] | None = None
+    ) -> tuple[str, Clip]:
         name = str(rng.choice(sorted(self.clips)))
         start = int(rng.integers(0, len(self.clips[name]) - count + 1))
         clip = self.clips[name][start : start + count]
         top, left = (
-            int(rng.integers(0, side - most + 1)) for side, most in zip(clip.shape[1:3], size or clip.shape[1:3], strict=True)
+            int(rng.integers(0, side - most + 1))
+            for side, most in zip(clip.shape[1:3], size or clip.shape[1:3], strict=True)
         )
-        return name, clip[:, top : top + (size or clip.shape[1:])[0], left : left + (size or clip.shape[1:])[1]]
+        return name, clip[
+            :, top : top + (size or clip.shape[1:])[0], left : left + (size or clip.shape[1:])[1]
+        ]
 
 
 def tensor(clip: Clip) -> torch.Tensor:
@@ -87,14 +94,21 @@ def drawn(
     """Random clips for a part, each with its random generator. Prints the progress."""
     for index in range(draws):
         if sys.stderr.isatty() or index % 20 == 0:
-            print(f"\r{part}: {index} of {draws}", end="" if sys.stderr.isatty() else "\n", file=sys.stderr, flush=True)
+            print(
+                f"\r{part}: {index} of {draws}",
+                end="" if sys.stderr.isatty() else "\n",
+                file=sys.stderr,
+                flush=True,
+            )
         rng = np.random.default_rng([2016, sum(map(ord, part)), index])
         yield rng, *real.take(rng, count, size)
 
 
 def found(clip: Clip, quantiser: float | None = None) -> dict[str, Any]:
     """The diagnosed blur, noise and upscaling of frames."""
-    return degraded(spectra(luma(frame) for frame in clip), look(clip, len(clip), "clip"), quantiser)
+    return degraded(
+        spectra(luma(frame) for frame in clip), look(clip, len(clip), "clip"), quantiser
+    )
 
 
 def coded(clip: Clip, crf: int, work: Callable[[Path], Any]) -> Any:
@@ -112,7 +126,9 @@ def opened(path: Path) -> Diagnosis:
 def silent(path: Path) -> Path:
     """A copy of the file without x264's settings in its stream."""
     target = path.with_name("silent.mp4")
-    stream = ffmpeg.input(str(path)).output(str(target), codec="copy", **{"bsf:v": "filter_units=remove_types=6"})
+    stream = ffmpeg.input(str(path)).output(
+        str(target), codec="copy", **{"bsf:v": "filter_units=remove_types=6"}
+    )
     stream.run(cmd=find_binary(), quiet=True)
     return target
 
@@ -121,7 +137,11 @@ def silent(path: Path) -> Path:
 
 
 def row(*cells: object) -> None:
-    print("| " + " | ".join(f"{cell:.3g}" if isinstance(cell, float) else str(cell) for cell in cells) + " |")
+    print(
+        "| "
+        + " | ".join(f"{cell:.3g}" if isinstance(cell, float) else str(cell) for cell in cells)
+        + " |"
+    )
 
 
 def head(*cells: str) -> None:
@@ -136,12 +156,16 @@ def held(values: list[tuple[float, Estimate]]) -> float:
 
 
 def kernel(rng: np.random.Generator) -> tuple[float, float, float]:
-    across, along = sorted((math.exp(rng.uniform(math.log(0.6), math.log(4))) for _ in range(2)), reverse=True)
+    across, along = sorted(
+        (math.exp(rng.uniform(math.log(0.6), math.log(4))) for _ in range(2)), reverse=True
+    )
     return across, along, rng.uniform(-math.pi / 2, math.pi / 2)
 
 
 def blurred(clip: Clip, sigmas: tuple[float, float, float], scale: int) -> torch.Tensor:
-    shape = filtering.block_kernel(2 * math.ceil(3.5 * sigmas[0]) + 1 + 2 * (scale == 4), *sigmas, scale)
+    shape = filtering.block_kernel(
+        2 * math.ceil(3.5 * sigmas[0]) + 1 + 2 * (scale == 4), *sigmas, scale
+    )
     return filtering.anisotropic(tensor(clip), shape[None], scale)
 
 
@@ -158,14 +182,21 @@ def blur_errors(rows: list[tuple[tuple[float, float, float], int, dict[str, Any]
         "no θ told",
     )
     scale = rows[0][1]
-    bins = [(0.0, math.inf), *((low / scale, high / scale) for low, high in ((0.6, 1), (1, 1.6), (1.6, 2.5), (2.5, 4)))]
+    bins = [
+        (0.0, math.inf),
+        *((low / scale, high / scale) for low, high in ((0.6, 1), (1, 1.6), (1.6, 2.5), (2.5, 4))),
+    ]
     for low, high in bins:
         pairs, angles, untold, turned = [], [], 0, 0
         for sigmas, of, blur in rows:
             for truth, name in zip(sigmas[:2], ("sigma_x", "sigma_y"), strict=True):
                 if low <= truth / of < high and isinstance(blur, dict):
                     pairs.append((truth / of, blur[name]))
-            if sigmas[0] / sigmas[1] >= 1.5 and low <= math.sqrt(sigmas[0] * sigmas[1]) / of < high and isinstance(blur, dict):
+            if (
+                sigmas[0] / sigmas[1] >= 1.5
+                and low <= math.sqrt(sigmas[0] * sigmas[1]) / of < high
+                and isinstance(blur, dict)
+            ):
                 turned += 1
                 if not isinstance(blur["theta"], Estimate):
                     untold += 1
@@ -216,7 +247,11 @@ def noise(real: Real) -> None:
     """Gaussian and shot noise of σ 2 to 30 levels in each channel, grey or not, on clips as they are."""
     rows = []
     for rng, _, clip in drawn("noise", real, 4, size=WINDOW):
-        sigma, grey, shot = math.exp(rng.uniform(math.log(2), math.log(30))), bool(rng.random() < 0.5), bool(rng.random() < 0.5)
+        sigma, grey, shot = (
+            math.exp(rng.uniform(math.log(2), math.log(30))),
+            bool(rng.random() < 0.5),
+            bool(rng.random() < 0.5),
+        )
         add = noises.poisson if shot else noises.gaussian
         strength = sigma / math.sqrt(clip.mean()) if shot else sigma
         made = add(tensor(clip), [strength] * 4, grey, int(rng.integers(1 << 40)), range(4))
@@ -271,8 +306,20 @@ def crf(real: Real) -> None:
         message.append(abs(first.value - truth))
         alone.append(abs(second.value - truth))
     head("CRF", "draws", "within", "of them", "worst")
-    row("from the message", len(message), "0", sum(away == 0 for away in message), float(max(message)))
-    row("from quantisers alone", len(alone), "2", sum(away <= 2 for away in alone), float(max(alone)))
+    row(
+        "from the message",
+        len(message),
+        "0",
+        sum(away == 0 for away in message),
+        float(max(message)),
+    )
+    row(
+        "from quantisers alone",
+        len(alone),
+        "2",
+        sum(away <= 2 for away in alone),
+        float(max(alone)),
+    )
 
 
 def chain(real: Real) -> None:
@@ -280,14 +327,22 @@ def chain(real: Real) -> None:
     rows, sigmas_of, factors = [], [], []
     for rng, _, clip in drawn("chain", real, 8, 100):
         sigmas, sigma, factor = kernel(rng), rng.uniform(1, 10), int(rng.integers(15, 36))
-        made = noises.gaussian(blurred(clip, sigmas, 4), [sigma] * 8, True, int(rng.integers(1 << 40)), range(8))
+        made = noises.gaussian(
+            blurred(clip, sigmas, 4), [sigma] * 8, True, int(rng.integers(1 << 40)), range(8)
+        )
         one = coded(pixels(made), factor, opened)
         rows.append((sigmas, 4, one.found["blur"]))
         if value := one.estimate("noise", "sigma"):
             sigmas_of.append((factor, sigma, value))
         factors.append(one.estimate("crf").value == factor)  # type: ignore[union-attr]  # H.264 always has one
     blur_errors(rows)
-    head("noise before coding at CRF", "draws", "median error of σ", "median of found / true", "held by the interval")
+    head(
+        "noise before coding at CRF",
+        "draws",
+        "median error of σ",
+        "median of found / true",
+        "held by the interval",
+    )
     for low, high in ((15, 36), (15, 22), (22, 29), (29, 36)):
         part = [(sigma, value) for factor, sigma, value in sigmas_of if low <= factor < high]
         ratios = [value.value / sigma for sigma, value in part]
@@ -314,7 +369,12 @@ def cuts(real: Real) -> None:
         film = [pixels_of(frame) for piece in pieces for frame in piece]
         truth = set(np.cumsum([len(piece) for piece in pieces])[:-1].tolist())
         said = set(of_frames.cuts(look(film, len(film), "film")))
-        there, hit, wrong, frames = there + len(truth), hit + len(truth & said), wrong + len(said - truth), frames + len(film)
+        there, hit, wrong, frames = (
+            there + len(truth),
+            hit + len(truth & said),
+            wrong + len(said - truth),
+            frames + len(film),
+        )
     head("cuts", "found", "recall", "wrongly found", "in frames")
     row(there, hit, f"{hit / there:.1%}", wrong, frames)
 
@@ -327,23 +387,39 @@ def pixels_of(frame: np.ndarray) -> np.ndarray:
 
 def doubled(real: Real) -> None:
     """Clips in which some frames are there twice, coded by x264 at CRF 15 to 30 or not at all."""
-    head("coded", "clips", "all frames right", "cannot tell", "doubled frames", "found", "wrongly found")
+    head(
+        "coded",
+        "clips",
+        "all frames right",
+        "cannot tell",
+        "doubled frames",
+        "found",
+        "wrongly found",
+    )
     for way in ("no", "x264"):
         clips = right = untold = there = hit = wrong = 0
         for rng, _, clip in drawn(f"doubled_{way}", real, 24, 50, WINDOW):
-            order = sorted([*range(24), *rng.choice(np.arange(1, 23), int(rng.integers(1, 7)), replace=False)])
+            order = sorted(
+                [*range(24), *rng.choice(np.arange(1, 23), int(rng.integers(1, 7)), replace=False)]
+            )
             truth = {index for index in range(1, len(order)) if order[index] == order[index - 1]}
             made = clip[order]
             if way == "no":
                 said = of_frames.doubled(look(made, len(made), "clip"))
             else:
-                said = coded(made, int(rng.integers(15, 31)), lambda path: opened(path).found["doubled"])
+                said = coded(
+                    made, int(rng.integers(15, 31)), lambda path: opened(path).found["doubled"]
+                )
             clips += 1
             if not isinstance(said, list):
                 untold += 1
                 continue
             right += set(said) == truth
-            there, hit, wrong = there + len(truth), hit + len(truth & set(said)), wrong + len(set(said) - truth)
+            there, hit, wrong = (
+                there + len(truth),
+                hit + len(truth & set(said)),
+                wrong + len(set(said) - truth),
+            )
         row(way, clips, right, untold, there, hit, wrong)
 
 
@@ -357,12 +433,21 @@ def fields(real: Real) -> None:
                 made = clip[:-1:2].copy()
                 made[:, 1::2] = clip[1::2, 1::2]
             elif way == "telecine":
-                made = np.stack([_woven(clip[4 * (t // 5) :], t % 5) for t in range(len(clip) // 4 * 5 - 5)])
+                made = np.stack(
+                    [_woven(clip[4 * (t // 5) :], t % 5) for t in range(len(clip) // 4 * 5 - 5)]
+                )
             else:
                 made = clip[:20]
             found = of_frames.fields(look(made, len(made), "clip"))
             said.append(found["kind"] if isinstance(found, dict) else "cannot tell")
-        row(way, len(said), *(said.count(kind) for kind in ("interlaced", "telecine", "progressive", "cannot tell")))
+        row(
+            way,
+            len(said),
+            *(
+                said.count(kind)
+                for kind in ("interlaced", "telecine", "progressive", "cannot tell")
+            ),
+        )
 
 
 def _woven(clip: Clip, phase: int) -> np.ndarray:
@@ -377,7 +462,11 @@ def upscaled(real: Real) -> None:
     """Clips enlarged by 2, bicubic or bilinear, beside the same reduced alone, sharp or blurred by σ up to 1 pixel."""
     rows = []
     for rng, _, clip in drawn("upscaled", real, 4, 120, WINDOW):
-        large, blur, mode = bool(rng.random() < 0.5), float(rng.uniform(0, 1)), str(rng.choice(["bicubic", "bilinear"]))
+        large, blur, mode = (
+            bool(rng.random() < 0.5),
+            float(rng.uniform(0, 1)),
+            str(rng.choice(["bicubic", "bilinear"])),
+        )
         small = bicubic(tensor(clip), (2, 2))
         if blur > 0.4:
             small = filtering.blur(small, filtering.block_kernel(9, blur, blur, 0, 1)[None])
@@ -406,8 +495,22 @@ def jpegs(real: Real) -> None:
         untold += not isinstance(said, Estimate)
         off += [abs(said.value - quality)] if isinstance(said, Estimate) else []
         wrong += isinstance(coding.jpeg(clip), Estimate)
-    head("JPEG", "draws", "cannot tell", "quality exact", "within 3", "wrongly found in clips without")
-    row("quality 20 to 95", 100, untold, sum(away == 0 for away in off), sum(away <= 3 for away in off), wrong)
+    head(
+        "JPEG",
+        "draws",
+        "cannot tell",
+        "quality exact",
+        "within 3",
+        "wrongly found in clips without",
+    )
+    row(
+        "quality 20 to 95",
+        100,
+        untold,
+        sum(away == 0 for away in off),
+        sum(away <= 3 for away in off),
+        wrong,
+    )
 
 
 def sharpened(real: Real) -> None:
@@ -416,15 +519,34 @@ def sharpened(real: Real) -> None:
     for rng, name, clip in drawn("sharpened", real, 4, 100):
         amount, sigma = rng.uniform(0.5, 2), rng.uniform(1, 2)
         sharp = tensor(clip)
-        sharp = sharp + amount * (sharp - filtering.blur(sharp, filtering.block_kernel(13, sigma, sigma, 0, 1)[None]))
-        rows.append((name, amount * sigma, *(halos(luma(frame) for frame in each) for each in (clip, pixels(sharp)))))
+        sharp = sharp + amount * (
+            sharp - filtering.blur(sharp, filtering.block_kernel(13, sigma, sigma, 0, 1)[None])
+        )
+        rows.append(
+            (
+                name,
+                amount * sigma,
+                *(halos(luma(frame) for frame in each) for each in (clip, pixels(sharp))),
+            )
+        )
     head("clips", "drawn", "cannot tell", "median halo", "said sharpened")
     groups = [("as they are", [before for _, _, before, _ in rows])]
     for low, high in ((0.5, 1), (1, 2), (2, 4)):
-        groups.append((f"amount × σ {low} to {high}", [after for _, strength, _, after in rows if low <= strength < high]))
+        groups.append(
+            (
+                f"amount × σ {low} to {high}",
+                [after for _, strength, _, after in rows if low <= strength < high],
+            )
+        )
     for label, found in groups:
         told = [each for each in found if isinstance(each, float)]
-        row(label, len(found), len(found) - len(told), float(np.median(told or [0])), sum(each >= SHARPENED for each in told))
+        row(
+            label,
+            len(found),
+            len(found) - len(told),
+            float(np.median(told or [0])),
+            sum(each >= SHARPENED for each in told),
+        )
 
 
 PARTS = (blur_x4, blur_x1, noise, crf, chain, cuts, doubled, fields, upscaled, jpegs, sharpened)

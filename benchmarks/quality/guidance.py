@@ -36,7 +36,12 @@ Buffers = dict[str, Tensor]
 """The buffers of one frame, (1, channels, h, w) each, by kind."""
 
 
-def main(name: str = "rdg_s_rdg", lr: tuple[int, int] = (270, 480), frames: int = 200, clips: Sequence[str] = CLIPS) -> None:
+def main(
+    name: str = "rdg_s_rdg",
+    lr: tuple[int, int] = (270, 480),
+    frames: int = 200,
+    clips: Sequence[str] = CLIPS,
+) -> None:
     """Print the tables.
 
     Raises:
@@ -66,8 +71,13 @@ def _compare_buffers(network: OnlineNetwork, spec: Parallax, clips: Sequence[str
     changes: dict[str, Callable[[Buffers], Buffers]] = {
         "as rendered": lambda buffers: buffers,
         "pixels shuffled": _shuffled,
-        "zero": lambda buffers: {kind: torch.zeros_like(planes) for kind, planes in buffers.items()},
-        **{f"zero: {kind}": lambda buffers, kind=kind: {**buffers, kind: 0 * buffers[kind]} for kind in network.priors},
+        "zero": lambda buffers: {
+            kind: torch.zeros_like(planes) for kind, planes in buffers.items()
+        },
+        **{
+            f"zero: {kind}": lambda buffers, kind=kind: {**buffers, kind: 0 * buffers[kind]}
+            for kind in network.priors
+        },
         "motion reversed": lambda buffers: {**buffers, "motion": -buffers["motion"]},
     }
     print(f"  {'PSNR, RGB, dB':<28}" + "".join(f"{clip:>20}" for clip in clips))
@@ -78,14 +88,19 @@ def _compare_buffers(network: OnlineNetwork, spec: Parallax, clips: Sequence[str
         rows["bicubic"].append(_mean(psnr(_bicubic(seen[t][0]), truth[t]) for t in COMPARED))
         for name, change in changes.items():
             restored = _stream(network, ((frame, change(buffers)) for frame, buffers in seen))
-            rows[name].append(_mean(psnr(frame, truth[t]) for t, frame in enumerate(restored) if t in truth))
+            rows[name].append(
+                _mean(psnr(frame, truth[t]) for t, frame in enumerate(restored) if t in truth)
+            )
     for name, values in rows.items():
         print(f"  {name:<28}" + "".join(f"{value:>20.2f}" for value in values))
 
 
 def _drift(network: OnlineNetwork, spec: Parallax, clip: str, compared: Sequence[int]) -> None:
     """Print PSNR along a clip, and measures of seams between the 4x4 blocks of LR pixels and at the frame's border."""
-    print(f"  {clip}, frame".ljust(22) + "".join(f"{name:>14}" for name in ("bicubic", "RDG-s", "bias", "steps", "border")))
+    print(
+        f"  {clip}, frame".ljust(22)
+        + "".join(f"{name:>14}" for name in ("bicubic", "RDG-s", "bias", "steps", "border"))
+    )
     lr: list[Tensor] = []
 
     def remembered() -> Iterator[tuple[Tensor, Buffers]]:
@@ -97,9 +112,17 @@ def _drift(network: OnlineNetwork, spec: Parallax, clip: str, compared: Sequence
         if t in compared:
             truth = _hr(spec, clip, t)
             error = restored - truth
-            values = psnr(_bicubic(lr[0]), truth), psnr(restored, truth), error.mean(), _steps(error), _border(error)
+            values = (
+                psnr(_bicubic(lr[0]), truth),
+                psnr(restored, truth),
+                error.mean(),
+                _steps(error),
+                _border(error),
+            )
             print(f"  {t:>20}" + "".join(f"{value:>14.2f}" for value in values))
-    print("  bias: mean error in 8-bit levels. steps: mean error gradient between 4x4 blocks over that within them.")
+    print(
+        "  bias: mean error in 8-bit levels. steps: mean error gradient between 4x4 blocks over that within them."
+    )
     print("  border: mean absolute error in the outer 16 pixels over that inside.")
 
 
@@ -114,7 +137,9 @@ def _stream(network: OnlineNetwork, seen: Iterator[tuple[Tensor, Buffers]]) -> I
 def _rendered(spec: Parallax, clip: str, priors: Sequence[str]) -> Iterator[tuple[Tensor, Buffers]]:
     """Render LR frames (1, 3, h, w) and their buffers."""
     for frame in parallax.rendered(spec, clip):
-        buffers = {name: torch.from_numpy(kinds.planes(kinds.get(name), frame))[None] for name in priors}
+        buffers = {
+            name: torch.from_numpy(kinds.planes(kinds.get(name), frame))[None] for name in priors
+        }
         yield to_tensor(frame["rgb"][None]), buffers
 
 
@@ -134,12 +159,17 @@ def _shuffled(buffers: Buffers) -> Buffers:
     """Permute the pixels of all buffers in the same way."""
     height, width = next(iter(buffers.values())).shape[-2:]
     order = torch.randperm(height * width, generator=torch.Generator().manual_seed(0))
-    return {kind: planes.flatten(-2)[..., order].view(planes.shape) for kind, planes in buffers.items()}
+    return {
+        kind: planes.flatten(-2)[..., order].view(planes.shape) for kind, planes in buffers.items()
+    }
 
 
 def _steps(error: np.ndarray) -> float:
     """Mean error gradient between 4x4 blocks over that within them; 1 means no visible block grid."""
-    change = np.abs(np.diff(error, axis=1)).mean((0, 2)), np.abs(np.diff(error, axis=0)).mean((1, 2))
+    change = (
+        np.abs(np.diff(error, axis=1)).mean((0, 2)),
+        np.abs(np.diff(error, axis=0)).mean((1, 2)),
+    )
     across = [each[SCALE - 1 :: SCALE] for each in change]
     within = [np.delete(each, np.s_[SCALE - 1 :: SCALE]) for each in change]
     return float(np.concatenate(across).mean() / np.concatenate(within).mean())
@@ -156,7 +186,9 @@ def _mean(values: Iterator[float]) -> float:
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--weights", default="rdg_s_rdg")
     parser.add_argument("--lr", type=frame_size, default="270x480", metavar="HxW")
     parser.add_argument("--frames", type=int, default=200)

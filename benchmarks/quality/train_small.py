@@ -60,21 +60,33 @@ def main(
             for profile in profiles or [chosen.profile]:
                 params.entry(f"profile of {chosen.method}", loaded.methods[chosen.method], profile)
                 for seed in seeds or [chosen.seed]:
-                    loaded.experiments[name] = chosen.model_copy(update={"profile": profile, "seed": seed})
+                    loaded.experiments[name] = chosen.model_copy(
+                        update={"profile": profile, "seed": seed}
+                    )
                     shutil.rmtree(Path(folder) / name, ignore_errors=True)
                     _make(loaded, name, Path(folder), iterations, zero_priors)
                     network = networks.load(Path(folder) / name / saved_network.WEIGHTS)
-                    for degradation, mean in _table(loaded, name, network, degradations, zero_priors).items():
+                    for degradation, mean in _table(
+                        loaded, name, network, degradations, zero_priors
+                    ).items():
                         found.setdefault((f"{name} ({profile})", degradation), []).append(mean)
             loaded.experiments[name] = chosen
             shutil.rmtree(Path(folder) / name)
     if len(seeds) > 1:
         print(f"PSNR on Y, mean and standard deviation over {len(seeds)} seeds")
         for (trained, degradation), means in found.items():
-            print(f"{trained:44} {degradation:10} {np.mean(means):7.3f} {np.std(means, ddof=1):6.3f}")
+            print(
+                f"{trained:44} {degradation:10} {np.mean(means):7.3f} {np.std(means, ddof=1):6.3f}"
+            )
 
 
-def _make(loaded: Params, name: str, folder: Path, iterations: int | None = None, zero_priors: bool = False) -> None:
+def _make(
+    loaded: Params,
+    name: str,
+    folder: Path,
+    iterations: int | None = None,
+    zero_priors: bool = False,
+) -> None:
     """Train a network into `folder/<name>`, in the layout of data/trained, unless it is there."""
     if (folder / name).exists():
         return
@@ -91,14 +103,20 @@ def _make(loaded: Params, name: str, folder: Path, iterations: int | None = None
         profile = loaded.methods[chosen.method][chosen.profile]
         training = chosen.training(profile)
         if training is None:
-            raise VSRError(f"the profile {chosen.profile} of {chosen.method} has no training: name another method.")
+            raise VSRError(
+                f"the profile {chosen.profile} of {chosen.method} has no training: name another method."
+            )
         if iterations:
             training = training.model_copy(update={"iterations": iterations})
         if chosen.start == SCRATCH:
             (folder / SCRATCH).mkdir(exist_ok=True)
-            (folder / SCRATCH / saved_network.RECORD).write_text('{"name": "scratch", "notes": [], "parts": []}')
+            (folder / SCRATCH / saved_network.RECORD).write_text(
+                '{"name": "scratch", "notes": [], "parts": []}'
+            )
         elif (DATA / "trained" / chosen.start).exists():
-            shutil.copytree(DATA / "trained" / chosen.start, folder / chosen.start, dirs_exist_ok=True)
+            shutil.copytree(
+                DATA / "trained" / chosen.start, folder / chosen.start, dirs_exist_ok=True
+            )
         else:
             _make(loaded, chosen.start, folder)
         schedule = training
@@ -110,23 +128,34 @@ def _make(loaded: Params, name: str, folder: Path, iterations: int | None = None
     else:
         raise VSRError(f"{name} is not trained here: name a method whose start is.")
     network.load_state_dict(_fit(name, task, schedule))
-    saved_network.write(folder / name, network, {"name": name, "notes": ["trained by this benchmark"]})
+    saved_network.write(
+        folder / name, network, {"name": name, "notes": ["trained by this benchmark"]}
+    )
 
 
 def _fit(name: str, task: Task, schedule: Schedule) -> dict[str, torch.Tensor]:
     progress = TrainingLog(schedule.iterations, partial(print, f"{name}:", flush=True))
     began, used = time.monotonic(), time.process_time()
     state = loop.fit(task, schedule, on_log=progress.log, on_validate=progress.validated)
-    print(f"{name}: {time.monotonic() - began:.0f} s, of which on the processor {time.process_time() - used:.0f} s")
+    print(
+        f"{name}: {time.monotonic() - began:.0f} s, of which on the processor {time.process_time() - used:.0f} s"
+    )
     return final_weights(state)
 
 
-def _without_priors(network: Network, clip: tuple[Any, ...], given: dict[str, Any]) -> tuple[tuple[Any, ...], dict[str, Any]]:
+def _without_priors(
+    network: Network, clip: tuple[Any, ...], given: dict[str, Any]
+) -> tuple[tuple[Any, ...], dict[str, Any]]:
     """A forward pre-hook that replaces a network's priors by zeros."""
-    return clip, {name: torch.zeros_like(value) if name in network.priors else value for name, value in given.items()}
+    return clip, {
+        name: torch.zeros_like(value) if name in network.priors else value
+        for name, value in given.items()
+    }
 
 
-def _table(loaded: Params, name: str, network: Network, degradations: Sequence[str], zero_priors: bool) -> dict[str, float]:
+def _table(
+    loaded: Params, name: str, network: Network, degradations: Sequence[str], zero_priors: bool
+) -> dict[str, float]:
     """Print a line per test clip and return the mean PSNR under every degradation.
 
     Tests under `degradations`; if there are none, under the degradation learnt, or under every tested one if it is drawn in the step.
@@ -146,14 +175,28 @@ def _table(loaded: Params, name: str, network: Network, degradations: Sequence[s
         for clip in hr.split(test.split):
             height, width = lr.clips[clip.name].attributes.parameters["crop"]
             truth = [frame[:height, :width] for frame in hr.frames(clip.name)]
-            priors = _priors(network, chosen, clip.name, zero_priors) if chosen.prior != NO_PRIOR else {}
+            priors = (
+                _priors(network, chosen, clip.name, zero_priors) if chosen.prior != NO_PRIOR else {}
+            )
             row = []
             for restorer, seen in ((networks.create("bicubic"), {}), (network, priors)):
                 size = (height, width) if restorer.any_scale else None
                 restored = restore(
-                    restorer, lr.frames(clip.name), window=test.passes.window, overlap=test.passes.overlap, priors=seen, size=size
+                    restorer,
+                    lr.frames(clip.name),
+                    window=test.passes.window,
+                    overlap=test.passes.overlap,
+                    priors=seen,
+                    size=size,
                 )
-                row.append(np.mean([psnr(luma(ours), luma(true)) for ours, true in zip(restored, truth, strict=True)]))
+                row.append(
+                    np.mean(
+                        [
+                            psnr(luma(ours), luma(true))
+                            for ours, true in zip(restored, truth, strict=True)
+                        ]
+                    )
+                )
             rows.append(row)
             print(f"{clip.name:24} {row[0]:7.3f} {row[1]:7.3f} {row[1] - row[0]:+7.3f}")
         mean = np.mean(rows, axis=0)
@@ -164,14 +207,18 @@ def _table(loaded: Params, name: str, network: Network, degradations: Sequence[s
     return means
 
 
-def _priors(network: Network, chosen: Experiment, clip: str, zero: bool) -> dict[str, Iterator[np.ndarray]]:
+def _priors(
+    network: Network, chosen: Experiment, clip: str, zero: bool
+) -> dict[str, Iterator[np.ndarray]]:
     store = Store(prior_store(chosen.prior, f"lr/{chosen.corpus}/{chosen.degradation}"))
     planes = {name: kinds.clip_planes(kinds.get(name), store, clip) for name in network.priors}
     return {name: map(np.zeros_like, found) for name, found in planes.items()} if zero else planes
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("names", nargs="*", metavar="method")
     parser.add_argument("--profiles", nargs="+", default=(), metavar="PROFILE")
     parser.add_argument("--seeds", nargs="+", type=int, default=(), metavar="SEED")

@@ -27,7 +27,10 @@ from pipelines.degradations import recipes
 from pipelines.params import Recipe
 
 FRAMES = 40
-OTHER_CODECS = {1: ["libx265", "-x265-params", "log-level=error", "-crf", "28"], 2: ["mpeg2video", "-q:v", "6"]}
+OTHER_CODECS = {
+    1: ["libx265", "-x265-params", "log-level=error", "-crf", "28"],
+    2: ["mpeg2video", "-q:v", "6"],
+}
 """By draw; all others use x264."""
 
 
@@ -35,16 +38,50 @@ def degrade(truth: np.ndarray, index: int, path: Path) -> str:
     """Write the LR video of a draw, and return its degradation in words."""
     rng = np.random.default_rng(index)
     sigma, noise, crf = rng.uniform(1.2, 3.6), rng.uniform(0, 10), int(rng.integers(18, 33))
-    blur = {"sigma_x": sigma, "sigma_y": sigma * rng.uniform(0.6, 1), "theta": rng.uniform(0, np.pi), "size": 25, "scale": 4}
+    blur = {
+        "sigma_x": sigma,
+        "sigma_y": sigma * rng.uniform(0.6, 1),
+        "theta": rng.uniform(0, np.pi),
+        "size": 25,
+        "scale": 4,
+    }
     steps = TypeAdapter(Recipe).validate_python(
         [{"op": "anisotropic", **blur}, {"op": "gaussian_noise", "sigma": noise, "grey": 0.5}]
     )
     frames, _ = recipes.degrade(
-        steps, truth, degradation="draw", clip=str(index), count=len(truth), size=truth.shape[1:3], fps=25
+        steps,
+        truth,
+        degradation="draw",
+        clip=str(index),
+        count=len(truth),
+        size=truth.shape[1:3],
+        fps=25,
     )
     lr, codec = np.stack(list(frames)), OTHER_CODECS.get(index, ["libx264", "-crf", str(crf)])
-    raw = ["-f", "rawvideo", "-pix_fmt", "rgb24", "-s", f"{lr.shape[2]}x{lr.shape[1]}", "-r", "25", "-i", "-"]
-    command = [imageio_ffmpeg.get_ffmpeg_exe(), "-v", "error", "-y", *raw, "-c:v", *codec, "-pix_fmt", "yuv420p", f"file:{path}"]
+    raw = [
+        "-f",
+        "rawvideo",
+        "-pix_fmt",
+        "rgb24",
+        "-s",
+        f"{lr.shape[2]}x{lr.shape[1]}",
+        "-r",
+        "25",
+        "-i",
+        "-",
+    ]
+    command = [
+        imageio_ffmpeg.get_ffmpeg_exe(),
+        "-v",
+        "error",
+        "-y",
+        *raw,
+        "-c:v",
+        *codec,
+        "-pix_fmt",
+        "yuv420p",
+        f"file:{path}",
+    ]
     subprocess.run(command, input=lr.tobytes(), check=True)
     return f"σ {sigma:.1f}, noise {noise:.1f}, {codec[0]} {codec[-1]}"
 
@@ -63,17 +100,30 @@ def main(footage: Path, folder: Path, weights: list[str], draws: int, minutes: f
         truth = np.stack([frame[:height, :width] for frame in islice(clip.frames(), FRAMES)])
         said, began = degrade(truth, index, video), time.monotonic()
         with (folder / f"{index}.log").open("w") as log:
-            command = [sys.executable, "-m", "pipelines.cli", "tune", str(video), str(root), "--minutes", str(minutes)]
+            command = [
+                sys.executable,
+                "-m",
+                "pipelines.cli",
+                "tune",
+                str(video),
+                str(root),
+                "--minutes",
+                str(minutes),
+            ]
             subprocess.run(command, stdout=log, stderr=log, check=True)
         took, lr = (time.monotonic() - began) / 60, api.read(video)
         models = [*fixed.values(), api.load(root / "best.safetensors")]
-        table.append([api.score(api.restore(model, lr), truth, ["psnr"])["psnr"] for model in models])
+        table.append(
+            [api.score(api.restore(model, lr), truth, ["psnr"])["psnr"] for model in models]
+        )
         row(clip.name, said, *(f"{value:.2f}" for value in table[-1]), f"{took:.1f}")
     row("mean", "", *(f"{value:.2f}" for value in np.mean(table, axis=0)), "")
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("footage", type=Path)
     parser.add_argument("folder", type=Path)
     parser.add_argument("weights", nargs="*")

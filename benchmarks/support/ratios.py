@@ -18,7 +18,9 @@ def read(file: Path = FILE) -> Ratios:
     if not file.exists():
         return {}
     with file.open(newline="") as lines:
-        return {(row["benchmark"], row["case"]): float(row["ratio"]) for row in csv.DictReader(lines)}
+        return {
+            (row["benchmark"], row["case"]): float(row["ratio"]) for row in csv.DictReader(lines)
+        }
 
 
 def write(ratios: Mapping[tuple[str, str], float], file: Path = FILE) -> None:
@@ -32,9 +34,17 @@ def write(ratios: Mapping[tuple[str, str], float], file: Path = FILE) -> None:
 def moved(before: Ratios, now: Ratios) -> list[str]:
     """A line per ratio that changed by more than `TOLERANCE`, the largest change first, and per case without a kept ratio."""
     changes = {key: ratio / before[key] for key, ratio in now.items() if key in before}
-    changes = {key: change for key, change in changes.items() if max(change, 1 / change) > 1 + TOLERANCE}
+    changes = {
+        key: change for key, change in changes.items() if max(change, 1 / change) > 1 + TOLERANCE
+    }
     lines = [
         f"{name}, {case}: {before[name, case]:.2f} -> {now[name, case]:.2f}, {abs(change - 1):.0%} {'slower' if change > 1 else 'faster'}"
-        for (name, case), change in sorted(changes.items(), key=lambda item: -max(item[1], 1 / item[1]))
+        for (name, case), change in sorted(
+            changes.items(), key=lambda item: -max(item[1], 1 / item[1])
+        )
     ]
-    return lines + [f"{name}, {case}: {now[name, case]:.2f}, none was kept" for name, case in now if (name, case) not in before]
+    return lines + [
+        f"{name}, {case}: {now[name, case]:.2f}, none was kept"
+        for name, case in now
+        if (name, case) not in before
+    ]

@@ -24,7 +24,13 @@ def clip(frames: int, height: int, width: int) -> list[np.ndarray]:
     from pipelines.clips import parallax
 
     corpus = params.Parallax(
-        kind="parallax", source="pipelines/clips/parallax", seed=0, height=height, width=width, frames=frames, clips={"test": 1}
+        kind="parallax",
+        source="pipelines/clips/parallax",
+        seed=0,
+        height=height,
+        width=width,
+        frames=frames,
+        clips={"test": 1},
     )
     ((name, _),) = parallax.clips(corpus)
     return [frame["rgb"] for frame in islice(parallax.render(corpus, name), frames)]
@@ -33,7 +39,9 @@ def clip(frames: int, height: int, width: int) -> list[np.ndarray]:
 def texture(frames: int, height: int, width: int) -> list[np.ndarray]:
     """LR frames (height, width, 3) uint8 of a random texture that moves by a pixel per frame in both directions."""
     coarse = torch.rand(1, 3, height // 3, width // 3, generator=torch.Generator().manual_seed(0))
-    whole = torch.nn.functional.interpolate(coarse, (height, width), mode="bicubic", align_corners=False)[0]
+    whole = torch.nn.functional.interpolate(
+        coarse, (height, width), mode="bicubic", align_corners=False
+    )[0]
     return [to_frame(whole.roll((t, t), (1, 2))) for t in range(frames)]
 
 

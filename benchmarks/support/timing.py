@@ -9,7 +9,9 @@ from contextlib import suppress
 
 
 def best(
-    candidates: Mapping[str, Callable[[], object]], rounds: int = 5, clock: Callable[[], float] = time.perf_counter
+    candidates: Mapping[str, Callable[[], object]],
+    rounds: int = 5,
+    clock: Callable[[], float] = time.perf_counter,
 ) -> dict[str, float]:
     """The seconds of the fastest of `rounds` calls of each candidate. Calls alternate, so that noise affects all candidates equally.
 
@@ -56,7 +58,9 @@ def in_turns(pids: Sequence[int], turn: float = 1.0) -> list[float]:
     return list(seconds.values())
 
 
-def table(seconds: Mapping[str, float], base: str, unit: float = 1.0, of: str = "call") -> dict[str, float]:
+def table(
+    seconds: Mapping[str, float], base: str, unit: float = 1.0, of: str = "call"
+) -> dict[str, float]:
     """Print the milliseconds per `of` and the ratio to `base`, and return the ratios of the others. A call processes `unit` of them."""
     ratios = {name: value / seconds[base] for name, value in seconds.items()}
     for name, value in seconds.items():

@@ -59,13 +59,18 @@ def view(experiment: str, runs: int, suite: str = SUITE, *, charts: bool = False
     mode = "&compareRunsMode=CHART" if charts else ""
     address = f"experiments/{experiment}/runs?viewStateShareKey={suite}{mode}"
     # The number of runs is shown below the table.
-    return Place(address, "cost/parameters vs." if charts else re.compile(rf"^{runs} matching runs?$"))
+    return Place(
+        address, "cost/parameters vs." if charts else re.compile(rf"^{runs} matching runs?$")
+    )
 
 
 def compare(experiment: str, runs: Sequence[str]) -> Place:
     """The page that the button `Compare` opens for these runs."""
     ids = json.dumps(list(runs), separators=(",", ":"))
-    return Place(f'compare-runs?runs={ids}&experiments=["{experiment}"]', re.compile(rf"^Comparing {len(runs)} Runs"))
+    return Place(
+        f'compare-runs?runs={ids}&experiments=["{experiment}"]',
+        re.compile(rf"^Comparing {len(runs)} Runs"),
+    )
 
 
 @contextmanager
@@ -91,7 +96,9 @@ def server(store: str) -> Iterator[str]:
                         break
                 if process.poll() is not None or time.monotonic() > deadline:
                     log.seek(0)
-                    raise VSRError(f"the MLflow server does not start: {log.read().decode(errors='replace')[-500:]}")
+                    raise VSRError(
+                        f"the MLflow server does not start: {log.read().decode(errors='replace')[-500:]}"
+                    )
                 time.sleep(0.2)
             yield f"http://127.0.0.1:{port}"
         finally:
@@ -111,7 +118,9 @@ def browser() -> Iterator[Page]:
             route.abort()
 
     with sync_playwright() as playwright:
-        chromium = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=["--no-sandbox"])
+        chromium = playwright.chromium.launch(
+            executable_path=shutil.which("chromium"), args=["--no-sandbox"]
+        )
         context = chromium.new_context(viewport=SIZE, locale="en-GB")
         context.set_default_timeout(TIMEOUT)
         context.add_init_script(_SETTLED)
@@ -154,7 +163,9 @@ def main() -> None:
     if not runs or not training:
         raise VSRError(f"MLflow has no runs of the suite {SUITE}: run `make demo-all` first.")
     client = MlflowClient(store)
-    evaluations, methods = (client.get_experiment_by_name(name).experiment_id for name in (EVALUATIONS, METHODS))
+    evaluations, methods = (
+        client.get_experiment_by_name(name).experiment_id for name in (EVALUATIONS, METHODS)
+    )
     with server(store) as address, browser() as page:
         visit(page, address, view(evaluations, len(runs)))
         picture(page, "table")
@@ -169,7 +180,9 @@ def main() -> None:
         picture(page, "curves")
         page.set_viewport_size({"width": 900, "height": 900})  # MLflow centres images in a square
         enlarge(page, "restored", 2)  # after bicubic and LR
-        last = max(point.step for point in client.get_metric_history(training[0], "validation/psnr"))
+        last = max(
+            point.step for point in client.get_metric_history(training[0], "validation/psnr")
+        )
         step = page.get_by_role("dialog").locator("input")
         step.fill(str(last))
         step.press("Tab")

@@ -31,7 +31,9 @@ class Head(nn.Module):
         """Upsample features (N, channels, h, w) to (N, 3, *size). `size` is at least (h, w)."""
         raise NotImplementedError
 
-    def frames(self, features: Iterator[Tensor], to_previous: Tensor, size: Size) -> Iterator[Tensor]:
+    def frames(
+        self, features: Iterator[Tensor], to_previous: Tensor, size: Size
+    ) -> Iterator[Tensor]:
         """Upsample the features of a clip, frame by frame.
 
         Args:
@@ -73,7 +75,14 @@ class AnyScaleNetwork(RecurrentFeatures, Network):
         """The output layer."""
         return self.head.last
 
-    def forward(self, clip: Tensor, size: Size | None = None, *, flow: Tensor | None = None, kept: range | None = None) -> Tensor:
+    def forward(
+        self,
+        clip: Tensor,
+        size: Size | None = None,
+        *,
+        flow: Tensor | None = None,
+        kept: range | None = None,
+    ) -> Tensor:
         """Restore a clip.
 
         Args:
@@ -97,5 +106,16 @@ class AnyScaleNetwork(RecurrentFeatures, Network):
         to_next, to_previous = self.flows(clip, flow)
         kept = kept or range(clip.shape[1])
         # Heads may need the frames before `kept`, too.
-        residuals = self.head.frames(self.counted(self.features(clip, to_next, to_previous, range(kept.stop))), to_previous, size)
-        return torch.stack([self.upsample_base(clip[:, t], size) + x for t, x in enumerate(residuals) if t in kept], dim=1)
+        residuals = self.head.frames(
+            self.counted(self.features(clip, to_next, to_previous, range(kept.stop))),
+            to_previous,
+            size,
+        )
+        return torch.stack(
+            [
+                self.upsample_base(clip[:, t], size) + x
+                for t, x in enumerate(residuals)
+                if t in kept
+            ],
+            dim=1,
+        )

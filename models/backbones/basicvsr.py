@@ -46,7 +46,9 @@ class BasicVSRFeatures(RecurrentFeatures):
         self.forward_trunk = ConvResidualBlocks(channels + 3, channels, blocks)
         self.fusion = nn.Conv2d(2 * channels, channels, 1)
 
-    def features(self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range) -> Iterator[Tensor]:
+    def features(
+        self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range
+    ) -> Iterator[Tensor]:
         return self.propagate(clip, to_next, to_previous, kept, self.step)
 
     def step(self, direction: str, t: int, x: Tensor) -> tuple[Tensor, Tensor]:
@@ -58,10 +60,14 @@ class BasicVSRFeatures(RecurrentFeatures):
         """The residual blocks of a direction, "backward" or "forward"."""
         return self.backward_trunk if direction == "backward" else self.forward_trunk
 
-    def propagate(self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range, step: Step) -> Iterator[Tensor]:
+    def propagate(
+        self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range, step: Step
+    ) -> Iterator[Tensor]:
         """Propagate in both directions, and fuse the features of the frames `kept`. `step` computes the features of a frame."""
         backward, forward = run_both(
-            self._propagate("backward", reversed(range(kept.start, clip.shape[1])), clip, to_next, step),
+            self._propagate(
+                "backward", reversed(range(kept.start, clip.shape[1])), clip, to_next, step
+            ),
             self._propagate("forward", iter(range(kept.stop)), clip, to_previous, step),
             clip.device,
         )
@@ -70,7 +76,9 @@ class BasicVSRFeatures(RecurrentFeatures):
                 # Popping the backward features frees their memory in inference.
                 yield leaky_relu(fused(self.fusion, backward.pop(), features))
 
-    def _propagate(self, direction: str, order: Iterator[int], clip: Tensor, flows: Tensor, step: Step) -> Iterator[Tensor]:
+    def _propagate(
+        self, direction: str, order: Iterator[int], clip: Tensor, flows: Tensor, step: Step
+    ) -> Iterator[Tensor]:
         """The features to fuse of the frames in `order`, with the flow between each and the one before it."""
         state = clip.new_zeros(clip.shape[0], self.channels, *clip.shape[-2:])
         for index, t in enumerate(order):

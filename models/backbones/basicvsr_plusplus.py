@@ -40,22 +40,41 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
     """
 
     def __init__(
-        self, channels: int, blocks: int, outer_blocks: int, groups: int, flow: str, extraction_blocks: int | None = None
+        self,
+        channels: int,
+        blocks: int,
+        outer_blocks: int,
+        groups: int,
+        flow: str,
+        extraction_blocks: int | None = None,
     ) -> None:
         super().__init__()
         extraction = outer_blocks if extraction_blocks is None else extraction_blocks
-        check_positive("basicvsr_plusplus", channels=channels, blocks=blocks, outer_blocks=outer_blocks, groups=groups)
+        check_positive(
+            "basicvsr_plusplus",
+            channels=channels,
+            blocks=blocks,
+            outer_blocks=outer_blocks,
+            groups=groups,
+        )
         check_positive("basicvsr_plusplus", extraction_blocks=extraction)
         self.channels = channels
         self.add_flow(flow)
         self.feat_extract: nn.Module = ConvResidualBlocks(3, channels, extraction)
-        self.deform_align = nn.ModuleDict({branch: SecondOrderDeformAlignment(channels, groups) for branch in BRANCHES})
+        self.deform_align = nn.ModuleDict(
+            {branch: SecondOrderDeformAlignment(channels, groups) for branch in BRANCHES}
+        )
         self.backbone = nn.ModuleDict(
-            {branch: ConvResidualBlocks((2 + earlier) * channels, channels, blocks) for earlier, branch in enumerate(BRANCHES)}
+            {
+                branch: ConvResidualBlocks((2 + earlier) * channels, channels, blocks)
+                for earlier, branch in enumerate(BRANCHES)
+            }
         )
         self.reconstruction = ConvResidualBlocks(5 * channels, channels, outer_blocks)
 
-    def features(self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range) -> Iterator[Tensor]:
+    def features(
+        self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range
+    ) -> Iterator[Tensor]:
         spatial = run_in_batches(self.feat_extract, clip.flatten(0, 1)).unflatten(0, clip.shape[:2])
         # For each frame, its own features and those of the branches so far.
         features = [[frame] for frame in spatial.unbind(dim=1)]
@@ -69,7 +88,9 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
             # Frees the memory of restored frames in inference.
             features[t].clear()
 
-    def _propagate(self, branch: str, features: list[list[Tensor]], flows: Tensor) -> Iterator[tuple[int, Tensor]]:
+    def _propagate(
+        self, branch: str, features: list[list[Tensor]], flows: Tensor
+    ) -> Iterator[tuple[int, Tensor]]:
         """Run one propagation branch (Eq. 1 to 3).
 
         Args:
@@ -96,7 +117,9 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
                     flow2 = flow1 + flow_warp(next_flow, flow1)
                     warped2 = flow_warp(feature2, flow2)
                 condition = torch.cat([warped1, features[t][0], warped2], dim=1)
-                state = self.deform_align[branch](torch.cat([feature1, feature2], dim=1), condition, flow1, flow2)
+                state = self.deform_align[branch](
+                    torch.cat([feature1, feature2], dim=1), condition, flow1, flow2
+                )
             state = state + self.backbone[branch](torch.cat([*features[t], state], dim=1))
             yield t, state
             feature1, feature2 = state, feature1
@@ -112,5 +135,6 @@ def feature_options(state: Mapping[str, Tensor]) -> Options:
         "channels": state["feat_extract.main.0.weight"].shape[0],
         "blocks": count_blocks(state, "backbone.backward_1.main.2."),
         "outer_blocks": count_blocks(state, "reconstruction.main.2."),
-        "groups": state["deform_align.backward_1.conv_offset.6.weight"].shape[0] // PREDICTED_CHANNELS,
+        "groups": state["deform_align.backward_1.conv_offset.6.weight"].shape[0]
+        // PREDICTED_CHANNELS,
     }

@@ -23,7 +23,9 @@ class Cleaning(nn.Sequential, OwnInitialisation):
     keeps_layers = False
 
     def __init__(self, channels: int, blocks: int) -> None:
-        super().__init__(ConvResidualBlocks(3, channels, blocks), nn.Conv2d(channels, 3, 3, padding=1))
+        super().__init__(
+            ConvResidualBlocks(3, channels, blocks), nn.Conv2d(channels, 3, 3, padding=1)
+        )
 
     def initialise_near_base(self) -> None:
         """Start with a zero residual."""

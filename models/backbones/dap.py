@@ -39,11 +39,21 @@ class Encoder(nn.Module):
         super().__init__()
         self.first = nn.Conv2d(3, channels, 3, padding=1)
         self.blocks = nn.ModuleList(
-            nn.Sequential(*(layer for _ in range(2) for layer in (nn.Conv2d(channels, channels, 3, padding=1), _leaky())))
+            nn.Sequential(
+                *(
+                    layer
+                    for _ in range(2)
+                    for layer in (nn.Conv2d(channels, channels, 3, padding=1), _leaky())
+                )
+            )
             for _ in range(levels)
         )
-        self.downs = nn.ModuleList(nn.Conv2d(channels, channels, 3, stride=2, padding=1) for _ in range(levels - 1))
-        self.merges = nn.ModuleList(nn.Conv2d(channels, channels, 3, padding=1) for _ in range(levels - 1))
+        self.downs = nn.ModuleList(
+            nn.Conv2d(channels, channels, 3, stride=2, padding=1) for _ in range(levels - 1)
+        )
+        self.merges = nn.ModuleList(
+            nn.Conv2d(channels, channels, 3, padding=1) for _ in range(levels - 1)
+        )
 
     def forward(self, frame: Tensor) -> list[Tensor]:
         """(N, 3, H, W) to one tensor (N, channels, ceil(H / 2^l), ceil(W / 2^l)) per level l, the finest first."""
@@ -52,7 +62,11 @@ class Encoder(nn.Module):
         for down, block in zip(self.downs, self.blocks[1:], strict=True):
             levels.append(block(leaky_relu(down(levels[-1]))))
         for level in reversed(range(len(levels) - 1)):
-            levels[level] = leaky_relu(self.merges[level](levels[level] + upsample_x2_like(levels[level + 1], levels[level])))
+            levels[level] = leaky_relu(
+                self.merges[level](
+                    levels[level] + upsample_x2_like(levels[level + 1], levels[level])
+                )
+            )
         return levels
 
 
@@ -90,15 +104,26 @@ class DeformableAttention(nn.Module):
         if not self.attention:
             return flow_warp(value, offsets, "border")
         query = self.q(current).permute(0, 2, 3, 1)
-        scores = (_sample(self.k(previous), offsets) * query[:, None]).sum(-1, keepdim=True) / query.shape[-1] ** 0.5
+        scores = (_sample(self.k(previous), offsets) * query[:, None]).sum(
+            -1, keepdim=True
+        ) / query.shape[-1] ** 0.5
         return (_sample(value, offsets) * torch.softmax(scores, dim=1)).sum(1).permute(0, 3, 1, 2)
 
 
 def _sample(features: Tensor, offsets: Tensor) -> Tensor:
     """Features (N, C, H, W) at offsets (N, 2 * samples, H, W), as (N, samples, H, W, C)."""
     flows = offsets.unflatten(1, (-1, 2))
-    repeated = features.permute(0, 2, 3, 1)[:, None].expand(-1, flows.shape[1], -1, -1, -1).flatten(0, 1).permute(0, 3, 1, 2)
-    return flow_warp(repeated, flows.flatten(0, 1), "border").permute(0, 2, 3, 1).unflatten(0, flows.shape[:2])
+    repeated = (
+        features.permute(0, 2, 3, 1)[:, None]
+        .expand(-1, flows.shape[1], -1, -1, -1)
+        .flatten(0, 1)
+        .permute(0, 3, 1, 2)
+    )
+    return (
+        flow_warp(repeated, flows.flatten(0, 1), "border")
+        .permute(0, 2, 3, 1)
+        .unflatten(0, flows.shape[:2])
+    )
 
 
 class IMDB(nn.Module, OwnInitialisation):
@@ -124,7 +149,9 @@ class IMDB(nn.Module, OwnInitialisation):
     def forward(self, x: Tensor) -> Tensor:
         distilled, rest = [], x
         for layer in (self.c1, self.c2, self.c3):
-            part, rest = F.leaky_relu(layer(rest), LEAK_IMDB).split([self.distilled, self.rest], dim=1)
+            part, rest = F.leaky_relu(layer(rest), LEAK_IMDB).split(
+                [self.distilled, self.rest], dim=1
+            )
             distilled.append(part)
         return x + self.c5(torch.cat([*distilled, self.c4(rest)], dim=1))
 
@@ -167,24 +194,38 @@ class DAP(OnlineNetwork):
     ) -> None:
         super().__init__()
         check_positive(
-            self.name, channels=channels, encoder_channels=encoder_channels, levels=levels, samples=samples, blocks=blocks
+            self.name,
+            channels=channels,
+            encoder_channels=encoder_channels,
+            levels=levels,
+            samples=samples,
+            blocks=blocks,
         )
         check_booleans(self.name, offsets=offsets, pyramid=pyramid, attention=attention)
         if channels % 4:
-            raise ValueError(f"option 'channels' of {self.name} is {channels}: give a multiple of 4.")
+            raise ValueError(
+                f"option 'channels' of {self.name} is {channels}: give a multiple of 4."
+            )
         if samples > len(INITIAL_OFFSETS):
-            raise ValueError(f"option 'samples' of {self.name} is {samples}: give at most {len(INITIAL_OFFSETS)}.")
+            raise ValueError(
+                f"option 'samples' of {self.name} is {samples}: give at most {len(INITIAL_OFFSETS)}."
+            )
         if pyramid and not offsets:
-            raise ValueError(f"option 'pyramid' of {self.name} needs 'offsets': set 'offsets' to true or 'pyramid' to false.")
+            raise ValueError(
+                f"option 'pyramid' of {self.name} needs 'offsets': set 'offsets' to true or 'pyramid' to false."
+            )
         self.channels = channels
         self.enc = Encoder(encoder_channels, levels)
         samples = samples if attention else 1
         initial_offsets = torch.tensor(INITIAL_OFFSETS[:samples]).float().view(1, 2 * samples, 1, 1)
         self.register_buffer("initial_offsets", initial_offsets, persistent=False)
         predicting_levels = levels if pyramid else int(offsets)
-        self.off = nn.ModuleList(_offset_predictor(encoder_channels, samples) for _ in range(predicting_levels))
+        self.off = nn.ModuleList(
+            _offset_predictor(encoder_channels, samples) for _ in range(predicting_levels)
+        )
         self.attn = nn.ModuleList(
-            DeformableAttention(encoder_channels, encoder_channels, attention) for _ in range(predicting_levels - 1)
+            DeformableAttention(encoder_channels, encoder_channels, attention)
+            for _ in range(predicting_levels - 1)
         )
         self.fuse = DeformableAttention(encoder_channels, channels, attention)
         self.body_in = nn.Conv2d(3 + encoder_channels + channels, channels, 3, padding=1)
@@ -204,24 +245,37 @@ class DAP(OnlineNetwork):
         if state is None:
             state = (*current, frame.new_zeros(len(frame), self.channels, *frame.shape[-2:]))
         *previous, hidden = state
-        x = self._reconstruct(frame, current[0], previous[0], self.predict_offsets(current, previous), hidden)
+        x = self._reconstruct(
+            frame, current[0], previous[0], self.predict_offsets(current, previous), hidden
+        )
         return self._upsample(x, frame), (*current, self.head_h(x))
 
     def learn(self, clip: Tensor, **inputs: Tensor) -> dict[str, Tensor]:
         """See `Network`. What does not depend on the hidden state is computed for all frames in one batch."""
-        if inputs or (type(self).step, type(self).forward) != (DAP.step, DAP.forward):  # a subclass computes something else
+        if inputs or (type(self).step, type(self).forward) != (
+            DAP.step,
+            DAP.forward,
+        ):  # a subclass computes something else
             return super().learn(clip, **inputs)
         count, frames = len(clip), clip.transpose(0, 1).flatten(0, 1)
         current = self.enc(frames)
         previous = [torch.cat([level[:count], level[:-count]]) for level in current]
         hidden, features = frames.new_zeros(count, self.channels, *frames.shape[-2:]), []
         batches = frames, current[0], previous[0], self.predict_offsets(current, previous)
-        for frame, now, before, offsets in zip(*(batch.split(count) for batch in batches), strict=True):
+        for frame, now, before, offsets in zip(
+            *(batch.split(count) for batch in batches), strict=True
+        ):
             features.append(self._reconstruct(frame, now, before, offsets, hidden))
             hidden = self.head_h(features[-1])
-        return {"restored": self._upsample(torch.cat(features), frames).unflatten(0, (-1, count)).transpose(0, 1)}
+        return {
+            "restored": self._upsample(torch.cat(features), frames)
+            .unflatten(0, (-1, count))
+            .transpose(0, 1)
+        }
 
-    def _reconstruct(self, frame: Tensor, current: Tensor, previous: Tensor, offsets: Tensor, hidden: Tensor) -> Tensor:
+    def _reconstruct(
+        self, frame: Tensor, current: Tensor, previous: Tensor, offsets: Tensor, hidden: Tensor
+    ) -> Tensor:
         aligned = self.fuse(current, previous, hidden, offsets)
         return self.body(F.leaky_relu(self.body_in(concatenate(frame, current, aligned)), LEAK))
 
@@ -239,7 +293,9 @@ class DAP(OnlineNetwork):
             reference, aligned = current[level], previous[level]
             if offsets is not None:
                 offsets = 2 * upsample_x2_like(offsets, reference)
-                aligned = self.attn[level](reference, aligned, aligned, offsets + self.initial_offsets)
+                aligned = self.attn[level](
+                    reference, aligned, aligned, offsets + self.initial_offsets
+                )
             change = self.off[level](torch.cat([reference, aligned], dim=1))
             offsets = change if offsets is None else offsets + change
         if offsets is None:

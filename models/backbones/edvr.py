@@ -12,7 +12,14 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from models.common.blocks import LEAK, SubPixelNetwork, count_blocks, leaky_relu, pad_to_multiple, residual_blocks
+from models.common.blocks import (
+    LEAK,
+    SubPixelNetwork,
+    count_blocks,
+    leaky_relu,
+    pad_to_multiple,
+    residual_blocks,
+)
 from models.common.deform import PREDICTED_CHANNELS, GuidedDeformConv
 from models.common.near_base import OwnInitialisation
 from models.common.registry import Options, check_booleans, check_positive
@@ -40,10 +47,16 @@ class PyramidAlignment(nn.Module):
         def conv(inputs: int) -> nn.Conv2d:
             return nn.Conv2d(inputs, channels, 3, padding=1)
 
-        self.offset_conv1 = nn.ModuleDict({level: conv(2 * channels) for level in ("l3", "l2", "l1")})
-        self.offset_conv2 = nn.ModuleDict({"l3": conv(channels), "l2": conv(2 * channels), "l1": conv(2 * channels)})
+        self.offset_conv1 = nn.ModuleDict(
+            {level: conv(2 * channels) for level in ("l3", "l2", "l1")}
+        )
+        self.offset_conv2 = nn.ModuleDict(
+            {"l3": conv(channels), "l2": conv(2 * channels), "l1": conv(2 * channels)}
+        )
         self.offset_conv3 = nn.ModuleDict({level: conv(channels) for level in ("l2", "l1")})
-        self.dcn_pack = nn.ModuleDict({level: GuidedDeformConv(channels, groups) for level in ("l3", "l2", "l1")})
+        self.dcn_pack = nn.ModuleDict(
+            {level: GuidedDeformConv(channels, groups) for level in ("l3", "l2", "l1")}
+        )
         self.feat_conv = nn.ModuleDict({level: conv(2 * channels) for level in ("l2", "l1")})
 
     def forward(self, neighbour: Sequence[Tensor], reference: Sequence[Tensor]) -> Tensor:
@@ -56,14 +69,23 @@ class PyramidAlignment(nn.Module):
         Returns:
             (N, channels, H, W).
         """
-        offset_features = leaky_relu(self.offset_conv1["l3"](torch.cat([neighbour[2], reference[2]], dim=1)))
+        offset_features = leaky_relu(
+            self.offset_conv1["l3"](torch.cat([neighbour[2], reference[2]], dim=1))
+        )
         offset_features = leaky_relu(self.offset_conv2["l3"](offset_features))
         aligned = leaky_relu(self.dcn_pack["l3"](neighbour[2], offset_features))
         for index, level in ((1, "l2"), (0, "l1")):
             # Offsets are in pixels, so they double with the resolution, and so do the features that predict them.
-            coarse_offsets, coarse = 2 * upsample_bilinear_x2(offset_features), upsample_bilinear_x2(aligned)
-            offset_features = leaky_relu(self.offset_conv1[level](torch.cat([neighbour[index], reference[index]], dim=1)))
-            offset_features = leaky_relu(self.offset_conv2[level](torch.cat([offset_features, coarse_offsets], dim=1)))
+            coarse_offsets, coarse = (
+                2 * upsample_bilinear_x2(offset_features),
+                upsample_bilinear_x2(aligned),
+            )
+            offset_features = leaky_relu(
+                self.offset_conv1[level](torch.cat([neighbour[index], reference[index]], dim=1))
+            )
+            offset_features = leaky_relu(
+                self.offset_conv2[level](torch.cat([offset_features, coarse_offsets], dim=1))
+            )
             offset_features = leaky_relu(self.offset_conv3[level](offset_features))
             aligned = self.dcn_pack[level](neighbour[index], offset_features)
             aligned = self.feat_conv[level](torch.cat([aligned, coarse], dim=1))
@@ -84,7 +106,9 @@ class PCDAlignment(PyramidAlignment):
     def forward(self, neighbour: Sequence[Tensor], reference: Sequence[Tensor]) -> Tensor:
         """See `PyramidAlignment`."""
         aligned = super().forward(neighbour, reference)
-        offset_features = leaky_relu(self.cas_offset_conv1(torch.cat([aligned, reference[0]], dim=1)))
+        offset_features = leaky_relu(
+            self.cas_offset_conv1(torch.cat([aligned, reference[0]], dim=1))
+        )
         offset_features = leaky_relu(self.cas_offset_conv2(offset_features))
         return leaky_relu(self.cas_dcnpack(aligned, offset_features))
 
@@ -132,7 +156,9 @@ class TSAFusion(nn.Module, OwnInitialisation):
         coarse = leaky_relu(self.spatial_attn_l2(pool_x2(coarse)))
         coarse = upsample_bilinear_x2(leaky_relu(self.spatial_attn_l3(coarse)))
         attention = leaky_relu(self.spatial_attn3(attention)) + coarse
-        attention = self.spatial_attn5(upsample_bilinear_x2(leaky_relu(self.spatial_attn4(attention))))
+        attention = self.spatial_attn5(
+            upsample_bilinear_x2(leaky_relu(self.spatial_attn4(attention)))
+        )
         shift = self.spatial_attn_add2(leaky_relu(self.spatial_attn_add1(attention)))
         # The factor 2 starts the spatial attention near 1.
         return fused * torch.sigmoid(attention) * 2 + shift
@@ -152,7 +178,9 @@ class EDVRFeatures(nn.Module):
     pretrained = True
     """As a part of another network, it starts from pretrained parameters of EDVR."""
 
-    def __init__(self, channels: int, frames: int, extraction_blocks: int, groups: int, tsa: bool) -> None:
+    def __init__(
+        self, channels: int, frames: int, extraction_blocks: int, groups: int, tsa: bool
+    ) -> None:
         super().__init__()
         self.conv_first = nn.Conv2d(3, channels, 3, padding=1)
         self.feature_extraction = residual_blocks(channels, extraction_blocks)
@@ -161,7 +189,9 @@ class EDVRFeatures(nn.Module):
         self.conv_l3_1 = nn.Conv2d(channels, channels, 3, stride=2, padding=1)
         self.conv_l3_2 = nn.Conv2d(channels, channels, 3, padding=1)
         self.pcd_align = PCDAlignment(channels, groups)
-        self.fusion = TSAFusion(channels, frames) if tsa else PlainFusion(frames * channels, channels, 1)
+        self.fusion = (
+            TSAFusion(channels, frames) if tsa else PlainFusion(frames * channels, channels, 1)
+        )
 
     def forward(self, window: Tensor) -> Tensor:
         """A window (N, frames, 3, H, W), RGB in [0, 1], to features (N, channels, H, W). H and W are multiples of 4."""
@@ -170,7 +200,9 @@ class EDVRFeatures(nn.Module):
 
     def extract(self, window: Tensor) -> Tensor:
         """The features of every frame, (N, T, channels, H, W)."""
-        return self.feature_extraction(leaky_relu(self.conv_first(window.flatten(0, 1)))).unflatten(0, window.shape[:2])
+        return self.feature_extraction(leaky_relu(self.conv_first(window.flatten(0, 1)))).unflatten(
+            0, window.shape[:2]
+        )
 
     def pyramid(self, features: Tensor) -> list[Tensor]:
         """The feature pyramid: (N, T, channels, H, W) at full, half and quarter resolution."""
@@ -186,7 +218,10 @@ class EDVRFeatures(nn.Module):
             reference: feature pyramid of the reference, (N, channels, H, W) and smaller.
         """
         # The centre frame is aligned with itself, as published.
-        aligned = [self.pcd_align([level[:, t] for level in levels], reference) for t in range(levels[0].shape[1])]
+        aligned = [
+            self.pcd_align([level[:, t] for level in levels], reference)
+            for t in range(levels[0].shape[1])
+        ]
         return self.fusion(torch.stack(aligned, dim=1))
 
 
@@ -226,7 +261,11 @@ class EDVR(EDVRFeatures, SubPixelNetwork):
         base: str = "bilinear",
     ) -> None:
         check_positive(self.name, channels=channels, frames=frames, groups=groups)
-        check_positive(self.name, extraction_blocks=extraction_blocks, reconstruction_blocks=reconstruction_blocks)
+        check_positive(
+            self.name,
+            extraction_blocks=extraction_blocks,
+            reconstruction_blocks=reconstruction_blocks,
+        )
         if frames % 2 == 0:
             raise ValueError(
                 f"option 'frames' of {self.name} is {frames}: give an odd number, so that the window has a centre frame."
@@ -260,13 +299,17 @@ class EDVR(EDVRFeatures, SubPixelNetwork):
             ValueError: see `forward`.
         """
         if clip.shape[1] != self.window:
-            raise ValueError(f"{self.name} restores windows of {self.window} frames but got {clip.shape[1]}: give {self.window}.")
+            raise ValueError(
+                f"{self.name} restores windows of {self.window} frames but got {clip.shape[1]}: give {self.window}."
+            )
         return pad_to_multiple(clip, MULTIPLE)
 
     def restore(self, features: Tensor, window: Tensor, clip: Tensor) -> Tensor:
         """Upsample the features of the centre frame, add them to the upsampled frame and crop the padding."""
         height, width = clip.shape[-2:]
-        return self.upsample(features, window[:, window.shape[1] // 2])[..., : 4 * height, : 4 * width]
+        return self.upsample(features, window[:, window.shape[1] // 2])[
+            ..., : 4 * height, : 4 * width
+        ]
 
 
 def feature_options(state: Mapping[str, Tensor], prefix: str = "") -> Options:
@@ -282,7 +325,8 @@ def feature_options(state: Mapping[str, Tensor], prefix: str = "") -> Options:
         "channels": first.shape[0],
         "frames": fusion.shape[1] // first.shape[0],
         "extraction_blocks": count_blocks(state, f"{prefix}feature_extraction."),
-        "groups": state[f"{prefix}pcd_align.cas_dcnpack.conv_offset.weight"].shape[0] // PREDICTED_CHANNELS,
+        "groups": state[f"{prefix}pcd_align.cas_dcnpack.conv_offset.weight"].shape[0]
+        // PREDICTED_CHANNELS,
         "tsa": tsa,
     }
 
@@ -306,4 +350,6 @@ def upsample_bilinear_x2(x: Tensor) -> Tensor:
 
 def pool_x2(x: Tensor) -> Tensor:
     """Max pooling and average pooling of (N, C, H, W), concatenated to (N, 2C, H/2, W/2). H and W are even."""
-    return torch.cat([F.max_pool2d(x, 3, stride=2, padding=1), F.avg_pool2d(x, 3, stride=2, padding=1)], dim=1)
+    return torch.cat(
+        [F.max_pool2d(x, 3, stride=2, padding=1), F.avg_pool2d(x, 3, stride=2, padding=1)], dim=1
+    )

@@ -52,7 +52,9 @@ class FeatureNetwork(FramewiseNetwork):
         self.upsample_base = optional_base_upsampler(self.name, base)
         self.to_feat = nn.Conv2d(3, channels, 3, padding=1)
         self.feats = nn.Sequential(*blocks)
-        self.to_img = nn.Sequential(nn.Conv2d(channels, 3 * self.scale**2, 3, padding=1), nn.PixelShuffle(self.scale))
+        self.to_img = nn.Sequential(
+            nn.Conv2d(channels, 3 * self.scale**2, 3, padding=1), nn.PixelShuffle(self.scale)
+        )
 
     @property
     def last(self) -> nn.Module:
@@ -77,4 +79,7 @@ def feature_options(state: Mapping[str, Tensor]) -> Options:
     outputs, channels = state["to_img.0.weight"].shape[:2]
     if outputs != 3 * FeatureNetwork.scale**2:
         raise KeyError("to_img.0.weight")
-    return {"channels": channels, "blocks": len({key.split(".")[1] for key in state if key.startswith("feats.")})}
+    return {
+        "channels": channels,
+        "blocks": len({key.split(".")[1] for key in state if key.startswith("feats.")}),
+    }

@@ -33,12 +33,16 @@ class OnlineNetwork(Network):
         """Restore a clip: (N, T, 3, h, w) RGB in [0, 1] to (N, T, 3, sh, sw), not clamped."""
         return self.unroll(clip, None)[0]
 
-    def unroll(self, clip: Tensor, state: State | None, **priors: Tensor) -> tuple[Tensor, State | None]:
+    def unroll(
+        self, clip: Tensor, state: State | None, **priors: Tensor
+    ) -> tuple[Tensor, State | None]:
         """Run `step` over a clip (N, T, 3, h, w) with priors (N, T, channels, h, w), starting from `state`. Returns the
         restored clip and the last state."""
         outputs = []
         with recycling():
             for t in range(clip.shape[1]):
-                restored, state = self.step(clip[:, t], state, **{name: prior[:, t] for name, prior in priors.items()})
+                restored, state = self.step(
+                    clip[:, t], state, **{name: prior[:, t] for name, prior in priors.items()}
+                )
                 outputs.append(restored)
         return torch.stack(outputs, dim=1), state

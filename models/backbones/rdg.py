@@ -41,7 +41,12 @@ SHIFTS = 7
 SHIFT_SIDE = 3
 """Side of the square of positions from which the paper's encoder takes its channels."""
 
-CHANNELS: Mapping[str, int] = {"motion": 2, "normalised_depth": 1, "normals": 3, "normalised_albedo": 3}
+CHANNELS: Mapping[str, int] = {
+    "motion": 2,
+    "normalised_depth": 1,
+    "normals": 3,
+    "normalised_albedo": 3,
+}
 """Channels of the priors."""
 
 SMALL = 16
@@ -69,19 +74,28 @@ class ShiftConv(nn.Module):
         self.weight, self.bias = layer.weight, layer.bias
         # The offsets of the released deformable convolution; kept for the checkpoints, not used.
         self.register_buffer("offset", torch.tensor(shifts).float().view(1, -1, 1, 1))
-        self.channels = {shift: [i for i, other in enumerate(shifts) if other == shift] for shift in dict.fromkeys(shifts)}
+        self.channels = {
+            shift: [i for i, other in enumerate(shifts) if other == shift]
+            for shift in dict.fromkeys(shifts)
+        }
         self.largest = max(abs(pixels) for shift in shifts for pixels in shift)
         self.order = [i for group in self.channels.values() for i in group]
 
     def forward(self, x: Tensor) -> Tensor:
         """(N, C, H, W) to (N, C, H, W)."""
-        if inferring(x, self.weight) and x.stride(1) == 1 and x.shape[1] == len(self.order) <= pointwise.MAX_CHANNELS:
+        if (
+            inferring(x, self.weight)
+            and x.stride(1) == 1
+            and x.shape[1] == len(self.order) <= pointwise.MAX_CHANNELS
+        ):
             return pointwise.convolve([moving.shift(x, self.channels)], self.weight, self.bias)
         height, width = x.shape[-2:]
         padded = F.pad(x, [self.largest] * 4)
         period = len(self.channels)  # shifts repeat from channel to channel
         shifted = [
-            padded[:, channels[0] :: period, self.largest + down :, self.largest + right :][..., :height, :width]
+            padded[:, channels[0] :: period, self.largest + down :, self.largest + right :][
+                ..., :height, :width
+            ]
             for (down, right), channels in self.channels.items()
         ]
         return F.conv2d(torch.cat(shifted, dim=1), self.weight[:, self.order], self.bias)
@@ -96,7 +110,11 @@ class CCM(nn.Module):
 
     def __init__(self, channels: int) -> None:
         super().__init__()
-        self.fn = nn.Sequential(nn.Conv2d(channels, 2 * channels, 3, padding=1), nn.GELU(), nn.Conv2d(2 * channels, channels, 1))
+        self.fn = nn.Sequential(
+            nn.Conv2d(channels, 2 * channels, 3, padding=1),
+            nn.GELU(),
+            nn.Conv2d(2 * channels, channels, 1),
+        )
 
     def forward(self, x: Tensor, skip: Tensor | None = None) -> Tensor:
         widen, _, narrow = self.fn
@@ -114,14 +132,18 @@ class DFM(nn.Module):
 
     def __init__(self, channels: int, variant: str) -> None:
         super().__init__()
-        self.proj_in = nn.Sequential(_depthwise(channels, 2 * channels), nn.Conv2d(2 * channels, 2 * channels, 1))
+        self.proj_in = nn.Sequential(
+            _depthwise(channels, 2 * channels), nn.Conv2d(2 * channels, 2 * channels, 1)
+        )
         self.released = variant == "release"
         if self.released:
             shifts = [(i + SHIFTS // 2) % SHIFTS - SHIFTS // 2 for i in range(channels)]
             self.mlp_h = ShiftConv([(0, shift) for shift in shifts])
             self.mlp_w = ShiftConv([(shift, 0) for shift in shifts])
         else:
-            self.mlp = ShiftConv([(i % SHIFT_SIDE - 1, i // SHIFT_SIDE % SHIFT_SIDE - 1) for i in range(channels)])
+            self.mlp = ShiftConv(
+                [(i % SHIFT_SIDE - 1, i // SHIFT_SIDE % SHIFT_SIDE - 1) for i in range(channels)]
+            )
         self.merge = nn.Conv2d(2 * channels, channels, 1)
         self.proj_out = nn.Conv2d(channels, channels, 1)
 
@@ -160,13 +182,21 @@ class CTR(nn.Module):
 
     def __init__(self, channels: int) -> None:
         super().__init__()
-        self.to_q = nn.Sequential(nn.Conv2d(channels, 2 * channels, 1), _depthwise(2 * channels, 2 * channels))
-        self.to_kv = nn.Sequential(nn.Conv2d(channels, 4 * channels, 1), _depthwise(4 * channels, 4 * channels))
+        self.to_q = nn.Sequential(
+            nn.Conv2d(channels, 2 * channels, 1), _depthwise(2 * channels, 2 * channels)
+        )
+        self.to_kv = nn.Sequential(
+            nn.Conv2d(channels, 4 * channels, 1), _depthwise(4 * channels, 4 * channels)
+        )
         self.proj_out = nn.Conv2d(2 * channels + 1, channels, 1)
         # Part of the released checkpoints, where it is zero and unused.
-        self.alpha = nn.Parameter(torch.zeros(1, 1, channels // HEADS, 2 * channels // HEADS), requires_grad=False)
+        self.alpha = nn.Parameter(
+            torch.zeros(1, 1, channels // HEADS, 2 * channels // HEADS), requires_grad=False
+        )
 
-    def forward(self, x: Tensor, depth: Tensor, previous: Tensor, skip: Tensor | None = None) -> Tensor:
+    def forward(
+        self, x: Tensor, depth: Tensor, previous: Tensor, skip: Tensor | None = None
+    ) -> Tensor:
         """Compute the residual for the current features.
 
         Args:
@@ -181,7 +211,9 @@ class CTR(nn.Module):
         query, current = self.to_q(x).chunk(2, dim=1)
         key, value = self.to_kv(previous).chunk(2, dim=1)
         parts = query, key, value, energy(query).clamp_min(1e-12), energy(key).clamp_min(1e-12)
-        query, key, value, of_query, of_key = (part.flatten(2).unflatten(1, (HEADS, -1)) for part in parts)
+        query, key, value, of_query, of_key = (
+            part.flatten(2).unflatten(1, (HEADS, -1)) for part in parts
+        )
         scores = query @ key.mT / (of_query * of_key.mT)  # cheaper than to normalise every pixel
         attended = (torch.softmax(scores, dim=-1) @ value).flatten(1, 2).unflatten(2, x.shape[-2:])
         return fused(self.proj_out, attended, current, depth, skip=skip)
@@ -209,7 +241,9 @@ class DecodeLayer(nn.Module, OwnInitialisation):
         self.ctr = CTR(channels)
         self.ffn = CCM(channels)
 
-    def forward(self, x: Tensor, guide: Tensor, depth: Tensor, previous: Tensor | None, motion: Tensor) -> Tensor:
+    def forward(
+        self, x: Tensor, guide: Tensor, depth: Tensor, previous: Tensor | None, motion: Tensor
+    ) -> Tensor:
         """Decode one level.
 
         Args:
@@ -262,21 +296,29 @@ class RDG(OnlineNetwork):
         super().__init__()
         check_positive(self.name, channels=channels)
         if channels % HEADS:
-            raise ValueError(f"option 'channels' of {self.name} is {channels}: give a multiple of {HEADS}.")
+            raise ValueError(
+                f"option 'channels' of {self.name} is {channels}: give a multiple of {HEADS}."
+            )
         if variant not in VARIANTS:
             raise ValueError(unknown_name(f"variant of {self.name}", str(variant), VARIANTS))
         one, two, three = channels, 2 * channels, 3 * channels
         self.variant = variant
         self.upsample_base = optional_base_upsampler(self.name, base)
         self.first_conv = nn.Conv2d(3, one, 3, padding=1)
-        self.encoders = nn.ModuleList(nn.Sequential(EncodeLayer(width, variant)) for width in (one, two))
-        self.downs = nn.ModuleList(nn.Conv2d(width, width + one, 3, stride=2, padding=1) for width in (one, two))
+        self.encoders = nn.ModuleList(
+            nn.Sequential(EncodeLayer(width, variant)) for width in (one, two)
+        )
+        self.downs = nn.ModuleList(
+            nn.Conv2d(width, width + one, 3, stride=2, padding=1) for width in (one, two)
+        )
         self.middle_encoders = nn.Sequential(EncodeLayer(three, variant))
         self.middle_decoders = DecodeLayer(three)
         self.ups = nn.ModuleList(Upsampling(width + one, width) for width in (two, one))
         self.decoders = nn.ModuleList(DecodeLayer(width) for width in (two, one))
         # Finest level first, like the encoders. Initially zero, which disables the skip connections.
-        self.skip_alphas = nn.ParameterList(nn.Parameter(torch.zeros(1, width, 1, 1)) for width in (one, two))
+        self.skip_alphas = nn.ParameterList(
+            nn.Parameter(torch.zeros(1, width, 1, 1)) for width in (one, two)
+        )
         self.UpSample = nn.Sequential(nn.Conv2d(one, 3 * 4**2, 3, padding=1), nn.PixelShuffle(4))
 
     @property
@@ -308,8 +350,13 @@ class RDG(OnlineNetwork):
         Raises:
             ValueError: a buffer is missing or does not match the clip.
         """
-        buffers = dict(zip(CHANNELS, (motion, normalised_depth, normals, normalised_albedo), strict=True))
-        priors = {name: check_prior(self.name, name, clip, buffer, CHANNELS[name]) for name, buffer in buffers.items()}
+        buffers = dict(
+            zip(CHANNELS, (motion, normalised_depth, normals, normalised_albedo), strict=True)
+        )
+        priors = {
+            name: check_prior(self.name, name, clip, buffer, CHANNELS[name])
+            for name, buffer in buffers.items()
+        }
         return self.unroll(clip, None, **priors)[0]
 
     def step(
@@ -325,7 +372,9 @@ class RDG(OnlineNetwork):
         """See `OnlineNetwork`. The priors are those of `forward`."""
         height, width = frame.shape[-2:]
         buffers = frame, motion, normalised_depth, (normals + 1) / 2, normalised_albedo
-        x, motion, depth, normals, albedo = (F.pad(part, (0, -width % MULTIPLE, 0, -height % MULTIPLE)) for part in buffers)
+        x, motion, depth, normals, albedo = (
+            F.pad(part, (0, -width % MULTIPLE, 0, -height % MULTIPLE)) for part in buffers
+        )
         guide = torch.cat([normals, albedo], dim=1)
         *hidden, previous_motion = state or (None, None, None, motion)
         flow = motion if self.variant == "paper" else previous_motion
@@ -349,14 +398,20 @@ class RDG(OnlineNetwork):
     def motion_at_level(self, motion: Tensor, like: Tensor) -> Tensor:
         """Resize motion (N, 2, H, W) to a level of size (h, w). The variant "paper" also scales it to pixels of that level."""
         resized = _resize_like(motion, like)
-        return resized if self.variant == "release" else resized * (like.shape[-1] / motion.shape[-1])
+        return (
+            resized if self.variant == "release" else resized * (like.shape[-1] / motion.shape[-1])
+        )
 
 
 def options_of(state: Mapping[str, Tensor]) -> Options | None:
     """Infer the options of `RDG`, see `Network.options_of`."""
     try:
         variant = "release" if "encoders.0.0.dfm.mlp_h.weight" in state else "paper"
-        return {"channels": len(state["first_conv.weight"]), "variant": variant} if "skip_alphas.1" in state else None
+        return (
+            {"channels": len(state["first_conv.weight"]), "variant": variant}
+            if "skip_alphas.1" in state
+            else None
+        )
     except KeyError:
         return None
 

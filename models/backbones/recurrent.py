@@ -43,13 +43,17 @@ class RecurrentFeatures(nn.Module):
         if flow == "own":
             self.spynet = SPyNet()
         elif flow == "dis":
-            from models.common.dis import DenseInverseSearch  # here, because importing OpenCV takes time
+            from models.common.dis import (
+                DenseInverseSearch,  # here, because importing OpenCV takes time
+            )
 
             self.dis = DenseInverseSearch()
         else:
             self.priors = (*self.priors, "flow")
 
-    def features(self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range) -> Iterator[Tensor]:
+    def features(
+        self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range
+    ) -> Iterator[Tensor]:
         """Propagate features through a clip.
 
         Args:
@@ -87,7 +91,9 @@ class RecurrentFeatures(nn.Module):
             flow = check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS)
             return flow[:, :-1, :2], flow[:, 1:, 2:]
         if flow is not None:
-            raise ValueError(f"{self.name} estimates its own flow: omit `flow`, or create the network with flow='given'.")
+            raise ValueError(
+                f"{self.name} estimates its own flow: omit `flow`, or create the network with flow='given'."
+            )
         count, frames, _, height, width = clip.shape
         if frames == 1:
             empty = clip.new_zeros(count, 0, 2, height, width)
@@ -97,7 +103,9 @@ class RecurrentFeatures(nn.Module):
     def _spynet_flows(self, clip: Tensor) -> tuple[Tensor, Tensor]:
         count, frames, _, height, width = clip.shape
         earlier, later = clip[:, :-1].flatten(0, 1), clip[:, 1:].flatten(0, 1)
-        flows = run_in_batches(self.spynet, torch.cat([earlier, later]), torch.cat([later, earlier]))
+        flows = run_in_batches(
+            self.spynet, torch.cat([earlier, later]), torch.cat([later, earlier])
+        )
         to_next, to_previous = flows.view(2, count, frames - 1, 2, height, width)
         return to_next, to_previous
 
@@ -107,7 +115,9 @@ class RecurrentNetwork(RecurrentFeatures, SubPixelNetwork):
 
     skips = True
 
-    def forward(self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None) -> Tensor:
+    def forward(
+        self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
+    ) -> Tensor:
         """Restore a clip.
 
         Args:
@@ -128,8 +138,14 @@ class RecurrentNetwork(RecurrentFeatures, SubPixelNetwork):
         """Upsample the features of the frames `kept` and add them to these frames, upsampled."""
         learning = self.training and torch.is_grad_enabled()
         if learning and clip[:, :, 0].numel() * self.scale**2 <= SMALL_BATCH:
-            restored = self.upsample(torch.cat([*features]), clip[:, kept.start : kept.stop].transpose(0, 1).flatten(0, 1))
+            restored = self.upsample(
+                torch.cat([*features]),
+                clip[:, kept.start : kept.stop].transpose(0, 1).flatten(0, 1),
+            )
             return restored.unflatten(0, (len(kept), -1)).transpose(0, 1)
         with recycling():
-            frames = [self.upsample(x, clip[:, t]) for t, x in zip(kept, self.counted(features), strict=True)]
+            frames = [
+                self.upsample(x, clip[:, t])
+                for t, x in zip(kept, self.counted(features), strict=True)
+            ]
         return torch.stack(frames, dim=1)

@@ -37,7 +37,9 @@ class DenseBlock(nn.Module):
     def __init__(self, channels: int, growth: int) -> None:
         super().__init__()
         for index in range(5):
-            conv = nn.Conv2d(channels + index * growth, channels if index == 4 else growth, 3, padding=1)
+            conv = nn.Conv2d(
+                channels + index * growth, channels if index == 4 else growth, 3, padding=1
+            )
             nn.init.kaiming_normal_(conv.weight)
             conv.weight.data.mul_(RESIDUAL_GAIN)
             nn.init.zeros_(conv.bias)  # type: ignore[arg-type]

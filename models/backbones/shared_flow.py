@@ -16,7 +16,9 @@ Flows = tuple[Tensor, Tensor]
 Estimator = Callable[[Tensor], Flows]
 """The flow of a clip (N, T, 3, H, W), with T at least 2. That of a pair of frames depends on no other frame."""
 
-_sharing: ContextVar[Callable[[Estimator, Tensor], Flows] | None] = ContextVar("sharing", default=None)
+_sharing: ContextVar[Callable[[Estimator, Tensor], Flows] | None] = ContextVar(
+    "sharing", default=None
+)
 
 
 def estimate_once(estimate: Estimator, clip: Tensor) -> Flows:
@@ -47,8 +49,17 @@ class SharedFlow:
         start = clip.shape[1] - tail
         if start < head - 1:
             return estimate(clip)
-        parts = [part for part in (clip[:, :head], clip[:, head - 1 : start + 1], clip[:, start:]) if part.shape[1] > 1]
-        flows = [self._last[1] if self._last and torch.equal(part, self._last[0]) else estimate(part) for part in parts]
+        parts = [
+            part
+            for part in (clip[:, :head], clip[:, head - 1 : start + 1], clip[:, start:])
+            if part.shape[1] > 1
+        ]
+        flows = [
+            self._last[1] if self._last and torch.equal(part, self._last[0]) else estimate(part)
+            for part in parts
+        ]
         self._last = (parts[-1].clone(), flows[-1]) if tail > 1 else None
-        to_next, to_previous = (torch.cat(direction, dim=1) for direction in zip(*flows, strict=True))
+        to_next, to_previous = (
+            torch.cat(direction, dim=1) for direction in zip(*flows, strict=True)
+        )
         return to_next, to_previous

@@ -59,6 +59,10 @@ def published_options(state: Mapping[str, Tensor], layers: int) -> Options | Non
         return None
     first, slopes, end = (state[f"body.{index}.weight"] for index in (0, 1, last))
     scale = round((end.shape[0] / 3) ** 0.5)
-    if slopes.shape != first.shape[:1] or end.shape[0] != 3 * scale**2 or len(state) != 3 * (layers + 1) + 2:
+    if (
+        slopes.shape != first.shape[:1]
+        or end.shape[0] != 3 * scale**2
+        or len(state) != 3 * (layers + 1) + 2
+    ):
         return None
     return {"channels": first.shape[0], "scale": scale}

@@ -57,4 +57,8 @@ def add_base(output: Tensor, frames: Tensor, upsample: Upsampler | None) -> Tens
     """Add the output (N, 3, H, W) of a network to its upsampled input frames (N, 3, h, w). Without a base, the output is
     returned as it is."""
     # A sum has the layout of its first term. Channels-last frames would be interleaved when they are stacked to a clip, and slow to read.
-    return output if upsample is None else upsample(frames, (output.shape[-2], output.shape[-1])) + output
+    return (
+        output
+        if upsample is None
+        else upsample(frames, (output.shape[-2], output.shape[-1])) + output
+    )

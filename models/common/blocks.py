@@ -93,7 +93,9 @@ class SubPixelNetwork(Network):
     scale: float = 4
     upsample_base: Upsampler | None
 
-    def add_upsampler(self, channels: int, upsample_channels: int, base: str, scale: int = 4) -> None:
+    def add_upsampler(
+        self, channels: int, upsample_channels: int, base: str, scale: int = 4
+    ) -> None:
         """Create the layers of `upsample` and set the base.
 
         Args:
@@ -113,14 +115,24 @@ class SubPixelNetwork(Network):
         check_positive(self.name, channels=channels, upsample_channels=upsample_channels)
         check_scale(self.name, scale)
         self.scale = scale
-        self.upconv1 = LeakyConv2d(channels, channels if scale == 4 else upsample_channels, True) if scale > 1 else nn.Identity()
-        self.upconv2 = LeakyConv2d(channels, upsample_channels, shuffle=True) if scale == 4 else nn.Identity()
+        self.upconv1 = (
+            LeakyConv2d(channels, channels if scale == 4 else upsample_channels, True)
+            if scale > 1
+            else nn.Identity()
+        )
+        self.upconv2 = (
+            LeakyConv2d(channels, upsample_channels, shuffle=True) if scale == 4 else nn.Identity()
+        )
         self.conv_hr = LeakyConv2d(upsample_channels if scale > 1 else channels, upsample_channels)
         self.conv_last = nn.Conv2d(upsample_channels, 3, 3, padding=1)
 
     def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
         """See `Network`. Others' networks for ×2 keep either of the two layers."""
-        return {key.replace("upconv2.", "upconv1."): value for key, value in state.items()} if self.scale == 2 else state
+        return (
+            {key.replace("upconv2.", "upconv1."): value for key, value in state.items()}
+            if self.scale == 2
+            else state
+        )
 
     @property
     def last(self) -> nn.Module:
@@ -198,7 +210,9 @@ def run_in_batches(network: Callable[..., Tensor], *inputs: Tensor, scale: int =
     """
     height, width = inputs[0].shape[-2:]
     frames = max(1, BATCH_PIXELS // (height * width * scale**2))
-    return torch.cat([network(*batch) for batch in zip(*(x.split(frames) for x in inputs), strict=True)])
+    return torch.cat(
+        [network(*batch) for batch in zip(*(x.split(frames) for x in inputs), strict=True)]
+    )
 
 
 def pad_to_multiple(clip: Tensor, multiple: int) -> Tensor:
@@ -219,7 +233,9 @@ def pad_to_multiple(clip: Tensor, multiple: int) -> Tensor:
         raise ValueError(
             f"frames of {width}x{height} are too small to be padded to multiples of {multiple} pixels: give larger frames."
         )
-    return F.pad(clip.flatten(0, 1), (0, right, 0, below), mode="reflect").unflatten(0, clip.shape[:2])
+    return F.pad(clip.flatten(0, 1), (0, right, 0, below), mode="reflect").unflatten(
+        0, clip.shape[:2]
+    )
 
 
 def full_precision(device: torch.device) -> AbstractContextManager[object]:

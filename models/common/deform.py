@@ -41,7 +41,9 @@ class ModulatedDeformConv(nn.Module, OwnInitialisation):
     def __init__(self, inputs: int, outputs: int, groups: int) -> None:
         super().__init__()
         if inputs % groups:
-            raise ValueError(f"{groups} deformable groups do not divide {inputs} channels: choose `groups` that do.")
+            raise ValueError(
+                f"{groups} deformable groups do not divide {inputs} channels: choose `groups` that do."
+            )
         self.groups = groups
         self.weight = nn.Parameter(torch.empty(outputs, inputs, 3, 3))
         self.bias = nn.Parameter(torch.zeros(outputs))
@@ -64,8 +66,16 @@ class ModulatedDeformConv(nn.Module, OwnInitialisation):
         """
         exact = torch.promote_types(x.dtype, torch.float32)
         tensors = [part.to(exact) for part in (x, offset, mask, self.weight, self.bias)]
-        use_operator = x.device.type != "cpu" or torch.compiler.is_exporting()  # ONNX has the operator
-        convolve = by_operator if use_operator else by_gather if sampling.fits(*tensors, groups=self.groups) else by_grid
+        use_operator = (
+            x.device.type != "cpu" or torch.compiler.is_exporting()
+        )  # ONNX has the operator
+        convolve = (
+            by_operator
+            if use_operator
+            else by_gather
+            if sampling.fits(*tensors, groups=self.groups)
+            else by_grid
+        )
         with full_precision(x.device):
             return convolve(*tensors).to(x.dtype)
 
@@ -84,13 +94,18 @@ def by_gather(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, bias: Ten
     x, kernel = channels_last(x), weight.permute(0, 2, 3, 1).flatten(1)
 
     def convolve(offset: Tensor, mask: Tensor, top: int) -> Tensor:
-        return F.linear(sampling.sample(x, offset, mask, size=3, top=top).permute(0, 2, 3, 1), kernel, bias)
+        return F.linear(
+            sampling.sample(x, offset, mask, size=3, top=top).permute(0, 2, 3, 1), kernel, bias
+        )
 
     if torch.is_grad_enabled():
         out = convolve(offset, mask, 0)
     else:
         rows = max(1, BAND // (TAPS * inputs * width)) * torch.get_num_threads()
-        out = torch.cat([*map(convolve, offset.split(rows, 2), mask.split(rows, 2), range(0, height, rows))], dim=1)
+        out = torch.cat(
+            [*map(convolve, offset.split(rows, 2), mask.split(rows, 2), range(0, height, rows))],
+            dim=1,
+        )
     return out.permute(0, 3, 1, 2)
 
 
@@ -106,8 +121,12 @@ def by_grid(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, bias: Tenso
     sample_y, sample_x = rows + down + offsets[:, :, 0], columns + right + offsets[:, :, 1]
     grid = torch.stack([(2 * sample_x + 1) / width - 1, (2 * sample_y + 1) / height - 1], dim=-1)
     grouped = x.reshape(count * groups, inputs // groups, height, width)
-    samples = F.grid_sample(grouped, grid.view(count * groups, TAPS * height, width, 2), align_corners=False)
-    modulated = samples.view(count, groups, inputs // groups, TAPS, -1) * mask.reshape(count, groups, 1, TAPS, -1)
+    samples = F.grid_sample(
+        grouped, grid.view(count * groups, TAPS * height, width, 2), align_corners=False
+    )
+    modulated = samples.view(count, groups, inputs // groups, TAPS, -1) * mask.reshape(
+        count, groups, 1, TAPS, -1
+    )
     out = weight.flatten(1) @ modulated.view(count, inputs * TAPS, height * width)
     return out.view(count, -1, height, width) + bias[:, None, None]
 
@@ -161,7 +180,9 @@ class SecondOrderDeformAlignment(ModulatedDeformConv):
 
     def __init__(self, channels: int, groups: int) -> None:
         if groups % 2:
-            raise ValueError(f"{groups} deformable groups cannot be split between two frames: give an even number of `groups`.")
+            raise ValueError(
+                f"{groups} deformable groups cannot be split between two frames: give an even number of `groups`."
+            )
         super().__init__(2 * channels, channels, groups)
         self.conv_offset = nn.Sequential(
             nn.Conv2d(3 * channels + 4, channels, 3, padding=1),
@@ -188,8 +209,12 @@ class SecondOrderDeformAlignment(ModulatedDeformConv):
         """
         residual, mask = split(self.conv_offset(concatenate(condition, flow1, flow2)))
         # Flow is (right, down), offsets are (down, right).
-        flows = torch.stack([flow.flip(1).permute(0, 2, 3, 1) for flow in (flow1, flow2)], dim=3).repeat(1, 1, 1, 1, TAPS)
-        bounded = torch.tanh(residual).permute(0, 2, 3, 1).unflatten(3, (2, self.groups // 2, 2 * TAPS))
+        flows = torch.stack(
+            [flow.flip(1).permute(0, 2, 3, 1) for flow in (flow1, flow2)], dim=3
+        ).repeat(1, 1, 1, 1, TAPS)
+        bounded = (
+            torch.tanh(residual).permute(0, 2, 3, 1).unflatten(3, (2, self.groups // 2, 2 * TAPS))
+        )
         offset = torch.add(flows[..., None, :], bounded, alpha=self.max_residual)
         return self.sample(features, offset.flatten(3).permute(0, 3, 1, 2), torch.sigmoid(mask))
 

@@ -49,8 +49,15 @@ class DenseInverseSearch(nn.Module):
             empty = clip.new_empty(len(clip), clip.shape[1] - 1, 2, *clip.shape[-2:])
             return empty, empty
         height, width = clip.shape[-2:]
-        red, green, blue = (plane * (255 * weight) for plane, weight in zip(clip.detach().float().unbind(2), LUMA, strict=True))
-        grey = F.pad(red + green + blue, (0, max(0, PATCH - width), 0, max(0, PATCH - height)), mode="replicate")
+        red, green, blue = (
+            plane * (255 * weight)
+            for plane, weight in zip(clip.detach().float().unbind(2), LUMA, strict=True)
+        )
+        grey = F.pad(
+            red + green + blue,
+            (0, max(0, PATCH - width), 0, max(0, PATCH - height)),
+            mode="replicate",
+        )
         flows = [_search_pairs(_levels(imresize(frames, ENLARGE)), _sparse_flow) for frames in grey]
         to_next, to_previous = torch.stack(flows, dim=1)[..., :height, :width].to(clip)
         return to_next, to_previous
@@ -70,7 +77,9 @@ def search(frames: Tensor, preset: str) -> tuple[Tensor, Tensor]:
     def flow(first: np.ndarray, second: np.ndarray) -> np.ndarray:
         return _calc(_create(preset), first, second)
 
-    grey = np.stack([cv2.cvtColor(cv2.merge([*_levels(frame)]), cv2.COLOR_RGB2GRAY) for frame in frames])
+    grey = np.stack(
+        [cv2.cvtColor(cv2.merge([*_levels(frame)]), cv2.COLOR_RGB2GRAY) for frame in frames]
+    )
     forward, backward = _search_pairs(grey, flow)
     return forward, backward
 
@@ -84,15 +93,23 @@ def _sparse_flow(first: np.ndarray, second: np.ndarray) -> np.ndarray:
     searcher.setGradientDescentIterations(12)
     searcher.setVariationalRefinementIterations(3)
     flow = _calc(searcher, first, second)
-    return cv2.resize(flow, None, fx=1 / ENLARGE, fy=1 / ENLARGE, interpolation=cv2.INTER_AREA) / ENLARGE
+    return (
+        cv2.resize(flow, None, fx=1 / ENLARGE, fy=1 / ENLARGE, interpolation=cv2.INTER_AREA)
+        / ENLARGE
+    )
 
 
-def _search_pairs(frames: np.ndarray, flow: Callable[[np.ndarray, np.ndarray], np.ndarray]) -> Tensor:
+def _search_pairs(
+    frames: np.ndarray, flow: Callable[[np.ndarray, np.ndarray], np.ndarray]
+) -> Tensor:
     """Forward and backward flow, (2, T-1, 2, h, w), of grey frames (T, H, W). The threads share the pairs."""
     cv2.setNumThreads(1)  # a fixed order of sums gives the same bytes on every machine
     earlier, later = [*frames[:-1]], [*frames[1:]]
     with ThreadPoolExecutor(routine.threads()) as threads:
-        flows = [torch.from_numpy(found).permute(2, 0, 1) for found in threads.map(flow, earlier + later, later + earlier)]
+        flows = [
+            torch.from_numpy(found).permute(2, 0, 1)
+            for found in threads.map(flow, earlier + later, later + earlier)
+        ]
     return torch.stack(flows).unflatten(0, (2, -1))
 
 

@@ -18,8 +18,14 @@ _UNPACK = "unpack it, and give the checkpoint in it"
 _ANOTHER = "give a PyTorch checkpoint (.pth, .ckpt or .safetensors)"
 
 _BY_CONTENT = (
-    (rb"\s*version https://git-lfs", "a Git LFS pointer, not the file itself: fetch the file, e.g. with `git lfs pull`"),
-    (rb"(?i)\s*(<!doctype html|<html)", "a web page, not a checkpoint: download the file that the page links to"),
+    (
+        rb"\s*version https://git-lfs",
+        "a Git LFS pointer, not the file itself: fetch the file, e.g. with `git lfs pull`",
+    ),
+    (
+        rb"(?i)\s*(<!doctype html|<html)",
+        "a web page, not a checkpoint: download the file that the page links to",
+    ),
     (rb"\x08[\x01-\x20][\x12\x1a\x3a]", f"an ONNX model, which onnxruntime runs: {_SOURCE}"),
     (rb"7767517\s", f"an ncnn model: {_SOURCE}"),
     (rb"GGUF", f"a GGUF model: {_SOURCE}"),
@@ -27,13 +33,21 @@ _BY_CONTENT = (
     (rb"\x89HDF", f"an HDF5 file, as Keras writes: {_ANOTHER}"),
     (rb"\x93NUMPY", f"a NumPy array: {_ANOTHER}"),
     (rb"MATLAB \d", f"a MATLAB file: {_ANOTHER}"),
-    (rb"\x1f\x8b\x08|BZh\d|\xfd7zXZ|7z\xbc\xaf|Rar!|\x28\xb5\x2f\xfd|.{257}ustar", f"an archive: {_UNPACK}"),
+    (
+        rb"\x1f\x8b\x08|BZh\d|\xfd7zXZ|7z\xbc\xaf|Rar!|\x28\xb5\x2f\xfd|.{257}ustar",
+        f"an archive: {_UNPACK}",
+    ),
     (rb"\x89PNG|\xff\xd8\xff|....ftyp|\x1a\x45\xdf\xa3", f"an image or a video: {_ANOTHER}"),
 )
 _BY_SUFFIX = {
     **dict.fromkeys((".engine", ".trt", ".plan"), f"a TensorRT engine: {_SOURCE}"),
-    **dict.fromkeys((".pb", ".index", ".meta", ".data-00000-of-00001"), f"a TensorFlow model: {_ANOTHER}"),
-    **dict.fromkeys((".yml", ".yaml", ".json", ".py", ".toml"), f"a configuration or code, without weights: {_ANOTHER}"),
+    **dict.fromkeys(
+        (".pb", ".index", ".meta", ".data-00000-of-00001"), f"a TensorFlow model: {_ANOTHER}"
+    ),
+    **dict.fromkeys(
+        (".yml", ".yaml", ".json", ".py", ".toml"),
+        f"a configuration or code, without weights: {_ANOTHER}",
+    ),
     ".onnx": f"an ONNX model, which onnxruntime runs: {_SOURCE}",
     ".bin": f"not a file of PyTorch, perhaps one of ncnn or OpenVINO: {_SOURCE}",
     ".mlmodel": f"a Core ML model: {_SOURCE}",
@@ -43,7 +57,10 @@ _BY_SUFFIX = {
 }
 _BY_MEMBER = (
     (r"[^/]*/constants\.pkl", f"a TorchScript program, whose code is not run here: {_SOURCE}"),
-    (r"([^/]*/)?(archive_format|serialized_exported_program\.json)", f"a program of torch.export: {_SOURCE}"),
+    (
+        r"([^/]*/)?(archive_format|serialized_exported_program\.json)",
+        f"a program of torch.export: {_SOURCE}",
+    ),
     (r"[^/]*/data\.pkl", None),
     (r"[^/]*\.npy", f"a set of NumPy arrays: {_ANOTHER}"),
     (r"model\.weights\.h5", f"a Keras model: {_ANOTHER}"),
@@ -60,7 +77,9 @@ def read(path: Path) -> tuple[object, dict[str, str]]:
         ValueError: the file is missing, damaged, or of another kind.
     """
     if not path.is_file():
-        raise ValueError(f"{path} {'is a folder' if path.is_dir() else 'does not exist'}: give the path of a checkpoint.")
+        raise ValueError(
+            f"{path} {'is a folder' if path.is_dir() else 'does not exist'}: give the path of a checkpoint."
+        )
     with path.open("rb") as file:
         head = file.read(512)
     if not head:
@@ -73,7 +92,11 @@ def read(path: Path) -> tuple[object, dict[str, str]]:
         return _pickled(path), {}
     if path.suffix.lower() == ".safetensors":
         return _safetensors(path)
-    kind = "a pickle that `torch.save` did not write" if head.startswith(b"\x80") else "not a PyTorch checkpoint"
+    kind = (
+        "a pickle that `torch.save` did not write"
+        if head.startswith(b"\x80")
+        else "not a PyTorch checkpoint"
+    )
     raise ValueError(f"{path} is {kind}: {_ANOTHER}.")
 
 
@@ -85,7 +108,14 @@ def _other_kind(path: Path, head: bytes) -> str | None:
                 members = archive.namelist()
         except (zipfile.BadZipFile, NotImplementedError, UnicodeDecodeError):
             return None  # for PyTorch to judge
-        return next((kind for pattern, kind in _BY_MEMBER if any(re.fullmatch(pattern, name) for name in members)), None)
+        return next(
+            (
+                kind
+                for pattern, kind in _BY_MEMBER
+                if any(re.fullmatch(pattern, name) for name in members)
+            ),
+            None,
+        )
     if _LEGACY in head[:32]:
         return None
     by_content = (kind for pattern, kind in _BY_CONTENT if re.match(pattern, head, re.DOTALL))
@@ -97,7 +127,9 @@ def _safetensors(path: Path) -> tuple[object, dict[str, str]]:
         with safetensors.safe_open(path, framework="pt") as file:
             return {key: file.get_tensor(key) for key in file.keys()}, file.metadata() or {}  # noqa: SIM118 - not a mapping
     except (safetensors.SafetensorError, OSError) as error:
-        raise ValueError(f"{path} cannot be read as safetensors ({error}): download it again.") from error
+        raise ValueError(
+            f"{path} cannot be read as safetensors ({error}): download it again."
+        ) from error
 
 
 def _pickled(path: Path) -> object:
@@ -112,4 +144,6 @@ def _pickled(path: Path) -> object:
                 return torch.load(file, map_location="cpu", weights_only=False, pickle_module=inert)
     except Exception as error:  # torch raises many different errors for damaged files
         reason = str(error).strip().split("\n")[0].split(". ")[0] or type(error).__name__
-        raise ValueError(f"{path} cannot be read as a PyTorch checkpoint ({reason}): copy or download it again.") from error
+        raise ValueError(
+            f"{path} cannot be read as a PyTorch checkpoint ({reason}): copy or download it again."
+        ) from error

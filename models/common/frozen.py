@@ -39,10 +39,14 @@ _VOCABULARY = "vocab.json", "merges.txt"
 LAYOUTS = {
     "unet": Layout("config.json", _DIFFUSERS, ("UNet2DConditionModel",)),
     "vae": Layout("config.json", _DIFFUSERS, ("AutoencoderKL", "AutoencoderKLTemporalDecoder")),
-    "text_encoder": Layout("config.json", (("model.safetensors",), ("model.fp16.safetensors",)), ("CLIPTextModel",)),
+    "text_encoder": Layout(
+        "config.json", (("model.safetensors",), ("model.fp16.safetensors",)), ("CLIPTextModel",)
+    ),
     # Stable Diffusion 2 names its padding token only in the map of special tokens.
     "tokenizer": Layout(
-        "tokenizer_config.json", ((*_VOCABULARY, "special_tokens_map.json"), ("tokenizer.json",), _VOCABULARY), ()
+        "tokenizer_config.json",
+        ((*_VOCABULARY, "special_tokens_map.json"), ("tokenizer.json",), _VOCABULARY),
+        (),
     ),
     "scheduler": Layout("scheduler_config.json", ((),), ()),
 }
@@ -100,7 +104,9 @@ class Frozen:
         blank: creates its layers without any file, for counting on the meta device.
     """
 
-    def __init__(self, part: str, source: Source | None = None, blank: Callable[[], nn.Module] | None = None) -> None:
+    def __init__(
+        self, part: str, source: Source | None = None, blank: Callable[[], nn.Module] | None = None
+    ) -> None:
         self.part, self.source, self._blank = part, source, blank
         self._shapes: nn.Module | None = None
 
@@ -135,9 +141,13 @@ class Frozen:
             if self._shapes is None:
                 with device, torch.inference_mode(False):
                     # diffusers makes the mixing factors of its temporal decoder on the CPU.
-                    self._shapes = _freeze(self._blank() if self._blank else _create(self.part, self.config)).to(device)
+                    self._shapes = _freeze(
+                        self._blank() if self._blank else _create(self.part, self.config)
+                    ).to(device)
             return self._shapes
-        reduced = torch.amp.is_autocast_available(device.type) and torch.is_autocast_enabled(device.type)
+        reduced = torch.amp.is_autocast_available(device.type) and torch.is_autocast_enabled(
+            device.type
+        )
         place = device, torch.get_autocast_dtype(device.type) if reduced else torch.float32
         key = self.part, self.source
         with _loading:
@@ -169,7 +179,9 @@ def read_config(path: Path) -> dict[str, object]:
     try:
         return dict(json.loads(path.read_text(encoding="utf-8-sig")))
     except (OSError, ValueError, TypeError) as error:
-        raise ValueError(f"{path} is not a configuration ({error}): replace it by the published one.") from error
+        raise ValueError(
+            f"{path} is not a configuration ({error}): replace it by the published one."
+        ) from error
 
 
 def class_of(config: Mapping[str, Any]) -> str:
@@ -186,7 +198,9 @@ def contents(part: str, folder: Path) -> list[Path] | None:
 def _create(part: str, config: Mapping[str, object]) -> nn.Module:
     name, known = class_of(config), LAYOUTS[part].classes
     if name not in known:
-        raise ValueError(f"the {part} is a {name or 'model of no named class'}: choose a pipeline with a {' or '.join(known)}.")
+        raise ValueError(
+            f"the {part} is a {name or 'model of no named class'}: choose a pipeline with a {' or '.join(known)}."
+        )
     if part == "text_encoder":
         from transformers import CLIPTextConfig, CLIPTextModel
 
@@ -204,7 +218,9 @@ def _read(part: str, folder: Path, device: torch.device, dtype: torch.dtype) -> 
         module = _create(part, read_config(folder / LAYOUTS[part].config))
     files = contents(part, folder)
     if not files:
-        raise ValueError(f"{folder} has no {LAYOUTS[part].contents[0][0]}: save the {part} again as safetensors.")
+        raise ValueError(
+            f"{folder} has no {LAYOUTS[part].contents[0][0]}: save the {part} again as safetensors."
+        )
     try:
         stored = safetensors.torch.load_file(files[0])
     except safetensors.SafetensorError as error:
@@ -215,12 +231,18 @@ def _read(part: str, folder: Path, device: torch.device, dtype: torch.dtype) -> 
         name: tensor.to(device, dtype if tensor.dim() > 1 else torch.float32)
         for name, tensor in current_names(stored, wanted).items()
     }
-    if odd := sorted(state.keys() ^ wanted.keys()) or [name for name in wanted if state[name].shape != wanted[name].shape]:
-        raise ValueError(f"{files[0]} and its configuration disagree on {odd[0]!r}: use files that were published together.")
+    if odd := sorted(state.keys() ^ wanted.keys()) or [
+        name for name in wanted if state[name].shape != wanted[name].shape
+    ]:
+        raise ValueError(
+            f"{files[0]} and its configuration disagree on {odd[0]!r}: use files that were published together."
+        )
     module.load_state_dict(state, assign=True)
     for layer in module.modules():
         if hasattr(layer, "position_ids"):  # CLIP's only buffer, which files do not have
-            layer.position_ids = torch.arange(layer.get_buffer("position_ids").shape[-1], device=device)[None]
+            layer.position_ids = torch.arange(
+                layer.get_buffer("position_ids").shape[-1], device=device
+            )[None]
     return _freeze(module)
 
 
@@ -228,7 +250,10 @@ def current_names(stored: Mapping[str, Tensor], wanted: Mapping[str, Tensor]) ->
     """The tensors of a published file under the names that today's classes give them, which are those of `wanted`."""
     prefix = "text_model." if any(name.startswith("text_model.") for name in wanted) else ""
     return {
-        prefix + _OLD_ATTENTION.sub(lambda match: _NEW_ATTENTION[match[1]], name).removeprefix("text_model."): tensor
+        prefix
+        + _OLD_ATTENTION.sub(lambda match: _NEW_ATTENTION[match[1]], name).removeprefix(
+            "text_model."
+        ): tensor
         for name, tensor in stored.items()
         if not name.endswith("position_ids")
     }

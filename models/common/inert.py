@@ -59,7 +59,9 @@ def _data(tensor: Tensor, *ignored: object) -> Tensor:
     return tensor
 
 
-def _tensor(storage: object, offset: int, size: tuple[int, ...], stride: tuple[int, ...], *ignored: object) -> Tensor:
+def _tensor(
+    storage: object, offset: int, size: tuple[int, ...], stride: tuple[int, ...], *ignored: object
+) -> Tensor:
     return torch._utils._rebuild_tensor(storage, offset, size, stride)
 
 
@@ -98,7 +100,11 @@ def state_of(module: Mapping[str, Any]) -> dict[str, Tensor] | None:
         return None
     parameters, buffers, children = (dict(part or {}) for part in parts)
     passing = module.get("_non_persistent_buffers_set") or ()
-    state = {key: value for key, value in (parameters | buffers).items() if isinstance(value, Tensor) and key not in passing}
+    state = {
+        key: value
+        for key, value in (parameters | buffers).items()
+        if isinstance(value, Tensor) and key not in passing
+    }
     for name, child in children.items():
         state |= {f"{name}.{key}": value for key, value in (state_of(child or {}) or {}).items()}
     return state

@@ -23,7 +23,11 @@ def interpolate_frames(clip: Tensor, kind: str = "cubic") -> Tensor:
     """
     padded = torch.cat([clip[:, :1], clip, clip[:, -1:]], dim=1)
     count = clip.shape[1] - 1
-    terms = (weight * padded[:, start : start + count] for start, weight in enumerate(TAPS[kind]) if weight)
+    terms = (
+        weight * padded[:, start : start + count]
+        for start, weight in enumerate(TAPS[kind])
+        if weight
+    )
     return interleave(clip, sum(terms, start=torch.zeros_like(clip[:, 1:])))
 
 
@@ -50,7 +54,9 @@ def interpolate_along_flow(clip: Tensor, flow: Tensor) -> Tensor:
     forward, backward = flow[:, :-1, :2].flatten(0, 1), flow[:, 1:, 2:].flatten(0, 1)
     before, after = clip[:, :-1].flatten(0, 1), clip[:, 1:].flatten(0, 1)
     to_before = (backward - forward) / 4
-    interpolated = (flow_warp(before, to_before, "border") + flow_warp(after, -to_before, "border")) / 2
+    interpolated = (
+        flow_warp(before, to_before, "border") + flow_warp(after, -to_before, "border")
+    ) / 2
     return interleave(clip, interpolated.unflatten(0, (clip.shape[0], clip.shape[1] - 1)))
 
 

@@ -47,14 +47,22 @@ def _is_native(x: Tensor) -> bool:
 def _along(x: Tensor, axis: int, count: int) -> Tensor:
     """The maxima of `count` windows along an axis. Shorter windows repeat their last element."""
     length = x.shape[axis]
-    windows = [range(index * length // count, -(-(index + 1) * length // count)) for index in range(count)]
+    windows = [
+        range(index * length // count, -(-(index + 1) * length // count)) for index in range(count)
+    ]
     longest = max(map(len, windows))
     places = [min(window.start + step, window[-1]) for window in windows for step in range(longest)]
-    return x.index_select(axis, torch.tensor(places, device=x.device)).unflatten(axis, (count, longest)).amax(axis + 1)
+    return (
+        x.index_select(axis, torch.tensor(places, device=x.device))
+        .unflatten(axis, (count, longest))
+        .amax(axis + 1)
+    )
 
 
 # An operator for exports with a free frame size, because PyTorch's own makes constants of `size`.
 _LIBRARY = torch.library.Library("vsr", "FRAGMENT")
 _LIBRARY.define("adaptive_max_pool(Tensor x, SymInt[] size) -> Tensor")
-_LIBRARY.impl("adaptive_max_pool", lambda x, size: F.adaptive_max_pool2d(x, size), "CompositeExplicitAutograd")
+_LIBRARY.impl(
+    "adaptive_max_pool", lambda x, size: F.adaptive_max_pool2d(x, size), "CompositeExplicitAutograd"
+)
 _LIBRARY.impl("adaptive_max_pool", lambda x, size: x.new_empty(*x.shape[:-2], *size), "Meta")

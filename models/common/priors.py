@@ -14,7 +14,9 @@ FLOW_CHANNELS = 4
 leaves the clip is ignored."""
 
 
-def check_prior(network: str, name: str, clip: Tensor, prior: Tensor | None, channels: int) -> Tensor:
+def check_prior(
+    network: str, name: str, clip: Tensor, prior: Tensor | None, channels: int
+) -> Tensor:
     """Check that a prior is present and matches the clip, and return it.
 
     Args:
@@ -29,7 +31,9 @@ def check_prior(network: str, name: str, clip: Tensor, prior: Tensor | None, cha
     """
     shape = (*clip.shape[:2], channels, *clip.shape[-2:])
     if prior is None:
-        raise ValueError(f"{network} needs the prior {name!r}: pass it by keyword, with shape {shape}.")
+        raise ValueError(
+            f"{network} needs the prior {name!r}: pass it by keyword, with shape {shape}."
+        )
     if prior.shape != shape:
         raise ValueError(
             f"the prior {name!r} of {network} has shape {tuple(prior.shape)} and does not match the clip: give shape {shape}."

@@ -175,9 +175,15 @@ def _folders() -> list[Path]:
 @functools.cache
 def _files(folder: Path) -> frozenset[str]:
     """The files of a folder that register a network under their own name, found without importing them."""
-    texts = {path.stem: path.read_text(encoding="utf-8", errors="replace") for path in folder.glob("*.py") if path.is_file()}
+    texts = {
+        path.stem: path.read_text(encoding="utf-8", errors="replace")
+        for path in folder.glob("*.py")
+        if path.is_file()
+    }
     return frozenset(
-        name for name, text in texts.items() if re.search(rf"""^@register\(['"]{re.escape(name)}['"]\)""", text, re.M)
+        name
+        for name, text in texts.items()
+        if re.search(rf"""^@register\(['"]{re.escape(name)}['"]\)""", text, re.M)
     )
 
 
@@ -226,9 +232,14 @@ def create(name: str, **options: object) -> Network:
         if option not in parameters:
             raise ValueError(unknown_name(f"option of {name}", option, parameters))
     network = network_type(**options)
-    all_options = {key: options.get(key, parameter.default) for key, parameter in parameters.items()}
+    all_options = {
+        key: options.get(key, parameter.default) for key, parameter in parameters.items()
+    }
     # JSON turns tuples into lists, so a loaded network would otherwise have other options.
-    network.options = {key: list(value) if isinstance(value, tuple) else value for key, value in all_options.items()}
+    network.options = {
+        key: list(value) if isinstance(value, tuple) else value
+        for key, value in all_options.items()
+    }
     return network
 
 
@@ -240,7 +251,9 @@ def check_positive(network: str, **options: object) -> None:
     """
     for option, value in options.items():
         if not isinstance(value, int) or isinstance(value, bool) or value < 1:
-            raise ValueError(f"option {option!r} of {network} is {value!r}: give a positive integer.")
+            raise ValueError(
+                f"option {option!r} of {network} is {value!r}: give a positive integer."
+            )
 
 
 def check_booleans(network: str, **options: object) -> None:

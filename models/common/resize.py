@@ -57,7 +57,9 @@ def imresize(x: Tensor, scale: float) -> Tensor:
         raise ValueError(f"the scale of imresize is {scale}: give a positive number.")
     _check(x)
     height, width = x.shape[-2:]
-    return torch.ops.vsr.imresize(x, [float(scale)] * 2, [math.ceil(height * scale), math.ceil(width * scale)])
+    return torch.ops.vsr.imresize(
+        x, [float(scale)] * 2, [math.ceil(height * scale), math.ceil(width * scale)]
+    )
 
 
 def imresize_to(x: Tensor, size: tuple[int, int]) -> Tensor:
@@ -78,14 +80,18 @@ def imresize_to(x: Tensor, size: tuple[int, int]) -> Tensor:
     if min(size) < 1:
         raise ValueError(f"the size for imresize is {size[1]}x{size[0]}: give at least one pixel.")
     _check(x)
-    return torch.ops.vsr.imresize(x, [out / side for out, side in zip(size, x.shape[-2:], strict=True)], list(size))
+    return torch.ops.vsr.imresize(
+        x, [out / side for out, side in zip(size, x.shape[-2:], strict=True)], list(size)
+    )
 
 
 def _check(x: Tensor) -> None:
     if x.dtype not in (torch.float32, torch.float64):
         raise ValueError(f"imresize got {x.dtype}: give float32 or float64.")
     if x.ndim < 2 or 0 in x.shape:
-        raise ValueError(f"imresize got shape {tuple(x.shape)}: give (..., H, W) with at least one pixel.")
+        raise ValueError(
+            f"imresize got shape {tuple(x.shape)}: give (..., H, W) with at least one pixel."
+        )
 
 
 def weight_matrix(size: int, scale: float, outputs: int | None = None) -> np.ndarray:
@@ -94,7 +100,9 @@ def weight_matrix(size: int, scale: float, outputs: int | None = None) -> np.nda
     stretch = min(scale, 1.0)
     centre = (np.arange(outputs) + 0.5) / scale - 0.5
     support = 4 / stretch
-    taps = np.floor(centre - support / 2).astype(np.int64)[:, None] + np.arange(math.ceil(support) + 2)
+    taps = np.floor(centre - support / 2).astype(np.int64)[:, None] + np.arange(
+        math.ceil(support) + 2
+    )
     weights = _cubic((centre[:, None] - taps) * stretch)
     weights /= weights.sum(axis=1, keepdims=True)
     mirrored = np.concatenate([np.arange(size), np.arange(size)[::-1]])
@@ -112,7 +120,9 @@ def _cubic(x: np.ndarray) -> np.ndarray:
 
 
 @lru_cache(maxsize=64)
-def _blocks(size: int, scale: float, outputs: int, dtype: torch.dtype, device: torch.device) -> tuple[Block, ...]:
+def _blocks(
+    size: int, scale: float, outputs: int, dtype: torch.dtype, device: torch.device
+) -> tuple[Block, ...]:
     matrix = weight_matrix(size, scale, outputs)
     rows = outputs if scale > 1 and size <= SHORT else max(BLOCK, math.ceil(BLOCK * scale))
     blocks = []
@@ -125,7 +135,9 @@ def _blocks(size: int, scale: float, outputs: int, dtype: torch.dtype, device: t
     return tuple(blocks)
 
 
-def resize_rows(planes: Tensor, scale: float, dtype: torch.dtype, outputs: int | None = None) -> Tensor:
+def resize_rows(
+    planes: Tensor, scale: float, dtype: torch.dtype, outputs: int | None = None
+) -> Tensor:
     """The vertical pass of `imresize`: (N, H, W) of any dtype to (N, outputs, W) of `dtype`. `outputs` defaults to
     ceil(H * scale)."""
     count, height, width = planes.shape
@@ -134,7 +146,9 @@ def resize_rows(planes: Tensor, scale: float, dtype: torch.dtype, outputs: int |
     for block in _blocks(height, scale, outputs, dtype, planes.device):
         # Converting block by block keeps 8-bit frames in the cache.
         inputs = planes[:, block.start : block.stop].to(dtype)
-        _into(out[:, block.first : block.last], torch.bmm, block.weights.expand(count, -1, -1), inputs)
+        _into(
+            out[:, block.first : block.last], torch.bmm, block.weights.expand(count, -1, -1), inputs
+        )
     return out
 
 
@@ -144,7 +158,12 @@ def resize_columns(lines: Tensor, scale: float, outputs: int | None = None) -> T
     outputs = math.ceil(width * scale) if outputs is None else outputs
     out = lines.new_empty(count, outputs)
     for block in _blocks(width, scale, outputs, lines.dtype, lines.device):
-        _into(out[:, block.first : block.last], torch.mm, lines[:, block.start : block.stop], block.weights.T)
+        _into(
+            out[:, block.first : block.last],
+            torch.mm,
+            lines[:, block.start : block.stop],
+            block.weights.T,
+        )
     return out
 
 
@@ -181,7 +200,9 @@ def _imresize_backward(gradient: Tensor, size: Sequence[int], scales: Sequence[f
         planes = rows.view(-1, rows_out, width)
         out = gradient.new_zeros(len(planes), height, width)
         for block in _blocks(height, scales[0], rows_out, gradient.dtype, gradient.device):
-            out[:, block.start : block.stop] += block.weights.T @ planes[:, block.first : block.last]
+            out[:, block.start : block.stop] += (
+                block.weights.T @ planes[:, block.first : block.last]
+            )
     return out.view(*gradient.shape[:-2], height, width)
 
 
@@ -189,29 +210,39 @@ def _fake_imresize(x: Tensor, scales: Sequence[float], size: Sequence[int]) -> T
     return x.new_empty(*x.shape[:-2], *size)
 
 
-def _fake_imresize_backward(gradient: Tensor, size: Sequence[int], scales: Sequence[float]) -> Tensor:
+def _fake_imresize_backward(
+    gradient: Tensor, size: Sequence[int], scales: Sequence[float]
+) -> Tensor:
     return gradient.new_empty(*gradient.shape[:-2], *size)
 
 
 def _setup_context(
-    ctx: torch.autograd.function.FunctionCtx, inputs: tuple[Tensor, Sequence[float], Sequence[int]], output: Tensor
+    ctx: torch.autograd.function.FunctionCtx,
+    inputs: tuple[Tensor, Sequence[float], Sequence[int]],
+    output: Tensor,
 ) -> None:
     x, ctx.scales, _ = inputs  # type: ignore[attr-defined]
     ctx.size = x.shape[-2:]  # type: ignore[attr-defined]
 
 
-def _backward(ctx: torch.autograd.function.FunctionCtx, gradient: Tensor) -> tuple[Tensor, None, None]:
+def _backward(
+    ctx: torch.autograd.function.FunctionCtx, gradient: Tensor
+) -> tuple[Tensor, None, None]:
     return torch.ops.vsr.imresize_backward(gradient, ctx.size, ctx.scales), None, None  # type: ignore[attr-defined]
 
 
 def _setup_context_backward(
-    ctx: torch.autograd.function.FunctionCtx, inputs: tuple[Tensor, Sequence[int], Sequence[float]], output: Tensor
+    ctx: torch.autograd.function.FunctionCtx,
+    inputs: tuple[Tensor, Sequence[int], Sequence[float]],
+    output: Tensor,
 ) -> None:
     gradient, _, ctx.scales = inputs  # type: ignore[attr-defined]
     ctx.size = gradient.shape[-2:]  # type: ignore[attr-defined]
 
 
-def _double_backward(ctx: torch.autograd.function.FunctionCtx, direction: Tensor) -> tuple[Tensor, None, None]:
+def _double_backward(
+    ctx: torch.autograd.function.FunctionCtx, direction: Tensor
+) -> tuple[Tensor, None, None]:
     # The gradient multiplies by the transposed matrix, so its own gradient multiplies by the matrix again.
     return torch.ops.vsr.imresize(direction, ctx.scales, ctx.size), None, None  # type: ignore[attr-defined]
 
@@ -221,6 +252,12 @@ for _name, _kernel, _fake in (
     ("imresize_backward", _imresize_backward, _fake_imresize_backward),
 ):
     _LIBRARY.impl(_name, _kernel, "CompositeExplicitAutograd")
-    _LIBRARY.impl(_name, _fake, "Meta")  # `register_fake` searches all modules for its caller, which takes half a second
-torch.library.register_autograd("vsr::imresize", _backward, setup_context=_setup_context, lib=_LIBRARY)
-torch.library.register_autograd("vsr::imresize_backward", _double_backward, setup_context=_setup_context_backward, lib=_LIBRARY)
+    _LIBRARY.impl(
+        _name, _fake, "Meta"
+    )  # `register_fake` searches all modules for its caller, which takes half a second
+torch.library.register_autograd(
+    "vsr::imresize", _backward, setup_context=_setup_context, lib=_LIBRARY
+)
+torch.library.register_autograd(
+    "vsr::imresize_backward", _double_backward, setup_context=_setup_context_backward, lib=_LIBRARY
+)

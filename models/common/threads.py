@@ -19,7 +19,9 @@ Item = TypeVar("Item")
 @contextmanager
 def limit_threads(count: int) -> Iterator[None]:
     """Run the operations of the calling thread with this number of threads."""
-    before = torch.get_num_threads()  # without this call, the first operation of a new thread would set the default again
+    before = (
+        torch.get_num_threads()
+    )  # without this call, the first operation of a new thread would set the default again
     torch.set_num_threads(count)
     try:
         yield
@@ -27,7 +29,9 @@ def limit_threads(count: int) -> Iterator[None]:
         torch.set_num_threads(before)
 
 
-def run_both(first: Iterator[Item], second: Iterator[Item], device: torch.device) -> tuple[list[Item], Iterator[Item]]:
+def run_both(
+    first: Iterator[Item], second: Iterator[Item], device: torch.device
+) -> tuple[list[Item], Iterator[Item]]:
     """Run two iterators that do not depend on each other.
 
     In inference on a processor with several threads, both run at the same time with half of the threads each. That is faster than to share every
@@ -41,13 +45,23 @@ def run_both(first: Iterator[Item], second: Iterator[Item], device: torch.device
         All items of `first`, and an iterator over those of `second`.
     """
     threads = torch.get_num_threads()
-    if device.type != "cpu" or threads == 1 or not torch.is_inference_mode_enabled() or torch.compiler.is_compiling():
+    if (
+        device.type != "cpu"
+        or threads == 1
+        or not torch.is_inference_mode_enabled()
+        or torch.compiler.is_compiling()
+    ):
         return list(first), second
     precision, reduced = torch.get_autocast_dtype("cpu"), torch.is_autocast_enabled("cpu")
     interrupted = Event()
 
     def run() -> list[Item]:
-        with limit_threads(threads // 2), torch.inference_mode(), torch.autocast("cpu", precision, enabled=reduced), recycling():
+        with (
+            limit_threads(threads // 2),
+            torch.inference_mode(),
+            torch.autocast("cpu", precision, enabled=reduced),
+            recycling(),
+        ):
             return list(takewhile(lambda item: not interrupted.is_set(), second))
 
     with ThreadPoolExecutor(1) as other:

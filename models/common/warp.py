@@ -37,7 +37,9 @@ def flow_warp(x: Tensor, flow: Tensor, padding: str = "zeros") -> Tensor:
     grid = torch.stack([moved_x, moved_y], dim=-1)
     if padding == "border" and x.is_mps:  # Apple's GPU lacks this mode (pytorch/pytorch#125098)
         grid, padding = grid.clamp(-1, 1), "zeros"
-    return F.grid_sample(x.to(exact), grid, mode="bilinear", padding_mode=padding, align_corners=True).to(x.dtype)
+    return F.grid_sample(
+        x.to(exact), grid, mode="bilinear", padding_mode=padding, align_corners=True
+    ).to(x.dtype)
 
 
 def by_gather(x: Tensor, columns: Tensor, rows: Tensor, padding: str) -> Tensor:
@@ -50,10 +52,15 @@ def by_gather(x: Tensor, columns: Tensor, rows: Tensor, padding: str) -> Tensor:
             position = position.clamp(0, length - 1)
         first = position.detach().floor()
         pairs = (first, first + 1 - position), (first + 1, position - first)
-        return [(at.clamp(0, length - 1).long(), weight * ((at >= 0) & (at < length))) for at, weight in pairs]
+        return [
+            (at.clamp(0, length - 1).long(), weight * ((at >= 0) & (at < length)))
+            for at, weight in pairs
+        ]
 
     pixels, out = x.flatten(2), torch.zeros_like(x)
-    for (row, down), (column, right) in product(neighbours(rows, height), neighbours(columns, width)):
+    for (row, down), (column, right) in product(
+        neighbours(rows, height), neighbours(columns, width)
+    ):
         index = (row * width + column).flatten(1)[:, None].expand_as(pixels)
         out = out + pixels.gather(2, index).view(x.shape) * (down * right)[:, None]
     return out

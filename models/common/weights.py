@@ -61,12 +61,17 @@ def basicsr(drive: str, file: str, sha256: str | None = None, **known: Any) -> P
         known: other fields of `Published`.
     """
     url = f"https://drive.google.com/uc?export=download&id={drive}"
-    return Published(url, file, sha256 or prefix(file), "Apache-2.0", "BasicSR, docs/ModelZoo.md", **known)
+    return Published(
+        url, file, sha256 or prefix(file), "Apache-2.0", "BasicSR, docs/ModelZoo.md", **known
+    )
 
 
 def measured(**pairs: tuple[float, float]) -> dict[str, dict[str, float]]:
     """Build the field `reported` from (PSNR, SSIM) by `<test set>__<degradation>`."""
-    return {pair.replace("__", "/"): {"psnr": psnr, "ssim": ssim} for pair, (psnr, ssim) in pairs.items()}
+    return {
+        pair.replace("__", "/"): {"psnr": psnr, "ssim": ssim}
+        for pair, (psnr, ssim) in pairs.items()
+    }
 
 
 def prefix(file: str) -> str:

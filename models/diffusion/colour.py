@@ -20,7 +20,9 @@ def adain(frames: Tensor, like: Tensor) -> Tensor:
     """
 
     def statistics(x: Tensor) -> tuple[Tensor, Tensor]:
-        return x.mean((-2, -1), keepdim=True), (x.var((-2, -1), keepdim=True, correction=0) + EPS).sqrt()
+        return x.mean((-2, -1), keepdim=True), (
+            x.var((-2, -1), keepdim=True, correction=0) + EPS
+        ).sqrt()
 
     mean, deviation = statistics(frames)
     wanted, spread = statistics(like)

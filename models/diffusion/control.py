@@ -30,7 +30,9 @@ class TimedBlock(nn.Module):
 
     def __init__(self, inputs: int, outputs: int, embedding: int, groups: int) -> None:
         super().__init__()
-        self.norm1, self.norm2 = (nn.GroupNorm(math.gcd(width, groups), width) for width in (inputs, outputs))
+        self.norm1, self.norm2 = (
+            nn.GroupNorm(math.gcd(width, groups), width) for width in (inputs, outputs)
+        )
         self.conv1 = nn.Conv2d(inputs, outputs, 3, padding=1)
         self.time = nn.Linear(embedding, outputs)
         self.conv2 = nn.Conv2d(outputs, outputs, 3, padding=1)
@@ -54,18 +56,29 @@ class ControlEncoder(nn.Module):
     """
 
     def __init__(
-        self, latents: int, channels: int, multiples: tuple[int, ...], blocks: int, outputs: tuple[int, ...], groups: int
+        self,
+        latents: int,
+        channels: int,
+        multiples: tuple[int, ...],
+        blocks: int,
+        outputs: tuple[int, ...],
+        groups: int,
     ) -> None:
         super().__init__()
         self.channels, embedding = channels, 4 * channels
-        self.time = nn.Sequential(nn.Linear(channels, embedding), nn.SiLU(), nn.Linear(embedding, embedding))
+        self.time = nn.Sequential(
+            nn.Linear(channels, embedding), nn.SiLU(), nn.Linear(embedding, embedding)
+        )
         self.conv_in = nn.Conv2d(2 * latents, channels, 3, padding=1)
         self.levels, self.halve, self.out = nn.ModuleList(), nn.ModuleList(), nn.ModuleList()
         inputs = channels
         for level, (multiple, output) in enumerate(zip(multiples, outputs, strict=True)):
             width = channels * multiple
             self.levels.append(
-                nn.ModuleList(TimedBlock(inputs if not n else width, width, embedding, groups) for n in range(blocks))
+                nn.ModuleList(
+                    TimedBlock(inputs if not n else width, width, embedding, groups)
+                    for n in range(blocks)
+                )
             )
             self.out.append(zero_init(nn.Conv2d(width, output, 1)))
             if level < len(multiples) - 1:

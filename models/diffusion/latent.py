@@ -27,12 +27,20 @@ def check_widths(network: str, option: str, value: Sequence[int]) -> tuple[int, 
     Raises:
         ValueError: it is not.
     """
-    if isinstance(value, str) or not value or any(not isinstance(part, int) or part < 1 for part in value):
-        raise ValueError(f"option {option!r} of {network} is {value!r}: give a list of positive integers, one for each level.")
+    if (
+        isinstance(value, str)
+        or not value
+        or any(not isinstance(part, int) or part < 1 for part in value)
+    ):
+        raise ValueError(
+            f"option {option!r} of {network} is {value!r}: give a list of positive integers, one for each level."
+        )
     return tuple(value)
 
 
-def autoencoder(channels: tuple[int, ...], layers: int, latents: int, groups: int, attention: bool) -> AutoencoderKL:
+def autoencoder(
+    channels: tuple[int, ...], layers: int, latents: int, groups: int, attention: bool
+) -> AutoencoderKL:
     """Create an `AutoencoderKL`.
 
     Args:
@@ -62,7 +70,13 @@ def autoencoder(channels: tuple[int, ...], layers: int, latents: int, groups: in
 
 
 def denoiser(
-    channels: tuple[int, ...], attention: Sequence[bool], layers: int, latents: int, context: int, head: int, groups: int
+    channels: tuple[int, ...],
+    attention: Sequence[bool],
+    layers: int,
+    latents: int,
+    context: int,
+    head: int,
+    groups: int,
 ) -> UNet2DConditionModel:
     """Create a `UNet2DConditionModel`, which predicts the noise in latents.
 
@@ -129,7 +143,11 @@ def plainly(block: Callable[..., Any], *arguments: Any) -> Any:
 
 def recomputing(block: Callable[..., Any], *arguments: Any) -> Any:
     """Call a block, and compute its activations again in the backward pass instead of keeping them."""
-    return checkpoint(block, *arguments, use_reentrant=False) if torch.is_grad_enabled() else block(*arguments)
+    return (
+        checkpoint(block, *arguments, use_reentrant=False)
+        if torch.is_grad_enabled()
+        else block(*arguments)
+    )
 
 
 def encode(encoder: Encoder, frames: Tensor, run: Run = plainly) -> tuple[Tensor, list[Tensor]]:
@@ -144,11 +162,19 @@ def encode(encoder: Encoder, frames: Tensor, run: Run = plainly) -> tuple[Tensor
             x = run(layer, x, None)
         features.append(x)
         x = _apply(block.downsamplers, x, run)
-    x = encoder.mid_block(x.to(frames.device))  # its attention sees the whole frame, whose features are small here
+    x = encoder.mid_block(
+        x.to(frames.device)
+    )  # its attention sees the whole frame, whose features are small here
     return encoder.conv_out(encoder.conv_act(encoder.conv_norm_out(x))), features
 
 
-def decode(decoder: Decoder, latents: Tensor, after_block: AfterBlock, after_level: AfterLevel, run: Run = plainly) -> Tensor:
+def decode(
+    decoder: Decoder,
+    latents: Tensor,
+    after_block: AfterBlock,
+    after_level: AfterLevel,
+    run: Run = plainly,
+) -> Tensor:
     """Run the decoder of an `AutoencoderKL` on latents, to (N, 3, H, W).
 
     Args:
@@ -156,11 +182,15 @@ def decode(decoder: Decoder, latents: Tensor, after_block: AfterBlock, after_lev
         after_level: refines the output of every level, before upsampling.
     """
     x = decoder.mid_block(decoder.conv_in(latents))
-    for level, block in zip(reversed(range(len(decoder.up_blocks))), decoder.up_blocks, strict=True):
+    for level, block in zip(
+        reversed(range(len(decoder.up_blocks))), decoder.up_blocks, strict=True
+    ):
         for index, layer in enumerate(block.resnets):
             x = after_block(run(layer, x, None), level, index)
         x = _apply(block.upsamplers, after_level(x, level), run)
-    return run(nn.Sequential(decoder.conv_norm_out, decoder.conv_act, decoder.conv_out), x).to(latents.device)
+    return run(nn.Sequential(decoder.conv_norm_out, decoder.conv_act, decoder.conv_out), x).to(
+        latents.device
+    )
 
 
 def predict_noise(
@@ -186,13 +216,21 @@ def predict_noise(
     x = unet.conv_in(noisy)
     skips = [x]
     for block, added in zip(unet.down_blocks, control, strict=False):
-        text = {"encoder_hidden_states": context} if getattr(block, "has_cross_attention", False) else {}
+        text = (
+            {"encoder_hidden_states": context}
+            if getattr(block, "has_cross_attention", False)
+            else {}
+        )
         x, states = block(hidden_states=x, temb=embedding, **text)
         blocks = len(block.resnets)
         skips += [state + added for state in states[:blocks]] + list(states[blocks:])
     x = unet.mid_block(x, embedding, encoder_hidden_states=context) + control[-1]
     for level, block in zip(reversed(range(len(unet.up_blocks))), unet.up_blocks, strict=True):
-        attentions: Any = block.attentions if getattr(block, "has_cross_attention", False) else [None] * len(block.resnets)
+        attentions: Any = (
+            block.attentions
+            if getattr(block, "has_cross_attention", False)
+            else [None] * len(block.resnets)
+        )
         for layer, attention in zip(block.resnets, attentions, strict=True):
             x = run(layer, torch.cat([x, skips.pop()], dim=1), embedding)
             if attention is not None:

@@ -36,7 +36,9 @@ class Schedule:
 
 def scaled_linear(first: float = 0.00085, last: float = 0.012) -> Schedule:
     """The schedule of Stable Diffusion: the square roots of the added variances increase linearly (Rombach et al., CVPR 2022)."""
-    added = torch.linspace(first**0.5, last**0.5, LEVELS, dtype=torch.float64, device="cpu").square()
+    added = torch.linspace(
+        first**0.5, last**0.5, LEVELS, dtype=torch.float64, device="cpu"
+    ).square()
     return Schedule((1 - (1 - added).cumprod(0)).sqrt())
 
 
@@ -57,11 +59,15 @@ def shifted_cosine(bound: float = 15, least: float = 2, most: float = 4) -> Sche
 
 def steps(count: int, first: int = LEVELS - 1) -> Iterator[tuple[int, int | None]]:
     """The time steps of a sampling, evenly spaced from `first` to 0, each with the next one; the last has None."""
-    times = torch.linspace(first, 0, count, dtype=torch.float64, device="cpu").round().int().tolist()
+    times = (
+        torch.linspace(first, 0, count, dtype=torch.float64, device="cpu").round().int().tolist()
+    )
     return zip(times, [*times[1:], None], strict=True)
 
 
-def posterior(schedule: Schedule, time: int, following: int | None, noisy: Tensor, clean: Tensor) -> tuple[Tensor, float]:
+def posterior(
+    schedule: Schedule, time: int, following: int | None, noisy: Tensor, clean: Tensor
+) -> tuple[Tensor, float]:
     """The Gaussian posterior of a latent at the next time step, given the noisy latent and an estimate of the clean one.
 
     Ho et al., "Denoising Diffusion Probabilistic Models", NeurIPS 2020, Eq. 6 and 7. This is also the first-order step of

@@ -40,7 +40,10 @@ def spans(length: int, side: int, margin: int) -> list[Span]:
     """Divide an axis evenly into parts of at most `side`, each read with `margin` more at its inner ends."""
     count = math.ceil(length / side)
     ends = [length * index // count for index in range(count + 1)]
-    return [Span(range(max(0, a - margin), min(length, b + margin)), range(a, b)) for a, b in itertools.pairwise(ends)]
+    return [
+        Span(range(max(0, a - margin), min(length, b + margin)), range(a, b))
+        for a, b in itertools.pairwise(ends)
+    ]
 
 
 class InTiles:
@@ -61,17 +64,29 @@ class InTiles:
         """`block(x, *arguments)`. Arguments with four axes are feature maps like `x`, (N, C, H, W), and are cut with it."""
         if getattr(block, "sees_whole_frames", False):
             place = _place(x.nbytes, self._device)
-            return torch.cat([block(frame.to(self._device), *arguments).to(place) for frame in x.split(1)])
-        maps = {index: each for index, each in enumerate(arguments) if isinstance(each, Tensor) and each.dim() == 4}
+            return torch.cat(
+                [block(frame.to(self._device), *arguments).to(place) for frame in x.split(1)]
+            )
+        maps = {
+            index: each
+            for index, each in enumerate(arguments)
+            if isinstance(each, Tensor) and each.dim() == 4
+        }
 
         def on_tile(first: Tensor, *others: Tensor) -> Tensor:
             cut = dict(zip(maps, others, strict=True))
             return block(first, *(cut.get(index, each) for index, each in enumerate(arguments)))
 
-        reach = sum(layer.kernel_size[-1] // 2 for layer in block.modules() if isinstance(layer, nn.Conv2d | nn.Conv3d))
+        reach = sum(
+            layer.kernel_size[-1] // 2
+            for layer in block.modules()
+            if isinstance(layer, nn.Conv2d | nn.Conv3d)
+        )
         unit = math.gcd(2, *x.shape[-2:])  # a block may halve the resolution
         side = math.ceil(self._side * x.shape[-1] / self._width / unit)
-        return tiled(on_tile, [x, *maps.values()], side, math.ceil(reach / unit), unit, self._device)
+        return tiled(
+            on_tile, [x, *maps.values()], side, math.ceil(reach / unit), unit, self._device
+        )
 
 
 def tiled(
@@ -107,12 +122,18 @@ def tiled(
                 with _SharedNorms(known, read, kept):
                     result = _crop(function(*parts), read, kept)
             except _Unknown as reached:
-                gathered.append((len(rows.kept) * len(columns.kept) / (height * width), reached.moments))
+                gathered.append(
+                    (len(rows.kept) * len(columns.kept) / (height * width), reached.moments)
+                )
                 continue
             if output is None:
                 factor = result.shape[-1] // len(columns.kept)
                 shape = (*result.shape[:-2], height * factor, width * factor)
-                place = result.device if device is None else _place(math.prod(shape) * result.element_size(), device)
+                place = (
+                    result.device
+                    if device is None
+                    else _place(math.prod(shape) * result.element_size(), device)
+                )
                 output = torch.empty(shape, dtype=result.dtype, device=place)
             _crop(output, whole, kept).copy_(result)
         if gathered:
@@ -135,7 +156,12 @@ def _crop(tensor: Tensor, covers: tuple[range, range], wanted: tuple[range, rang
 def _pooled(tiles: Sequence[tuple[float, Moments]]) -> Moments:
     """The moments of a frame from those of its tiles with their shares of it, by the law of total variance."""
     mean = torch.stack([share * own.mean for share, own in tiles]).sum(0)
-    return Moments(torch.stack([share * (own.variance + (own.mean - mean) ** 2) for share, own in tiles]).sum(0), mean)
+    return Moments(
+        torch.stack([share * (own.variance + (own.mean - mean) ** 2) for share, own in tiles]).sum(
+            0
+        ),
+        mean,
+    )
 
 
 class _Unknown(Exception):
@@ -149,23 +175,40 @@ class _Unknown(Exception):
 class _SharedNorms(TorchFunctionMode):
     """Normalises a tile with the `known` statistics of the frame, in the order of the calls."""
 
-    def __init__(self, known: Sequence[Moments], read: tuple[range, range], kept: tuple[range, range]) -> None:
+    def __init__(
+        self, known: Sequence[Moments], read: tuple[range, range], kept: tuple[range, range]
+    ) -> None:
         super().__init__()
         self._known, self._read, self._kept = iter(known), read, kept
 
-    def __torch_function__(self, func: Any, types: Any, args: Sequence[Any] = (), kwargs: Mapping[str, Any] | None = None) -> Any:
+    def __torch_function__(
+        self,
+        func: Any,
+        types: Any,
+        args: Sequence[Any] = (),
+        kwargs: Mapping[str, Any] | None = None,
+    ) -> Any:
         return (self._normalise if func is F.group_norm else func)(*args, **(kwargs or {}))
 
     def _normalise(
-        self, x: Tensor, num_groups: int, weight: Tensor | None = None, bias: Tensor | None = None, eps: float = 1e-5
+        self,
+        x: Tensor,
+        num_groups: int,
+        weight: Tensor | None = None,
+        bias: Tensor | None = None,
+        eps: float = 1e-5,
     ) -> Tensor:
         moments = next(self._known, None)
         if moments is None:
             groups = (
-                _crop(x, self._read, self._kept).to(torch.promote_types(x.dtype, torch.float32)).reshape(len(x), num_groups, -1)
+                _crop(x, self._read, self._kept)
+                .to(torch.promote_types(x.dtype, torch.float32))
+                .reshape(len(x), num_groups, -1)
             )
             raise _Unknown(Moments(*torch.var_mean(groups, dim=-1, correction=0)))
-        variance, mean = (value.repeat_interleave(x.shape[1] // num_groups, dim=1) for value in moments)
+        variance, mean = (
+            value.repeat_interleave(x.shape[1] // num_groups, dim=1) for value in moments
+        )
         factor = torch.rsqrt(variance + eps) * (1 if weight is None else weight)
         shift = (0 if bias is None else bias) - mean * factor
         shape = (*x.shape[:2], *(1,) * (x.dim() - 2))

@@ -105,4 +105,6 @@ def _to(features: Tensor, *parts: Tensor) -> list[Tensor]:
 
 def _check(length_in: int, length_out: int) -> None:
     if min(length_in, length_out) < 1:
-        raise ValueError(f"an axis of {length_in} pixels cannot become one of {length_out}: give lengths of at least 1.")
+        raise ValueError(
+            f"an axis of {length_in} pixels cannot become one of {length_out}: give lengths of at least 1."
+        )

@@ -161,9 +161,13 @@ class DCGU(Head):
                 "set 'gate' and 'gps' to false and 'range_filter' to none."
             )
         if points == "square" and range_filter != "none":
-            raise ValueError("option 'points' of dcgu is 'square', which computes no similarity: set 'range_filter' to none.")
+            raise ValueError(
+                "option 'points' of dcgu is 'square', which computes no similarity: set 'range_filter' to none."
+            )
         if range_filter == "distance" and context == "metasr":
-            raise ValueError("the context 'metasr' of dcgu has no features to measure a distance to: choose another 'context'.")
+            raise ValueError(
+                "the context 'metasr' of dcgu has no features to measure a distance to: choose another 'context'."
+            )
         side = math.isqrt(neighbours)
         if side * side != neighbours or side % 2 == 0:
             raise ValueError(
@@ -197,7 +201,9 @@ class DCGU(Head):
                 with torch.no_grad():
                     self.query.weight.copy_(self.key.weight)
             if context == "confidence":
-                self.confidence = nn.ModuleList([nn.Conv2d(2 * channels, EMBEDDING, 1), nn.Conv2d(EMBEDDING, 1, 3, padding=1)])
+                self.confidence = nn.ModuleList(
+                    [nn.Conv2d(2 * channels, EMBEDDING, 1), nn.Conv2d(EMBEDDING, 1, 3, padding=1)]
+                )
                 nn.init.zeros_(self.confidence[1].weight)  # type: ignore[arg-type]
                 nn.init.constant_(self.confidence[1].bias, 2.0)  # type: ignore[arg-type]
         self.threshold: MLP | None = None
@@ -213,7 +219,9 @@ class DCGU(Head):
     def last(self) -> nn.Module:
         return self.conv_last
 
-    def frames(self, features: Iterator[Tensor], to_previous: Tensor, size: Size) -> Iterator[Tensor]:
+    def frames(
+        self, features: Iterator[Tensor], to_previous: Tensor, size: Size
+    ) -> Iterator[Tensor]:
         height, width = to_previous.shape[-2:]
         with full_precision(to_previous.device):
             plan = self._plan(height, width, size)
@@ -234,10 +242,19 @@ class DCGU(Head):
         weight = self.conv_last.weight
         rows, columns = axis(height, size[0]), axis(width, size[1])
         split = size[0] * size[1] > CHUNK  # small outputs are faster in one group
-        (row_groups, row_order), (column_groups, column_order) = group_axis(rows, split), group_axis(columns, split)
+        (row_groups, row_order), (column_groups, column_order) = (
+            group_axis(rows, split),
+            group_axis(columns, split),
+        )
         device = weight.device
-        pixel_groups = [[group_pixels(x, y, width, size[1], len(columns.offsets)) for y in column_groups] for x in row_groups]
-        pixel_groups = [[PixelGroup(*(part.to(device) for part in group)) for group in row] for row in pixel_groups]
+        pixel_groups = [
+            [group_pixels(x, y, width, size[1], len(columns.offsets)) for y in column_groups]
+            for x in row_groups
+        ]
+        pixel_groups = [
+            [PixelGroup(*(part.to(device) for part in group)) for group in row]
+            for row in pixel_groups
+        ]
         rows, columns = rows.to(weight), columns.to(weight)
         scale = math.sqrt(size[0] * size[1] / (height * width))
         order = row_order.to(device), column_order.to(device)
@@ -245,16 +262,24 @@ class DCGU(Head):
         phases = len(rows.offsets) * len(columns.offsets)
         if phases * self.filters.last.out_features > FILTER_TABLE:
             return plan
-        return plan._replace(filters=self._spatial_filters(torch.arange(phases, device=weight.device), plan))
+        return plan._replace(
+            filters=self._spatial_filters(torch.arange(phases, device=weight.device), plan)
+        )
 
     def _spatial_filters(self, phases: Tensor, plan: Plan) -> Tensor:
         """The taps of the spatial filters for P sub-pixel offsets, (P,), and last the sum of all taps: (neighbours + 1, P, C)."""
         down = plan.rows.offsets[phases // len(plan.columns.offsets)]
         right = plan.columns.offsets[phases % len(plan.columns.offsets)]
         inputs = torch.stack([down, right, torch.full_like(down, 1 / plan.scale)], dim=1)
-        rows, columns = (_linear_taps(self.side, place, along) for place, along in ((down, plan.rows), (right, plan.columns)))
+        rows, columns = (
+            _linear_taps(self.side, place, along)
+            for place, along in ((down, plan.rows), (right, plan.columns))
+        )
         linear = (rows[:, None] * columns).flatten(0, 1)
-        filters = self.filters(inputs).unflatten(1, (self.neighbours, -1)).transpose(0, 1) + linear[..., None]
+        filters = (
+            self.filters(inputs).unflatten(1, (self.neighbours, -1)).transpose(0, 1)
+            + linear[..., None]
+        )
         return torch.cat([filters, filters.sum(dim=0, keepdim=True)])
 
     def _projections(self) -> tuple[Tensor, Tensor]:
@@ -267,13 +292,17 @@ class DCGU(Head):
             return none, none
         weight = self.query.weight
         if self.range_filter == "distance":
-            weight = torch.cat([weight, torch.eye(weight.shape[1], dtype=weight.dtype, device=weight.device)])
+            weight = torch.cat(
+                [weight, torch.eye(weight.shape[1], dtype=weight.dtype, device=weight.device)]
+            )
         if self.confidence is None:
             return weight, none
         current, previous = self.confidence[0].weight.flatten(1).chunk(2, dim=1)  # type: ignore[operator]
         return torch.cat([weight, current]), torch.cat([weight, previous])
 
-    def _query(self, features: Tensor, state: Tensor | None, flow: Tensor | None, size: Size) -> Tensor:
+    def _query(
+        self, features: Tensor, state: Tensor | None, flow: Tensor | None, size: Size
+    ) -> Tensor:
         """The context of every HR pixel (Eq. 3), embedded.
 
         Args:
@@ -295,14 +324,18 @@ class DCGU(Head):
         if state is None or flow is None:
             return imresize_to(F.conv2d(features, weight[:channels]), size)
         bias = F.pad(first.bias, (channels, 0))  # type: ignore[arg-type]
-        current, current_hidden = imresize_to(F.conv2d(features, weight, bias), size).split([channels, EMBEDDING], dim=1)
+        current, current_hidden = imresize_to(F.conv2d(features, weight, bias), size).split(
+            [channels, EMBEDDING], dim=1
+        )
         factors = flow.new_tensor([size[1] / flow.shape[3], size[0] / flow.shape[2]])[:, None, None]
         flow = F.interpolate(flow, size=size, mode="bilinear", align_corners=False) * factors
         previous, previous_hidden = flow_warp(state, flow).split([channels, EMBEDDING], dim=1)
         confidence = second(leaky_relu(current_hidden + previous_hidden)).sigmoid()
         return torch.lerp(previous, current, confidence)
 
-    def _upsample(self, features: Tensor, query: Tensor | None, plan: Plan) -> tuple[Tensor, Tensor]:
+    def _upsample(
+        self, features: Tensor, query: Tensor | None, plan: Plan
+    ) -> tuple[Tensor, Tensor]:
         """The residual of a frame, (N, 3, H, W), and the state for the next frame."""
         count, _, height, width = features.shape
         radius = self.side // 2
@@ -319,7 +352,9 @@ class DCGU(Head):
             rows, columns = corresponding_pixels(found[:, patch], height, width, self.patch)
             matches = (rows + radius) * stride + columns + radius
             match_weights = self.match_weight * (attention / attention.detach())[:, patch]
-        keys = F.normalize(self.key(padded), dim=-1).flatten(1, 2) * SHARPNESS if self.guided else None
+        keys = (
+            F.normalize(self.key(padded), dim=-1).flatten(1, 2) * SHARPNESS if self.guided else None
+        )
         padded = padded.flatten(1, 2)
         queries = None if query is None else query.flatten(2).mT.contiguous()
 
@@ -331,23 +366,40 @@ class DCGU(Head):
                 candidates = torch.cat([candidates, matched], dim=1)
             embeddings = None
             if keys is not None and queries is not None:
-                embeddings = F.embedding(group.hr, queries[clip]).mT, F.embedding(candidates, keys[clip])
+                embeddings = (
+                    F.embedding(group.hr, queries[clip]).mT,
+                    F.embedding(candidates, keys[clip]),
+                )
             weights = None if match_weights is None else match_weights[clip, group.lr]
-            return self._hr_features(F.embedding(candidates, padded[clip]), embeddings, weights, group.phases, plan)
+            return self._hr_features(
+                F.embedding(candidates, padded[clip]), embeddings, weights, group.phases, plan
+            )
 
         def filter_group(clip: int, group: PixelGroup) -> Tensor:
             parts = []
             for chunk in self._chunks(group, padded.device):
                 if torch.is_grad_enabled():
                     # Recomputed in the backward pass: the intermediate tensors of all chunks would not fit into memory.
-                    parts.append(checkpoint(filter_chunk, clip, chunk, use_reentrant=False, preserve_rng_state=False))
+                    parts.append(
+                        checkpoint(
+                            filter_chunk, clip, chunk, use_reentrant=False, preserve_rng_state=False
+                        )
+                    )
                 else:
                     parts.append(filter_chunk(clip, chunk))
             return join(parts, dim=0)
 
-        filtered = [[[filter_group(clip, group) for group in row] for row in plan.pixel_groups] for clip in range(count)]
-        hr = [assemble(parts, plan.row_groups, plan.column_groups, *plan.order)[None] for parts in filtered]
-        return self._output(join(hr, dim=0).permute(0, 3, 1, 2))  # channels-last in memory, as convolutions like it
+        filtered = [
+            [[filter_group(clip, group) for group in row] for row in plan.pixel_groups]
+            for clip in range(count)
+        ]
+        hr = [
+            assemble(parts, plan.row_groups, plan.column_groups, *plan.order)[None]
+            for parts in filtered
+        ]
+        return self._output(
+            join(hr, dim=0).permute(0, 3, 1, 2)
+        )  # channels-last in memory, as convolutions like it
 
     def _output(self, hr: Tensor) -> tuple[Tensor, Tensor]:
         """The residual of a frame and the state for the next one, from HR features (N, C, H, W)."""
@@ -356,7 +408,13 @@ class DCGU(Head):
 
     def _chunks(self, group: PixelGroup, device: torch.device) -> Iterator[PixelGroup]:
         """Split a group into chunks of nearly equal size that fit into the cache or memory."""
-        limit = CHUNK if device.type == "cpu" else LEARNING_CHUNK if torch.is_grad_enabled() else LARGE_CHUNK
+        limit = (
+            CHUNK
+            if device.type == "cpu"
+            else LEARNING_CHUNK
+            if torch.is_grad_enabled()
+            else LARGE_CHUNK
+        )
         lr, hr, phases = group
         count = -(-hr.numel() // limit)
         step = -(-len(lr) // min(count, len(lr)))
@@ -376,17 +434,30 @@ class DCGU(Head):
             context = query[:, :, band]
             samples = torch.stack(list(sampling(sampled, context, rows.lower[band], columns.lower)))
             phases = (rows.phase[band, None] * len(columns.offsets) + columns.phase).flatten()
-            filters = self._spatial_filters(phases, plan) if plan.filters is None else plan.filters[:, phases]
-            weights = filters[: self.neighbours].unflatten(1, (-1, len(columns.phase))).permute(0, 3, 1, 2)[:, None]
+            filters = (
+                self._spatial_filters(phases, plan)
+                if plan.filters is None
+                else plan.filters[:, phases]
+            )
+            weights = (
+                filters[: self.neighbours]
+                .unflatten(1, (-1, len(columns.phase)))
+                .permute(0, 3, 1, 2)[:, None]
+            )
             if self.delta is not None:
-                similarity = (samples[:, :, channels:] * F.normalize(context, dim=1)).sum(dim=2, keepdim=True)
+                similarity = (samples[:, :, channels:] * F.normalize(context, dim=1)).sum(
+                    dim=2, keepdim=True
+                )
                 weights = weights + self.delta * similarity.softmax(dim=0)
             return (samples[:, :, :channels] * weights).sum(dim=0)
 
         step = max(1, CHUNK // (len(features) * plan.size[1]))
         bands = [slice(start, start + step) for start in range(0, plan.size[0], step)]
         if torch.is_grad_enabled():
-            filtered = [checkpoint(filter_band, band, use_reentrant=False, preserve_rng_state=False) for band in bands]
+            filtered = [
+                checkpoint(filter_band, band, use_reentrant=False, preserve_rng_state=False)
+                for band in bands
+            ]
         else:
             filtered = [filter_band(band) for band in bands]
         return self._output(torch.cat(filtered, dim=2))
@@ -422,32 +493,51 @@ class DCGU(Head):
         total = filters[self.neighbours].index_select(0, phases.flatten()).view(*phases.shape, -1)
         centre = candidates[:, self.neighbours // 2]
         if embeddings is None:
-            ones = candidates.new_ones(()).expand(len(candidates), candidates.shape[1], phases.shape[1])
-            return SpatialFilter.apply(candidates, centre, ones, filters, phases, self.taps).addcmul_(total, centre[:, None])
+            ones = candidates.new_ones(()).expand(
+                len(candidates), candidates.shape[1], phases.shape[1]
+            )
+            return SpatialFilter.apply(
+                candidates, centre, ones, filters, phases, self.taps
+            ).addcmul_(total, centre[:, None])
         query, keys = embeddings
         similarity, kept = self._compare(query, keys)
         weights = kept
         if match_weights is not None:
-            weights = torch.cat([kept[:, : self.neighbours], kept[:, self.neighbours :] * match_weights[:, None, None]], dim=1)
-        out = SpatialFilter.apply(candidates, centre, weights, filters, phases, self.taps).addcmul_(total, centre[:, None])
+            weights = torch.cat(
+                [
+                    kept[:, : self.neighbours],
+                    kept[:, self.neighbours :] * match_weights[:, None, None],
+                ],
+                dim=1,
+            )
+        out = SpatialFilter.apply(candidates, centre, weights, filters, phases, self.taps).addcmul_(
+            total, centre[:, None]
+        )
         if self.delta is None:
             return out
         if self.range_filter == "similarity":
             weights = similarity * kept
             weights = self.delta * weights / weights.sum(dim=1, keepdim=True)
         else:
-            distance = torch.cdist(candidates, query[:, EMBEDDING:].mT, compute_mode="donot_use_mm_for_euclid_dist")
+            distance = torch.cdist(
+                candidates, query[:, EMBEDDING:].mT, compute_mode="donot_use_mm_for_euclid_dist"
+            )
             weights = -self.delta * distance * kept
         return out.baddbmm_(weights.mT, candidates)
 
     def _compare(self, query: Tensor, keys: Tensor) -> tuple[Tensor, Tensor]:
         """The similarities of HR pixels to their candidates (Eq. 6) and which candidates the gate keeps, 1 or 0: (L, J, P) each."""
         embedding = query[:, :EMBEDDING]
-        embedding = embedding * embedding.square().sum(dim=1, keepdim=True).clamp_min(MIN_SQUARED_NORM).rsqrt()
+        embedding = (
+            embedding
+            * embedding.square().sum(dim=1, keepdim=True).clamp_min(MIN_SQUARED_NORM).rsqrt()
+        )
         similarity = (keys @ embedding).softmax(dim=1)
         if self.threshold is None:
             return similarity, torch.ones_like(similarity)
-        threshold = self.threshold(similarity.mT).mT.sigmoid() * similarity.amax(dim=1, keepdim=True)
+        threshold = self.threshold(similarity.mT).mT.sigmoid() * similarity.amax(
+            dim=1, keepdim=True
+        )
         return similarity, hard_gate(similarity, threshold)
 
 

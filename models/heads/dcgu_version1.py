@@ -42,7 +42,9 @@ class Search(PatchSearch):
         count = patches.shape[1]
         if count <= 1024:
             return torch.arange(count, device=patches.device).expand(len(patches), -1), count
-        return lsh(patches.flatten(2), min(count // CHUNK, HASHES)).argsort(dim=1, stable=True), CHUNK
+        return lsh(patches.flatten(2), min(count // CHUNK, HASHES)).argsort(
+            dim=1, stable=True
+        ), CHUNK
 
 
 class DCGUVersion1(Head):
@@ -84,7 +86,9 @@ class DCGUVersion1(Head):
         if context not in CONTEXTS:
             raise ValueError(unknown_name("context of dcgu", str(context), CONTEXTS))
         if not lps and (gate or gps):
-            raise ValueError("without 'lps', dcgu has no candidates to choose from: set 'gate' and 'gps' to false too.")
+            raise ValueError(
+                "without 'lps', dcgu has no candidates to choose from: set 'gate' and 'gps' to false too."
+            )
         self.side = math.isqrt(neighbours)
         if self.side**2 != neighbours or self.side % 2 == 0:
             raise ValueError(
@@ -101,7 +105,9 @@ class DCGUVersion1(Head):
             self.key = nn.Linear(channels, EMBEDDING, bias=False)
             self.key.load_state_dict(self.query.state_dict())
             if context == "confidence":
-                self.confidence = nn.ModuleList([nn.Conv2d(2 * channels, EMBEDDING, 1), nn.Conv2d(EMBEDDING, 1, 3, padding=1)])
+                self.confidence = nn.ModuleList(
+                    [nn.Conv2d(2 * channels, EMBEDDING, 1), nn.Conv2d(EMBEDDING, 1, 3, padding=1)]
+                )
                 nn.init.zeros_(self.confidence[1].weight)  # type: ignore[arg-type]
                 nn.init.constant_(self.confidence[1].bias, 2.0)  # type: ignore[arg-type]
         self.threshold = MLP(patch * patch * (1 + gps), [16], 1) if gate else None
@@ -114,16 +120,22 @@ class DCGUVersion1(Head):
     def last(self) -> nn.Module:
         return self.colours
 
-    def frames(self, features: Iterator[Tensor], to_previous: Tensor, size: Size) -> Iterator[Tensor]:
+    def frames(
+        self, features: Iterator[Tensor], to_previous: Tensor, size: Size
+    ) -> Iterator[Tensor]:
         hr: Tensor | None = None
         for t, x in enumerate(features):
             with full_precision(x.device):
                 x = x.to(self.colours.weight.dtype)
-                hr = self._upsample(x, self._query(x, hr, to_previous[:, t - 1] if t else None, size))
+                hr = self._upsample(
+                    x, self._query(x, hr, to_previous[:, t - 1] if t else None, size)
+                )
                 residual = self.colours(hr)
             yield residual
 
-    def _query(self, features: Tensor, hr: Tensor | None, flow: Tensor | None, size: Size) -> Tensor:
+    def _query(
+        self, features: Tensor, hr: Tensor | None, flow: Tensor | None, size: Size
+    ) -> Tensor:
         """The embedded context, (N, EMBEDDING, H, W), from LR features, and the HR features of the previous frame with the flow to it.
 
         Linear layers run before upsampling and warping, on fewer channels. Without an embedding the result has no channels.
@@ -149,12 +161,16 @@ class DCGUVersion1(Head):
             padded = F.pad(features, (self.margin, right, self.margin, below))
             areas = F.unfold(padded, self.patch + 2 * self.margin, stride=self.patch)
             return areas.unflatten(1, (features.shape[1], -1)).permute(0, 3, 2, 1)
-        patches = extract_patches(pad_reflect(features.permute(0, 2, 3, 1), 0, self.patch), 0, self.patch)
+        patches = extract_patches(
+            pad_reflect(features.permute(0, 2, 3, 1), 0, self.patch), 0, self.patch
+        )
         if self.search is None:
             return patches
         found, attention = self.search(patches)
         matched = patches.take_along_dim(found[..., None, None], dim=1)
-        return torch.cat([patches, matched * (attention / attention.detach())[..., None, None]], dim=2)
+        return torch.cat(
+            [patches, matched * (attention / attention.detach())[..., None, None]], dim=2
+        )
 
     def _upsample(self, features: Tensor, query: Tensor) -> Tensor:
         """LR features (N, C, h, w) and the result of `_query` to HR features (N, C, H, W)."""
@@ -162,24 +178,42 @@ class DCGUVersion1(Head):
         rows, columns = axis(h, height).to(features), axis(w, width).to(features)
         candidates = self._candidates(features)
         keys = F.normalize(self.key(candidates), dim=-1) * SHARPNESS if self.guided else None
-        area = torch.arange(-self.margin, self.patch + self.margin, device=features.device) + self.side // 2
+        area = (
+            torch.arange(-self.margin, self.patch + self.margin, device=features.device)
+            + self.side // 2
+        )
 
         def filtered(pixels: Tensor, wanted: Tensor) -> Tensor:
             y, x = pixels // width, pixels % width
-            patch = rows.lower[y] // self.patch * -(-w // self.patch) + columns.lower[x] // self.patch
+            patch = (
+                rows.lower[y] // self.patch * -(-w // self.patch) + columns.lower[x] // self.patch
+            )
             down = (area - rows.lower[y, None] % self.patch)[:, :, None]
             right = (area - columns.lower[x, None] % self.patch)[:, None]
-            within = ((down >= 0) & (down < self.side) & (right >= 0) & (right < self.side)).flatten(1)
-            tap = (down * self.side + right).flatten(1).where(within, self.neighbours)  # one more tap, of 0, for all others
-            phases, phase = (rows.phase[y] * len(columns.offsets) + columns.phase[x]).unique(return_inverse=True)
-            offsets = rows.offsets[phases // len(columns.offsets)], columns.offsets[phases % len(columns.offsets)]
-            inputs = torch.stack([*offsets, torch.full_like(offsets[0], math.sqrt(h * w / (height * width)))], dim=1)
+            within = (
+                (down >= 0) & (down < self.side) & (right >= 0) & (right < self.side)
+            ).flatten(1)
+            tap = (
+                (down * self.side + right).flatten(1).where(within, self.neighbours)
+            )  # one more tap, of 0, for all others
+            phases, phase = (rows.phase[y] * len(columns.offsets) + columns.phase[x]).unique(
+                return_inverse=True
+            )
+            offsets = (
+                rows.offsets[phases // len(columns.offsets)],
+                columns.offsets[phases % len(columns.offsets)],
+            )
+            inputs = torch.stack(
+                [*offsets, torch.full_like(offsets[0], math.sqrt(h * w / (height * width)))], dim=1
+            )
             filters = F.pad(self.filters(inputs).unflatten(1, (self.neighbours, -1)), (0, 0, 0, 1))
             values, similarity = candidates.index_select(1, patch), None
             if keys is not None:
                 unit = wanted * wanted.square().sum(dim=-1, keepdim=True).clamp_min(1e-24).rsqrt()
                 logits = (keys.index_select(1, patch) @ unit[..., None])[..., 0]
-                similarity = (logits if self.lps else logits.masked_fill(~within, -math.inf)).softmax(dim=-1)
+                similarity = (
+                    logits if self.lps else logits.masked_fill(~within, -math.inf)
+                ).softmax(dim=-1)
                 values = values * self._kept(similarity)[..., None] if self.lps else values
             out = (values[:, :, : tap.shape[1]] * filters[phase[:, None], tap]).sum(dim=2)
             if similarity is None or self.delta is None:
@@ -190,7 +224,10 @@ class DCGUVersion1(Head):
         chunks = zip(pixels, query.flatten(2).mT.split(PIXELS, dim=1), strict=True)
         # Recomputed in the backward pass: the candidates of all HR pixels would not fit into memory.
         parts = [
-            checkpoint(filtered, *chunk, use_reentrant=False) if torch.is_grad_enabled() else filtered(*chunk) for chunk in chunks
+            checkpoint(filtered, *chunk, use_reentrant=False)
+            if torch.is_grad_enabled()
+            else filtered(*chunk)
+            for chunk in chunks
         ]
         return torch.cat(parts, dim=1).mT.unflatten(2, (height, width))
 
@@ -198,11 +235,17 @@ class DCGUVersion1(Head):
         """How much candidates count, (..., K) in [0, 1]: the `neighbours` most similar ones, as far as the gate keeps them."""
         ordered = similarity.sort(dim=-1, descending=True).values
         best = ordered[..., :1]
-        least = ordered[..., self.neighbours - 1, None] * TIED if ordered.shape[-1] > self.neighbours else 0
+        least = (
+            ordered[..., self.neighbours - 1, None] * TIED
+            if ordered.shape[-1] > self.neighbours
+            else 0
+        )
         kept = (similarity >= least).to(similarity)
         if self.threshold is None:
             return kept
         threshold = self.threshold(ordered).sigmoid() * best
         if not self.training:
             return kept * (similarity >= threshold)
-        return kept * torch.where(similarity < best * TIED, ((similarity - threshold) / SOFTNESS).sigmoid(), 1.0)
+        return kept * torch.where(
+            similarity < best * TIED, ((similarity - threshold) / SOFTNESS).sigmoid(), 1.0
+        )

@@ -30,7 +30,9 @@ class DeformableSampling(nn.Module):
         nn.init.zeros_(self.predict.weight)
         nn.init.zeros_(self.predict.bias)  # type: ignore[arg-type]
 
-    def forward(self, features: Tensor, query: Tensor, rows: Tensor, columns: Tensor) -> Sequence[Tensor]:
+    def forward(
+        self, features: Tensor, query: Tensor, rows: Tensor, columns: Tensor
+    ) -> Sequence[Tensor]:
         """Sample bilinearly, with reflection at the borders.
 
         Args:
@@ -48,6 +50,12 @@ class DeformableSampling(nn.Module):
         for k, offset in enumerate(self.predict(query).unflatten(1, (-1, 2)).unbind(1)):
             y = rows[:, None] + k // self.side - radius + offset[:, 0]
             x = columns + k % self.side - radius + offset[:, 1]
-            grid = torch.stack([2 * x / max(width - 1, 1) - 1, 2 * y / max(height - 1, 1) - 1], dim=-1)
-            samples.append(F.grid_sample(features, grid, mode="bilinear", padding_mode="reflection", align_corners=True))
+            grid = torch.stack(
+                [2 * x / max(width - 1, 1) - 1, 2 * y / max(height - 1, 1) - 1], dim=-1
+            )
+            samples.append(
+                F.grid_sample(
+                    features, grid, mode="bilinear", padding_mode="reflection", align_corners=True
+                )
+            )
         return samples

@@ -54,9 +54,13 @@ class LocalEnsemble(Head):
             for above in (0, 1):
                 for left in (0, 1):
                     index = (band.pixel[:, above, None] * width + columns.pixel[:, left]).flatten()
-                    dy, dx = torch.broadcast_tensors(2 * band.distance[:, above, None], 2 * columns.distance[:, left])
+                    dy, dx = torch.broadcast_tensors(
+                        2 * band.distance[:, above, None], 2 * columns.distance[:, left]
+                    )
                     weight = (band.weight[:, above, None] * columns.weight[:, left]).reshape(-1, 1)
                     queried = tuple(code.index_select(1, index) for code in codes)
-                    colours = colours + weight * self.predict(queried, dy.reshape(-1, 1), dx.reshape(-1, 1), cell)
+                    colours = colours + weight * self.predict(
+                        queried, dy.reshape(-1, 1), dx.reshape(-1, 1), cell
+                    )
             bands.append(colours.transpose(1, 2).unflatten(2, (-1, size[1])))
         return torch.cat(bands, dim=2)

@@ -45,7 +45,9 @@ class LIIF(LocalEnsemble):
 
     def predict(self, codes: tuple[Tensor, ...], dy: Tensor, dx: Tensor, cell: Tensor) -> Tensor:
         first = self.imnet.first
-        weight_dy, weight_dx, weight_cell = first.weight[:, 9 * self.channels :].split((1, 1, 2), dim=1)
+        weight_dy, weight_dx, weight_cell = first.weight[:, 9 * self.channels :].split(
+            (1, 1, 2), dim=1
+        )
         with full_precision(cell.device):
             position = dy * weight_dy.T + dx * weight_dx.T + F.linear(cell, weight_cell, first.bias)
         return self.imnet.layers[1:](codes[0] + position)

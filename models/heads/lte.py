@@ -41,7 +41,9 @@ class LTE(LocalEnsemble):
         check_booleans("lte", clip_cell=clip_cell)
         self.clip_cell = clip_cell
         if hidden % 2:
-            raise ValueError(f"option 'hidden' of lte is {hidden}: give an even number, for pairs of cosines and sines.")
+            raise ValueError(
+                f"option 'hidden' of lte is {hidden}: give an even number, for pairs of cosines and sines."
+            )
         self.coef = nn.Conv2d(channels, hidden, 3, padding=1)
         self.freq = nn.Conv2d(channels, hidden, 3, padding=1)
         self.phase = nn.Linear(2, hidden // 2, bias=False)

@@ -57,15 +57,23 @@ class MetaSR(Head):
         rows, columns = axis(height, size[0]).to(features), axis(width, size[1]).to(features)
         inverse = math.sqrt(height * width / (size[0] * size[1]))
         # Use whichever needs less memory: a filter per offset, or the features filtered for each hidden unit.
-        if len(rows.offsets) * len(columns.offsets) * 9 * self.channels <= height * width * (self.imnet.last.in_features + 1):
-            return _convolve(features, self._filters(rows, columns, inverse), rows.step, columns.step)
+        if len(rows.offsets) * len(columns.offsets) * 9 * self.channels <= height * width * (
+            self.imnet.last.in_features + 1
+        ):
+            return _convolve(
+                features, self._filters(rows, columns, inverse), rows.step, columns.step
+            )
         return self._sum_hidden_units(features, rows, columns, inverse)
 
     def _hidden(self, down: Tensor, right: Tensor, inverse: float) -> Tensor:
         """The hidden units for vertical offsets (R,) and horizontal offsets (S,): (R, S, hidden)."""
         first = self.imnet.first
         weight_down, weight_right, weight_inverse = first.weight.unbind(dim=1)
-        return F.relu(down[:, None, None] * weight_down + right[:, None] * weight_right + (inverse * weight_inverse + first.bias))
+        return F.relu(
+            down[:, None, None] * weight_down
+            + right[:, None] * weight_right
+            + (inverse * weight_inverse + first.bias)
+        )
 
     def _filters(self, rows: Axis, columns: Axis, inverse: float) -> Tensor:
         """The filters of one period of both axes, in the order of the output pixels: (R, S, outputs, channels, 3, 3)."""
@@ -74,13 +82,17 @@ class MetaSR(Head):
             filters = self.imnet.last(self._hidden(down, right, inverse))
         return filters.unflatten(2, (self.channels, 3, 3, self.outputs)).movedim(-1, 2)
 
-    def _sum_hidden_units(self, features: Tensor, rows: Axis, columns: Axis, inverse: float) -> Tensor:
+    def _sum_hidden_units(
+        self, features: Tensor, rows: Axis, columns: Axis, inverse: float
+    ) -> Tensor:
         """Upsample without explicit filters, (N, outputs, H, W): convolve the features once per hidden unit, then sum with the
         hidden units of each output pixel as weights."""
         count, _, _, width = features.shape
         last = self.imnet.last
         # The bias belongs to a hidden unit that is always 1.
-        weights = torch.cat([last.weight, last.bias[:, None]], dim=1).unflatten(0, (self.channels, 3, 3, self.outputs))
+        weights = torch.cat([last.weight, last.bias[:, None]], dim=1).unflatten(
+            0, (self.channels, 3, 3, self.outputs)
+        )
         filtered = F.conv2d(features, weights.permute(3, 4, 0, 1, 2).flatten(0, 1), padding=1)
         filtered = filtered.flatten(2).transpose(1, 2).contiguous()
         right = columns.offsets[columns.phase]
@@ -109,7 +121,9 @@ def _convolve(features: Tensor, filters: Tensor, step_down: int, step_right: int
     for y, row in enumerate(_split_by_lr_pixel(filters, 0, step_down)):
         columns = []
         for x, column in enumerate(_split_by_lr_pixel(row, 1, step_right)):
-            outputs = F.conv2d(padded[..., y:, x:], column.flatten(0, 2), stride=(step_down, step_right))
+            outputs = F.conv2d(
+                padded[..., y:, x:], column.flatten(0, 2), stride=(step_down, step_right)
+            )
             columns.append(outputs.unflatten(1, column.shape[:3]))
         rows.append(torch.cat(columns, dim=2))
     return torch.cat(rows, dim=1).permute(0, 3, 4, 1, 5, 2).flatten(4).flatten(2, 3)

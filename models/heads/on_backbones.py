@@ -26,7 +26,12 @@ class OnBasicVSR(BasicVSRFeatures, AnyScaleNetwork):
     head_class: Callable[[int, int], Head]
 
     def __init__(
-        self, channels: int = 64, blocks: int = 30, hidden: int = 256, base: str = "bilinear", flow: str = "own"
+        self,
+        channels: int = 64,
+        blocks: int = 30,
+        hidden: int = 256,
+        base: str = "bilinear",
+        flow: str = "own",
     ) -> None:
         super().__init__(channels, blocks, flow)
         self.add_head(type(self).head_class(channels, hidden), base)

@@ -47,7 +47,11 @@ def group_axis(axis: Axis, split: bool) -> tuple[list[AxisGroup], Tensor]:
     first = counts.cumsum(0) - counts
     groups = []
     for count in counts.unique().tolist() if split else [int(counts.max())]:
-        lr = (counts == count).nonzero().flatten() if split else torch.arange(len(counts), device="cpu")
+        lr = (
+            (counts == count).nonzero().flatten()
+            if split
+            else torch.arange(len(counts), device="cpu")
+        )
         hr = first[lr, None] + torch.arange(count, device="cpu").minimum(counts[lr, None] - 1)
         groups.append(AxisGroup(lr, hr, axis.phase[hr]))
     concatenated = torch.cat([group.hr.flatten() for group in groups])
@@ -56,7 +60,9 @@ def group_axis(axis: Axis, split: bool) -> tuple[list[AxisGroup], Tensor]:
     return groups, order
 
 
-def group_pixels(rows: AxisGroup, columns: AxisGroup, lr_width: int, hr_width: int, phases: int) -> PixelGroup:
+def group_pixels(
+    rows: AxisGroup, columns: AxisGroup, lr_width: int, hr_width: int, phases: int
+) -> PixelGroup:
     """Combine a group of rows and a group of columns.
 
     Args:
@@ -73,11 +79,17 @@ def group_pixels(rows: AxisGroup, columns: AxisGroup, lr_width: int, hr_width: i
     offsets = flatten(rows.phases, columns.phases, phases)
     shared = bool((offsets == offsets[:1]).all())
     lr = (rows.lr[:, None] * lr_width + columns.lr).flatten()
-    return PixelGroup(lr, flatten(rows.hr, columns.hr, hr_width), offsets[:1] if shared else offsets)
+    return PixelGroup(
+        lr, flatten(rows.hr, columns.hr, hr_width), offsets[:1] if shared else offsets
+    )
 
 
 def assemble(
-    parts: list[list[Tensor]], rows: list[AxisGroup], columns: list[AxisGroup], row_order: Tensor, column_order: Tensor
+    parts: list[list[Tensor]],
+    rows: list[AxisGroup],
+    columns: list[AxisGroup],
+    row_order: Tensor,
+    column_order: Tensor,
 ) -> Tensor:
     """Assemble an HR map (H, W, C) from the values of its pixel groups.
 
@@ -119,7 +131,9 @@ def pad_reflect(x: Tensor, margin: int, patch: int) -> Tensor:
     for dim in (1, 2):
         length = x.shape[dim]
         period = max(2 * length - 2, 1)
-        index = torch.arange(-margin, length + -length % patch + margin, device=x.device).remainder(period)
+        index = torch.arange(-margin, length + -length % patch + margin, device=x.device).remainder(
+            period
+        )
         x = x.index_select(dim, index.minimum(period - index) if length > 1 else index)
     return x
 
@@ -128,7 +142,13 @@ def extract_patches(x: Tensor, margin: int, patch: int) -> Tensor:
     """Split a padded frame, without its margin, into patches: (N, h' + 2 * margin, w' + 2 * margin, C) to (N, patches, pixels,
     C)."""
     inner = x[:, margin : x.shape[1] - margin, margin : x.shape[2] - margin]
-    return inner.unflatten(2, (-1, patch)).unflatten(1, (-1, patch)).transpose(2, 3).flatten(3, 4).flatten(1, 2)
+    return (
+        inner.unflatten(2, (-1, patch))
+        .unflatten(1, (-1, patch))
+        .transpose(2, 3)
+        .flatten(3, 4)
+        .flatten(1, 2)
+    )
 
 
 def patch_of_pixels(height: int, width: int, patch: int, device: torch.device) -> Tensor:
@@ -137,7 +157,9 @@ def patch_of_pixels(height: int, width: int, patch: int, device: torch.device) -
     return (y[:, None] // patch * -(-width // patch) + x // patch).flatten()
 
 
-def corresponding_pixels(matches: Tensor, height: int, width: int, patch: int) -> tuple[Tensor, Tensor]:
+def corresponding_pixels(
+    matches: Tensor, height: int, width: int, patch: int
+) -> tuple[Tensor, Tensor]:
     """For every pixel, the pixel at the same position within another patch.
 
     Args:
@@ -151,4 +173,7 @@ def corresponding_pixels(matches: Tensor, height: int, width: int, patch: int) -
     """
     per_row = -(-width // patch)
     pixel = torch.arange(height * width, device=matches.device)
-    return matches // per_row * patch + pixel // width % patch, matches % per_row * patch + pixel % width % patch
+    return (
+        matches // per_row * patch + pixel // width % patch,
+        matches % per_row * patch + pixel % width % patch,
+    )

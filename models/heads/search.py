@@ -68,11 +68,18 @@ class PatchSearch(nn.Module):
         batch = torch.arange(patches.shape[0], device=patches.device)[:, None, None]
         scores = queries[batch, members] @ keys[batch, members].mT / math.sqrt(EMBEDDING)
         diagonal = torch.eye(size, dtype=torch.bool, device=patches.device)
-        attention, best = scores.masked_fill(diagonal, torch.finfo(scores.dtype).min).softmax(dim=-1).max(dim=-1)
+        attention, best = (
+            scores.masked_fill(diagonal, torch.finfo(scores.dtype).min).softmax(dim=-1).max(dim=-1)
+        )
         matches = members.gather(-1, best)
         rest = count - (chunks - 1) * size
-        attention, matches = (torch.cat([x[:, :-1].flatten(1), x[:, -1, size - rest :]], dim=1) for x in (attention, matches))
-        return torch.zeros_like(matches).scatter(1, order, matches), torch.zeros_like(attention).scatter(1, order, attention)
+        attention, matches = (
+            torch.cat([x[:, :-1].flatten(1), x[:, -1, size - rest :]], dim=1)
+            for x in (attention, matches)
+        )
+        return torch.zeros_like(matches).scatter(1, order, matches), torch.zeros_like(
+            attention
+        ).scatter(1, order, attention)
 
 
 def lsh(vectors: Tensor, count: int | None = None) -> Tensor:

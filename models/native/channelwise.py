@@ -24,7 +24,9 @@ def convolve(x: Tensor, weight: Tensor, bias: Tensor | None) -> Tensor:
     """Depthwise `conv2d` with zero padding, of (N, C, H, W) by (K, 1, 3, 3) to (N, K, H, W), channels-last. K / C is in `REPEATS`."""
     count, inputs, height, width = x.shape
     out = empty_features(count, len(weight), height, width)
-    taps = torch.cat([weight.flatten(1).T, (weight.new_zeros(len(weight)) if bias is None else bias)[None]]).contiguous()
+    taps = torch.cat(
+        [weight.flatten(1).T, (weight.new_zeros(len(weight)) if bias is None else bias)[None]]
+    ).contiguous()
     _depthwise(channels_last(x), taps, out, repeats=len(weight) // inputs)
     return out
 
@@ -35,8 +37,14 @@ def _depthwise(code: Code, x: Array, taps: Array, out: Array, *, repeats: int) -
 
     def read(column: Value) -> list[Value]:
         """The three rows of a column."""
-        source, inside = x[frame, 0, row, column] + channel // repeats, taken & column.in_range(width)
-        return [source[0, 0, down].vector(inside & (row + down).in_range(height)).repeated(repeats) for down in (-1, 0, 1)]
+        source, inside = (
+            x[frame, 0, row, column] + channel // repeats,
+            taken & column.in_range(width),
+        )
+        return [
+            source[0, 0, down].vector(inside & (row + down).in_range(height)).repeated(repeats)
+            for down in (-1, 0, 1)
+        ]
 
     for job in code.jobs(frames * height):
         frame, row = job // height, job % height
@@ -47,7 +55,10 @@ def _depthwise(code: Code, x: Array, taps: Array, out: Array, *, repeats: int) -
                 *factors, shift = ((taps[tap] + channel).vector(mask) for tap in range(10))
                 kept = [[*map(Variable, read(column))] for column in (left - 1, left)]
                 for column in code.range(left, (left + RUN).at_most(width)):
-                    window, total = [*([each.value for each in rows] for rows in kept), read(column + 1)], shift
+                    window, total = (
+                        [*([each.value for each in rows] for rows in kept), read(column + 1)],
+                        shift,
+                    )
                     for down, right in product(range(3), range(3)):
                         total = total.add_product(window[right][down], factors[3 * down + right])
                     (out[frame, 0, row, column] + channel).store(total, mask)
@@ -69,7 +80,10 @@ def _gated(code: Code, x: Array, gate: Array, out: Array) -> None:
         for column in code.range(0, width):
             for channel in code.range(0, channels, LANES):
                 mask = code.first_lanes(channels - channel)
-                value, factor, target = (each[job // height, 0, job % height, column] + channel for each in (x, gate, out))
+                value, factor, target = (
+                    each[job // height, 0, job % height, column] + channel
+                    for each in (x, gate, out)
+                )
                 target.store(value.vector(mask) * factor.vector(mask).gelu(), mask)
 
 
@@ -94,7 +108,9 @@ def _max_pool(code: Code, x: Array, out: Array) -> None:
                 for row in code.range(top, bottom):
                     for column in code.range(left, right):
                         value = source[0, 0, row, column].vector(mask)
-                        largest.value = value.unless(value.equals(value), largest.value.at_least(value))  # keeps NaN
+                        largest.value = value.unless(
+                            value.equals(value), largest.value.at_least(value)
+                        )  # keeps NaN
                 (out[frame, 0, area_row, area] + channel).store(largest.value, mask)
 
 
@@ -115,7 +131,10 @@ def _moments_of_rows(code: Code, x: Array, out: Array) -> None:
     for job in code.jobs(frames * height):
         frame, row = job // height, job % height
         for channel in code.range(0, channels, LANES):
-            mask, pixels = code.first_lanes(channels - channel), (x[frame, 0, row] + channel, x.strides[3])
+            mask, pixels = (
+                code.first_lanes(channels - channel),
+                (x[frame, 0, row] + channel, x.strides[3]),
+            )
             total, squares = Variable(code.zeros), Variable(code.zeros)
             for (pixel,) in code.walk(width, pixels):
                 total.value += pixel.vector(mask)

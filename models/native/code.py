@@ -12,7 +12,13 @@ from itertools import count, islice
 
 from llvmlite import ir
 
-INTEGER, INT32, FLOAT, POINTER, VOID = ir.IntType(64), ir.IntType(32), ir.FloatType(), ir.PointerType(), ir.VoidType()
+INTEGER, INT32, FLOAT, POINTER, VOID = (
+    ir.IntType(64),
+    ir.IntType(32),
+    ir.FloatType(),
+    ir.PointerType(),
+    ir.VoidType(),
+)
 
 COUNTERS = 3
 """One to number the threads, and one for each loop over jobs."""
@@ -27,7 +33,9 @@ ERF = (1.0, 0.0705230784, 0.0422820123, 0.0092705272, 0.0001520143, 0.0002765672
 """Coefficients of a polynomial p with erf(x) = 1 - p(x)^-16 to within 3e-7 for x >= 0 (Abramowitz and Stegun, 7.1.28)."""
 
 
-def _operator(of_integers: str, of_floats: str = "", *options: str) -> Callable[[Value, Value | float], Value]:
+def _operator(
+    of_integers: str, of_floats: str = "", *options: str
+) -> Callable[[Value, Value | float], Value]:
     def apply(left: Value, right: Value | float) -> Value:
         instruction = getattr(left.code.builder, of_floats if left.is_float else of_integers)
         return Value(left.code, instruction(*options, left.raw, left.like(right).raw))
@@ -66,11 +74,15 @@ class Value:
         if other.raw.type == kind:
             return other
         first = builder.insert_element(kind(None), builder.trunc(other.raw, kind.element), INT32(0))
-        return Value(self.code, builder.shuffle_vector(first, first, ir.VectorType(INT32, kind.count)(None)))
+        return Value(
+            self.code, builder.shuffle_vector(first, first, ir.VectorType(INT32, kind.count)(None))
+        )
 
     def unless(self, condition: Value, other: Value | float) -> Value:
         """This value, but `other` where the condition holds."""
-        return Value(self.code, self.code.builder.select(condition.raw, self.like(other).raw, self.raw))
+        return Value(
+            self.code, self.code.builder.select(condition.raw, self.like(other).raw, self.raw)
+        )
 
     def at_least(self, bound: Value | float) -> Value:
         """The maximum; NaN stays NaN."""
@@ -82,7 +94,9 @@ class Value:
 
     def add_product(self, one: Value, other: Value | float) -> Value:
         """`self + one * other`, rounded once."""
-        return self.code.intrinsic("fma", self.raw.type, self.like(one).raw, self.like(other).raw, self.raw)
+        return self.code.intrinsic(
+            "fma", self.raw.type, self.like(one).raw, self.like(other).raw, self.raw
+        )
 
     def floor(self) -> Value:
         return self.code.intrinsic("floor", self.raw.type, self.raw)
@@ -104,15 +118,22 @@ class Value:
 
     def repeated(self, times: int) -> Value:
         """The first lanes, each `times` times in a row."""
-        lanes = ir.VectorType(INT32, self.code.lanes)([lane // times for lane in range(self.code.lanes)])
+        lanes = ir.VectorType(INT32, self.code.lanes)(
+            [lane // times for lane in range(self.code.lanes)]
+        )
         return Value(self.code, self.code.builder.shuffle_vector(self.raw, self.raw, lanes))
 
     def sum(self) -> Value:
         """The sum of the lanes, half onto half."""
         total = self
         while half := total.raw.type.count // 2:
-            lanes = (ir.VectorType(INT32, half)([*range(first, first + half)]) for first in (0, half))
-            low, high = (Value(self.code, self.code.builder.shuffle_vector(total.raw, total.raw, each)) for each in lanes)
+            lanes = (
+                ir.VectorType(INT32, half)([*range(first, first + half)]) for first in (0, half)
+            )
+            low, high = (
+                Value(self.code, self.code.builder.shuffle_vector(total.raw, total.raw, each))
+                for each in lanes
+            )
             total = low + high
         return Value(self.code, self.code.builder.extract_element(total.raw, INT32(0)))
 
@@ -130,7 +151,9 @@ class Value:
 
     def to_integers(self) -> Value:
         """Of a vector whose lanes fit into 32 bits."""
-        return Value(self.code, self.code.builder.fptosi(self.raw, ir.VectorType(INT32, self.code.lanes)))
+        return Value(
+            self.code, self.code.builder.fptosi(self.raw, ir.VectorType(INT32, self.code.lanes))
+        )
 
     def by_lane(self) -> Callable[[Value], Value]:
         """Put a vector on the stack; returns a function that reads one lane from there."""
@@ -185,7 +208,9 @@ class Array:
     shape: Sequence[Value] = ()
 
     def __getitem__(self, indices: Index | tuple[Index, ...]) -> Array:
-        pairs = zip(indices if isinstance(indices, tuple) else (indices,), self.strides, strict=False)
+        pairs = zip(
+            indices if isinstance(indices, tuple) else (indices,), self.strides, strict=False
+        )
         moved = self
         for index, stride in pairs:
             if index != 0:
@@ -193,7 +218,9 @@ class Array:
         return moved
 
     def __add__(self, floats: Index) -> Array:
-        start = self.code.builder.gep(self.start, [self.code.integer(floats).raw], source_etype=FLOAT)
+        start = self.code.builder.gep(
+            self.start, [self.code.integer(floats).raw], source_etype=FLOAT
+        )
         return Array(self.code, start, self.strides, self.shape)
 
     def with_strides(self, *strides: Index) -> Array:
@@ -205,7 +232,10 @@ class Array:
 
     def index(self) -> Value:
         """The first value, where the memory holds int32 instead."""
-        return Value(self.code, self.code.builder.sext(self.code.builder.load(self.start, typ=INT32, align=4), INTEGER))
+        return Value(
+            self.code,
+            self.code.builder.sext(self.code.builder.load(self.start, typ=INT32, align=4), INTEGER),
+        )
 
     def vector(self, mask: Value | None = None) -> Value:
         """The first floats; 0 outside the mask."""
@@ -228,7 +258,9 @@ class Array:
         pointers = builder.gep(self.start, [offsets.raw], source_etype=FLOAT)
         pointers.type = ir.VectorType(POINTER, lanes)  # llvmlite knows no vectors of addresses
         everywhere = ir.VectorType(ir.IntType(1), lanes)(1)
-        return self.code.intrinsic("masked.gather", zeros.type, pointers, INT32(4), everywhere, zeros)
+        return self.code.intrinsic(
+            "masked.gather", zeros.type, pointers, INT32(4), everywhere, zeros
+        )
 
     def prefetch(self) -> None:
         """Begin to load the cache line of the first float. Any address will do."""
@@ -245,10 +277,14 @@ class Array:
                 # AMD's processors run the masked store of AVX2 from microcode, ten times as slowly as a plain one.
                 bits = Value(self.code, builder.bitcast(mask.raw, ir.IntType(8)))
                 for lanes in (8, 4):
-                    plain, otherwise = branches.enter_context(builder.if_else(bits.equals(2**lanes - 1).raw))
+                    plain, otherwise = branches.enter_context(
+                        builder.if_else(bits.equals(2**lanes - 1).raw)
+                    )
                     with plain:
                         first = ir.VectorType(INT32, lanes)([*range(lanes)])
-                        builder.store(builder.shuffle_vector(value.raw, value.raw, first), self.start, align=4)
+                        builder.store(
+                            builder.shuffle_vector(value.raw, value.raw, first), self.start, align=4
+                        )
                     branches.enter_context(otherwise)
             self.code.intrinsic("masked.store", VOID, value.raw, self.start, INT32(4), mask.raw)
 
@@ -264,7 +300,10 @@ class Code:
         self.zeros = Value(self, ir.VectorType(FLOAT, lanes)(None))
         function = ir.Function(ir.Module(), ir.FunctionType(VOID, [POINTER]), "run")
         self.builder = ir.IRBuilder(function.append_basic_block())
-        self.words = (self.builder.gep(function.args[0], [INTEGER(index)], source_etype=INTEGER) for index in count())
+        self.words = (
+            self.builder.gep(function.args[0], [INTEGER(index)], source_etype=INTEGER)
+            for index in count()
+        )
         """The addresses of the next 64-bit words of the argument."""
         self._counters = [*islice(self.words, COUNTERS)]
         self.thread = self._take(self._counters.pop())
@@ -318,7 +357,10 @@ class Code:
         """A loop in which each array moves on by its number of floats, which takes fewer instructions than indexing."""
         starts = [Variable(Value(self, array.start)) for array, _ in arrays]
         for _ in self.range(0, steps):
-            moved = [replace(array, start=start.value.raw) for (array, _), start in zip(arrays, starts, strict=True)]
+            moved = [
+                replace(array, start=start.value.raw)
+                for (array, _), start in zip(arrays, starts, strict=True)
+            ]
             yield moved
             for start, array, (_, floats) in zip(starts, moved, arrays, strict=True):
                 start.value = Value(self, (array + floats).start)
@@ -333,7 +375,9 @@ class Code:
     def _take(self, counter: ir.Value) -> Value:
         return Value(self, self.builder.atomic_rmw("add", counter, INTEGER(1), "monotonic"))
 
-    def _loop(self, start: Value, stop: Index, advance: Callable[[Value], Value]) -> Iterator[Value]:
+    def _loop(
+        self, start: Value, stop: Index, advance: Callable[[Value], Value]
+    ) -> Iterator[Value]:
         """A loop whose index advances until it reaches `stop`."""
         counter = Variable(start)
         test, body, end = (self.builder.append_basic_block() for _ in range(3))
@@ -353,5 +397,13 @@ class Code:
         return self._call(f"llvm.{name}.{getattr(result, 'count', 1)}", result, *arguments)
 
     def _call(self, name: str, result: ir.Type, *arguments: ir.Value) -> Value:
-        module, kind = self.builder.module, ir.FunctionType(result, [argument.type for argument in arguments])
-        return Value(self, self.builder.call(module.globals.get(name) or ir.Function(module, kind, name), arguments))
+        module, kind = (
+            self.builder.module,
+            ir.FunctionType(result, [argument.type for argument in arguments]),
+        )
+        return Value(
+            self,
+            self.builder.call(
+                module.globals.get(name) or ir.Function(module, kind, name), arguments
+            ),
+        )

@@ -18,7 +18,9 @@ _engines: list[object] = []
 """They own the machine code."""
 
 
-def load(name: str, write: Callable[[], str], processor: str, symbols: Mapping[str, Any]) -> ctypes.c_void_p:
+def load(
+    name: str, write: Callable[[], str], processor: str, symbols: Mapping[str, Any]
+) -> ctypes.c_void_p:
     """The address of a module's function `run`. Only one thread at a time may call this.
 
     Args:
@@ -36,7 +38,9 @@ def load(name: str, write: Callable[[], str], processor: str, symbols: Mapping[s
 
     def checksum(binary: bytes) -> bytes:
         """Differs for a file that is stale, damaged, or being written by another process."""
-        return sha256(f"{llvmlite.__version__} {machine.triple} {file.name}".encode() + _SOURCES + binary).digest()
+        return sha256(
+            f"{llvmlite.__version__} {machine.triple} {file.name}".encode() + _SOURCES + binary
+        ).digest()
 
     kept = b""
     with suppress(OSError):

@@ -45,7 +45,12 @@ def use_native(network: nn.Module) -> None:
 
 def has_hooks(layer: nn.Module) -> bool:
     """Whether a layer has to be called, and cannot be fused with others: pruning, normalised weights and profilers work by hooks."""
-    return bool(layer._forward_pre_hooks or layer._forward_hooks or layer._backward_pre_hooks or layer._backward_hooks)
+    return bool(
+        layer._forward_pre_hooks
+        or layer._forward_hooks
+        or layer._backward_pre_hooks
+        or layer._backward_hooks
+    )
 
 
 @cache
@@ -64,18 +69,32 @@ def _load_inference() -> None:
 
 
 def _is_pointwise(conv: nn.Conv2d) -> bool:
-    plain = conv.kernel_size == conv.stride == (1, 1) and conv.padding == (0, 0) and conv.groups == 1
+    plain = (
+        conv.kernel_size == conv.stride == (1, 1) and conv.padding == (0, 0) and conv.groups == 1
+    )
     return plain and max(conv.in_channels, conv.out_channels) <= pointwise.MAX_CHANNELS
 
 
 def _is_depthwise(conv: nn.Conv2d) -> bool:
-    plain = conv.stride == conv.dilation == conv.padding == (1, 1) and conv.kernel_size == (3, 3) and conv.padding_mode == "zeros"
-    return plain and conv.groups == conv.in_channels and conv.out_channels // conv.groups in channelwise.REPEATS
+    plain = (
+        conv.stride == conv.dilation == conv.padding == (1, 1)
+        and conv.kernel_size == (3, 3)
+        and conv.padding_mode == "zeros"
+    )
+    return (
+        plain
+        and conv.groups == conv.in_channels
+        and conv.out_channels // conv.groups in channelwise.REPEATS
+    )
 
 
 def _fits(conv: nn.Conv2d) -> bool:
-    plain = conv.stride == conv.dilation == (1, 1) and conv.groups == 1 and conv.padding_mode == "zeros"
-    same = any(conv.kernel_size == (size, size) and conv.padding == (size // 2, size // 2) for size in TILE)
+    plain = (
+        conv.stride == conv.dilation == (1, 1) and conv.groups == 1 and conv.padding_mode == "zeros"
+    )
+    same = any(
+        conv.kernel_size == (size, size) and conv.padding == (size // 2, size // 2) for size in TILE
+    )
     return plain and same and conv.in_channels * conv.out_channels <= MAX_KERNELS
 
 
@@ -85,7 +104,9 @@ class NativeConv2d(nn.Conv2d):
     def forward(self, x: Tensor, relu: bool = False, skip: Tensor | None = None) -> Tensor:
         """(N, C, H, W) to (N, K, H, W), followed by either a ReLU or the addition of `skip`, which is like the result."""
         if self.is_native(x):
-            return Convolution.apply(channels_last(x), self.weight, self.bias, skip, 0.0 if relu else 1.0, False)
+            return Convolution.apply(
+                channels_last(x), self.weight, self.bias, skip, 0.0 if relu else 1.0, False
+            )
         out = super().forward(x)
         return out.relu_() if relu else out if skip is None else skip + out
 
@@ -103,7 +124,11 @@ class PointwiseConv2d(nn.Conv2d):
     """A 1x1 convolution that uses native code in float32 on a CPU while gradients are off, and PyTorch's operator otherwise."""
 
     def forward(self, x: Tensor) -> Tensor:
-        return pointwise.convolve([x], self.weight, self.bias) if self.is_native(x) else super().forward(x)
+        return (
+            pointwise.convolve([x], self.weight, self.bias)
+            if self.is_native(x)
+            else super().forward(x)
+        )
 
     def is_native(self, *parts: Tensor) -> bool:
         """Whether native code can convolve the concatenated channels of these tensors, and is faster."""
@@ -111,7 +136,10 @@ class PointwiseConv2d(nn.Conv2d):
             return False
         if any(part.dim() != 4 or len(part) != len(parts[0]) for part in parts):
             return False
-        return sum(part.shape[1] for part in parts) == self.weight.shape[1] and parts[0].shape[3] >= ROWS
+        return (
+            sum(part.shape[1] for part in parts) == self.weight.shape[1]
+            and parts[0].shape[3] >= ROWS
+        )
 
 
 class DepthwiseConv2d(nn.Conv2d):
@@ -142,7 +170,9 @@ class FusedLeakyConv2d(LeakyConv2d, NativeConv2d):
             return super().forward(x)
         weight, bias = self.weight, self.bias
         if self.shuffle:  # from the four pixels of each channel to the channels of each pixel
-            weight, bias = (each.unflatten(0, (-1, 4)).transpose(0, 1).flatten(0, 1) for each in (weight, bias))
+            weight, bias = (
+                each.unflatten(0, (-1, 4)).transpose(0, 1).flatten(0, 1) for each in (weight, bias)
+            )
         return Convolution.apply(channels_last(x), weight, bias, None, LEAK, self.shuffle)
 
 
@@ -151,6 +181,12 @@ class FusedResidualBlock(ResidualBlockNoBN):
 
     def forward(self, x: Tensor) -> Tensor:
         first, second = self.conv1, self.conv2
-        if isinstance(first, NativeConv2d) and first.is_native(x) and not (has_hooks(first) or has_hooks(second)):
-            return ResidualBlock.apply(channels_last(x), first.weight, first.bias, second.weight, second.bias)
+        if (
+            isinstance(first, NativeConv2d)
+            and first.is_native(x)
+            and not (has_hooks(first) or has_hooks(second))
+        ):
+            return ResidualBlock.apply(
+                channels_last(x), first.weight, first.bias, second.weight, second.bias
+            )
         return second(first(x, relu=True), skip=x)

@@ -11,12 +11,19 @@ from models.native.routine import LANES, Routine
 
 
 def filter_candidates(
-    candidates: Tensor, centre: Tensor, weights: Tensor, filters: Tensor, phases: Tensor, taps: Sequence[Sequence[int]]
+    candidates: Tensor,
+    centre: Tensor,
+    weights: Tensor,
+    filters: Tensor,
+    phases: Tensor,
+    taps: Sequence[Sequence[int]],
 ) -> Tensor:
     """`models.heads.spatial_filter.SpatialFilter` without gradients, for tensors that are `supported`. Shapes and indices are not checked."""
     count, _, channels = candidates.shape
     out = candidates.new_empty(count, phases.shape[1], channels)
-    terms = phases.new_tensor([(tap, candidate) for tap, members in enumerate(taps) for candidate in members])
+    terms = phases.new_tensor(
+        [(tap, candidate) for tap, members in enumerate(taps) for candidate in members]
+    )
     features = (each.contiguous() for each in (candidates, centre, filters))
     _filter(*features, weights, phases.int().expand(count, -1), terms.int(), out)
     return out
@@ -24,7 +31,14 @@ def filter_candidates(
 
 @Routine
 def _filter(
-    code: Code, candidates: Array, centre: Array, filters: Array, weights: Array, phases: Array, terms: Array, out: Array
+    code: Code,
+    candidates: Array,
+    centre: Array,
+    filters: Array,
+    weights: Array,
+    phases: Array,
+    terms: Array,
+    out: Array,
 ) -> None:
     count, pixels, channels = out.shape
     for lr in code.jobs(count):
@@ -36,5 +50,7 @@ def _filter(
                 for (term,) in code.walk(terms.shape[0], (terms, 2)):
                     tap, candidate = term.index(), (term + 1).index()
                     difference = values[0, candidate].vector(mask) - middle
-                    total.add_product(difference * factors[0, candidate].scalar(), taps[tap].vector(mask))
+                    total.add_product(
+                        difference * factors[0, candidate].scalar(), taps[tap].vector(mask)
+                    )
                 (out[lr, hr] + channel).store(total.value, mask)

@@ -17,7 +17,9 @@ def gated(x: Tensor, gate: Tensor) -> Tensor:
     """`x * F.gelu(gate)`, both (N, C, H, W)."""
     if inferring(x, gate) and x.dim() == 4 and x.shape == gate.shape and x.stride(1) == 1:
         return channelwise.gated(x, gate)
-    return x * F.gelu(gate.clone() if gate.is_cpu else gate)  # GELU is eight times as slow there on a slice of the channels
+    return x * F.gelu(
+        gate.clone() if gate.is_cpu else gate
+    )  # GELU is eight times as slow there on a slice of the channels
 
 
 def fused(
@@ -44,14 +46,33 @@ def fused(
     Returns:
         (N, K, H, W).
     """
-    inputs, others = (*parts, *coarse), [each for each in (gate, skip, skip_gate) if each is not None]
-    if isinstance(conv, PointwiseConv2d) and conv.is_native(*inputs) and inferring(*others) and not has_hooks(conv):
+    inputs, others = (
+        (*parts, *coarse),
+        [each for each in (gate, skip, skip_gate) if each is not None],
+    )
+    if (
+        isinstance(conv, PointwiseConv2d)
+        and conv.is_native(*inputs)
+        and inferring(*others)
+        and not has_hooks(conv)
+    ):
         count, _, *size = parts[0].shape
         # Native code checks no bounds, and does not broadcast.
-        same_size = all([*each.shape[2:]] == size for each in (*parts, gate, skip) if each is not None)
-        if same_size and all(each.dim() == 4 and each.shape[:2] == (count, conv.out_channels) for each in others):
+        same_size = all(
+            [*each.shape[2:]] == size for each in (*parts, gate, skip) if each is not None
+        )
+        if same_size and all(
+            each.dim() == 4 and each.shape[:2] == (count, conv.out_channels) for each in others
+        ):
             return pointwise.convolve(
-                inputs, conv.weight, conv.bias, normalise=normalise, gelu=gelu, gate=gate, skip=skip, skip_gate=skip_gate
+                inputs,
+                conv.weight,
+                conv.bias,
+                normalise=normalise,
+                gelu=gelu,
+                gate=gate,
+                skip=skip,
+                skip_gate=skip_gate,
             )
 
     def enlarged(small: Tensor) -> Tensor:

@@ -20,7 +20,13 @@ class Convolution(Function):
 
     @staticmethod
     def forward(
-        ctx: Context, x: Tensor, weight: Tensor, bias: Tensor | None, skip: Tensor | None, slope: float, shuffle: bool
+        ctx: Context,
+        x: Tensor,
+        weight: Tensor,
+        bias: Tensor | None,
+        skip: Tensor | None,
+        slope: float,
+        shuffle: bool,
     ) -> Tensor:
         out = convolve(x, weight, bias, skip=skip, slope=slope, shuffle=shuffle)
         ctx.save_for_backward(x, weight, out if slope < 1 else None)
@@ -37,14 +43,21 @@ class Convolution(Function):
             count, _, height, width = x.shape
             pairs = gradient.permute(0, 2, 3, 1).reshape(count, height, 2, width, -1)
             gradient = pairs.transpose(2, 3).flatten(3).permute(0, 3, 1, 2)
-        return *_gradients(gradient, x, weight, needed[:3]), gradient if needed[3] else None, None, None
+        return (
+            *_gradients(gradient, x, weight, needed[:3]),
+            gradient if needed[3] else None,
+            None,
+            None,
+        )
 
 
 class ResidualBlock(Function):
     """`x + conv2(relu(conv1(x)))` of channels-last features. With few channels, an operator costs as much as its arithmetic."""
 
     @staticmethod
-    def forward(ctx: Context, x: Tensor, weight1: Tensor, bias1: Tensor, weight2: Tensor, bias2: Tensor) -> Tensor:
+    def forward(
+        ctx: Context, x: Tensor, weight1: Tensor, bias1: Tensor, weight2: Tensor, bias2: Tensor
+    ) -> Tensor:
         hidden = convolve(x, weight1, bias1, slope=0.0)
         ctx.save_for_backward(x, hidden, weight1, bias1, weight2)
         return convolve(hidden, weight2, bias2, skip=x)
@@ -55,7 +68,9 @@ class ResidualBlock(Function):
         needed, gradient = ctx.needs_input_grad, channels_last(gradient)
         if torch.is_grad_enabled():  # the saved one has no history to differentiate
             hidden = Convolution.apply(x, weight1, bias1, None, 0.0, False)
-        of_hidden, *of_second = _gradients(gradient, hidden, weight2, (True, *needed[3:]), rectified=True)
+        of_hidden, *of_second = _gradients(
+            gradient, hidden, weight2, (True, *needed[3:]), rectified=True
+        )
         return *_gradients(of_hidden, x, weight1, needed[:3], gradient), *of_second
 
 
@@ -63,7 +78,12 @@ _unrectified = torch.ops.aten.leaky_relu_backward.default
 
 
 def _gradients(
-    gradient: Tensor, x: Tensor, weight: Tensor, needed: Sequence[bool], skip: Tensor | None = None, rectified: bool = False
+    gradient: Tensor,
+    x: Tensor,
+    weight: Tensor,
+    needed: Sequence[bool],
+    skip: Tensor | None = None,
+    rectified: bool = False,
 ) -> Gradients:
     """The `needed` ones of the gradients of the input, the weight and the bias, from the gradient of the output.
 
@@ -72,11 +92,27 @@ def _gradients(
     size = weight.shape[-1]
     if torch.is_grad_enabled():  # meta-learning differentiates the gradients, too
         of_x, of_weight, of_bias = torch.ops.aten.convolution_backward(
-            gradient, x, weight, [len(weight)], [1, 1], [size // 2] * 2, [1, 1], False, [0, 0], 1, needed
+            gradient,
+            x,
+            weight,
+            [len(weight)],
+            [1, 1],
+            [size // 2] * 2,
+            [1, 1],
+            False,
+            [0, 0],
+            1,
+            needed,
         )
         of_x = of_x + skip if needed[0] and skip is not None else of_x
         of_x = _unrectified(of_x, x, 0.0, True) if rectified else of_x
     else:
-        of_x = convolve(gradient, weight, skip=skip, where=x if rectified else None, transposed=True) if needed[0] else None
-        of_weight, of_bias = weight_gradient.gradients(x, gradient, size) if needed[1] or needed[2] else (None, None)
+        of_x = (
+            convolve(gradient, weight, skip=skip, where=x if rectified else None, transposed=True)
+            if needed[0]
+            else None
+        )
+        of_weight, of_bias = (
+            weight_gradient.gradients(x, gradient, size) if needed[1] or needed[2] else (None, None)
+        )
     return of_x, of_weight, of_bias if needed[2] else None

@@ -26,7 +26,9 @@ def shift(x: Tensor, channels: Mapping[tuple[int, int], Sequence[int]]) -> Tenso
     Returns:
         (N, C, H, W), channels-last.
     """
-    chosen = x.new_tensor([[channel in group for channel in range(x.shape[1])] for group in channels.values()])
+    chosen = x.new_tensor(
+        [[channel in group for channel in range(x.shape[1])] for group in channels.values()]
+    )
     out = empty_features(*x.shape)
     _shift(channels_last(x), x.new_tensor(list(channels), dtype=torch.int32), chosen, out)
     return out
@@ -44,7 +46,10 @@ def _shift(code: Code, x: Array, distances: Array, chosen: Array, out: Array) ->
                 source, target = x[frame, 0, down, right] + channel, out[frame, 0, row] + channel
                 inside = mask & down.in_range(height)
                 for column in code.range(0, width):
-                    target[0, 0, 0, column].store(source[0, 0, 0, column].vector(inside & (column + right).in_range(width)), mask)
+                    target[0, 0, 0, column].store(
+                        source[0, 0, 0, column].vector(inside & (column + right).in_range(width)),
+                        mask,
+                    )
 
 
 def pixel_shuffle(x: Tensor, scale: int) -> Tensor:
@@ -63,5 +68,7 @@ def _pixel_shuffle(code: Code, x: Array, out: Array, scale: Value) -> None:
         frame, row = job // height, job % height
         for line in code.range(0, out.shape[1] * scale):
             first = out[frame, line // scale, row * scale + line % scale]
-            for source, target in code.walk(width, (x[frame, line * scale, row], x.strides[3]), (first, scale)):
+            for source, target in code.walk(
+                width, (x[frame, line * scale, row], x.strides[3]), (first, scale)
+            ):
                 target.store(source.vector(mask), mask)

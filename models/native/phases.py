@@ -23,7 +23,9 @@ _ROWS, _COLUMNS = np.divmod(np.arange(SIDE**2), SIDE)
 def fits(phases: Tensor, flow: Tensor) -> bool:
     """Whether `warp` can take these tensors."""
     shapes = phases.shape[1] == SIDE**2 and flow.shape == (len(phases), 2, *phases.shape[2:])
-    return supported(phases, flow) and shapes and not flow.requires_grad and phases[0].numel() < 2**31
+    return (
+        supported(phases, flow) and shapes and not flow.requires_grad and phases[0].numel() < 2**31
+    )
 
 
 def warp(phases: Tensor, flow: Tensor) -> Tensor:
@@ -51,35 +53,57 @@ class _Warp(torch.autograd.Function):
     @once_differentiable
     def backward(ctx: Context, gradient: Tensor) -> tuple[Tensor, None]:
         out = empty_features(*gradient.shape).zero_()
-        _add_squares(gradient.contiguous(memory_format=torch.channels_last), *ctx.saved_tensors, out)
+        _add_squares(
+            gradient.contiguous(memory_format=torch.channels_last), *ctx.saved_tensors, out
+        )
         return out, None
 
 
-def _taps(code: Code, flow: Array, frame: Value, row: Value, column: Value) -> Iterator[tuple[int, list[Value], list[Value]]]:
+def _taps(
+    code: Code, flow: Array, frame: Value, row: Value, column: Value
+) -> Iterator[tuple[int, list[Value], list[Value]]]:
     """For each vector of the pixels of a square: its first channel, and the offsets in a frame and the weights of its four neighbours."""
     height, width = flow.shape[2:]
     near = list(product((-1, 0, 1), repeat=2))
     coarse = [
-        flow[frame, 0, (row + down).at_least(0).at_most(height - 1), (column + right).at_least(0).at_most(width - 1)]
+        flow[
+            frame,
+            0,
+            (row + down).at_least(0).at_most(height - 1),
+            (column + right).at_least(0).at_most(width - 1),
+        ]
         for down, right in near
     ]
 
     def tent(inside: np.ndarray, neighbour: int) -> np.ndarray:
         return np.maximum(0, 1 - abs((inside + 0.5) / SIDE - 0.5 - neighbour))
 
-    def neighbours(axis: int, square: Value, inside: np.ndarray, squares: Value) -> list[tuple[Value, Value]]:
-        moved = weighted_sum(shares, [each[0, axis].scalar() for each in coarse]) + code.constant(inside)
+    def neighbours(
+        axis: int, square: Value, inside: np.ndarray, squares: Value
+    ) -> list[tuple[Value, Value]]:
+        moved = weighted_sum(shares, [each[0, axis].scalar() for each in coarse]) + code.constant(
+            inside
+        )
         last = squares * SIDE - 1
         position = (moved + (square * SIDE).to_float()).at_least(0.0).at_most(last.to_float())
-        whole = code.zeros.unless(position > 0.0, position).floor()  # NaN reaches the weights but not the indices
+        whole = code.zeros.unless(
+            position > 0.0, position
+        ).floor()  # NaN reaches the weights but not the indices
         index, fraction = whole.to_integers(), position - whole
         return [(index, fraction.like(1.0) - fraction), ((index + 1).at_most(last), fraction)]
 
     for first in range(0, SIDE**2, LANES):
         rows, columns = _ROWS[first : first + LANES], _COLUMNS[first : first + LANES]
-        shares = [code.constant(SIDE * tent(rows, down) * tent(columns, right)) for down, right in near]
-        corners = list(product(neighbours(1, row, rows, height), neighbours(0, column, columns, width)))
-        offsets = [((y // SIDE * width + x // SIDE) * SIDE + y % SIDE) * SIDE + x % SIDE for (y, _), (x, _) in corners]
+        shares = [
+            code.constant(SIDE * tent(rows, down) * tent(columns, right)) for down, right in near
+        ]
+        corners = list(
+            product(neighbours(1, row, rows, height), neighbours(0, column, columns, width))
+        )
+        offsets = [
+            ((y // SIDE * width + x // SIDE) * SIDE + y % SIDE) * SIDE + x % SIDE
+            for (y, _), (x, _) in corners
+        ]
         yield first, offsets, [down * right for (_, down), (_, right) in corners]
 
 
@@ -90,7 +114,9 @@ def _read_squares(code: Code, phases: Array, flow: Array, out: Array) -> None:
         frame, row = job // height, job % height
         for column in code.range(0, width):
             for first, offsets, weights in _taps(code, flow, frame, row, column):
-                (out[frame, 0, row, column] + first).store(weighted_sum([*map(phases[frame].take, offsets)], weights))
+                (out[frame, 0, row, column] + first).store(
+                    weighted_sum([*map(phases[frame].take, offsets)], weights)
+                )
 
 
 @Routine
@@ -102,7 +128,10 @@ def _add_squares(code: Code, gradient: Array, flow: Array, out: Array) -> None:
             for column in code.range(0, width):
                 for first, offsets, weights in _taps(code, flow, frame, row, column):
                     errors = (gradient[frame, 0, row, column] + first).vector()
-                    parts = [(at.by_lane(), (errors * weight).by_lane()) for at, weight in zip(offsets, weights, strict=True)]
+                    parts = [
+                        (at.by_lane(), (errors * weight).by_lane())
+                        for at, weight in zip(offsets, weights, strict=True)
+                    ]
                     for lane in code.range(0, LANES):
                         for offset, part in parts:
                             target = out[frame] + offset(lane)

@@ -56,12 +56,26 @@ def convolve(
     """
     count, _, height, width = parts[0].shape
     outputs, inputs = weight.shape[:2]
-    out, memory = empty_features(count, outputs, height, width), workspace(-(-outputs // LANES) * inputs * LANES)
+    out, memory = (
+        empty_features(count, outputs, height, width),
+        workspace(-(-outputs // LANES) * inputs * LANES),
+    )
     optional = gate, skip, skip_gate
     others = (out if each is None else channels_last(each) for each in optional)
     switches = normalise, gelu, bias is not None, *(each is not None for each in optional)
-    filled = *map(channels_last, parts), *[out[:, :0]] * (MAX_PARTS - len(parts))  # so that one routine serves every call
-    _pointwise(weight, memory if bias is None else bias.contiguous(), out, memory, *others, *switches, *filled)
+    filled = (
+        *map(channels_last, parts),
+        *[out[:, :0]] * (MAX_PARTS - len(parts)),
+    )  # so that one routine serves every call
+    _pointwise(
+        weight,
+        memory if bias is None else bias.contiguous(),
+        out,
+        memory,
+        *others,
+        *switches,
+        *filled,
+    )
     return out
 
 
@@ -77,17 +91,23 @@ def _pointwise(
     skip_gate: Array,
     *rest: Value | Array,
 ) -> None:
-    normalise, gelu, has_bias, has_gate, has_skip, has_skip_gate = (each > 0 for each in rest if isinstance(each, Value))
+    normalise, gelu, has_bias, has_gate, has_skip, has_skip_gate = (
+        each > 0 for each in rest if isinstance(each, Value)
+    )
     parts = [each for each in rest if isinstance(each, Array)]
     (frames, outputs, height, width), inputs = out.shape, weight.shape[1]
     # The axes are those that `multiply` expects: the vector of channels, none, and the input channel or the pixel.
     kernels = memory.with_strides(inputs * LANES, 0, LANES)
-    pixels = code.vectors(ROWS, (MAX_CHANNELS + WIDEST) // LANES).with_strides(LANES, 0, MAX_CHANNELS + WIDEST)
+    pixels = code.vectors(ROWS, (MAX_CHANNELS + WIDEST) // LANES).with_strides(
+        LANES, 0, MAX_CHANNELS + WIDEST
+    )
     products = code.vectors(MAX_CHANNELS // LANES, ROWS).with_strides(ROWS * LANES, 0, LANES)
 
     for vector in code.jobs(outputs.parts(LANES)):
         for channel in code.range(0, inputs):
-            factors = weight[vector * LANES, channel].gather(weight.strides[0], code.first_lanes(outputs - vector * LANES))
+            factors = weight[vector * LANES, channel].gather(
+                weight.strides[0], code.first_lanes(outputs - vector * LANES)
+            )
             kernels[vector, 0, channel].store(factors)
     for job in code.jobs(frames * height):
         frame, row = job // height, job % height
@@ -102,7 +122,15 @@ def _pointwise(
                 vectors = (outputs.parts(LANES) - first).at_most(PANEL)
                 for known in range(1, PANEL + 1):
                     with code.when(vectors.equals(known)):
-                        multiply(code, pixels, kernels[first], products[first], code.integer(ROWS), inputs, known)
+                        multiply(
+                            code,
+                            pixels,
+                            kernels[first],
+                            products[first],
+                            code.integer(ROWS),
+                            inputs,
+                            known,
+                        )
             coarse = _Resized(skip_gate, out, frame, row)
             for vector in code.range(0, outputs.parts(LANES)):
                 channel = vector * LANES
@@ -128,7 +156,9 @@ class _Resized:
     def __init__(self, features: Array, like: Array, frame: Value, row: Value) -> None:
         _, self.channels, height, self._width = features.shape
         self._step = self._width.to_float() / like.shape[3].to_float()
-        self._row = features[frame, 0, self._nearest(row, height.to_float() / like.shape[2].to_float(), height)]
+        self._row = features[
+            frame, 0, self._nearest(row, height.to_float() / like.shape[2].to_float(), height)
+        ]
 
     def pixel(self, column: Value) -> Array:
         return self._row[0, 0, 0, self._nearest(column, self._step, self._width)]
@@ -144,18 +174,29 @@ def _collect(code: Code, row: _Resized, left: Value, width: Value, pixels: Array
         for index in code.range(0, ROWS):
             source = row.pixel((left + index).at_most(width - 1))
             for channel in code.range(0, row.channels, LANES):
-                (pixels[0, 0, index] + channel).store((source + channel).vector(code.first_lanes(row.channels - channel)))
+                (pixels[0, 0, index] + channel).store(
+                    (source + channel).vector(code.first_lanes(row.channels - channel))
+                )
 
 
 def _normalise(code: Code, pixels: Array, channels: Value) -> None:
     """Scale `ROWS` pixels to unit length, in place. Narrow vectors sum in the order of the widest, which gives the same bits."""
     for index in code.range(0, ROWS):
-        pixel, squares = pixels[0, 0, index], {first: Variable(code.zeros) for first in range(0, WIDEST, LANES)}
+        pixel, squares = (
+            pixels[0, 0, index],
+            {first: Variable(code.zeros) for first in range(0, WIDEST, LANES)},
+        )
         for channel in code.range(0, channels, WIDEST):
             for first, total in squares.items():
-                values = (pixel + channel + first).vector(code.first_lanes(channels - channel - first))
+                values = (pixel + channel + first).vector(
+                    code.first_lanes(channels - channel - first)
+                )
                 total.add_product(values, values)
-        length = reduce(add, (total.value for total in squares.values())).sum().sqrt().at_least(SHORTEST)
+        length = (
+            reduce(add, (total.value for total in squares.values())).sum().sqrt().at_least(SHORTEST)
+        )
         factor = length.like(1.0) / length
         for channel in code.range(0, channels, LANES):
-            (pixel + channel).store((pixel + channel).vector(code.first_lanes(channels - channel)) * factor)
+            (pixel + channel).store(
+                (pixel + channel).vector(code.first_lanes(channels - channel)) * factor
+            )

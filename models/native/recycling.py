@@ -37,7 +37,11 @@ class _Block:
 def recycling() -> Iterator[None]:
     """Keep the memory of large features until the block ends, for a loop that makes the same ones for frame after frame. It only has an
     effect in inference mode."""
-    if torch.compiler.is_compiling() or not torch.is_inference_mode_enabled() or hasattr(_of_thread, "blocks"):
+    if (
+        torch.compiler.is_compiling()
+        or not torch.is_inference_mode_enabled()
+        or hasattr(_of_thread, "blocks")
+    ):
         yield
         return
     _of_thread.blocks = []
@@ -59,7 +63,9 @@ def recycled(floats: int) -> Tensor | None:
     if free:
         block = free[0]
     else:
-        blocks.append(block := _Block(torch.empty(floats, dtype=torch.float32, device="cpu").numpy()))
+        blocks.append(
+            block := _Block(torch.empty(floats, dtype=torch.float32, device="cpu").numpy())
+        )
     view = block.memory[:]
     block.lent = weakref.ref(view)
     return torch.from_numpy(view)

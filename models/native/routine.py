@@ -49,17 +49,28 @@ def threads() -> int:
 def supported(*tensors: Tensor) -> bool:
     """Whether routines can work on these tensors: float32 on a CPU with AVX2, while PyTorch does not record operators to compile, export or
     count them."""
-    if torch.compiler.is_compiling() or torch.jit.is_tracing() or torch._C._len_torch_dispatch_stack():
+    if (
+        torch.compiler.is_compiling()
+        or torch.jit.is_tracing()
+        or torch._C._len_torch_dispatch_stack()
+    ):
         return False
     for tensor in tensors:
-        if type(tensor) not in (Tensor, nn.Parameter) or not tensor.is_cpu or tensor.dtype != torch.float32 or not tensor.numel():
+        if (
+            type(tensor) not in (Tensor, nn.Parameter)
+            or not tensor.is_cpu
+            or tensor.dtype != torch.float32
+            or not tensor.numel()
+        ):
             return False
     return _AVAILABLE and not torch._C._are_functorch_transforms_active()
 
 
 def inferring(*tensors: Tensor) -> bool:
     """Whether routines without gradients can work on these tensors: they are `supported`, and neither gradients nor autocast are on."""
-    return supported(*tensors) and not torch.is_grad_enabled() and not torch.is_autocast_enabled("cpu")
+    return (
+        supported(*tensors) and not torch.is_grad_enabled() and not torch.is_autocast_enabled("cpu")
+    )
 
 
 def channels_last(x: Tensor) -> Tensor:
@@ -78,7 +89,10 @@ def empty_features(*shape: int) -> Tensor:
 def workspace(floats: int) -> Tensor:
     """At least that many floats, for the calling thread until its next call."""
     if getattr(_of_thread, "floats", 0) < floats:
-        _of_thread.memory, _of_thread.floats = torch.empty(floats, dtype=torch.float32, device="cpu"), floats
+        _of_thread.memory, _of_thread.floats = (
+            torch.empty(floats, dtype=torch.float32, device="cpu"),
+            floats,
+        )
     return _of_thread.memory
 
 
@@ -94,10 +108,18 @@ class Routine:
         """Run the code on all threads. The tensors must be `supported`, and types and numbers of axes the same in every call."""
         key = (lanes, *constants.items())
         if key not in self._compiled:
-            name = "-".join([self._write.__name__, str(lanes), *(f"{name}={value}" for name, value in constants.items())])
+            name = "-".join(
+                [
+                    self._write.__name__,
+                    str(lanes),
+                    *(f"{name}={value}" for name, value in constants.items()),
+                ]
+            )
             write = partial(self._source, lanes, arguments, constants)
             with _compiling:
-                self._compiled[key] = compiler.load(name, write, _PROCESSORS[LANES], {BARRIER: _OPENMP[BARRIER]})
+                self._compiled[key] = compiler.load(
+                    name, write, _PROCESSORS[LANES], {BARRIER: _OPENMP[BARRIER]}
+                )
         words = [0] * COUNTERS
         for each in arguments:
             if isinstance(each, int):
@@ -107,9 +129,13 @@ class Routine:
             else:
                 words += each.data_ptr(), *each.stride(), *each.shape
         shared = array("q", words)
-        _OPENMP.GOMP_parallel(self._compiled[key], ctypes.c_void_p(shared.buffer_info()[0]), threads(), 0)
+        _OPENMP.GOMP_parallel(
+            self._compiled[key], ctypes.c_void_p(shared.buffer_info()[0]), threads(), 0
+        )
 
-    def _source(self, lanes: int, arguments: Sequence[Tensor | float], constants: dict[str, object]) -> str:
+    def _source(
+        self, lanes: int, arguments: Sequence[Tensor | float], constants: dict[str, object]
+    ) -> str:
         code = Code(lanes)
 
         def read(kind: ir.Type = INTEGER) -> Value:
@@ -117,7 +143,12 @@ class Routine:
 
         def read_like(argument: Tensor | float) -> Array | Value:
             if isinstance(argument, Tensor):
-                return Array(code, read(POINTER).raw, [read() for _ in argument.shape], [read() for _ in argument.shape])
+                return Array(
+                    code,
+                    read(POINTER).raw,
+                    [read() for _ in argument.shape],
+                    [read() for _ in argument.shape],
+                )
             return read(FLOAT if isinstance(argument, float) else INTEGER)
 
         with code.flushing():

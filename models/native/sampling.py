@@ -58,9 +58,17 @@ def sample(
     groups, rest = divmod(pairs, 2 * size**2)
     factors = (count, pairs // 2, height, width)
     mask = x.new_ones(()).expand(factors) if mask is None else mask
-    if rest or x.dim() != 4 or len(x) != count or x.shape[1] % (groups * LANES) or mask.shape != factors:
+    if (
+        rest
+        or x.dim() != 4
+        or len(x) != count
+        or x.shape[1] % (groups * LANES)
+        or mask.shape != factors
+    ):
         shapes = ", ".join(str(tuple(each.shape)) for each in (x, offset, mask))
-        raise ValueError(f"features, offsets and masks of the shapes {shapes} do not fit a kernel of {size}x{size}.")
+        raise ValueError(
+            f"features, offsets and masks of the shapes {shapes} do not fit a kernel of {size}x{size}."
+        )
     return _Sampling.apply(x, offset, mask, top, {"size": size, "border": border, "flow": flow})
 
 
@@ -74,9 +82,14 @@ class _Constants(TypedDict):
 
 class _Sampling(torch.autograd.Function):
     @staticmethod
-    def forward(ctx: Context, x: Tensor, offset: Tensor, mask: Tensor, top: int, constants: _Constants) -> Tensor:
+    def forward(
+        ctx: Context, x: Tensor, offset: Tensor, mask: Tensor, top: int, constants: _Constants
+    ) -> Tensor:
         count, _, height, width = offset.shape
-        x, out = channels_last(x), empty_features(count, constants["size"] ** 2 * x.shape[1], height, width)
+        x, out = (
+            channels_last(x),
+            empty_features(count, constants["size"] ** 2 * x.shape[1], height, width),
+        )
         if x.stride(2) != x.shape[3] * x.stride(3):  # pixels are found by their number
             x = x.clone(memory_format=torch.channels_last)
         _gather(x, offset, mask, out, top, lanes=LANES, **constants)
@@ -90,7 +103,16 @@ class _Sampling(torch.autograd.Function):
         x, offset, mask = ctx.saved_tensors
         of_x, of_offset, of_mask = (empty_features(*each.shape) for each in (x, offset, mask))
         _scatter(
-            x, offset, mask, channels_last(gradient), of_x.zero_(), of_offset, of_mask, ctx.top, lanes=LANES, **ctx.constants
+            x,
+            offset,
+            mask,
+            channels_last(gradient),
+            of_x.zero_(),
+            of_offset,
+            of_mask,
+            ctx.top,
+            lanes=LANES,
+            **ctx.constants,
         )
         return of_x, of_offset, of_mask, None, None
 
@@ -103,7 +125,9 @@ class _Neighbours:
         last, one, zero = position.like((pixels - 1).to_float()), position.like(1), position.like(0)
         low, high = (zero, last) if border else (position.like(-1), last + 1)
         clamped = position.at_least(low).at_most(high)
-        whole = low.unless(clamped > low, clamped).floor()  # NaN reaches the weights but not the indices
+        whole = low.unless(
+            clamped > low, clamped
+        ).floor()  # NaN reaches the weights but not the indices
         fraction, first = clamped - whole, whole.to_integers()
         slope = zero.unless((position > low) & (position < high), 1)
         inside = [first.in_range(pixels), (first + 1).in_range(pixels)]
@@ -141,7 +165,14 @@ class _Sample:
 
 
 def _samples(
-    code: Code, x: Array, offset: Array, mask: Array, row: Value, size: int, border: bool, flow: bool
+    code: Code,
+    x: Array,
+    offset: Array,
+    mask: Array,
+    row: Value,
+    size: int,
+    border: bool,
+    flow: bool,
 ) -> Iterator[_Sample]:
     """A loop over the samples of the row at which `offset` and `mask` start. Weights are computed for a vector of pixels at a time."""
     _, channels, height, width = x.shape
@@ -150,11 +181,22 @@ def _samples(
         count = (mask.shape[3] - left).at_most(LANES)
         for index in code.range(0, mask.shape[1]):
             group, tap = index // size**2, index % size**2
-            planes = offset[0, 2 * index + int(flow)], offset[0, 2 * index + int(not flow)], mask[0, index]
-            down, right, factor = (plane[0, 0, 0, left].gather(plane.strides[3], code.first_lanes(count)) for plane in planes)
+            planes = (
+                offset[0, 2 * index + int(flow)],
+                offset[0, 2 * index + int(not flow)],
+                mask[0, index],
+            )
+            down, right, factor = (
+                plane[0, 0, 0, left].gather(plane.strides[3], code.first_lanes(count))
+                for plane in planes
+            )
             rows = _Neighbours(down + (row + tap // size - size // 2).to_float(), height, border)
-            columns = _Neighbours(code.ramp() + (left + tap % size - size // 2).to_float() + right, width, border)
-            weights, slopes = ([value * factor for value in values] for values in (rows.weights, rows.slopes))
+            columns = _Neighbours(
+                code.ramp() + (left + tap % size - size // 2).to_float() + right, width, border
+            )
+            weights, slopes = (
+                [value * factor for value in values] for values in (rows.weights, rows.slopes)
+            )
             fields = (
                 [y * width + column for y in rows.indices for column in columns.indices],
                 _outer(weights, columns.weights),
@@ -165,7 +207,13 @@ def _samples(
             readers = [[vector.by_lane() for vector in field] for field in fields]
             for lane in code.range(0, count):
                 own = code.range(group * share, (group + 1) * share, LANES)
-                yield _Sample(left + lane, index, own, tap * channels, *([read(lane) for read in field] for field in readers))
+                yield _Sample(
+                    left + lane,
+                    index,
+                    own,
+                    tap * channels,
+                    *([read(lane) for read in field] for field in readers),
+                )
 
 
 def _outer(rows: list[Value], columns: list[Value]) -> list[Value]:
@@ -173,13 +221,25 @@ def _outer(rows: list[Value], columns: list[Value]) -> list[Value]:
 
 
 @Routine
-def _gather(code: Code, x: Array, offset: Array, mask: Array, out: Array, top: Value, **constants: Unpack[_Constants]) -> None:
+def _gather(
+    code: Code,
+    x: Array,
+    offset: Array,
+    mask: Array,
+    out: Array,
+    top: Value,
+    **constants: Unpack[_Constants],
+) -> None:
     for job in code.jobs(out.shape[0] * out.shape[2]):
         frame, row = job // out.shape[2], job % out.shape[2]
-        for each in _samples(code, x, offset[frame, 0, row], mask[frame, 0, row], top + row, **constants):
+        for each in _samples(
+            code, x, offset[frame, 0, row], mask[frame, 0, row], top + row, **constants
+        ):
             corners, target = each.corners(x[frame]), out[frame, 0, row, each.column] + each.start
             for channel in each.channels:
-                (target + channel).store(weighted_sum([(corner + channel).vector() for corner in corners], each.weights))
+                (target + channel).store(
+                    weighted_sum([(corner + channel).vector() for corner in corners], each.weights)
+                )
 
 
 @Routine
@@ -198,15 +258,32 @@ def _scatter(
     """The gradients. Threads do not share a frame, as any sample may add to any of its pixels."""
     for frame in code.jobs(x.shape[0]):
         for row in code.range(0, mask.shape[2]):
-            for each in _samples(code, x, offset[frame, 0, row], mask[frame, 0, row], top + row, **constants):
+            for each in _samples(
+                code, x, offset[frame, 0, row], mask[frame, 0, row], top + row, **constants
+            ):
                 sums = [Variable(code.zeros) for _ in range(4)]
-                corners = zip(each.corners(x[frame]), each.corners(of_x[frame]), each.weights, sums, strict=True)
+                corners = zip(
+                    each.corners(x[frame]),
+                    each.corners(of_x[frame]),
+                    each.weights,
+                    sums,
+                    strict=True,
+                )
                 for channel in each.channels:
                     error = (gradient[frame, 0, row, each.column] + each.start + channel).vector()
                     for source, target, weight, total in corners:
                         total.add_product(error, (source + channel).vector())
-                        (target + channel).store((target + channel).vector().add_product(error, weight))
-                totals, moved = [total.value for total in sums], of_offset[frame, 2 * each.index, row, each.column]
+                        (target + channel).store(
+                            (target + channel).vector().add_product(error, weight)
+                        )
+                totals, moved = (
+                    [total.value for total in sums],
+                    of_offset[frame, 2 * each.index, row, each.column],
+                )
                 moved[0, int(constants["flow"])].store(weighted_sum(totals, each.by_down).sum())
-                moved[0, int(not constants["flow"])].store(weighted_sum(totals, each.by_right).sum())
-                of_mask[frame, each.index, row, each.column].store(weighted_sum(totals, each.by_mask).sum())
+                moved[0, int(not constants["flow"])].store(
+                    weighted_sum(totals, each.by_right).sum()
+                )
+                of_mask[frame, each.index, row, each.column].store(
+                    weighted_sum(totals, each.by_mask).sum()
+                )

@@ -34,7 +34,9 @@ def gradients(x: Tensor, gradient: Tensor, size: int) -> tuple[Tensor, Tensor]:
     """
     count, inputs, height, width = x.shape
     outputs, gradient = gradient.shape[1], channels_last(gradient)
-    weight = x.new_empty_strided((outputs, inputs, size, size), (1, outputs, size * inputs * outputs, inputs * outputs))
+    weight = x.new_empty_strided(
+        (outputs, inputs, size, size), (1, outputs, size * inputs * outputs, inputs * outputs)
+    )
     bias = x.new_empty(outputs)
     share = (size**2 * inputs + 1) * outputs
     if size == 3 and min(inputs, outputs) >= WIDE:
@@ -42,11 +44,32 @@ def gradients(x: Tensor, gradient: Tensor, size: int) -> tuple[Tensor, Tensor]:
         vectors = -(-outputs // LANES)
         panel = 2 if vectors % 3 else 3
         shared, own = -(-bands * share // LANES) * LANES, (vectors + 2) * _PLACES * _PLACE
-        _by_winograd(x, gradient, weight, bias, workspace(shared + own * threads()), bands, shared, own, panel=panel)
+        _by_winograd(
+            x,
+            gradient,
+            weight,
+            bias,
+            workspace(shared + own * threads()),
+            bands,
+            shared,
+            own,
+            panel=panel,
+        )
     else:
         rows = -(-BAND // width)
-        together = min(inputs, 3 * LANES // 2 // size)  # the sums take three quarters of the registers
-        _correlate(x, gradient, weight, bias, workspace(count * -(-height // rows) * share), rows, size=size, together=together)
+        together = min(
+            inputs, 3 * LANES // 2 // size
+        )  # the sums take three quarters of the registers
+        _correlate(
+            x,
+            gradient,
+            weight,
+            bias,
+            workspace(count * -(-height // rows) * share),
+            rows,
+            size=size,
+            together=together,
+        )
     return weight, bias
 
 
@@ -82,7 +105,9 @@ def _by_winograd(
         return tile // across // down, tile // across % down * _SIDE, tile % across * _SIDE
 
     def read_error(row: Value, column: int) -> Value:
-        return source[0, 0, row, column].vector(mask & (left + column < width) & (top + row < height))
+        return source[0, 0, row, column].vector(
+            mask & (left + column < width) & (top + row < height)
+        )
 
     def read_sum(row: Value, column: int) -> Value:
         return sums[index, row * _SPAN, lane][0, column].vector()
@@ -108,17 +133,30 @@ def _by_winograd(
             for start in code.range(0, vectors, panel):
                 first = start.at_most(vectors - panel)  # the last ones overlap those before
                 for place in code.range(0, _PLACES):
-                    _outer_products(code, pixels[0, place], errors[first, place], sums[0, place], count, lanes, panel)
+                    _outer_products(
+                        code,
+                        pixels[0, place],
+                        errors[first, place],
+                        sums[0, place],
+                        count,
+                        lanes,
+                        panel,
+                    )
                 for lane in code.range(0, lanes):
                     for index in code.range(0, panel):
                         output = (first + index) * LANES
-                        target, mask = shares[job, 0, 0, channel + lane] + output, code.first_lanes(outputs - output)
+                        target, mask = (
+                            shares[job, 0, 0, channel + lane] + output,
+                            code.first_lanes(outputs - output),
+                        )
                         for row, column, value in winograd.transform(code, of_kernels.T, read_sum):
                             target[0, row, column].store(value, mask)
     _add_bands(code, shares, bands, weight, bias)
 
 
-def _outer_products(code: Code, pixels: Array, errors: Array, sums: Array, count: Value, lanes: Value, panel: int) -> None:
+def _outer_products(
+    code: Code, pixels: Array, errors: Array, sums: Array, count: Value, lanes: Value, panel: int
+) -> None:
     """Sum over `count` tiles of one place the products of the first `lanes` input channels with `panel` vectors of output channels."""
     rows = LANES // 2
     for first in code.range(0, lanes, rows):
@@ -135,7 +173,16 @@ def _outer_products(code: Code, pixels: Array, errors: Array, sums: Array, count
 
 @Routine
 def _correlate(
-    code: Code, x: Array, gradient: Array, weight: Array, bias: Array, memory: Array, rows: Value, *, size: int, together: int
+    code: Code,
+    x: Array,
+    gradient: Array,
+    weight: Array,
+    bias: Array,
+    memory: Array,
+    rows: Value,
+    *,
+    size: int,
+    together: int,
 ) -> None:
     """Sum over each band of `rows` rows, for `together` input channels at a time."""
     (frames, inputs, height, width), outputs = x.shape, gradient.shape[1]
@@ -144,7 +191,11 @@ def _correlate(
         frame, top = job // bands, job % bands * rows
         bottom = (top + rows).at_most(height)
         for output in code.range(0, outputs, LANES):
-            mask, errors, share = code.first_lanes(outputs - output), gradient[frame] + output, shares[job] + output
+            mask, errors, share = (
+                code.first_lanes(outputs - output),
+                gradient[frame] + output,
+                shares[job] + output,
+            )
             total = Variable(code.zeros)
             for row in code.range(top, bottom):
                 total.value += _sum(code, errors[0, 0, row], width, errors.strides[3], mask)
@@ -152,9 +203,16 @@ def _correlate(
             for channel in code.range(0, inputs, together):
                 first = channel.at_most(inputs - together)  # the last ones overlap those before
                 for tap in code.range(0, size):
-                    down, sums = tap - size // 2, [[Variable(code.zeros) for _ in range(size)] for _ in range(together)]
-                    for row in code.range((top + down).at_least(0), (bottom + down).at_most(height)):
-                        _correlate_row(code, x[frame, 0, row] + first, errors[0, 0, row - down], mask, sums)
+                    down, sums = (
+                        tap - size // 2,
+                        [[Variable(code.zeros) for _ in range(size)] for _ in range(together)],
+                    )
+                    for row in code.range(
+                        (top + down).at_least(0), (bottom + down).at_most(height)
+                    ):
+                        _correlate_row(
+                            code, x[frame, 0, row] + first, errors[0, 0, row - down], mask, sums
+                        )
                     target = share[0, tap, 0, first]
                     for index, column in product(range(together), range(size)):
                         target[0, 0, column, index].store(sums[index][column].value, mask)
@@ -163,25 +221,37 @@ def _correlate(
 
 def _shares(memory: Array, inputs: Value, outputs: Value, size: int) -> Array:
     """The sums of the bands, by band, row and column of the kernel, and input channel. The row after the last holds the bias."""
-    return memory.with_strides((size**2 * inputs + 1) * outputs, size * inputs * outputs, inputs * outputs, outputs)
+    return memory.with_strides(
+        (size**2 * inputs + 1) * outputs, size * inputs * outputs, inputs * outputs, outputs
+    )
 
 
 def _add_bands(code: Code, shares: Array, bands: Value, weight: Array, bias: Array) -> None:
     outputs, inputs, size, _ = weight.shape
     for row in code.jobs(size):
-        parts = (shares[0, row], weight[0, 0, row], size * inputs * outputs), (shares[0, size], bias, outputs.unless(row > 0, 0))
+        parts = (
+            (shares[0, row], weight[0, 0, row], size * inputs * outputs),
+            (shares[0, size], bias, outputs.unless(row > 0, 0)),
+        )
         for source, target, floats in parts:
             for first in code.range(0, floats, LANES):
                 mask = code.first_lanes(floats - first)
-                (target + first).store(_sum(code, source + first, bands, shares.strides[0], mask), mask)
+                (target + first).store(
+                    _sum(code, source + first, bands, shares.strides[0], mask), mask
+                )
 
 
-def _correlate_row(code: Code, pixels: Array, errors: Array, mask: Value, sums: list[list[Variable]]) -> None:
+def _correlate_row(
+    code: Code, pixels: Array, errors: Array, mask: Value, sums: list[list[Variable]]
+) -> None:
     """Add the products of one row to `sums`, by input channel and column of the kernel."""
     margin, width = len(sums[0]) // 2, pixels.shape[3]
     # The errors around a pixel, from right to left.
     columns = map(code.integer, range(margin - 1, -margin - 1, -1))
-    window = [Variable(errors[0, 0, 0, column].vector(mask & column.in_range(width))) for column in columns]
+    window = [
+        Variable(errors[0, 0, 0, column].vector(mask & column.in_range(width)))
+        for column in columns
+    ]
 
     def add(pixel: Array, newest: Value) -> None:
         around = [newest, *(error.value for error in window)]
@@ -192,7 +262,9 @@ def _correlate_row(code: Code, pixels: Array, errors: Array, mask: Value, sums: 
         for kept, error in zip(window, around, strict=False):
             kept.value = error
 
-    for pixel, error in code.walk(width - margin, (pixels, pixels.strides[3]), (errors[0, 0, 0, margin], errors.strides[3])):
+    for pixel, error in code.walk(
+        width - margin, (pixels, pixels.strides[3]), (errors[0, 0, 0, margin], errors.strides[3])
+    ):
         add(pixel, error.vector(mask))
     for column in code.range((width - margin).at_least(0), width):
         add(pixels[0, 0, 0, column], code.zeros)

@@ -67,19 +67,39 @@ def convolve(
     """
     count, inputs, height, width = x.shape
     outputs, size = weight.shape[transposed], weight.shape[-1]
-    out = target = empty_features(count, *((outputs // 4, 2 * height, 2 * width) if shuffle else (outputs, height, width)))
+    out = target = empty_features(
+        count, *((outputs // 4, 2 * height, 2 * width) if shuffle else (outputs, height, width))
+    )
     gap = 0
     if shuffle:  # each half of the channels is a pair of pixels, and the second pair lies a row below the first
-        target = out.as_strided((count, outputs, height, width), (out.stride(0), 1, width * outputs, outputs // 2))
+        target = out.as_strided(
+            (count, outputs, height, width), (out.stride(0), 1, width * outputs, outputs // 2)
+        )
         gap = (width - 1) * outputs // 2
     # Kernels are transformed in every call: weights may change, and kept ones would be four times as much to read from memory.
     shared = -(-outputs // LANES) * span(size) ** 2 * (inputs + 1) * LANES
     own = (PANEL + max(PANEL, -(-inputs // LANES))) * span(size) ** 2 * PLACE
     memory = workspace(shared + own * threads())
     other = where if skip is None else skip
-    shift, added = memory if bias is None else bias.contiguous(), out if other is None else channels_last(other)
+    shift, added = (
+        memory if bias is None else bias.contiguous(),
+        out if other is None else channels_last(other),
+    )
     switches = transposed, gelu, bias is not None, other is not None, where is not None
-    _convolve(channels_last(x), weight, shift, added, target, memory, shared, own, gap, float(slope), *switches, size=size)
+    _convolve(
+        channels_last(x),
+        weight,
+        shift,
+        added,
+        target,
+        memory,
+        shared,
+        own,
+        gap,
+        float(slope),
+        *switches,
+        size=size,
+    )
     return out
 
 
@@ -88,7 +108,9 @@ def matrices(size: int) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
     points = np.array(POINTS[: span(size) - 1], float)
     others = [np.delete(points, index) for index in range(len(points))]
     inputs = [[*np.poly(roots)[::-1], 0] for roots in others] + [[*np.poly(points)[::-1]]]
-    norms = np.array([*(np.prod(point - roots) for point, roots in zip(points, others, strict=True)), 1])
+    norms = np.array(
+        [*(np.prod(point - roots) for point, roots in zip(points, others, strict=True)), 1]
+    )
 
     def powers(count: int) -> np.ndarray:
         return np.vstack([np.vander(points, count, increasing=True), np.eye(count)[-1]])
@@ -138,7 +160,9 @@ def _convolve(
         for tile in code.range(0, count.parts(ROWS) * ROWS):
             frame, top, left = corner(job * JOB + tile)
             for vector in code.range(0, inputs.parts(LANES)):
-                transform_tile(code, x[frame], vector * LANES, top, left, transformed[vector, 0, tile], size)
+                transform_tile(
+                    code, x[frame], vector * LANES, top, left, transformed[vector, 0, tile], size
+                )
         for first in code.range(0, outputs.parts(LANES), PANEL):
             vectors = (outputs.parts(LANES) - first).at_most(PANEL)
             # The last products replace the tiles, which nothing needs after them: less has to stay in the cache.
@@ -146,19 +170,37 @@ def _convolve(
             for known in range(1, PANEL + 1):
                 with code.when(vectors.equals(known)):
                     for place in code.range(0, places):
-                        multiply(code, transformed[0, place], kernels[first, place], products[0, place], count, inputs, known)
+                        multiply(
+                            code,
+                            transformed[0, place],
+                            kernels[first, place],
+                            products[0, place],
+                            count,
+                            inputs,
+                            known,
+                        )
             for tile in code.range(0, count):
                 frame, top, left = corner(job * JOB + tile)
                 for vector in code.range(0, vectors):
                     channel = (first + vector) * LANES
                     mask = code.first_lanes(outputs - channel)
-                    shift, added = (bias + channel).vector(mask & has_bias), skip[frame, 0, top, left] + channel
-                    target = out[frame, 0, top, left] + channel + gap.unless(2 * channel < outputs, 0)
-                    for row, column, value in _transform_back(code, products[vector, 0, tile], size):
+                    shift, added = (
+                        (bias + channel).vector(mask & has_bias),
+                        skip[frame, 0, top, left] + channel,
+                    )
+                    target = (
+                        out[frame, 0, top, left] + channel + gap.unless(2 * channel < outputs, 0)
+                    )
+                    for row, column, value in _transform_back(
+                        code, products[vector, 0, tile], size
+                    ):
                         with code.when((top + row < height) & (left + column < width)):
                             target[0, 0, row, column + AHEAD].prefetch()
                             added[0, 0, row, column + AHEAD].prefetch()
-                            shifted, residual = value + shift, added[0, 0, row, column].vector(mask & has_skip)
+                            shifted, residual = (
+                                value + shift,
+                                added[0, 0, row, column].vector(mask & has_skip),
+                            )
                             activated = Variable(shifted.at_least(shifted * slope))
                             with code.when(gelu):
                                 activated.value = activated.value.gelu()
@@ -168,7 +210,9 @@ def _convolve(
                             target[0, 0, row, column].store(result.value, mask)
 
 
-def transform(code: Code, matrix: np.ndarray, read: Callable[[Value, int], Value]) -> Iterator[tuple[int, Value, Value]]:
+def transform(
+    code: Code, matrix: np.ndarray, read: Callable[[Value, int], Value]
+) -> Iterator[tuple[int, Value, Value]]:
     """A loop over row, column and value of `matrix @ square @ matrix.T`, where `read(row, column)` is the square."""
 
     def dot(factors: np.ndarray, values: Sequence[Value]) -> Value:
@@ -191,15 +235,25 @@ def transform(code: Code, matrix: np.ndarray, read: Callable[[Value, int], Value
 
 
 def _transform_kernels(
-    code: Code, weight: Array, kernels: Array, inputs: Value, outputs: Value, transposed: Value, size: int
+    code: Code,
+    weight: Array,
+    kernels: Array,
+    inputs: Value,
+    outputs: Value,
+    transposed: Value,
+    size: int,
 ) -> None:
     first, second, *taps = map(code.integer, weight.strides)
     by_output, by_input = first.unless(transposed, second), second.unless(transposed, first)
     last = code.integer(0).unless(transposed, size - 1)
-    turned = weight[0, 0, last, last].with_strides(by_output, by_input, *(tap.unless(transposed, tap * -1) for tap in taps))
+    turned = weight[0, 0, last, last].with_strides(
+        by_output, by_input, *(tap.unless(transposed, tap * -1) for tap in taps)
+    )
 
     def read(row: Value, column: int) -> Value:
-        return turned[vector * LANES, channel, row, column].gather(by_output, code.first_lanes(outputs - vector * LANES))
+        return turned[vector * LANES, channel, row, column].gather(
+            by_output, code.first_lanes(outputs - vector * LANES)
+        )
 
     for vector in code.jobs(outputs.parts(LANES)):
         for channel in code.range(0, inputs):
@@ -207,7 +261,9 @@ def _transform_kernels(
                 kernels[vector, column, channel][0, row * span(size)].store(value)
 
 
-def transform_tile(code: Code, frame: Array, channel: Value, top: Value, left: Value, target: Array, size: int) -> None:
+def transform_tile(
+    code: Code, frame: Array, channel: Value, top: Value, left: Value, target: Array, size: int
+) -> None:
     """Transform one vector of channels of the pixels that a tile of the output depends on."""
     _, inputs, height, width = frame.shape
     top, left = top - size // 2, left - size // 2
@@ -216,17 +272,31 @@ def transform_tile(code: Code, frame: Array, channel: Value, top: Value, left: V
     def read(row: Value, column: int) -> Value:
         if column >= size - 1:  # the next tile shares the others with this one
             source[0, 0, row, column + AHEAD].prefetch()
-        return source[0, 0, row, column].vector(mask & (left + column).in_range(width) & (top + row).in_range(height))
+        return source[0, 0, row, column].vector(
+            mask & (left + column).in_range(width) & (top + row).in_range(height)
+        )
 
     for row, column, value in transform(code, matrices(size)[0], read):
         target[0, column][0, row * span(size)].store(value)
 
 
 def _transform_back(code: Code, products: Array, size: int) -> Iterator[tuple[int, Value, Value]]:
-    return transform(code, matrices(size)[2], lambda row, column: products[0, row * span(size)][0, column].vector())
+    return transform(
+        code,
+        matrices(size)[2],
+        lambda row, column: products[0, row * span(size)][0, column].vector(),
+    )
 
 
-def multiply(code: Code, tiles: Array, kernels: Array, products: Array, count: Value, inputs: Value, vectors: int) -> None:
+def multiply(
+    code: Code,
+    tiles: Array,
+    kernels: Array,
+    products: Array,
+    count: Value,
+    inputs: Value,
+    vectors: int,
+) -> None:
     """The matrix product for one place: `count` tiles of `inputs` channels to `vectors` vectors of output channels, which may
     overwrite them. The axes are the vector of channels, any, and the tile, or for `kernels` the input channel."""
     rows = ROWS if vectors == 1 else ROWS // 2

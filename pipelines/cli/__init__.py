@@ -15,7 +15,9 @@ from pipelines.support.exits import translate_errors
 def main() -> None:
     """Run the command line; errors that the user can fix are printed as one sentence."""
     if isinstance(sys.stdout, io.TextIOWrapper):
-        sys.stdout.reconfigure(errors="backslashreplace")  # file names can contain bytes that are not valid text
+        sys.stdout.reconfigure(
+            errors="backslashreplace"
+        )  # file names can contain bytes that are not valid text
     with translate_errors():
         _run()
 
@@ -23,7 +25,10 @@ def main() -> None:
 def _run() -> None:
     from pipelines.support import checkout
 
-    if sys.argv[1:2] not in (["doctor"], ["migrate"]):  # `doctor` reports it with its other checks, and `migrate` is a remedy
+    if sys.argv[1:2] not in (
+        ["doctor"],
+        ["migrate"],
+    ):  # `doctor` reports it with its other checks, and `migrate` is a remedy
         checkout.check()
     if root := checkout.workspace_here():
         checkout.use_networks(root / checkout.NETWORKS)

@@ -13,16 +13,21 @@ from pipelines.support.errors import VSRError
 
 Address = Annotated[
     str | None,
-    typer.Option(help="URL of the cluster's dashboard, e.g. http://127.0.0.1:8265; by default RAY_API_SERVER_ADDRESS."),
+    typer.Option(
+        help="URL of the cluster's dashboard, e.g. http://127.0.0.1:8265; by default RAY_API_SERVER_ADDRESS."
+    ),
 ]
 
 
 def submit(
     targets: Annotated[
-        list[str] | None, typer.Argument(metavar="[NAME]...", help="Methods or stages, as for `vsr repro`.")
+        list[str] | None,
+        typer.Argument(metavar="[NAME]...", help="Methods or stages, as for `vsr repro`."),
     ] = None,
     address: Address = None,
-    jobs: Annotated[int, typer.Option("--jobs", "-j", min=1, help="Number of stages to run in parallel.")] = 1,
+    jobs: Annotated[
+        int, typer.Option("--jobs", "-j", min=1, help="Number of stages to run in parallel.")
+    ] = 1,
 ) -> None:
     """Reproduce the current commit with uncommitted edits on a remote Ray cluster, and fetch its dvc.lock.
 
@@ -51,10 +56,14 @@ def submit(
             submitting.stop(client, name)
             print(f"{name} was stopped; its finished results are kept.")
         else:
-            print(f"{name} keeps running: run the same command again to follow it, or `vsr jobs` to see its state.")
+            print(
+                f"{name} keeps running: run the same command again to follow it, or `vsr jobs` to see its state."
+            )
         raise
     if lock is not None:
-        print(f"{name}: wrote the dvc.lock of the job to {lock.relative_to(root)}; download the results with `vsr repro --pull`.")
+        print(
+            f"{name}: wrote the dvc.lock of the job to {lock.relative_to(root)}; download the results with `vsr repro --pull`."
+        )
     if state != "SUCCEEDED":
         raise VSRError(
             f"{name} {'failed' if state == 'FAILED' else 'was stopped'}: fix the errors in its log, then run the same command again to resume."
@@ -68,6 +77,9 @@ def jobs(address: Address = None) -> None:
     logging.disable(logging.INFO)
     found = submitting.list_jobs(submitting.connect(address))
     for one in found:
-        print(f"{one.id}  {one.state:9}  {one.began}  {one.targets}" + (f"  {one.message}" if one.state == "FAILED" else ""))
+        print(
+            f"{one.id}  {one.state:9}  {one.began}  {one.targets}"
+            + (f"  {one.message}" if one.state == "FAILED" else "")
+        )
     if not found:
         print("There are no jobs.")

@@ -18,7 +18,12 @@ if TYPE_CHECKING:
     from pipelines.diagnosis.diagnose import Diagnosis
 
 Clips = Annotated[
-    list[Path], typer.Argument(metavar="CLIP…", help="Video files, folders of frames, or folders of these.", show_default=False)
+    list[Path],
+    typer.Argument(
+        metavar="CLIP…",
+        help="Video files, folders of frames, or folders of these.",
+        show_default=False,
+    ),
 ]
 
 
@@ -27,7 +32,10 @@ def diagnose(
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     picture: Annotated[
         Path | None,
-        typer.Option(metavar="FILE.png", help="Plot the spectrum, blur kernel, noise, quantisers and cuts of the clip."),
+        typer.Option(
+            metavar="FILE.png",
+            help="Plot the spectrum, blur kernel, noise, quantisers and cuts of the clip.",
+        ),
     ] = None,
     recipe: Annotated[
         str | None,
@@ -37,7 +45,9 @@ def diagnose(
             "networks, which are downloaded, and the best of them fine-tuned.",
         ),
     ] = None,
-    scale: Annotated[int, typer.Option(min=1, help="The factor by which the recipe downscales HR.")] = 4,
+    scale: Annotated[
+        int, typer.Option(min=1, help="The factor by which the recipe downscales HR.")
+    ] = 4,
 ) -> None:
     """Find out what degraded a clip: blur, noise, coding, enlargement, fields, doubled frames and cuts.
 
@@ -54,7 +64,11 @@ def diagnose(
         raise VSRError(f"--picture takes a single clip, not {len(opened)}: give one.")
     found = _diagnosed(opened)
     if as_json:
-        typer.echo(json.dumps({"clips": {name: one.as_json() for name, one in found.items()}}, ensure_ascii=False))
+        typer.echo(
+            json.dumps(
+                {"clips": {name: one.as_json() for name, one in found.items()}}, ensure_ascii=False
+            )
+        )
     else:
         typer.echo("\n\n".join(_lines(one) for one in found.values()))
     if picture is not None:
@@ -74,9 +88,16 @@ def _add_recipe(name: str, found: list[Diagnosis], scale: int) -> str:
 
     root, known = params.workspace(), params.load()
     cells, ranked = results.load(root / "results"), []
-    with suppress(VSRError):  # no result says which is best for the clip, and the candidates' note tells what counts instead
-        ranked = [one.method for one in picking.pick(found[0], known, cells, "psnr", "", scale).found[0].ranked]
-    return recipe.add(root / "params.yaml", name, found, scale, candidates(known, name, scale, ranked))
+    with suppress(
+        VSRError
+    ):  # no result says which is best for the clip, and the candidates' note tells what counts instead
+        ranked = [
+            one.method
+            for one in picking.pick(found[0], known, cells, "psnr", "", scale).found[0].ranked
+        ]
+    return recipe.add(
+        root / "params.yaml", name, found, scale, candidates(known, name, scale, ranked)
+    )
 
 
 def _check_picture(path: Path | None) -> None:
@@ -95,12 +116,18 @@ def _opened(clips: list[Path]) -> dict[str, Footage]:
     opened: dict[str, Footage] = {}
     for path in clips:
         if path.is_file() and path.suffix.lower() in PICTURES:
-            raise VSRError(f"{path} is an image: give a video or a folder of frames, since coding and noise show between frames.")
+            raise VSRError(
+                f"{path} is an image: give a video or a folder of frames, since coding and noise show between frames."
+            )
         if path.is_file() and not path.stat().st_size:
             raise VSRError(f"{path} is empty: give a video file.")
-        for name, clip in footage.open_source(path, reading=footage.Reading(deep=True, alpha="drop", side="lr")).items():
+        for name, clip in footage.open_source(
+            path, reading=footage.Reading(deep=True, alpha="drop", side="lr")
+        ).items():
             if name in opened:
-                raise VSRError(f"{opened[name].path} and {clip.path} are both called {name!r}: rename one.")
+                raise VSRError(
+                    f"{opened[name].path} and {clip.path} are both called {name!r}: rename one."
+                )
             opened[name] = clip
     return opened
 
@@ -128,13 +155,16 @@ def _lines(one: Diagnosis) -> str:
 
 
 def pick(
-    clip: Annotated[Path, typer.Argument(metavar="CLIP", help="A video file or a folder of frames.")],
+    clip: Annotated[
+        Path, typer.Argument(metavar="CLIP", help="A video file or a folder of frames.")
+    ],
     metric: Annotated[str, typer.Option(help="The metric that ranks the methods.")] = "psnr",
     scale: Annotated[int, typer.Option(min=1, help="The factor to upscale by.")] = 4,
     picture: Annotated[
         Path | None,
         typer.Option(
-            metavar="FILE.png", help="Restore a part of the clip with the first three methods, and show it side by side."
+            metavar="FILE.png",
+            help="Restore a part of the clip with the first three methods, and show it side by side.",
         ),
     ] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
@@ -166,7 +196,9 @@ def pick(
 
         ranked = [one.method for one in answer.found[0].ranked]
         trials = trial.compare(picture, opened[found.name], found, ranked, scale)
-        told["restored"] = {one.method: {"consistency": one.consistency, "niqe": one.niqe} for one in trials}
+        told["restored"] = {
+            one.method: {"consistency": one.consistency, "niqe": one.niqe} for one in trials
+        }
         if not as_json:
             trial.show(trials)
     if as_json:

@@ -10,17 +10,31 @@ import typer
 
 from pipelines.support.computing import prepare_process
 
-Source = Annotated[Path, typer.Argument(metavar="SRC", help="A video, an image, a folder of frames, or a folder of clips.")]
-Destination = Annotated[Path, typer.Argument(metavar="DST", help="Where to write; must not exist yet.")]
+Source = Annotated[
+    Path,
+    typer.Argument(
+        metavar="SRC", help="A video, an image, a folder of frames, or a folder of clips."
+    ),
+]
+Destination = Annotated[
+    Path, typer.Argument(metavar="DST", help="Where to write; must not exist yet.")
+]
 Exclude = Annotated[
     list[str] | None,
-    typer.Option(metavar="NAME", help="Leave out this clip, or this path in a folder; * is a wildcard. May be repeated."),
+    typer.Option(
+        metavar="NAME",
+        help="Leave out this clip, or this path in a folder; * is a wildcard. May be repeated.",
+    ),
 ]
-Range = Annotated[str | None, typer.Option("--range", help="Range of videos without such a tag: limited (default) or full.")]
+Range = Annotated[
+    str | None,
+    typer.Option("--range", help="Range of videos without such a tag: limited (default) or full."),
+]
 Raw = Annotated[
     str | None,
     typer.Option(
-        metavar="WxH:FORMAT@FPS", help="Size, format and rate of frames without a header (.yuv), e.g. 320x180:yuv420p@24."
+        metavar="WxH:FORMAT@FPS",
+        help="Size, format and rate of frames without a header (.yuv), e.g. 320x180:yuv420p@24.",
     ),
 ]
 
@@ -30,7 +44,11 @@ def degrade(
     destination: Destination,
     recipe: Annotated[str, typer.Option(help="A recipe of params.yaml, e.g. bi_x4.")],
     preview: Annotated[
-        bool, typer.Option("--preview", help="Only write an image of a frame after each step, to DST, which ends in .png.")
+        bool,
+        typer.Option(
+            "--preview",
+            help="Only write an image of a frame after each step, to DST, which ends in .png.",
+        ),
     ] = False,
     exclude: Exclude = None,
     raw: Raw = None,
@@ -39,15 +57,23 @@ def degrade(
     prepare_process()
     from pipelines.footage.degrading import degrade_files, preview_file
 
-    (preview_file if preview else degrade_files)(source, destination, recipe, exclude=exclude, raw=raw)
+    (preview_file if preview else degrade_files)(
+        source, destination, recipe, exclude=exclude, raw=raw
+    )
 
 
 def export(
-    store: Annotated[Path, typer.Argument(metavar="STORE", help="A clip store, e.g. data/lr/parallax/bi_x4.")],
+    store: Annotated[
+        Path, typer.Argument(metavar="STORE", help="A clip store, e.g. data/lr/parallax/bi_x4.")
+    ],
     destination: Destination,
     clip: Annotated[list[str] | None, typer.Option(help="Only this clip; may be repeated.")] = None,
-    video: Annotated[bool, typer.Option("--video", help="Write <clip>.mp4 instead of PNG frames.")] = False,
-    lossless: Annotated[bool, typer.Option("--lossless", help="Write <clip>.mkv in FFV1, which keeps every pixel.")] = False,
+    video: Annotated[
+        bool, typer.Option("--video", help="Write <clip>.mp4 instead of PNG frames.")
+    ] = False,
+    lossless: Annotated[
+        bool, typer.Option("--lossless", help="Write <clip>.mkv in FFV1, which keeps every pixel.")
+    ] = False,
 ) -> None:
     """Write the clips of a store as folders of PNG frames or as videos."""
     import numpy as np

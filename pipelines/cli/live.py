@@ -64,17 +64,31 @@ def restore(model: Model, options: FileOptions) -> None:
     headerless = video.raw_header(raw) if raw is not None else None
     for stream, name in ((sys.stdin, "input"), (sys.stdout, "output")):
         if stream is None or stream.isatty():
-            raise VSRError(f"standard {name} is a terminal: use a pipe, e.g. `ffmpeg … | vsr restore - - | ffmpeg …`.")
+            raise VSRError(
+                f"standard {name} is a terminal: use a pipe, e.g. `ffmpeg … | vsr restore - - | ffmpeg …`."
+            )
     stdin = io.BufferedReader(_Interruptible(sys.stdin.fileno(), closefd=False))
     source = video.Stream(stdin, "standard input", headerless, matrix)  # type: ignore[arg-type]  # checked above
     header = source.header
     rate = f" at {float(header.fps):g} frames per second" if header.fps else ""
-    typer.echo(f"{network.name}: {header.width}x{header.height}{rate}, {_delay(passes, header.fps)}", err=True)
+    typer.echo(
+        f"{network.name}: {header.width}x{header.height}{rate}, {_delay(passes, header.fps)}",
+        err=True,
+    )
     sizes = wanted.of(network, (header.height, header.width))
     for note in sizes.notes:
         typer.echo(f"{note}.", err=True)
     announce(model, [(passes.window, (header.height, header.width))], Pieces(window=None))
-    frames = sizes.resized(live(network, source.frames(), passes, device=model.device, size=sizes.asked, speed=model.speed))
+    frames = sizes.resized(
+        live(
+            network,
+            source.frames(),
+            passes,
+            device=model.device,
+            size=sizes.asked,
+            speed=model.speed,
+        )
+    )
     began = time.monotonic()
     try:
         like = header.faster(network.time_scale)
@@ -89,7 +103,10 @@ def restore(model: Model, options: FileOptions) -> None:
             "choose a smaller --window, if the network has one, or another --device."
         ) from error
     seconds = time.monotonic() - began
-    typer.echo(f"{network.name}: {count} frames in {seconds:.1f} s, {count / seconds:.1f} per second", err=True)
+    typer.echo(
+        f"{network.name}: {count} frames in {seconds:.1f} s, {count / seconds:.1f} per second",
+        err=True,
+    )
     if source.fault:
         raise source.fault
 

@@ -11,12 +11,18 @@ import typer
 from pipelines.support.errors import VSRError
 
 
-def migrate(dry: Annotated[bool, typer.Option("--dry", help="Only print what would change.")] = False) -> None:
+def migrate(
+    dry: Annotated[bool, typer.Option("--dry", help="Only print what would change.")] = False,
+) -> None:
     """Bring a workspace of an older release up to date, without training again."""
     from pipelines.runtime import migration
 
     here = Path.cwd()
-    root = next((folder for folder in (here, *here.parents) if (folder / "params.yaml").is_file()), None)
+    root = next(
+        (folder for folder in (here, *here.parents) if (folder / "params.yaml").is_file()), None
+    )
     if root is None or not any((root / name).exists() for name in ("dvc.yaml", "dvc.lock")):
-        raise VSRError(f"{here} is in no workspace: run `vsr migrate` in the folder with params.yaml and dvc.yaml.")
+        raise VSRError(
+            f"{here} is in no workspace: run `vsr migrate` in the folder with params.yaml and dvc.yaml."
+        )
     migration.migrate(root, partial(print, flush=True), dry=dry)

@@ -16,14 +16,19 @@ if TYPE_CHECKING:
     from pipelines.params import Profile
 
 Scale = Annotated[
-    float | None, typer.Option(min=1, help="Scale factor for networks that support any scale, e.g. 2.5; 4 by default.")
+    float | None,
+    typer.Option(
+        min=1, help="Scale factor for networks that support any scale, e.g. 2.5; 4 by default."
+    ),
 ]
 
 
 def card(
     method: Annotated[str, typer.Argument(metavar="METHOD", help="A network, e.g. basicvsr.")],
     lr: Annotated[str, typer.Option(metavar="HxW", help="Size of the LR frame.")] = "180x320",
-    frames: Annotated[int, typer.Option(min=1, help="Length of the clip, over which the cost is averaged.")] = 100,
+    frames: Annotated[
+        int, typer.Option(min=1, help="Length of the clip, over which the cost is averaged.")
+    ] = 100,
     scale: Scale = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     profile: Annotated[
@@ -41,11 +46,17 @@ def card(
     height, width = pixels("--lr", lr)
     recipe = params.Profile()
     if profile is not None:
-        recipe = params.entry(f"profile of {method}", params.entry("method", params.load().methods, method), profile)
+        recipe = params.entry(
+            f"profile of {method}", params.entry("method", params.load().methods, method), profile
+        )
     network = networks.restorer(networks.create(method, **recipe.options))
     size = sized(network, scale, None)((height, width))
     found = cost(network, height, width, frames, size)
-    memory, lines = _step_memory(method, recipe) if recipe.training else ({}, [f"{profile} has no training"] if profile else [])
+    memory, lines = (
+        _step_memory(method, recipe)
+        if recipe.training
+        else ({}, [f"{profile} has no training"] if profile else [])
+    )
     if as_json:
         print(json.dumps({"method": method, **found, **memory}))
         return
@@ -65,8 +76,14 @@ def _step_memory(method: str, recipe: Profile) -> tuple[dict[str, int], list[str
     training = recipe.training
     assert training is not None
     memory = estimate(method, recipe.options, training)
-    fitting = ", ".join(f"{min(training.batch, memory.samples(size))} in {size} GB" for size in (24, 48, 80))
-    return {"networks_bytes": memory.networks, "sample_bytes": memory.sample, "batch": training.batch}, [
+    fitting = ", ".join(
+        f"{min(training.batch, memory.samples(size))} in {size} GB" for size in (24, 48, 80)
+    )
+    return {
+        "networks_bytes": memory.networks,
+        "sample_bytes": memory.sample,
+        "batch": training.batch,
+    }, [
         f"a training step, estimated in float32, with a batch of {training.batch}",
         f"  weights, gradients and optimiser    {memory.networks / 1e9:.2f} GB",
         f"  each sample                         {memory.sample / 1e9:.2f} GB",
@@ -78,16 +95,30 @@ def export_network(
     method: Annotated[
         str,
         typer.Argument(
-            metavar="NAME|FILE", help="A checkpoint, the name of published weights, or a network without weights, e.g. bicubic."
+            metavar="NAME|FILE",
+            help="A checkpoint, the name of published weights, or a network without weights, e.g. bicubic.",
         ),
     ],
-    destination: Annotated[Path, typer.Argument(metavar="OUT.onnx", help="Output file; must not exist yet.")],
-    lr: Annotated[str, typer.Option(metavar="HxW", help="Size of the input frames; fixed unless --free-size.")] = "180x320",
-    frames: Annotated[int, typer.Option(min=1, help="Length of the input clips, if the network takes clips.")] = 7,
+    destination: Annotated[
+        Path, typer.Argument(metavar="OUT.onnx", help="Output file; must not exist yet.")
+    ],
+    lr: Annotated[
+        str, typer.Option(metavar="HxW", help="Size of the input frames; fixed unless --free-size.")
+    ] = "180x320",
+    frames: Annotated[
+        int, typer.Option(min=1, help="Length of the input clips, if the network takes clips.")
+    ] = 7,
     scale: Scale = None,
-    size: Annotated[str | None, typer.Option(metavar="HxW", help="Size of the restored frames, instead of --scale.")] = None,
+    size: Annotated[
+        str | None,
+        typer.Option(metavar="HxW", help="Size of the restored frames, instead of --scale."),
+    ] = None,
     free_size: Annotated[
-        bool, typer.Option("--free-size", help="Let the file take frames of any size; for single-frame and online networks.")
+        bool,
+        typer.Option(
+            "--free-size",
+            help="Let the file take frames of any size; for single-frame and online networks.",
+        ),
     ] = False,
 ) -> None:
     """Export a network to ONNX and compare its output in onnxruntime with PyTorch; see docs/export.md."""
@@ -100,7 +131,9 @@ def export_network(
         raise VSRError(f"{destination} already exists: choose another name.")
     network = _named(method)
     taken = pixels("--lr", lr)
-    found = export(network, destination, taken, frames, sized(network, scale, size)(taken), free_size)
+    found = export(
+        network, destination, taken, frames, sized(network, scale, size)(taken), free_size
+    )
     print(f"{network.name} exported to {destination}, compared with PyTorch:")
     for one in found:
         where = f"{one.lr[0]}x{one.lr[1]}, " if free_size else ""
@@ -122,7 +155,9 @@ def _named(text: str) -> Network:
     return chosen(None, weights_file(text))
 
 
-def sized(network: Network, scale: float | None, size: str | None) -> Callable[[tuple[int, int]], tuple[int, int] | None]:
+def sized(
+    network: Network, scale: float | None, size: str | None
+) -> Callable[[tuple[int, int]], tuple[int, int] | None]:
     """A function from the size of LR frames to the size of restored ones by these options; it returns None if the network determines the size.
 
     Raises:

@@ -28,7 +28,10 @@ def _print_version(wanted: bool) -> None:
 
 def options(
     version: Annotated[
-        bool, typer.Option("--version", callback=_print_version, is_eager=True, help="Print the version.")
+        bool,
+        typer.Option(
+            "--version", callback=_print_version, is_eager=True, help="Print the version."
+        ),
     ] = False,
 ) -> None:
     """The options of `vsr` itself."""
@@ -45,13 +48,25 @@ def repro(
     ] = None,
     suite: Annotated[
         list[str] | None,
-        typer.Option(help="Test only on the pairs of this suite; can be repeated. Without a NAME, all methods of the suite."),
+        typer.Option(
+            help="Test only on the pairs of this suite; can be repeated. Without a NAME, all methods of the suite."
+        ),
     ] = None,
-    jobs: Annotated[int, typer.Option("--jobs", "-j", min=1, help="Number of stages to run in parallel.")] = 1,
-    dry: Annotated[bool, typer.Option("--dry", help="Only print what would run and the estimated time.")] = False,
-    pull: Annotated[bool, typer.Option("--pull", help="Download results that the DVC remote already has.")] = False,
+    jobs: Annotated[
+        int, typer.Option("--jobs", "-j", min=1, help="Number of stages to run in parallel.")
+    ] = 1,
+    dry: Annotated[
+        bool, typer.Option("--dry", help="Only print what would run and the estimated time.")
+    ] = False,
+    pull: Annotated[
+        bool, typer.Option("--pull", help="Download results that the DVC remote already has.")
+    ] = False,
     skip_missing: Annotated[
-        bool, typer.Option("--skip-missing", help="Name the weights and data sets that cannot be had, and run all the rest.")
+        bool,
+        typer.Option(
+            "--skip-missing",
+            help="Name the weights and data sets that cannot be had, and run all the rest.",
+        ),
     ] = False,
 ) -> None:
     """Run all outdated stages, like `dvc repro` but in parallel on one Ray cluster, and print the best methods."""
@@ -70,7 +85,9 @@ def repro(
     if suite:
         targets = _of_suites(loaded, suite, targets or [])
     ensure_repository(root)
-    if not reproduce(root, jobs, targets or (), suites, dry=dry, pull=pull, skip_missing=skip_missing):
+    if not reproduce(
+        root, jobs, targets or (), suites, dry=dry, pull=pull, skip_missing=skip_missing
+    ):
         raise typer.Exit(1)
     if not dry and (not targets or {*targets} & {*loaded.tested, REPORT}):
         print()
@@ -95,8 +112,13 @@ def _of_suites(loaded: Params, suites: list[str], targets: list[str]) -> list[st
 
 
 def report(
-    latex: Annotated[str | None, typer.Option(metavar="SUITE", help="Only print the table of this suite, as LaTeX.")] = None,
-    tables: Annotated[bool, typer.Option("--tables", help="Only print the tables, and write nothing.")] = False,
+    latex: Annotated[
+        str | None,
+        typer.Option(metavar="SUITE", help="Only print the table of this suite, as LaTeX."),
+    ] = None,
+    tables: Annotated[
+        bool, typer.Option("--tables", help="Only print the tables, and write nothing.")
+    ] = False,
 ) -> None:
     """Write the report from the existing results, and print its tables and the best methods."""
     from rich.console import Console
@@ -137,7 +159,9 @@ def _show_answers(loaded: Params, cells: list[Cell], root: Path) -> None:
     print(f"\nReport:  {os.path.relpath(root / 'report' / 'index.html')} (open it in a browser)")
 
 
-def ui(port: Annotated[int, typer.Option(min=1, max=65535, help="Port on this machine.")] = 5000) -> None:
+def ui(
+    port: Annotated[int, typer.Option(min=1, max=65535, help="Port on this machine.")] = 5000,
+) -> None:
     """Start the MLflow web interface on this machine and print the address of each suite."""
     from pipelines.runtime import tracking
 
@@ -203,7 +227,11 @@ def clean() -> None:
     for one in removed:
         print(f"removed .vsr/work/{one.key} of {one.stage} ({one.size / 2**20:.1f} MiB)")
     total = sum(one.size for one in removed) / 2**20
-    print(f"Removed {len(removed)} work folders, {total:.1f} MiB." if removed else "Nothing to remove.")
+    print(
+        f"Removed {len(removed)} work folders, {total:.1f} MiB."
+        if removed
+        else "Nothing to remove."
+    )
 
 
 def sources() -> None:
@@ -212,4 +240,8 @@ def sources() -> None:
     from pipelines.runtime.dependencies import fingerprints
 
     changed = [path.stem for path in fingerprints.write(params.workspace())]
-    print(f"Updated the fingerprints of {', '.join(changed)}." if changed else "All fingerprints are up to date.")
+    print(
+        f"Updated the fingerprints of {', '.join(changed)}."
+        if changed
+        else "All fingerprints are up to date."
+    )

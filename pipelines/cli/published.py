@@ -14,9 +14,15 @@ from pipelines.support.errors import VSRError
 
 def fetch(
     names: Annotated[
-        list[str] | None, typer.Argument(metavar="[NAME]...", help="Data sets, e.g. vid4. Without one, all are listed.")
+        list[str] | None,
+        typer.Argument(
+            metavar="[NAME]...", help="Data sets, e.g. vid4. Without one, all are listed."
+        ),
     ] = None,
-    to: Annotated[Path | None, typer.Option(metavar="DIR", help="Download to this folder, not to ~/.cache/vsr/datasets.")] = None,
+    to: Annotated[
+        Path | None,
+        typer.Option(metavar="DIR", help="Download to this folder, not to ~/.cache/vsr/datasets."),
+    ] = None,
 ) -> None:
     """Download, unpack and check published data sets, unless VSR_DATA has them, and link them into the workspace."""
     from pipelines import params
@@ -25,7 +31,9 @@ def fetch(
     from pipelines.support import checkout
     from pipelines.workspace import editing
 
-    chosen = {name.lower(): params.entry("data set", DATASETS, name.lower()) for name in names or DATASETS}
+    chosen = {
+        name.lower(): params.entry("data set", DATASETS, name.lower()) for name in names or DATASETS
+    }
     root = checkout.workspace_here()
     for name, dataset in chosen.items():
         home = to.expanduser().absolute() if to else finding.cache()
@@ -50,8 +58,12 @@ def fetch(
 
 
 def weights(
-    names: Annotated[list[str] | None, typer.Argument(metavar="[NAME]...", help="Only these; all by default.")] = None,
-    download: Annotated[bool, typer.Option("--download", help="Download the named ones if they are missing.")] = False,
+    names: Annotated[
+        list[str] | None, typer.Argument(metavar="[NAME]...", help="Only these; all by default.")
+    ] = None,
+    download: Annotated[
+        bool, typer.Option("--download", help="Download the named ones if they are missing.")
+    ] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
     """List the pretrained weights: licence, size, options, published figures, and whether they are on this machine."""
@@ -67,7 +79,9 @@ def weights(
         return print(json.dumps(rows, ensure_ascii=False))
     for name, facts in rows.items():
         print(name, *_lines(facts), sep="\n")
-    print(f"\n{sum(facts['path'] is not None for facts in rows.values())} of {len(rows)} are on this machine.")
+    print(
+        f"\n{sum(facts['path'] is not None for facts in rows.values())} of {len(rows)} are on this machine."
+    )
 
 
 class _Facts(TypedDict):
@@ -100,13 +114,20 @@ def _facts(name: str) -> _Facts:
         path, fault = None, str(error)
     if known.network:
         with torch.device("meta"):
-            parameters = sum(each.numel() for each in networks.create(known.network, **known.options).parameters())
+            parameters = sum(
+                each.numel()
+                for each in networks.create(known.network, **known.options).parameters()
+            )
     return {
         "network": known.network,
         "licence": known.licence,
         "url": known.address(next(iter(known.files))),
         "parameters": parameters,
-        "bytes": sum(file.stat().st_size for file in (files_below(path) if path.is_dir() else [path])) if path else None,
+        "bytes": sum(
+            file.stat().st_size for file in (files_below(path) if path.is_dir() else [path])
+        )
+        if path
+        else None,
         "options": dict(known.options),
         "trained_on": known.trained_on,
         "published": of_weights(name),
@@ -126,8 +147,16 @@ def _lines(facts: _Facts) -> list[str]:
         f"{count:,} parameters" if count else None,
         facts["trained_on"] and f"trained on {facts['trained_on']}",
     ]
-    figures = [f"{pair} {' / '.join(values.values())}".replace(" ", "\xa0") for pair, values in facts["published"].items()]
-    lines = [", ".join(filter(None, about)), *(textwrap.wrap(f"published: {', '.join(figures)}", 98) if figures else [])]
+    figures = [
+        f"{pair} {' / '.join(values.values())}".replace(" ", "\xa0")
+        for pair, values in facts["published"].items()
+    ]
+    lines = [
+        ", ".join(filter(None, about)),
+        *(textwrap.wrap(f"published: {', '.join(figures)}", 98) if figures else []),
+    ]
     lines += [f"options: {json.dumps(facts['options'])}"] if facts["options"] else []
-    lines.append(facts["fault"] or (f"in {facts['path']}" if facts["path"] else "not on this machine"))
+    lines.append(
+        facts["fault"] or (f"in {facts['path']}" if facts["path"] else "not on this machine")
+    )
     return ["  " + line.replace("\xa0", " ") for line in lines]

@@ -13,16 +13,62 @@ from pipelines.footage.options import FileOptions
 from pipelines.support.computing import importing_torch, limit_memory, prepare_process
 from pipelines.support.errors import VSRError
 
-OF_STREAMS = {"source", "destination", "raw", "matrix", "method", "weights", "scale", "size", "height", "width"}
-OF_STREAMS |= {"window", "overlap", "device", "compile_network", "precision", "fast", "channels_last", "prompt", "denoise"}
+OF_STREAMS = {
+    "source",
+    "destination",
+    "raw",
+    "matrix",
+    "method",
+    "weights",
+    "scale",
+    "size",
+    "height",
+    "width",
+}
+OF_STREAMS |= {
+    "window",
+    "overlap",
+    "device",
+    "compile_network",
+    "precision",
+    "fast",
+    "channels_last",
+    "prompt",
+    "denoise",
+}
 """The parameters of `restore` that apply to streams."""
 
 PANELS = {
-    "Network": ("--method", "--weights", "--prior", "--masks", "--adapt", "--prompt", "--strength", "--denoise"),
+    "Network": (
+        "--method",
+        "--weights",
+        "--prior",
+        "--masks",
+        "--adapt",
+        "--prompt",
+        "--strength",
+        "--denoise",
+    ),
     "Output size": ("--scale", "--size", "--height", "--width"),
-    "Passes and tiles": ("--protocol", "--window", "--overlap", "--tile", "--tile-overlap", "--cuts"),
+    "Passes and tiles": (
+        "--protocol",
+        "--window",
+        "--overlap",
+        "--tile",
+        "--tile-overlap",
+        "--cuts",
+    ),
     "Device and speed": ("--device", "--compile", "--channels-last", "--precision", "--fast"),
-    "Input": ("--raw", "--matrix", "--range", "--exclude", "--from", "--to", "--deinterlace", "--fields"),
+    "Input": (
+        "--raw",
+        "--matrix",
+        "--range",
+        "--exclude",
+        "--from",
+        "--to",
+        "--deinterlace",
+        "--fields",
+    ),
     "Output files": ("--codec", "--crf", "--fps", "--no-sound", "--alpha", "--report"),
 }
 """The options of `restore` by their heading in the help."""
@@ -32,13 +78,22 @@ def restore(
     context: typer.Context,
     source: Annotated[
         Path,
-        typer.Argument(metavar="SRC", help="A video, an image, a folder of frames, or a folder of clips; - for standard input."),
+        typer.Argument(
+            metavar="SRC",
+            help="A video, an image, a folder of frames, or a folder of clips; - for standard input.",
+        ),
     ],
     destination: Annotated[
-        Path, typer.Argument(metavar="DST", help="Where to write; must not exist yet; - for standard output.")
+        Path,
+        typer.Argument(
+            metavar="DST", help="Where to write; must not exist yet; - for standard output."
+        ),
     ],
     method: Annotated[
-        str | None, typer.Option(help="The network, e.g. bicubic or basicvsr; by default the one in --weights.")
+        str | None,
+        typer.Option(
+            help="The network, e.g. bicubic or basicvsr; by default the one in --weights."
+        ),
     ] = None,
     weights: Annotated[
         str | None,
@@ -49,18 +104,27 @@ def restore(
     ] = None,
     scale: Annotated[
         float | None,
-        typer.Option(help="Any scale factor; by default the network's own, from which others are reached by resizing."),
+        typer.Option(
+            help="Any scale factor; by default the network's own, from which others are reached by resizing."
+        ),
     ] = None,
     size: Annotated[
-        str | None, typer.Option(metavar="HxW", help="Size of the restored frames, height first, instead of --scale.")
+        str | None,
+        typer.Option(
+            metavar="HxW", help="Size of the restored frames, height first, instead of --scale."
+        ),
     ] = None,
     prior: Annotated[
         str | None,
-        typer.Option(help="Masks or flows of params.yaml, for guided networks; by default those that it was trained with."),
+        typer.Option(
+            help="Masks or flows of params.yaml, for guided networks; by default those that it was trained with."
+        ),
     ] = None,
     masks: Annotated[
         str | None,
-        typer.Option(help="Instead of --prior: an entry of `masks` in params.yaml, whatever the network was trained with."),
+        typer.Option(
+            help="Instead of --prior: an entry of `masks` in params.yaml, whatever the network was trained with."
+        ),
     ] = None,
     adapt: Annotated[
         int | None,
@@ -72,7 +136,9 @@ def restore(
     ] = None,
     protocol: Annotated[
         str | None,
-        typer.Option(help="Restore as this protocol requires: whole clips in one pass, also mirrored in time if it says so."),
+        typer.Option(
+            help="Restore as this protocol requires: whole clips in one pass, also mirrored in time if it says so."
+        ),
     ] = None,
     window: Annotated[
         int | None,
@@ -99,38 +165,69 @@ def restore(
         ),
     ] = None,
     tile_overlap: Annotated[
-        int, typer.Option(min=0, metavar="PIXELS", help="Pixels that a tile drops at each side that has a neighbour.")
+        int,
+        typer.Option(
+            min=0,
+            metavar="PIXELS",
+            help="Pixels that a tile drops at each side that has a neighbour.",
+        ),
     ] = 16,
-    device: Annotated[str | None, typer.Option(help="cpu, cuda or mps (Apple); by default the GPU, if there is one.")] = None,
+    device: Annotated[
+        str | None,
+        typer.Option(help="cpu, cuda or mps (Apple); by default the GPU, if there is one."),
+    ] = None,
     compile_network: Annotated[
         bool,
-        typer.Option("--compile", help="Compile the network first, for a GPU; takes a minute or more, and needs a C++ compiler."),
+        typer.Option(
+            "--compile",
+            help="Compile the network first, for a GPU; takes a minute or more, and needs a C++ compiler.",
+        ),
     ] = False,
     channels_last: Annotated[
         bool,
-        typer.Option("--channels-last", help="Keep a pixel's channels together in a GPU's memory; on a CPU they always are."),
+        typer.Option(
+            "--channels-last",
+            help="Keep a pixel's channels together in a GPU's memory; on a CPU they always are.",
+        ),
     ] = False,
-    precision: Annotated[str | None, typer.Option(help="float32 (default), or the less exact tf32 or bfloat16.")] = None,
+    precision: Annotated[
+        str | None, typer.Option(help="float32 (default), or the less exact tf32 or bfloat16.")
+    ] = None,
     fast: Annotated[
-        bool, typer.Option("--fast", help="Use bfloat16 where the GPU or processor has fast instructions for it.")
+        bool,
+        typer.Option(
+            "--fast", help="Use bfloat16 where the GPU or processor has fast instructions for it."
+        ),
     ] = False,
     raw: Raw = None,
     matrix: Annotated[
-        str | None, typer.Option(help="Colour matrix of a stream, bt601 (default) or bt709, or of videos without such a tag.")
+        str | None,
+        typer.Option(
+            help="Colour matrix of a stream, bt601 (default) or bt709, or of videos without such a tag."
+        ),
     ] = None,
     codec: Annotated[
         str | None,
-        typer.Option(help="Codec of a video: h264, hevc, av1, ffv1 or prores; by default h264, or hevc for more than 8 bits."),
+        typer.Option(
+            help="Codec of a video: h264, hevc, av1, ffv1 or prores; by default h264, or hevc for more than 8 bits."
+        ),
     ] = None,
-    crf: Annotated[int | None, typer.Option(help="Constant rate factor of the codec; lower is better and larger.")] = None,
+    crf: Annotated[
+        int | None,
+        typer.Option(help="Constant rate factor of the codec; lower is better and larger."),
+    ] = None,
     fps: Annotated[
-        str | None, typer.Option(help="Frames per second of a video that is made from frames, e.g. 24 or 30000/1001.")
+        str | None,
+        typer.Option(
+            help="Frames per second of a video that is made from frames, e.g. 24 or 30000/1001."
+        ),
     ] = None,
     no_sound: Annotated[bool, typer.Option("--no-sound", help="Leave out audio.")] = False,
     alpha: Annotated[
         bool | None,
         typer.Option(
-            "--alpha/--no-alpha", help="Restore transparency too, as a grey image, or leave it out; by default it is an error."
+            "--alpha/--no-alpha",
+            help="Restore transparency too, as a grey image, or leave it out; by default it is an error.",
         ),
     ] = None,
     cuts: Annotated[
@@ -141,38 +238,69 @@ def restore(
     ] = "auto",
     report: Annotated[
         Path | None,
-        typer.Option(metavar="FILE.json", help="Write how the new videos compare with their sources."),
+        typer.Option(
+            metavar="FILE.json", help="Write how the new videos compare with their sources."
+        ),
     ] = None,
     exclude: Exclude = None,
     height: Annotated[
         int | None,
-        typer.Option(min=1, max=10**9, metavar="N", help="Height of the restored frames, e.g. 1080; the width follows."),
+        typer.Option(
+            min=1,
+            max=10**9,
+            metavar="N",
+            help="Height of the restored frames, e.g. 1080; the width follows.",
+        ),
     ] = None,
     width: Annotated[
-        int | None, typer.Option(min=1, max=10**9, metavar="N", help="Width of the restored frames; the height follows.")
+        int | None,
+        typer.Option(
+            min=1, max=10**9, metavar="N", help="Width of the restored frames; the height follows."
+        ),
     ] = None,
     start: Annotated[
         str | None,
         typer.Option(
-            "--from", metavar="TIME", help="Begin here: 90 or 1:30 in a video, 120f for a frame, or its number in a folder."
+            "--from",
+            metavar="TIME",
+            help="Begin here: 90 or 1:30 in a video, 120f for a frame, or its number in a folder.",
         ),
     ] = None,
-    end: Annotated[str | None, typer.Option("--to", metavar="TIME", help="End at this time, or with this frame.")] = None,
+    end: Annotated[
+        str | None,
+        typer.Option("--to", metavar="TIME", help="End at this time, or with this frame."),
+    ] = None,
     deinterlace: Annotated[
-        bool, typer.Option("--deinterlace", help="First make progressive frames of interlaced or telecined footage.")
+        bool,
+        typer.Option(
+            "--deinterlace",
+            help="First make progressive frames of interlaced or telecined footage.",
+        ),
     ] = False,
     fields: Annotated[
-        str | None, typer.Option(help="Deinterlace as tff (top field first), bff or telecine, whatever the frames show.")
+        str | None,
+        typer.Option(
+            help="Deinterlace as tff (top field first), bff or telecine, whatever the frames show."
+        ),
     ] = None,
     levels: Range = None,
-    prompt: Annotated[str | None, typer.Option(metavar="TEXT", help="What the footage shows, in English, for star.")] = None,
+    prompt: Annotated[
+        str | None,
+        typer.Option(metavar="TEXT", help="What the footage shows, in English, for star."),
+    ] = None,
     strength: Annotated[
         float | None,
-        typer.Option(metavar="0…1", help="Blend with a plain resize, which keeps the grain: 0 is that resize, 1 the network."),
+        typer.Option(
+            metavar="0…1",
+            help="Blend with a plain resize, which keeps the grain: 0 is that resize, 1 the network.",
+        ),
     ] = None,
     denoise: Annotated[
         float | None,
-        typer.Option(metavar="0…1", help="For realesr_general_x4v3: how much noise to remove, by blending its two networks."),
+        typer.Option(
+            metavar="0…1",
+            help="For realesr_general_x4v3: how much noise to remove, by blending its two networks.",
+        ),
     ] = None,
 ) -> None:
     """Super-resolve a video, an image or folders of frames.
@@ -196,8 +324,14 @@ def restore(
     )  # fmt: skip
     if stream := live.is_stream(source, destination):
         others = [option for option in context.command.params if option.name not in OF_STREAMS]
-        if unfit := [option.opts[0] for option in others if context.params[option.name] not in (option.default, ())]:
-            raise VSRError(f"{' and '.join(unfit)} cannot be applied to a stream: leave them out, or restore a file.")
+        if unfit := [
+            option.opts[0]
+            for option in others
+            if context.params[option.name] not in (option.default, ())
+        ]:
+            raise VSRError(
+                f"{' and '.join(unfit)} cannot be applied to a stream: leave them out, or restore a file."
+            )
     prepare_process()
     with importing_torch():
         from pipelines.clips.footage import check_exists
@@ -207,7 +341,15 @@ def restore(
     if weights is None and method is None and not stream:
         check_exists(source)  # before the default is downloaded
     speed = {"fast": fast, "compiled": compile_network, "channels_last": channels_last}
-    model = load(weights, method=method, device=device, precision=precision, prompt=prompt, denoise=denoise, **speed)
+    model = load(
+        weights,
+        method=method,
+        device=device,
+        precision=precision,
+        prompt=prompt,
+        denoise=denoise,
+        **speed,
+    )
     if model.device == "cpu":
         limit_memory()
     if stream:

@@ -20,29 +20,56 @@ if TYPE_CHECKING:
 
 def score(
     restored: Annotated[Path | None, typer.Argument(metavar="SR", help="Restored footage.")] = None,
-    truth: Annotated[Path | None, typer.Argument(metavar="GT", help="Ground truth; metrics such as niqe do not need it.")] = None,
-    protocol: Annotated[str | None, typer.Option(help="Protocol of a paper, e.g. vid4; sets channel, border and frames.")] = None,
+    truth: Annotated[
+        Path | None,
+        typer.Argument(metavar="GT", help="Ground truth; metrics such as niqe do not need it."),
+    ] = None,
+    protocol: Annotated[
+        str | None,
+        typer.Option(help="Protocol of a paper, e.g. vid4; sets channel, border and frames."),
+    ] = None,
     channel: Annotated[str | None, typer.Option(help="y or rgb; y by default.")] = None,
-    crop: Annotated[int | None, typer.Option(min=0, help="Pixels to ignore at each border.")] = None,
-    skip: Annotated[int | None, typer.Option(min=0, help="Frames to ignore at each end of a clip.")] = None,
+    crop: Annotated[
+        int | None, typer.Option(min=0, help="Pixels to ignore at each border.")
+    ] = None,
+    skip: Annotated[
+        int | None, typer.Option(min=0, help="Frames to ignore at each end of a clip.")
+    ] = None,
     metrics: Annotated[
-        str | None, typer.Option(help="Comma-separated metrics; by default psnr,ssim, or niqe without GT.")
+        str | None,
+        typer.Option(help="Comma-separated metrics; by default psnr,ssim, or niqe without GT."),
     ] = None,
     list_metrics: Annotated[
-        bool, typer.Option("--list-metrics", help="List all metrics and which of them can be computed on this machine.")
+        bool,
+        typer.Option(
+            "--list-metrics",
+            help="List all metrics and which of them can be computed on this machine.",
+        ),
     ] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     common: Annotated[
-        bool, typer.Option("--common", help="Score the clips, the frames and the central pixels that both SR and GT have.")
+        bool,
+        typer.Option(
+            "--common",
+            help="Score the clips, the frames and the central pixels that both SR and GT have.",
+        ),
     ] = False,
     align: Annotated[
-        bool, typer.Option("--align", help="Find a shift of up to 4 pixels and 2 frames in each clip, and score without it.")
+        bool,
+        typer.Option(
+            "--align",
+            help="Find a shift of up to 4 pixels and 2 frames in each clip, and score without it.",
+        ),
     ] = False,
     pair: Annotated[
-        str | None, typer.Option(help="Pair frames by number or by position; by default by number, unless they were renumbered.")
+        str | None,
+        typer.Option(
+            help="Pair frames by number or by position; by default by number, unless they were renumbered."
+        ),
     ] = None,
     matrix: Annotated[
-        str | None, typer.Option(help="Colour matrix of videos without such a tag: bt601, bt709 or bt2020.")
+        str | None,
+        typer.Option(help="Colour matrix of videos without such a tag: bt601, bt709 or bt2020."),
     ] = None,
     levels: Range = None,
     exclude: Exclude = None,
@@ -56,7 +83,9 @@ def score(
     if list_metrics:
         return print_metrics(as_json)
     if restored is None:
-        raise typer.BadParameter("give restored footage SR, and its ground truth GT if there is one.")
+        raise typer.BadParameter(
+            "give restored footage SR, and its ground truth GT if there is one."
+        )
     from pipelines.evaluation.score import summarise
     from pipelines.footage.scoring import protocol_of, score_files
 
@@ -76,10 +105,17 @@ def score(
     for line in scored.notes:
         typer.echo(line, err=True)
     if scored.scores:
-        found, left_out = summarise(scored.scores, scored.skipped, lenient=True), _left_out(scored.scores)
+        found, left_out = (
+            summarise(scored.scores, scored.skipped, lenient=True),
+            _left_out(scored.scores),
+        )
         more = {"failed": scored.failures, "left_out": left_out, "notes": scored.notes}
         lines = _score_lines(found, len(scored.scores) + len(scored.failures), left_out)
-        print(json.dumps(_flat(found) | {key: value for key, value in more.items() if value}) if as_json else "\n".join(lines))
+        print(
+            json.dumps(_flat(found) | {key: value for key, value in more.items() if value})
+            if as_json
+            else "\n".join(lines)
+        )
     scored.check()
 
 
@@ -103,10 +139,22 @@ def _left_out(scores: list[ClipScore]) -> dict[str, _LeftOut]:
 
 
 def compare(
-    runs: Annotated[list[str], typer.Argument(metavar="RUN", help="Experiments and baselines; the first is the reference.")],
-    corpus: Annotated[list[str] | None, typer.Option(help="Only this test corpus; can be repeated.")] = None,
-    degradation: Annotated[list[str] | None, typer.Option(help="Only this test degradation; can be repeated.")] = None,
-    protocol: Annotated[str | None, typer.Option(help="Protocol of the scores; the first one of the corpus by default.")] = None,
+    runs: Annotated[
+        list[str],
+        typer.Argument(
+            metavar="RUN", help="Experiments and baselines; the first is the reference."
+        ),
+    ],
+    corpus: Annotated[
+        list[str] | None, typer.Option(help="Only this test corpus; can be repeated.")
+    ] = None,
+    degradation: Annotated[
+        list[str] | None, typer.Option(help="Only this test degradation; can be repeated.")
+    ] = None,
+    protocol: Annotated[
+        str | None,
+        typer.Option(help="Protocol of the scores; the first one of the corpus by default."),
+    ] = None,
     metrics: Annotated[str, typer.Option(help="Comma-separated metrics.")] = "psnr,ssim",
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     as_csv: Annotated[bool, typer.Option("--csv", help="Print CSV.")] = False,
@@ -151,7 +199,11 @@ def _flat(found: Scores) -> dict[str, object]:
     def of(scores: ClipScores) -> dict[str, object]:
         return {**scores.metrics, "frames": scores.frames, "lossless": scores.lossless}
 
-    return {**of(found), "skipped": found.skipped, "clips": {clip: of(scores) for clip, scores in found.clips.items()}}
+    return {
+        **of(found),
+        "skipped": found.skipped,
+        "clips": {clip: of(scores) for clip, scores in found.clips.items()},
+    }
 
 
 def _score_lines(found: Scores, total: int, left_out: dict[str, _LeftOut]) -> list[str]:
@@ -160,16 +212,26 @@ def _score_lines(found: Scores, total: int, left_out: dict[str, _LeftOut]) -> li
 
     def line(label: str, scores: ClipScores, names: list[str]) -> str:
         lossless = f", {scores.lossless} lossless" if scores.lossless else ""
-        shown = ", ".join(f"{name} {scores.metrics[name]:.4f}" for name in names if name in scores.metrics)
+        shown = ", ".join(
+            f"{name} {scores.metrics[name]:.4f}" for name in names if name in scores.metrics
+        )
         return f"{label}: {shown} ({scores.frames} frames{lossless})"
 
     framewise = list(dict.fromkeys(name for scores in clips.values() for name in scores.metrics))
     lines = [line(clip, values, framewise) for clip, values in clips.items() if framewise]
     if total > 1 and framewise:
-        lines.append(line("mean" if len(clips) == total else f"mean of {len(clips)} of {total} clips", found, framewise))
+        lines.append(
+            line(
+                "mean" if len(clips) == total else f"mean of {len(clips)} of {total} clips",
+                found,
+                framewise,
+            )
+        )
     of_set = [name for name in found.metrics if name not in framewise]
     if of_set:
         lines.append(line("all clips together", found, of_set))
     for name, entry in left_out.items():
-        lines.append(f"{name} leaves out {entry['frames']} of {found.frames} frames, first {entry['reason']}")
+        lines.append(
+            f"{name} leaves out {entry['frames']} of {found.frames} frames, first {entry['reason']}"
+        )
     return [*lines, *(f"skipped {name}: {reason}" for name, reason in found.skipped.items())]

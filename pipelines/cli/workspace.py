@@ -22,11 +22,17 @@ if TYPE_CHECKING:
 
 
 def init(
-    folder: Annotated[Path, typer.Argument(metavar="DIR", help="The folder of the new workspace; it may contain other files.")],
+    folder: Annotated[
+        Path,
+        typer.Argument(
+            metavar="DIR", help="The folder of the new workspace; it may contain other files."
+        ),
+    ],
     study: Annotated[
         list[str] | None,
         typer.Option(
-            metavar="NAME", help="A study to begin with; can be repeated. `vsr add --list` shows all. By default `starter`."
+            metavar="NAME",
+            help="A study to begin with; can be repeated. `vsr add --list` shows all. By default `starter`.",
         ),
     ] = None,
 ) -> None:
@@ -44,20 +50,37 @@ def init(
     _say_needs(loaded)
     scripts = Path(sys.executable).parent
     found = shutil.which("python")
-    activate = [] if found and Path(found).parent == scripts else [f'export PATH={shlex.quote(str(scripts))}{os.pathsep}"$PATH"']
-    print("\nNext:", f"cd {shlex.quote(str(folder))}", *activate, "vsr repro -j 2    # or: dvc repro", sep="\n  ")
+    activate = (
+        []
+        if found and Path(found).parent == scripts
+        else [f'export PATH={shlex.quote(str(scripts))}{os.pathsep}"$PATH"']
+    )
+    print(
+        "\nNext:",
+        f"cd {shlex.quote(str(folder))}",
+        *activate,
+        "vsr repro -j 2    # or: dvc repro",
+        sep="\n  ",
+    )
 
 
 def add(
-    names: Annotated[list[str] | None, typer.Argument(metavar="[NAME]...", help="Studies to merge into params.yaml.")] = None,
-    show: Annotated[bool, typer.Option("--list", help="Only print all studies, with what each needs and costs.")] = False,
+    names: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="[NAME]...", help="Studies to merge into params.yaml."),
+    ] = None,
+    show: Annotated[
+        bool, typer.Option("--list", help="Only print all studies, with what each needs and costs.")
+    ] = False,
 ) -> None:
     """Merge studies into params.yaml. Entries and comments that are there stay as they are."""
     from pipelines import params
     from pipelines.workspace import creating, studies
 
     if show:
-        chosen = [params.entry("study", studies.shipped(), name) for name in names or studies.shipped()]
+        chosen = [
+            params.entry("study", studies.shipped(), name) for name in names or studies.shipped()
+        ]
         for study in sorted(chosen, key=lambda study: not study.embedded):
             print(f"{study.name}: {study.title}")
             _say_needs(_loaded(creating.params_of([study.name])))
@@ -82,7 +105,12 @@ def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ())
     loaded = params.load()
     known = {*loaded.tested, *loaded.corpora, *loaded.degradations, *loaded.tests.degradations}
     known |= {*loaded.masks, *loaded.flows, *loaded.starts, *loaded.joins, *loaded.latents}
-    names = [name for target in targets for name in (keys(target) if "@" in target else [target]) if name not in known]
+    names = [
+        name
+        for target in targets
+        for name in (keys(target) if "@" in target else [target])
+        if name not in known
+    ]
     lacking = [suite for suite in suites if suite not in loaded.suites]
     if not (names or lacking):
         return loaded
@@ -93,7 +121,9 @@ def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ())
     for name in (*names, *lacking):
         papers = [study.name for study in studies.shipped().values() if name in study.names]
         if papers and not studies.providing([name]):
-            raise VSRError(f"{name} belongs to the study {papers[0]}, which needs footage: run `vsr add {papers[0]}` first.")
+            raise VSRError(
+                f"{name} belongs to the study {papers[0]}, which needs footage: run `vsr add {papers[0]}` first."
+            )
     if small:
         _add(root, small)
     return params.load()
@@ -107,7 +137,12 @@ def _add(root: Path, names: Sequence[str]) -> None:
         merged = studies.add(root, names)
     counts = Counter(entry.partition(".")[0] for entry in merged.added)
     added = ", ".join(f"{count} to {key}" for key, count in counts.items())
-    print(f"Added {_named(names)} to params.yaml: {added}." if added else f"params.yaml already has {_named(names)}.", flush=True)
+    print(
+        f"Added {_named(names)} to params.yaml: {added}."
+        if added
+        else f"params.yaml already has {_named(names)}.",
+        flush=True,
+    )
     _say_kept(merged)
 
 
@@ -137,7 +172,19 @@ def _say_needs(loaded: Params) -> None:
     trainings = costs.trainings(loaded)
     steps = sum(training.iterations for training in trainings)
     cost = f"{costs.stages(loaded):,} stages; {len(trainings)} training{'s' * (len(trainings) != 1)}, {steps:,} steps in all"
-    rows = {"costs": [cost], "footage": costs.footage(loaded), "weights": costs.weights(loaded), "extras": costs.extras(loaded)}
+    rows = {
+        "costs": [cost],
+        "footage": costs.footage(loaded),
+        "weights": costs.weights(loaded),
+        "extras": costs.extras(loaded),
+    }
     for label, values in rows.items():
         if values:
-            print(textwrap.fill(", ".join(values), 100, initial_indent=f"  {label + ':':9}", subsequent_indent=" " * 11))
+            print(
+                textwrap.fill(
+                    ", ".join(values),
+                    100,
+                    initial_indent=f"  {label + ':':9}",
+                    subsequent_indent=" " * 11,
+                )
+            )

@@ -66,7 +66,11 @@ class Database(Folder):
 
 def opened(place: Place) -> Place:
     """The database in a folder, or the place itself if it is none."""
-    return Database(place.path, place.path) if type(place) is Folder and (place.path / DATA).is_file() else place
+    return (
+        Database(place.path, place.path)
+        if type(place) is Folder and (place.path / DATA).is_file()
+        else place
+    )
 
 
 @functools.cache
@@ -76,11 +80,15 @@ def _contents(file: Path, process: int) -> tuple[dict[str, bytes], dict[str, Ent
         keys = [bytes(key) for key in transaction.cursor().iternext(values=False)]
         first = bytes(transaction.get(keys[0])[:4]) if keys else b""
     if not first.startswith((b"\x89PNG", b"\xff\xd8\xff")):
-        raise VSRError(f"the LMDB {file.parent} holds no PNG or JPEG files: give the folder of frames that it was made from.")
+        raise VSRError(
+            f"the LMDB {file.parent} holds no PNG or JPEG files: give the folder of frames that it was made from."
+        )
     paths = {_path(key.decode(errors="replace")): key for key in keys}
     for path in paths:
         if not {"", ".", ".."}.isdisjoint(path.split("/")):
-            raise VSRError(f"the LMDB {file.parent} has the key {path!r}, which is not a valid path: give its folder of frames.")
+            raise VSRError(
+                f"the LMDB {file.parent} has the key {path!r}, which is not a valid path: give its folder of frames."
+            )
     return paths, index(paths)
 
 
@@ -96,12 +104,16 @@ def _transaction(file: Path, process: int) -> Iterator[Any]:
     try:
         import lmdb
     except ImportError as error:
-        raise VSRError(f"{file.parent} is an LMDB, which needs the package lmdb: `pip install lmdb`.") from error
+        raise VSRError(
+            f"{file.parent} is an LMDB, which needs the package lmdb: `pip install lmdb`."
+        ) from error
     try:
         with _connection(file, process).begin(buffers=True) as transaction:
             yield transaction
     except lmdb.Error as error:
-        raise VSRError(f"{file} cannot be read as an LMDB ({str(error).rpartition(': ')[2]}): copy it again.") from error
+        raise VSRError(
+            f"{file} cannot be read as an LMDB ({str(error).rpartition(': ')[2]}): copy it again."
+        ) from error
 
 
 @functools.cache

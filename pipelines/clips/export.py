@@ -51,7 +51,10 @@ def export(
                 if as_video or lossless:
                     path = folder / f"{exported_name(clip)}.{'mkv' if lossless else 'mp4'}"
                     video.encode(
-                        frames, path, store.clips[clip].attributes.fps, video.coding(path, codec="ffv1" if lossless else None)
+                        frames,
+                        path,
+                        store.clips[clip].attributes.fps,
+                        video.coding(path, codec="ffv1" if lossless else None),
                     )
                 else:
                     _write(folder / exported_name(clip), frames)

@@ -48,12 +48,22 @@ def read_header(data: bytes, name: str) -> Header:
         VSRError: the file is damaged, deep, sub-sampled, or claims more than `MAX_BYTES`.
     """
     try:
-        file = OpenEXR.File(io.BytesIO(data), separate_channels=True, header_only=True, num_threads=0)
+        file = OpenEXR.File(
+            io.BytesIO(data), separate_channels=True, header_only=True, num_threads=0
+        )
         headers = [part.header for part in file.parts]
         channels = [channel for header in headers for channel in header["channels"]]
-        windows = [(_corners(header["dataWindow"]), _corners(header["displayWindow"])) for header in headers]
-        deep = any(header.get("type") in (OpenEXR.deepscanline, OpenEXR.deeptile) for header in headers)
-        values = sum(len(header["channels"]) * _pixels(stored) for header, (stored, _) in zip(headers, windows, strict=True))
+        windows = [
+            (_corners(header["dataWindow"]), _corners(header["displayWindow"]))
+            for header in headers
+        ]
+        deep = any(
+            header.get("type") in (OpenEXR.deepscanline, OpenEXR.deeptile) for header in headers
+        )
+        values = sum(
+            len(header["channels"]) * _pixels(stored)
+            for header, (stored, _) in zip(headers, windows, strict=True)
+        )
         found = Header(tuple(channel.name for channel in channels), *windows[0])
     except (*_FAULTS, IndexError) as error:
         raise damaged(name) from error
@@ -74,7 +84,11 @@ def read_channels(data: bytes, name: str) -> dict[str, np.ndarray]:
     """
     try:
         file = OpenEXR.File(io.BytesIO(data), separate_channels=True, num_threads=0)
-        return {channel.name: channel.pixels for part in file.parts for channel in part.channels.values()}
+        return {
+            channel.name: channel.pixels
+            for part in file.parts
+            for channel in part.channels.values()
+        }
     except _FAULTS as error:
         raise damaged(name) from error
 
@@ -97,7 +111,9 @@ def read_frame(data: bytes, name: str) -> np.ndarray:
     components = "RGBA" if f"{layer}A" in pixels else "RGB"
     if any(f"{layer}{component}" not in pixels for component in components):
         raise damaged(name)
-    stored = np.stack([pixels[f"{layer}{component}"] for component in components], -1).astype(np.float32)
+    stored = np.stack([pixels[f"{layer}{component}"] for component in components], -1).astype(
+        np.float32
+    )
     if np.isnan(stored).any():
         raise VSRError(f"{name} has pixels that are NaN: render the frame again, or replace them.")
     linear = _placed(stored, header)
@@ -113,12 +129,20 @@ def read_frame(data: bytes, name: str) -> np.ndarray:
 def summary(channels: Sequence[str]) -> str:
     """Channels as errors list them: `ViewLayer.Combined.A/B/G/R, Z`."""
     split = sorted(channel.rpartition(".")[::2] for channel in channels)
-    groups = [(layer, "/".join(component for _, component in group)) for layer, group in groupby(split, key=lambda pair: pair[0])]
-    return ", ".join(f"{layer}.{components}" if layer else components for layer, components in groups) or "none"
+    groups = [
+        (layer, "/".join(component for _, component in group))
+        for layer, group in groupby(split, key=lambda pair: pair[0])
+    ]
+    return (
+        ", ".join(f"{layer}.{components}" if layer else components for layer, components in groups)
+        or "none"
+    )
 
 
 def damaged(name: str) -> VSRError:
-    return VSRError(f"{name} is damaged or cut short, or not what its suffix says: copy or export it again.")
+    return VSRError(
+        f"{name} is damaged or cut short, or not what its suffix says: copy or export it again."
+    )
 
 
 def too_large(name: str) -> VSRError:
@@ -137,9 +161,13 @@ def _colour_layer(channels: Sequence[str], name: str) -> str:
         and {f"{channel[:-1]}G", f"{channel[:-1]}B"} <= set(channels)
     ]
     if not layers:
-        raise VSRError(f"{name} has no channels R, G and B, only {summary(channels)}: export the image too.")
+        raise VSRError(
+            f"{name} has no channels R, G and B, only {summary(channels)}: export the image too."
+        )
     if len(layers) > 1 and "" not in layers:
-        raise VSRError(f"{name} has several images, {layers[0]}R/G/B and {layers[1]}R/G/B: export one layer alone.")
+        raise VSRError(
+            f"{name} has several images, {layers[0]}R/G/B and {layers[1]}R/G/B: export one layer alone."
+        )
     return "" if "" in layers else layers[0]
 
 

@@ -33,7 +33,9 @@ _SIDES: dict[Side, re.Pattern[str]] = {
     "lr": re.compile(
         r"(.*[_-])?l[qr]([_-].*)?|.*lrx\d|(b[id])?x\d|(blur|input)\d*|low_resolution|(train|val|test)_(sharp_bicubic|blur).*"
     ),
-    "hr": re.compile(r"(.*[_-])?(gt|hr|hq|truth)|ground[_ -]?truth|sharp|target|sequences|(train|val|test)_sharp(_with_val)?"),
+    "hr": re.compile(
+        r"(.*[_-])?(gt|hr|hq|truth)|ground[_ -]?truth|sharp|target|sequences|(train|val|test)_sharp(_with_val)?"
+    ),
 }
 """Names that tell it beside a folder of the other side."""
 
@@ -56,7 +58,11 @@ class Found:
 
 
 def find(
-    place: Place, kind: Kind | None = None, side: Side | None = None, exclude: Sequence[str] = (), separator: str = "/"
+    place: Place,
+    kind: Kind | None = None,
+    side: Side | None = None,
+    exclude: Sequence[str] = (),
+    separator: str = "/",
 ) -> dict[str, Found]:
     """The clips in a place by name, in natural order, videos first; empty if there are none.
 
@@ -71,7 +77,9 @@ def find(
         VSRError: the place is missing or too deep, it is not clear what the clips are, or an entry of a corpus's `exclude` matches nothing.
     """
     search = _Search(place, kind, side, exclude)
-    named = [replace(clip, name=clip.name.replace("/", separator)) for clip in search.clips(place, "")]
+    named = [
+        replace(clip, name=clip.name.replace("/", separator)) for clip in search.clips(place, "")
+    ]
     clips: dict[str, Found] = {}
     for clip in named:
         if search.excludes(clip.name):
@@ -85,7 +93,9 @@ def find(
         if pattern in search.matched:
             continue
         error = unknown(f"clip to exclude from {place}", pattern, [clip.name for clip in named])
-        if kind is not None:  # a test clip that stays in a corpus by a typing error would go unnoticed
+        if (
+            kind is not None
+        ):  # a test clip that stays in a corpus by a typing error would go unnoticed
             raise error
         log.warning("%s", error)  # of the two folders that are scored, one may lack it
     for reason, paths in search.left_out.items():
@@ -101,22 +111,34 @@ def is_video(name: str) -> bool:
 class _Search:
     """One search; see `find` for the arguments."""
 
-    def __init__(self, root: Place, kind: Kind | None, side: Side | None, exclude: Sequence[str]) -> None:
+    def __init__(
+        self, root: Place, kind: Kind | None, side: Side | None, exclude: Sequence[str]
+    ) -> None:
         self._root, self._kind, self._side, self._exclude = root, kind, side, exclude
-        self._listed = root.index() if isinstance(root, Bucket) else None  # a request per folder would take minutes
-        self._entered: set[Path] = set(root.path.resolve().parents) if isinstance(root, Folder) else set()
+        self._listed = (
+            root.index() if isinstance(root, Bucket) else None
+        )  # a request per folder would take minutes
+        self._entered: set[Path] = (
+            set(root.path.resolve().parents) if isinstance(root, Folder) else set()
+        )
         self.matched: set[str] = set()
         self.left_out: dict[str, list[str]] = {}
 
     def excludes(self, path: str) -> bool:
-        found = {pattern for pattern in self._exclude if path == pattern.rstrip("/") or fnmatchcase(path, pattern)}
+        found = {
+            pattern
+            for pattern in self._exclude
+            if path == pattern.rstrip("/") or fnmatchcase(path, pattern)
+        }
         self.matched |= found
         return bool(found)
 
     def clips(self, place: Place, path: str) -> list[Found]:
         """The clips in the folder `place`, which is `path` below the root. Their names start below it."""
         depth = len(PurePosixPath(path).parts)
-        limits.DEPTH.check(depth, f"{self._root} has folders nested {depth} deep, in {path.partition('/')[0]}")
+        limits.DEPTH.check(
+            depth, f"{self._root} has folders nested {depth} deep, in {path.partition('/')[0]}"
+        )
         place = database.opened(place)
         entries = place.entries() if self._listed is None else self._listed[path]
         if entries.folders and type(place) is Folder:
@@ -131,8 +153,15 @@ class _Search:
         folders = entries.folders
         if path and is_sequence(frames):
             names, folders = [], []
-        elif not path and self._kind == "videos" and (plain := [name for name in names if not video.is_raw(name)]):
-            names, folders = plain, []  # as in the first releases, whose stores must stay as they are
+        elif (
+            not path
+            and self._kind == "videos"
+            and (plain := [name for name in names if not video.is_raw(name)])
+        ):
+            names, folders = (
+                plain,
+                [],
+            )  # as in the first releases, whose stores must stay as they are
         videos = [Found(PurePosixPath(name).stem, _join(path, name), place) for name in names]
         below = self._below(place, path, folders)
         if not path and self._kind is None and is_sequence(frames):
@@ -141,11 +170,24 @@ class _Search:
                     f"{place} has frames, such as {frames[0]}, beside videos or folders, such as {[*below, *videos][0].path}: "
                     "give a folder that holds one or the other, or exclude the rest."
                 )
-            names, videos = [], []  # the video that the frames were taken from, or that was made of them
+            names, videos = (
+                [],
+                [],
+            )  # the video that the frames were taken from, or that was made of them
         is_clip = bool(frames) and not (videos or below)
-        taken = {*names, *folders, *(name for name in entries.files if is_clip and _is_image(name, frames))}
-        records = {f"{name}.json" for name in (*entries.folders, *names)}  # what `vsr degrade` has drawn for a clip
-        others = [name for name in (*entries.folders, *entries.files) if name not in taken and name not in records]
+        taken = {
+            *names,
+            *folders,
+            *(name for name in entries.files if is_clip and _is_image(name, frames)),
+        }
+        records = {
+            f"{name}.json" for name in (*entries.folders, *names)
+        }  # what `vsr degrade` has drawn for a clip
+        others = [
+            name
+            for name in (*entries.folders, *entries.files)
+            if name not in taken and name not in records
+        ]
         self._leave("not taken for clips or frames", path, others)
         return [Found("", path, place, tuple(entries.files))] if is_clip else [*videos, *below]
 
@@ -153,7 +195,8 @@ class _Search:
         if not self._exclude:
             return entries
         folders, files = (
-            [name for name in names if not self.excludes(_join(path, name))] for names in (entries.folders, entries.files)
+            [name for name in names if not self.excludes(_join(path, name))]
+            for names in (entries.folders, entries.files)
         )
         return Entries(folders, files)
 
@@ -163,16 +206,24 @@ class _Search:
         plain = not path and all(frame_names(self._files(place, name))[0] for name in folders)
         wanted = list(folders) if plain else self._of_side(folders)
         side = "ground truth" if self._side == "hr" else "LR frames"
-        self._leave(f"left out beside the {side}", path, sorted(set(folders) - set(wanted), key=natural))
+        self._leave(
+            f"left out beside the {side}", path, sorted(set(folders) - set(wanted), key=natural)
+        )
         found = {name: self.clips(place / name, _join(path, name)) for name in wanted}
-        self._leave("folders without clips are left out", path, [name for name, clips in found.items() if not clips])
+        self._leave(
+            "folders without clips are left out",
+            path,
+            [name for name, clips in found.items() if not clips],
+        )
         found = {name: clips for name, clips in found.items() if clips}
         if len(found) == 1 and _side_of(next(iter(found))):
             (clips,) = found.values()
             if path or clips[0].name:
                 return clips
         return [
-            replace(clip, name=_join(name.removesuffix(".lmdb"), clip.name)) for name, clips in found.items() for clip in clips
+            replace(clip, name=_join(name.removesuffix(".lmdb"), clip.name))
+            for name, clips in found.items()
+            for clip in clips
         ]
 
     def _files(self, place: Place, name: str) -> list[str]:
@@ -183,7 +234,10 @@ class _Search:
         """The folders of the wanted side, or all if their names tell no sides."""
         sides = {name: _side_of(name) for name in folders}
         ours = [name for name, side in sides.items() if side and side == self._side]
-        if ours and (set(_SIDES) <= set(sides.values()) or any(_PLAIN[str(self._side)].fullmatch(n.lower()) for n in ours)):
+        if ours and (
+            set(_SIDES) <= set(sides.values())
+            or any(_PLAIN[str(self._side)].fullmatch(n.lower()) for n in ours)
+        ):
             return ours
         return list(folders)
 

@@ -44,7 +44,12 @@ _PASSES = {
     "motion": {"vector", "motion"},
     "albedo": {"diffcol", "diffuse color", "albedo"},
 }
-_EXPECTED = {"depth": "Depth.Z", "normals": "Normal.X/Y/Z", "motion": "Vector.X/Y", "albedo": "DiffCol.R/G/B"}
+_EXPECTED = {
+    "depth": "Depth.Z",
+    "normals": "Normal.X/Y/Z",
+    "motion": "Vector.X/Y",
+    "albedo": "DiffCol.R/G/B",
+}
 
 _HALF_STEP = 2**-10
 """Distance from 1 to the next larger float16. The components of a unit vector that is stored as float16 may exceed 1 by this
@@ -71,7 +76,9 @@ def read(data: bytes, name: str) -> dict[str, np.ndarray]:
     """
     buffers = _read_exr(data, name) if name.lower().endswith(".exr") else _read_npz(data, name)
     _check_shapes(buffers, name)
-    with np.errstate(over="ignore"):  # values beyond float32 become infinite, which _check_finite reports
+    with np.errstate(
+        over="ignore"
+    ):  # values beyond float32 become infinite, which _check_finite reports
         buffers = {buffer: _to_float32(buffer, array) for buffer, array in buffers.items()}
     _check_finite(buffers, name)
     return {
@@ -90,8 +97,14 @@ def _read_exr(data: bytes, name: str) -> dict[str, np.ndarray]:
     layers = _layers(exr.read_header(data, name).channels, name)
     pixels = exr.read_channels(data, name)
     try:
-        planes = {buffer: [pixels[layer + component] for component in _COMPONENTS[buffer]] for buffer, layer in layers.items()}
-        return {buffer: np.stack(parts, 2) if len(parts) > 1 else parts[0] for buffer, parts in planes.items()}
+        planes = {
+            buffer: [pixels[layer + component] for component in _COMPONENTS[buffer]]
+            for buffer, layer in layers.items()
+        }
+        return {
+            buffer: np.stack(parts, 2) if len(parts) > 1 else parts[0]
+            for buffer, parts in planes.items()
+        }
     except (KeyError, ValueError) as error:  # a part that cannot be decoded is missing
         raise exr.damaged(name) from error
 
@@ -99,7 +112,11 @@ def _read_exr(data: bytes, name: str) -> dict[str, np.ndarray]:
 def _layers(channels: Sequence[str], name: str) -> dict[str, str]:
     """For each buffer, what precedes the component in the names of its channels: `ViewLayer.Depth.` or nothing."""
     found = {buffer: _candidates(buffer, channels) for buffer in _COMPONENTS}
-    missing = [f"{buffer} ({_EXPECTED[buffer]} of a Blender layer, or {_plain(buffer)})" for buffer in found if not found[buffer]]
+    missing = [
+        f"{buffer} ({_EXPECTED[buffer]} of a Blender layer, or {_plain(buffer)})"
+        for buffer in found
+        if not found[buffer]
+    ]
     if missing:
         raise VSRError(
             f"{name} lacks the channels of {', '.join(missing)} and has only {exr.summary(channels)}: "
@@ -108,14 +125,19 @@ def _layers(channels: Sequence[str], name: str) -> dict[str, str]:
     for buffer, layers in found.items():
         if len(layers) > 1:
             one, other = (layer + _COMPONENTS[buffer] for layer in layers[:2])
-            raise VSRError(f"{name} has {buffer} twice, as {one} and {other}: export one layer alone.")
+            raise VSRError(
+                f"{name} has {buffer} twice, as {one} and {other}: export one layer alone."
+            )
     return {buffer: layers[0] for buffer, layers in found.items()}
 
 
 def _candidates(buffer: str, channels: Sequence[str]) -> list[str]:
     """The layers that have all components of a buffer."""
     components = _COMPONENTS[buffer]
-    split = [(channel[: channel.rfind(".") + 1], channel[channel.rfind(".") + 1 :]) for channel in channels]
+    split = [
+        (channel[: channel.rfind(".") + 1], channel[channel.rfind(".") + 1 :])
+        for channel in channels
+    ]
     return sorted(
         layer
         for layer, component in split
@@ -133,15 +155,24 @@ def _read_npz(data: bytes, name: str) -> dict[str, np.ndarray]:
     """The four buffers as stored in an NPZ file."""
     try:
         with zipfile.ZipFile(io.BytesIO(data)) as archive:
-            members = {member.filename.removesuffix(".npy"): member for member in archive.infolist()}
+            members = {
+                member.filename.removesuffix(".npy"): member for member in archive.infolist()
+            }
             missing = [buffer for buffer in _COMPONENTS if buffer not in members]
             if missing:
                 held = ", ".join(sorted(members)) or "none"
-                raise VSRError(f"{name} lacks the arrays {', '.join(missing)} and has only {held}: save all four.")
+                raise VSRError(
+                    f"{name} lacks the arrays {', '.join(missing)} and has only {held}: save all four."
+                )
             wanted = {buffer: members[buffer] for buffer in _COMPONENTS}
             # NumPy writes no other compression, and others may unpack to more than the header claims.
-            if any(member.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED) for member in wanted.values()):
-                raise VSRError(f"{name} has a compression that NumPy does not write: save it with `numpy.savez_compressed`.")
+            if any(
+                member.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED)
+                for member in wanted.values()
+            ):
+                raise VSRError(
+                    f"{name} has a compression that NumPy does not write: save it with `numpy.savez_compressed`."
+                )
             if sum(member.file_size for member in wanted.values()) > exr.MAX_BYTES:
                 raise exr.too_large(name)
             raw = {buffer: archive.read(member) for buffer, member in wanted.items()}
@@ -157,10 +188,14 @@ def _array(buffer: str, content: bytes, name: str) -> np.ndarray:
         array = np.lib.format.read_array(io.BytesIO(content), allow_pickle=False)
     except (ValueError, EOFError, MemoryError, OverflowError, TypeError, SyntaxError) as error:
         if "allow_pickle" in str(error):
-            raise VSRError(f"{name}: {buffer} holds Python objects, not numbers: save it as an array of float32.") from error
+            raise VSRError(
+                f"{name}: {buffer} holds Python objects, not numbers: save it as an array of float32."
+            ) from error
         raise exr.damaged(name) from error
     if array.dtype.kind not in "fiu":
-        raise VSRError(f"{name}: {buffer} has type {array.dtype}, not real numbers: save it as float32.")
+        raise VSRError(
+            f"{name}: {buffer} has type {array.dtype}, not real numbers: save it as float32."
+        )
     return array
 
 
@@ -169,7 +204,9 @@ def _array(buffer: str, content: bytes, name: str) -> np.ndarray:
 
 def _check_shapes(buffers: Mapping[str, np.ndarray], name: str) -> None:
     if buffers["depth"].ndim != 2 or 0 in buffers["depth"].shape:
-        raise VSRError(f"{name}: depth has the shape {buffers['depth'].shape}, not (H, W): save one value per pixel.")
+        raise VSRError(
+            f"{name}: depth has the shape {buffers['depth'].shape}, not (H, W): save one value per pixel."
+        )
     for buffer, components in _COMPONENTS.items():
         size = buffers["depth"].shape
         expected = size if buffer == "depth" else (*size, len(components))
@@ -212,5 +249,7 @@ def _to_uint8(albedo: np.ndarray, name: str) -> np.ndarray:
     levels = np.floor(255 * albedo.astype(np.float64) + 0.5)
     if levels.min() < 0 or levels.max() > 255:
         low, high = float(albedo.min()), float(albedo.max())
-        raise VSRError(f"{name}: albedo ranges from {low:g} to {high:g}, not within 0..1: divide it, or save it as uint8.")
+        raise VSRError(
+            f"{name}: albedo ranges from {low:g} to {high:g}, not within 0..1: divide it, or save it as uint8."
+        )
     return levels.astype(np.uint8)

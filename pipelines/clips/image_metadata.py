@@ -47,4 +47,6 @@ def read(path: Path) -> Metadata:
 def losses(source: Path, suffix: str) -> list[str]:
     """The metadata of an image that a new file with this suffix will lack."""
     held = read(source)
-    return ["ICC profile"] * bool(held.profile and suffix.lower() not in HOLDS_PROFILE) + list(held.others)
+    return ["ICC profile"] * bool(held.profile and suffix.lower() not in HOLDS_PROFILE) + list(
+        held.others
+    )

@@ -62,7 +62,9 @@ def picture_header(path: Path, *, deep: bool = False) -> Header:
     """
     with _open(path) as file:
         head = file.read(HEADER_BYTES)
-        return read_header(head if head.startswith(PNG_SIGNATURE) else head + file.read(), str(path), deep=deep)
+        return read_header(
+            head if head.startswith(PNG_SIGNATURE) else head + file.read(), str(path), deep=deep
+        )
 
 
 def read_header(data: bytes, name: str, *, deep: bool = False) -> Header:
@@ -97,7 +99,9 @@ def read_header(data: bytes, name: str, *, deep: bool = False) -> Header:
             bits = max(getattr(picture, "tag_v2", {}).get(_BITS_PER_SAMPLE, (8,)))
     limits.check_frame((height, width), name)
     if bits > 8 and (not deep or bits > 16 or orientation != 1):
-        raise VSRError(f"{name} has {bits} bits per channel, frames have 8: convert it, e.g. with ffmpeg's `-pix_fmt rgb24`.")
+        raise VSRError(
+            f"{name} has {bits} bits per channel, frames have 8: convert it, e.g. with ffmpeg's `-pix_fmt rgb24`."
+        )
     return Header((width, height) if orientation in _SIDEWAYS else (height, width), bits > 8)
 
 
@@ -111,7 +115,9 @@ def read_picture(path: Path, *, deep: bool = False, alpha: Alpha = "refuse") -> 
         return decode_picture(file.read(), str(path), deep=deep, alpha=alpha)
 
 
-def decode_picture(data: bytes, name: str, *, deep: bool = False, alpha: Alpha = "refuse") -> np.ndarray:
+def decode_picture(
+    data: bytes, name: str, *, deep: bool = False, alpha: Alpha = "refuse"
+) -> np.ndarray:
     """The pixels of a picture.
 
     Args:
@@ -129,9 +135,13 @@ def decode_picture(data: bytes, name: str, *, deep: bool = False, alpha: Alpha =
     header = read_header(data, name, deep=deep)
     pixels: np.ndarray
     if data.startswith(_EXR_SIGNATURE):
-        pixels = np.floor(exr.read_frame(data, name) * (65535 if deep else 255) + 0.5).astype(np.uint16 if deep else np.uint8)
+        pixels = np.floor(exr.read_frame(data, name) * (65535 if deep else 255) + 0.5).astype(
+            np.uint16 if deep else np.uint8
+        )
     elif data.startswith(PNG_SIGNATURE) and _check_chunks(data, name) and not header.deep:
-        pixels = _opencv(data, name, header.size, cv2.IMREAD_COLOR_RGB | cv2.IMREAD_IGNORE_ORIENTATION)
+        pixels = _opencv(
+            data, name, header.size, cv2.IMREAD_COLOR_RGB | cv2.IMREAD_IGNORE_ORIENTATION
+        )
     elif header.deep:
         pixels = _opencv(data, name, header.size, cv2.IMREAD_UNCHANGED)
         to_rgb = {1: cv2.COLOR_GRAY2RGB, 3: cv2.COLOR_BGR2RGB, 4: cv2.COLOR_BGRA2RGBA}
@@ -142,7 +152,11 @@ def decode_picture(data: bytes, name: str, *, deep: bool = False, alpha: Alpha =
         pixels = pixels.astype(np.uint16) * 257
     opaque = np.iinfo(pixels.dtype).max
     if alpha == "keep":
-        return pixels if pixels.shape[2] == 4 else np.dstack([pixels, np.full_like(pixels[..., 0], opaque)])
+        return (
+            pixels
+            if pixels.shape[2] == 4
+            else np.dstack([pixels, np.full_like(pixels[..., 0], opaque)])
+        )
     if pixels.shape[2] == 4:
         if alpha == "refuse" and pixels[..., 3].min() < opaque:
             raise VSRError(
@@ -170,7 +184,9 @@ def check_writable(path: Path, *, alpha: bool) -> None:
     """
     suffix = path.suffix.lower()
     if suffix == EXR or (alpha and suffix in (".jpg", ".jpeg", ".bmp")):
-        raise VSRError(f"{path} cannot be written{' with transparency' if alpha else ''}: choose a name that ends in .png.")
+        raise VSRError(
+            f"{path} cannot be written{' with transparency' if alpha else ''}: choose a name that ends in .png."
+        )
 
 
 def write_image(path: Path, frame: np.ndarray, profile: bytes | None = None) -> None:
@@ -186,14 +202,20 @@ def write_image(path: Path, frame: np.ndarray, profile: bytes | None = None) -> 
     except cv2.error:
         encoded = False
     if not encoded:
-        raise VSRError(f"{path} cannot hold {frame.shape[1]}x{frame.shape[0]} pixels: choose a name that ends in .png.")
+        raise VSRError(
+            f"{path} cannot hold {frame.shape[1]}x{frame.shape[0]} pixels: choose a name that ends in .png."
+        )
     path.parent.mkdir(parents=True, exist_ok=True)
     _write(path, data.tobytes())
 
 
 def to_uint8(frame: np.ndarray) -> np.ndarray:
     """A frame as uint8, from uint8 or full-scale uint16."""
-    return ((frame.astype(np.uint32) * 255 + 32767) // 65535).astype(np.uint8) if frame.dtype == np.uint16 else frame
+    return (
+        ((frame.astype(np.uint32) * 255 + 32767) // 65535).astype(np.uint8)
+        if frame.dtype == np.uint16
+        else frame
+    )
 
 
 def _write(path: Path, data: bytes) -> None:
@@ -213,17 +235,24 @@ def encode_png(frame: np.ndarray, profile: bytes | None = None) -> bytes:
 
 
 def _encode(suffix: str, frame: np.ndarray, profile: bytes | None) -> tuple[bool, np.ndarray]:
-    bgr = cv2.cvtColor(np.ascontiguousarray(frame), cv2.COLOR_RGB2BGR if frame.shape[2] == 3 else cv2.COLOR_RGBA2BGRA)
+    bgr = cv2.cvtColor(
+        np.ascontiguousarray(frame),
+        cv2.COLOR_RGB2BGR if frame.shape[2] == 3 else cv2.COLOR_RGBA2BGRA,
+    )
     if profile is None:
         return cv2.imencode(suffix, bgr)
-    return cv2.imencodeWithMetadata(suffix, bgr, [cv2.IMAGE_METADATA_ICCP], [np.frombuffer(profile, np.uint8)[None]])
+    return cv2.imencodeWithMetadata(
+        suffix, bgr, [cv2.IMAGE_METADATA_ICCP], [np.frombuffer(profile, np.uint8)[None]]
+    )
 
 
 def _open(path: Path) -> BinaryIO:
     try:
         return path.open("rb")
     except OSError as error:
-        raise VSRError(f"{path} cannot be read ({error.strerror}): check the path and its permissions.") from error
+        raise VSRError(
+            f"{path} cannot be read ({error.strerror}): check the path and its permissions."
+        ) from error
 
 
 def _check_chunks(data: bytes, name: str) -> bool:
@@ -237,7 +266,10 @@ def _check_chunks(data: bytes, name: str) -> bool:
     while position + 12 <= len(data):
         length, kind = struct.unpack_from(">I4s", data, position)
         end = position + 8 + length
-        if end + 4 > len(data) or zlib.crc32(view[position + 4 : end]) != struct.unpack_from(">I", data, end)[0]:
+        if (
+            end + 4 > len(data)
+            or zlib.crc32(view[position + 4 : end]) != struct.unpack_from(">I", data, end)[0]
+        ):
             break
         plain = plain and kind not in (b"tRNS", b"eXIf")
         if kind == b"IEND":
@@ -267,7 +299,9 @@ def _opencv(data: bytes, name: str, size: tuple[int, int], flags: int) -> np.nda
     try:
         pixels = cv2.imdecode(np.frombuffer(data, np.uint8), flags)
     except cv2.error as error:
-        raise VSRError(f"{name} is {size[1]}x{size[0]}, too large for OpenCV or for the memory: cut it into parts.") from error
+        raise VSRError(
+            f"{name} is {size[1]}x{size[0]}, too large for OpenCV or for the memory: cut it into parts."
+        ) from error
     if pixels is None or pixels.shape[:2] != size:
         raise _damaged(name)
     return pixels

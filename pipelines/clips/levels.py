@@ -11,12 +11,16 @@ from torch import Tensor
 
 def rounded(levels: Tensor) -> Tensor:
     """Levels 0 to 255 as uint8, rounded half up and clipped, as MATLAB converts to uint8; the shape stays."""
-    return levels if levels.dtype == torch.uint8 else levels.add(0.5).clamp_(0, 255).to(torch.uint8)  # which truncates
+    return (
+        levels if levels.dtype == torch.uint8 else levels.add(0.5).clamp_(0, 255).to(torch.uint8)
+    )  # which truncates
 
 
 def quantise(levels: Tensor) -> np.ndarray:
     """Levels (C, H, W), 0 to 255, as an 8-bit frame (H, W, C)."""
-    return np.stack([*rounded(levels).cpu().contiguous().numpy()], axis=-1)  # three times as fast as a copy by PyTorch
+    return np.stack(
+        [*rounded(levels).cpu().contiguous().numpy()], axis=-1
+    )  # three times as fast as a copy by PyTorch
 
 
 def to_frame(image: Tensor, deep: bool = False) -> np.ndarray:

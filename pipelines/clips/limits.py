@@ -25,7 +25,9 @@ class Limit:
         """
         text = os.environ.get(self.variable, "").strip()
         if text and not (text.isdecimal() and int(text)):
-            raise VSRError(f"{self.variable} is {text!r}: set it to a number of {self.unit}, such as {2 * self.default}.")
+            raise VSRError(
+                f"{self.variable} is {text!r}: set it to a number of {self.unit}, such as {2 * self.default}."
+            )
         return int(text) if text else self.default
 
     def check(self, amount: int, what: str) -> None:
@@ -35,7 +37,9 @@ class Limit:
             VSRError: it is above the limit.
         """
         if amount > self.most:
-            raise VSRError(f"{what}, above the limit of {self.most:,} {self.unit}: if that is intended, raise {self.variable}.")
+            raise VSRError(
+                f"{what}, above the limit of {self.most:,} {self.unit}: if that is intended, raise {self.variable}."
+            )
 
 
 PIXELS = Limit("VSR_MAX_PIXELS", 2**27, "pixels")

@@ -32,7 +32,9 @@ def by_name(ours: Iterable[str], truth: Iterable[str]) -> dict[str, str]:
     found |= _within(truth, ours) or {true: name for name, true in _within(ours, truth).items()}
     our_stems = _by_stem(ours - set(found.values()))
     true_stems = _by_stem(truth - found.keys())
-    return found | {true_stems[stem]: our_stems[stem] for stem in our_stems.keys() & true_stems.keys()}
+    return found | {
+        true_stems[stem]: our_stems[stem] for stem in our_stems.keys() & true_stems.keys()
+    }
 
 
 def name_notes(found: Mapping[str, str]) -> list[str]:
@@ -45,7 +47,9 @@ def rate_notes(ours: Fraction | float | None, truth: Fraction | float | None) ->
     """A note if two clips have different frame rates; None stands for frames, which have none."""
     if not (ours and truth) or abs(ours / truth - 1) <= 0.002:
         return []
-    return [f"frames are paired in order, although they have {float(ours):g} and {float(truth):g} per second"]
+    return [
+        f"frames are paired in order, although they have {float(ours):g} and {float(truth):g} per second"
+    ]
 
 
 def numbers_text(side: str, ours: Sequence[int], truth: Sequence[int]) -> str:
@@ -55,7 +59,10 @@ def numbers_text(side: str, ours: Sequence[int], truth: Sequence[int]) -> str:
 
 def colour_notes(info: video.VideoInfo, entry: Aligned) -> list[str]:
     """`video.colour_notes` for an entry of params.yaml, which has keys instead of options."""
-    return [re.sub(r"--(\w+)", r"`\1`", note) for note in video.colour_notes(info, entry.matrix, entry.range)]
+    return [
+        re.sub(r"--(\w+)", r"`\1`", note)
+        for note in video.colour_notes(info, entry.matrix, entry.range)
+    ]
 
 
 class Overlap(NamedTuple):
@@ -89,7 +96,9 @@ def _within(short: set[str], long: set[str]) -> dict[str, str]:
     hosts: dict[str, list[tuple[int, str]]] = {}
     for name in long:
         words = _words(name)
-        spans = [(start, stop) for start in range(len(words)) for stop in range(len(words), start, -1)]
+        spans = [
+            (start, stop) for start in range(len(words)) for stop in range(len(words), start, -1)
+        ]
         spans = [(start, stop) for start, stop in spans if words[start:stop] in by_words]
         if not spans:
             continue
@@ -98,7 +107,10 @@ def _within(short: set[str], long: set[str]) -> dict[str, str]:
         rivals = {words[begin:end] for begin, end in spans if end > stop} - {words[start:stop]}
         if len(guests) == 1 and (start == 0 or not rivals):
             hosts.setdefault(guests[0], []).append((start, name))
-    best = {guest: [name for start, name in names if start == 0 or len(names) == 1] for guest, names in hosts.items()}
+    best = {
+        guest: [name for start, name in names if start == 0 or len(names) == 1]
+        for guest, names in hosts.items()
+    }
     return {guest: names[0] for guest, names in best.items() if len(names) == 1}
 
 
@@ -106,7 +118,9 @@ def _by_stem(names: set[str]) -> dict[tuple[str, ...], str]:
     """The names by their words without those of `_SIDE_WORD`, where that leaves them distinct."""
     groups: dict[tuple[str, ...], list[str]] = {}
     for name in names:
-        groups.setdefault(tuple(word for word in _words(name) if not _SIDE_WORD.fullmatch(word)), []).append(name)
+        groups.setdefault(
+            tuple(word for word in _words(name) if not _SIDE_WORD.fullmatch(word)), []
+        ).append(name)
     return {stem: group[0] for stem, group in groups.items() if stem and len(group) == 1}
 
 

@@ -65,7 +65,10 @@ def index(paths: Iterable[str]) -> dict[str, Entries]:
         else:
             if file and not is_litter(file):
                 found[above][1].add(file)
-    return {path: Entries(sorted(folders, key=natural), sorted(files, key=natural)) for path, (folders, files) in found.items()}
+    return {
+        path: Entries(sorted(folders, key=natural), sorted(files, key=natural))
+        for path, (folders, files) in found.items()
+    }
 
 
 @dataclass(frozen=True)
@@ -105,8 +108,14 @@ class Folder:
             reason = "is not a folder" if self.path.exists() else "does not exist"
             raise VSRError(f"{self.path} {reason}: give a folder of clips.") from None
         except OSError as error:
-            raise VSRError(f"{self.path} cannot be read ({error.strerror}): check its permissions.") from error
-        return Entries(sorted(folders, key=natural), sorted(files, key=natural), tuple(sorted(broken, key=natural)))
+            raise VSRError(
+                f"{self.path} cannot be read ({error.strerror}): check its permissions."
+            ) from error
+        return Entries(
+            sorted(folders, key=natural),
+            sorted(files, key=natural),
+            tuple(sorted(broken, key=natural)),
+        )
 
     def tree(self) -> dict[str, list[str]]:
         """The files of every subfolder, both in natural order.
@@ -134,7 +143,9 @@ class Folder:
         try:
             return files.head(path, count)
         except OSError as error:
-            raise VSRError(f"{path} cannot be read ({error.strerror}): check the path and its permissions.") from error
+            raise VSRError(
+                f"{path} cannot be read ({error.strerror}): check the path and its permissions."
+            ) from error
 
     @contextlib.contextmanager
     def local(self, name: str) -> Iterator[Path]:
@@ -244,7 +255,11 @@ class Bucket:
         """Yield the names below the prefix. With the option `Delimiter="/"`, folders are listed too, with a slash at the end."""
         below = f"{self.prefix}/" if self.prefix else ""
         with _faults(self):
-            pages = _client().get_paginator("list_objects_v2").paginate(Bucket=self.name, Prefix=below, **options)
+            pages = (
+                _client()
+                .get_paginator("list_objects_v2")
+                .paginate(Bucket=self.name, Prefix=below, **options)
+            )
             for page in pages:
                 keys = [item["Key"] for item in page.get("Contents", [])]
                 for key in keys + [item["Prefix"] for item in page.get("CommonPrefixes", [])]:
@@ -252,7 +267,9 @@ class Bucket:
                     if not name:  # an object that represents the folder itself
                         continue
                     if not {"", ".", ".."}.isdisjoint(name.removesuffix("/").split("/")):
-                        raise VSRError(f"{self} has the key {key!r}, which is not a valid path: rename that object.")
+                        raise VSRError(
+                            f"{self} has the key {key!r}, which is not a valid path: rename that object."
+                        )
                     yield name
 
     def _get(self, name: str, **options: str) -> bytes:
@@ -263,7 +280,9 @@ class Bucket:
             while True:
                 left -= 1
                 try:
-                    body = _client().get_object(Bucket=self.name, Key=self._key(name), **options)["Body"]
+                    body = _client().get_object(Bucket=self.name, Key=self._key(name), **options)[
+                        "Body"
+                    ]
                 except ClientError as error:
                     if error.response.get("Error", {}).get("Code") == "InvalidRange":
                         return b""  # a range of an empty object
@@ -276,7 +295,9 @@ class Bucket:
                         raise
 
     def _empty(self) -> VSRError:
-        return VSRError(f"{self} has no objects: check the bucket and the prefix, e.g. with `aws s3 ls {self}/`.")
+        return VSRError(
+            f"{self} has no objects: check the bucket and the prefix, e.g. with `aws s3 ls {self}/`."
+        )
 
 
 Place = Folder | Bucket
@@ -300,7 +321,9 @@ def find(source: str, root: Path) -> Place:
 def natural(name: str) -> tuple[tuple[tuple[int, int, str], ...], str]:
     """A sort key for natural order, `9.png` before `10.png`. Names with the same numbers, 1 and 01, are ordered as text."""
     parts = re.split(r"(\d+)", name)
-    return tuple((1, int(part), "") if index % 2 else (0, 0, part) for index, part in enumerate(parts)), name
+    return tuple(
+        (1, int(part), "") if index % 2 else (0, 0, part) for index, part in enumerate(parts)
+    ), name
 
 
 def map_concurrently(function: Callable[[T], U], items: Iterable[T]) -> list[U]:
@@ -317,7 +340,9 @@ def _temporary_name(name: str) -> str:
 
 def _client() -> Any:
     """This process's S3 client."""
-    settings = tuple(sorted((key, value) for key, value in os.environ.items() if key.startswith("AWS_")))
+    settings = tuple(
+        sorted((key, value) for key, value in os.environ.items() if key.startswith("AWS_"))
+    )
     return _connect(os.getpid(), settings)
 
 
@@ -350,7 +375,11 @@ def _faults(bucket: Bucket, name: str = "") -> Iterator[None]:
     except fault.ClientError as error:
         code = str(error.response.get("Error", {}).get("Code", "unknown"))
         raise VSRError(f"{where} cannot be read: {_answer(bucket, name, code)}") from error
-    except (fault.NoCredentialsError, fault.PartialCredentialsError, fault.CredentialRetrievalError) as error:
+    except (
+        fault.NoCredentialsError,
+        fault.PartialCredentialsError,
+        fault.CredentialRetrievalError,
+    ) as error:
         raise VSRError(
             f"{where} cannot be read without credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE."
         ) from error
@@ -373,14 +402,16 @@ def _answer(bucket: Bucket, name: str, code: str) -> str:
     if name and code in {"NoSuchKey", "404"}:
         return "it no longer exists: list the bucket and run again."
     if code in {"AccessDenied", "AllAccessDisabled", "403"}:
-        return (
-            f"these credentials have no permission for the bucket {bucket.name!r} ({code}): grant s3:ListBucket and s3:GetObject."
-        )
-    if code in {"InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken", "InvalidClientTokenId"}:
+        return f"these credentials have no permission for the bucket {bucket.name!r} ({code}): grant s3:ListBucket and s3:GetObject."
+    if code in {
+        "InvalidAccessKeyId",
+        "SignatureDoesNotMatch",
+        "ExpiredToken",
+        "InvalidToken",
+        "InvalidClientTokenId",
+    }:
         return f"{_endpoint()} does not accept the credentials ({code}): check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY."
-    return (
-        f"{_endpoint()} answered {code}: check the bucket {bucket.name!r}, its region (AWS_DEFAULT_REGION) and AWS_ENDPOINT_URL."
-    )
+    return f"{_endpoint()} answered {code}: check the bucket {bucket.name!r}, its region (AWS_DEFAULT_REGION) and AWS_ENDPOINT_URL."
 
 
 def _endpoint() -> str:

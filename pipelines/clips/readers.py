@@ -54,9 +54,15 @@ def list_clips(corpus: params.Corpus, root: Path) -> list[SourceClip]:
         VSRError: the source is missing, unreachable, or has no clips; or see the module of the corpus's layout.
     """
     if isinstance(corpus, params.Parallax):
-        clips = [SourceClip(name, split, name, parallax.FPS, corpus) for name, split in parallax.clips(corpus)]
+        clips = [
+            SourceClip(name, split, name, parallax.FPS, corpus)
+            for name, split in parallax.clips(corpus)
+        ]
     elif isinstance(corpus, params.Collage):
-        clips = [SourceClip(name, split, name, parallax.FPS, corpus) for name, split in collage.clips(corpus)]
+        clips = [
+            SourceClip(name, split, name, parallax.FPS, corpus)
+            for name, split in collage.clips(corpus)
+        ]
     else:
         clips = LAYOUTS[type(corpus)](corpus, places.find(corpus.source, root))
         check_first_frames(clips)
@@ -82,8 +88,15 @@ def list_rendered(corpus: params.Corpus, root: Path) -> list[SourceClip]:
         return sorted(clips, key=lambda clip: clip.name)
     if not isinstance(corpus, params.Parallax) or corpus.rendered is None:
         return []
-    provenance: dict[str, object] = {"backend": "rendered", "normals": "camera", "crop": list(parallax.covered(corpus))}
-    clips = [SourceClip(name, split, name, parallax.FPS, LrRender(corpus), provenance) for name, split in parallax.clips(corpus)]
+    provenance: dict[str, object] = {
+        "backend": "rendered",
+        "normals": "camera",
+        "crop": list(parallax.covered(corpus)),
+    }
+    clips = [
+        SourceClip(name, split, name, parallax.FPS, LrRender(corpus), provenance)
+        for name, split in parallax.clips(corpus)
+    ]
     return sorted(clips, key=lambda clip: clip.name)
 
 
@@ -99,7 +112,9 @@ def list_given(corpus: params.Corpus, root: Path) -> list[SourceClip]:
     return [lr for lr, _ in list_given_with_truth(corpus, root)]
 
 
-def list_given_with_truth(corpus: params.Corpus, root: Path) -> list[tuple[SourceClip, SourceClip | None]]:
+def list_given_with_truth(
+    corpus: params.Corpus, root: Path
+) -> list[tuple[SourceClip, SourceClip | None]]:
     """`list_given`, each clip with its HR clip; None for unpaired footage."""
     if not isinstance(corpus, params.Pairs | params.Unpaired):
         return []
@@ -118,9 +133,13 @@ def open_clip(clip: SourceClip) -> Iterator[OpenClip]:
     if isinstance(clip.location, params.Parallax):
         yield OpenClip(parallax.FPS, parallax.render(clip.location, clip.name), clip.parameters)
     elif isinstance(clip.location, params.Collage):
-        yield OpenClip(parallax.FPS, collage.render(clip.location, clip.name, clip.split), clip.parameters)
+        yield OpenClip(
+            parallax.FPS, collage.render(clip.location, clip.name, clip.split), clip.parameters
+        )
     elif isinstance(clip.location, LrRender):
-        yield OpenClip(parallax.FPS, parallax.rendered(clip.location.corpus, clip.name), clip.parameters)
+        yield OpenClip(
+            parallax.FPS, parallax.rendered(clip.location.corpus, clip.name), clip.parameters
+        )
     elif isinstance(clip.location, Video):
         with clip.location.place.local(clip.location.name) as path:
             info = video.with_colours(video.probe(path), clip.location.matrix, clip.location.levels)
@@ -129,10 +148,15 @@ def open_clip(clip: SourceClip) -> Iterator[OpenClip]:
             if info.variable:
                 times = info.times()[kept.start : kept.stop]
                 found["timestamps"] = [round(float(time - times[0]), 6) for time in times]
-            frames = ({"rgb": rgb} for rgb in video.decode(path, info, kept=None if len(kept) == info.frames else kept))
+            frames = (
+                {"rgb": rgb}
+                for rgb in video.decode(path, info, kept=None if len(kept) == info.frames else kept)
+            )
             yield OpenClip(float(info.fps), _cropped(frames, clip), clip.parameters | found)
     else:
-        yield OpenClip(clip.fps or FRAMES_FPS, _cropped(clip.location.read(), clip), clip.parameters)
+        yield OpenClip(
+            clip.fps or FRAMES_FPS, _cropped(clip.location.read(), clip), clip.parameters
+        )
 
 
 def _cropped(frames: Iterator[Frame], clip: SourceClip) -> Iterator[Frame]:
@@ -140,7 +164,9 @@ def _cropped(frames: Iterator[Frame], clip: SourceClip) -> Iterator[Frame]:
     if clip.region is None:
         return frames
     top, left, height, width = clip.region
-    return ({"rgb": frame["rgb"][top : top + height, left : left + width].copy()} for frame in frames)
+    return (
+        {"rgb": frame["rgb"][top : top + height, left : left + width].copy()} for frame in frames
+    )
 
 
 def probe_video(path: Path) -> video.VideoInfo:

@@ -16,7 +16,16 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from pipelines.clips.storage.layout import ABOUT, MANIFEST, VERSION, Clip, ClipAttributes, Frame, from_row, sums
+from pipelines.clips.storage.layout import (
+    ABOUT,
+    MANIFEST,
+    VERSION,
+    Clip,
+    ClipAttributes,
+    Frame,
+    from_row,
+    sums,
+)
 from pipelines.clips.storage.writing import SHARD_BYTES, ClipWriter, assemble, finished, part_path
 from pipelines.support import files
 from pipelines.support.errors import VSRError, check_version, unknown
@@ -55,7 +64,9 @@ class Store:
         self.path = Path(path)
         manifest = files.local(self.path / MANIFEST)
         if not manifest.is_file():
-            raise VSRError(f"{self.path} is not a clip store (no {MANIFEST}): run its stage, or `dvc pull {self.path}`.")
+            raise VSRError(
+                f"{self.path} is not a clip store (no {MANIFEST}): run its stage, or `dvc pull {self.path}`."
+            )
         try:
             with pq.ParquetFile(manifest) as file:  # `pq.read_table` would import pandas
                 table = file.read()
@@ -93,10 +104,16 @@ class Store:
             VSRError: the store has no clip in that split.
         """
         if not self.clips:
-            raise VSRError(f"{self.path} has no clips, because its corpus provides none: choose another corpus.")
+            raise VSRError(
+                f"{self.path} has no clips, because its corpus provides none: choose another corpus."
+            )
         clips = [clip for clip in self.clips.values() if clip.attributes.split == name]
         if not clips:
-            raise unknown(f"split of {self.path}", name, {clip.attributes.split for clip in self.clips.values()})
+            raise unknown(
+                f"split of {self.path}",
+                name,
+                {clip.attributes.split for clip in self.clips.values()},
+            )
         return clips
 
     def frame(self, clip: str, index: int, column: str = "rgb") -> np.ndarray:
@@ -111,10 +128,17 @@ class Store:
         # their memory: on 20,000 frames that costs 4 MB per step.
         return self._decode(self._map(clip, index, column), clip, column)
 
-    def read(self, clip: str, start: int = 0, stop: int | None = None, column: str = "rgb") -> np.ndarray:
+    def read(
+        self, clip: str, start: int = 0, stop: int | None = None, column: str = "rgb"
+    ) -> np.ndarray:
         """Frames `start` to `stop` of a clip, stacked to (T, ...); see `frame`."""
         frames = self.clip(clip).frames
-        return np.stack([self.frame(clip, index, column) for index in range(*slice(start, stop).indices(frames))])
+        return np.stack(
+            [
+                self.frame(clip, index, column)
+                for index in range(*slice(start, stop).indices(frames))
+            ]
+        )
 
     def frames(self, clip: str, column: str = "rgb") -> Iterator[np.ndarray]:
         """Yield all frames of a clip; see `frame`."""
@@ -123,7 +147,11 @@ class Store:
 
     def columns(self, clip: str) -> list[str]:
         """The names of a clip's columns."""
-        return [name for name in self._reader(self.clip(clip).file).schema.names if not name.endswith(".shape")]
+        return [
+            name
+            for name in self._reader(self.clip(clip).file).schema.names
+            if not name.endswith(".shape")
+        ]
 
     def scale(self, clip: str, column: str) -> float | None:
         """The step of a column of scaled integers, whose maximum error is half a step; None for other columns."""
@@ -149,7 +177,9 @@ class Store:
     def _map(self, clip: str, index: int, column: str) -> np.ndarray:
         row = self.clip(clip)
         if not 0 <= index < row.frames:
-            raise VSRError(f"clip {clip!r} of {self.path} has no frame {index}: it has {row.frames}.")
+            raise VSRError(
+                f"clip {clip!r} of {self.path} has no frame {index}: it has {row.frames}."
+            )
         metadata = self._metadata(clip, column)
         dtype = metadata[b"dtype"].decode()
         batch = self._reader(row.file).get_batch(row.first + index)
@@ -157,7 +187,9 @@ class Store:
         raw = batch.column(column).buffers()[2]
         if dtype == "bool":
             count = int(np.prod(shape, dtype=np.int64))
-            return np.unpackbits(np.frombuffer(raw, np.uint8), count=count).astype(bool).reshape(shape)
+            return (
+                np.unpackbits(np.frombuffer(raw, np.uint8), count=count).astype(bool).reshape(shape)
+            )
         array = np.frombuffer(raw, dtype, count=int(np.prod(shape, dtype=np.int64))).reshape(shape)
         return sums(array) if b"predictor" in metadata else array
 
@@ -198,7 +230,10 @@ class _Rows(Mapping[str, Clip]):
         return dict(zip(self._indices, self._table["frames"].to_pylist(), strict=True))
 
     def _block(self, number: int) -> list[Clip]:
-        return [from_row(row) for row in self._table.slice(number * self._BLOCK, self._BLOCK).to_pylist()]
+        return [
+            from_row(row)
+            for row in self._table.slice(number * self._BLOCK, self._BLOCK).to_pylist()
+        ]
 
 
 def _damaged(path: Path, here: Path, error: Exception) -> VSRError:
@@ -206,4 +241,6 @@ def _damaged(path: Path, here: Path, error: Exception) -> VSRError:
         return VSRError(
             f"the copy of {path} on {platform.node()} cannot be read ({error}): remove {here.parent} there and run the command again."
         )
-    return VSRError(f"{path} cannot be read ({error}): remove {path.parent} and run its stage again.")
+    return VSRError(
+        f"{path} cannot be read ({error}): remove {path.parent} and run its stage again."
+    )

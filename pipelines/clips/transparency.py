@@ -25,7 +25,9 @@ def visible_colours(frame: np.ndarray) -> np.ndarray:
     hidden = frame[..., 3] == 0
     if hidden.all() or not hidden.any():
         return np.ascontiguousarray(frame[..., :3])
-    _, nearest = cv2.distanceTransformWithLabels(hidden.astype(np.uint8), cv2.DIST_L2, 3, labelType=cv2.DIST_LABEL_PIXEL)
+    _, nearest = cv2.distanceTransformWithLabels(
+        hidden.astype(np.uint8), cv2.DIST_L2, 3, labelType=cv2.DIST_LABEL_PIXEL
+    )
     return frame[~hidden, :3][nearest - 1]  # labels count the visible pixels row by row, from 1
 
 

@@ -34,14 +34,26 @@ def unpack(archive: Path, folder: Path, unpacked: Callable[[], None] = lambda: N
     """
     try:
         (_unzip if zipfile.is_zipfile(archive) else _untar)(archive, folder, unpacked)
-    except (zipfile.BadZipFile, tarfile.TarError, gzip.BadGzipFile, lzma.LZMAError, zlib.error, EOFError) as error:
-        raise Damaged(f"{archive} is not a whole ZIP or TAR file ({str(error).splitlines()[0].rstrip(':')})") from error
+    except (
+        zipfile.BadZipFile,
+        tarfile.TarError,
+        gzip.BadGzipFile,
+        lzma.LZMAError,
+        zlib.error,
+        EOFError,
+    ) as error:
+        raise Damaged(
+            f"{archive} is not a whole ZIP or TAR file ({str(error).splitlines()[0].rstrip(':')})"
+        ) from error
 
 
 def _unzip(archive: Path, folder: Path, unpacked: Callable[[], None]) -> None:
     with zipfile.ZipFile(archive) as opened:
         members = [member for member in opened.infolist() if not member.is_dir()]
-        targets = [_target(archive, folder, one.filename, not stat.S_ISLNK(one.external_attr >> 16)) for one in members]
+        targets = [
+            _target(archive, folder, one.filename, not stat.S_ISLNK(one.external_attr >> 16))
+            for one in members
+        ]
         total = sum(member.file_size for member in members)
         _check_size(archive, total)
         check_room(folder, total, f"unpacking {archive.name}")
@@ -53,7 +65,9 @@ def _unzip(archive: Path, folder: Path, unpacked: Callable[[], None]) -> None:
 def _untar(archive: Path, folder: Path, unpacked: Callable[[], None]) -> None:
     total = 0
     with tarfile.open(archive) as opened:
-        for member in opened:  # a TAR file has no index, so each member is checked when it is reached
+        for (
+            member
+        ) in opened:  # a TAR file has no index, so each member is checked when it is reached
             if member.isdir():
                 continue
             target = _target(archive, folder, member.name, member.isfile())
@@ -68,9 +82,17 @@ def _untar(archive: Path, folder: Path, unpacked: Callable[[], None]) -> None:
 
 def _target(archive: Path, folder: Path, name: str, regular: bool) -> Path:
     path = PurePosixPath(name.replace("\\", "/"))
-    if path.is_absolute() or PureWindowsPath(name).drive or ".." in path.parts or not path.parts or not regular:
+    if (
+        path.is_absolute()
+        or PureWindowsPath(name).drive
+        or ".." in path.parts
+        or not path.parts
+        or not regular
+    ):
         fault = "would lie outside its folder" if regular else "is a link or a device"
-        raise VSRError(f"{archive} was not unpacked, since its member {name!r} {fault}: get the archive from its publisher.")
+        raise VSRError(
+            f"{archive} was not unpacked, since its member {name!r} {fault}: get the archive from its publisher."
+        )
     return folder / path
 
 

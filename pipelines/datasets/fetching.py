@@ -25,7 +25,9 @@ def check(dataset: Dataset, folder: Path) -> None:
     """
     count = len(readers.list_clips(dataset.corpus(str(folder)), folder))
     if count != dataset.clips:
-        raise VSRError(f"{folder} has {count:,} clips instead of {dataset.clips:,}: get all of it from {dataset.page}.")
+        raise VSRError(
+            f"{folder} has {count:,} clips instead of {dataset.clips:,}: get all of it from {dataset.page}."
+        )
 
 
 def fetch(dataset: Dataset, home: Path) -> Path:
@@ -44,7 +46,9 @@ def fetch(dataset: Dataset, home: Path) -> Path:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise VSRError(f"another command is fetching {target}: wait until it has finished.") from None
+            raise VSRError(
+                f"another command is fetching {target}: wait until it has finished."
+            ) from None
         try:
             files = [_archive(dataset, archive, home, work) for archive in dataset.archives]
             shutil.rmtree(unpacked, ignore_errors=True)  # of a command that was killed
@@ -61,7 +65,14 @@ def fetch(dataset: Dataset, home: Path) -> Path:
 
 def _archive(dataset: Dataset, archive: Archive, home: Path, work: Path) -> Path:
     """The file of an archive, after its checksum was compared."""
-    file = next((path for folder in (*finding.folders(), home, work) if (path := folder / archive.file).is_file()), None)
+    file = next(
+        (
+            path
+            for folder in (*finding.folders(), home, work)
+            if (path := folder / archive.file).is_file()
+        ),
+        None,
+    )
     if file is None:
         file, partial = work / archive.file, work / f"{archive.file}.partial"
         try:
@@ -107,7 +118,16 @@ def _refused(file: Path, fault: str, downloaded: bool) -> VSRError:
 def _top(dataset: Dataset, unpacked: Path, archive: Path) -> Path:
     """The folder of the data set among those that archives wrap it in."""
     nested = [unpacked]
-    while len(inside := [path for path in nested[-1].iterdir() if path.name[0] != "." and path.name != "__MACOSX"]) == 1:
+    while (
+        len(
+            inside := [
+                path
+                for path in nested[-1].iterdir()
+                if path.name[0] != "." and path.name != "__MACOSX"
+            ]
+        )
+        == 1
+    ):
         if not inside[0].is_dir():
             break
         nested.append(inside[0])
@@ -121,7 +141,12 @@ def _top(dataset: Dataset, unpacked: Path, archive: Path) -> Path:
             faults[folder] = str(error).partition(": ")[0].replace(str(unpacked), archive.name)
         else:
             return folder
-    fault = faults[next((folder for folder in nested if folder.name.casefold() == dataset.folder.casefold()), nested[-1])]
+    fault = faults[
+        next(
+            (folder for folder in nested if folder.name.casefold() == dataset.folder.casefold()),
+            nested[-1],
+        )
+    ]
     raise VSRError(
         f"{archive} does not hold {dataset.folder} as published ({fault}): get it from {dataset.page}, and unpack it as "
         f"$VSR_DATA/{dataset.folder}."

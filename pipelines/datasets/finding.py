@@ -28,17 +28,35 @@ def folders() -> list[Path]:
     Raises:
         VSRError: an entry of `VSR_DATA` is not a folder.
     """
-    named = [Path(name).expanduser().absolute() for name in os.environ.get(VARIABLE, "").split(os.pathsep) if name]
+    named = [
+        Path(name).expanduser().absolute()
+        for name in os.environ.get(VARIABLE, "").split(os.pathsep)
+        if name
+    ]
     for folder in named:
         if not folder.is_dir():
-            raise VSRError(f"{VARIABLE}={folder} is not a folder: set it to the folder that holds your data sets, or unset it.")
+            raise VSRError(
+                f"{VARIABLE}={folder} is not a folder: set it to the folder that holds your data sets, or unset it."
+            )
     return [*named, cache()]
 
 
 def find(dataset: Dataset) -> Path | None:
     """The folder of a data set, in any case of its letters; None if there is none. Raises as `folders`."""
-    there = (path for folder in folders() if folder.is_dir() for path in [folder / dataset.folder, *sorted(folder.iterdir())])
-    return next((path for path in there if path.name.casefold() == dataset.folder.casefold() and path.is_dir()), None)
+    there = (
+        path
+        for folder in folders()
+        if folder.is_dir()
+        for path in [folder / dataset.folder, *sorted(folder.iterdir())]
+    )
+    return next(
+        (
+            path
+            for path in there
+            if path.name.casefold() == dataset.folder.casefold() and path.is_dir()
+        ),
+        None,
+    )
 
 
 def link(root: Path, dataset: Dataset, folder: Path) -> None:
@@ -54,7 +72,10 @@ def link(root: Path, dataset: Dataset, folder: Path) -> None:
 
 def named_by(source: str) -> str | None:
     """The name of the data set that a `source` of params.yaml stands for, if any."""
-    return next((name for name, dataset in DATASETS.items() if Path(source) == Path(LINKS, dataset.folder)), None)
+    return next(
+        (name for name, dataset in DATASETS.items() if Path(source) == Path(LINKS, dataset.folder)),
+        None,
+    )
 
 
 def link_all(root: Path, params: Params) -> None:

@@ -68,7 +68,9 @@ def _vrt(name: str) -> tuple[Archive]:
 
 def _reds(file: str, sha256: str) -> Archive:
     return Archive(
-        f"https://huggingface.co/datasets/snah/REDS/resolve/62dc25d16e6f43d2214f1b365023abda86f7a0ae/{file}", file, sha256
+        f"https://huggingface.co/datasets/snah/REDS/resolve/62dc25d16e6f43d2214f1b365023abda86f7a0ae/{file}",
+        file,
+        sha256,
     )
 
 
@@ -100,8 +102,13 @@ DATASETS: dict[str, Dataset] = {
         "CC BY 4.0",
         "https://seungjunnah.github.io/Datasets/reds.html",
         (
-            _reds("train_sharp.zip", "620294c1c3f23ed26c5ea228633770469c0b28e57d31eb41dc77deb401c6681b"),
-            _reds("val_sharp.zip", "53f6ce4791ed3cfca747ff8982ba29b6e8b7cc1927eed742458f45ed93a1a279"),
+            _reds(
+                "train_sharp.zip",
+                "620294c1c3f23ed26c5ea228633770469c0b28e57d31eb41dc77deb401c6681b",
+            ),
+            _reds(
+                "val_sharp.zip", "53f6ce4791ed3cfca747ff8982ba29b6e8b7cc1927eed742458f45ed93a1a279"
+            ),
         ),
         {"kind": "reds", "partition": "reds4"},
         270,

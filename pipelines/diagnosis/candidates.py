@@ -55,14 +55,20 @@ def candidates(known: Params, recipe: str, scale: int, ranked: Sequence[str] = (
             missing.append(name)
             continue
         same = (
-            key for key, there in known.baselines.items() if (there.method, there.weights) == (baseline.method, baseline.weights)
+            key
+            for key, there in known.baselines.items()
+            if (there.method, there.weights) == (baseline.method, baseline.weights)
         )
         if there := next(same, None):
             baselines[there] = known.baselines[there]
         elif _is_free(known, name) and baseline.profile in known.methods.get(baseline.method, ()):
             baselines[name] = baseline
             found.add("baselines", name, entry)
-    found.notes += [f"Left out, as their weights cannot be downloaded: {', '.join(missing)}."] if missing else []
+    found.notes += (
+        [f"Left out, as their weights cannot be downloaded: {', '.join(missing)}."]
+        if missing
+        else []
+    )
     if not any(baseline.weights for baseline in baselines.values()):
         return Candidates(notes=found.notes, missing=missing)
     found.methods += baselines
@@ -71,33 +77,63 @@ def candidates(known: Params, recipe: str, scale: int, ranked: Sequence[str] = (
 
 
 def _add_fine_tuning(
-    found: Candidates, known: Params, recipe: str, baselines: dict[str, Baseline], ranked: Sequence[str]
+    found: Candidates,
+    known: Params,
+    recipe: str,
+    baselines: dict[str, Baseline],
+    ranked: Sequence[str],
 ) -> None:
-    tunable = [name for name in (*ranked, *baselines) if name in baselines and _can_be_tuned(known, baselines[name])]
+    tunable = [
+        name
+        for name in (*ranked, *baselines)
+        if name in baselines and _can_be_tuned(known, baselines[name])
+    ]
     name = f"{recipe}_tuned"
     if not tunable or not _is_free(known, name):
-        fault = f"the name {name} is taken" if tunable else f"the recipes have no profile `{PROFILE}` (`vsr migrate` adds it)"
+        fault = (
+            f"the name {name} is taken"
+            if tunable
+            else f"the recipes have no profile `{PROFILE}` (`vsr migrate` adds it)"
+        )
         found.notes.append(f"No network is fine-tuned, as {fault}.")
         return
     start = tunable[0]
     corpus = _training_corpus(found, known)
-    entry = {"method": baselines[start].method, "profile": PROFILE, "corpus": corpus, "degradation": recipe, "prior": NO_PRIOR}
+    entry = {
+        "method": baselines[start].method,
+        "profile": PROFILE,
+        "corpus": corpus,
+        "degradation": recipe,
+        "prior": NO_PRIOR,
+    }
     found.add("experiments", name, entry | {"start": start})
     found.methods.append(name)
     best = "on the nearest tested degradation" if start in ranked else "on Vid4"
     said = f"{name} fine-tunes {start}, the best of them {best}, on the corpus {corpus} under this recipe."
     rendered = isinstance(known.corpora.get(corpus), params.Parallax | None)
-    found.notes.append(said + " That corpus is synthetic: set `corpus` to clean footage of your own if you have some." * rendered)
+    found.notes.append(
+        said
+        + " That corpus is synthetic: set `corpus` to clean footage of your own if you have some."
+        * rendered
+    )
 
 
 def _can_be_tuned(known: Params, baseline: Baseline) -> bool:
     profiles = known.methods[baseline.method]
-    return bool(baseline.weights) and PROFILE in profiles and profiles[PROFILE].options == profiles[baseline.profile].options
+    return (
+        bool(baseline.weights)
+        and PROFILE in profiles
+        and profiles[PROFILE].options == profiles[baseline.profile].options
+    )
 
 
 def _training_corpus(found: Candidates, known: Params) -> str:
     """A corpus with clips to train and to validate on, of real footage if there is one; else the embedded one is added."""
-    usable = [name for name, corpus in known.corpora.items() if "train" in (held := params.splits(corpus)) and len(held) > 1]
+    usable = [
+        name
+        for name, corpus in known.corpora.items()
+        if "train" in (held := params.splits(corpus)) and len(held) > 1
+    ]
     if usable:
         return min(usable, key=lambda name: isinstance(known.corpora[name], params.Parallax))
     name = "parallax" if "parallax" not in known.corpora else "parallax_for_tuning"

@@ -28,7 +28,9 @@ def quantiser(stream: Stream | None) -> Estimate | Unknown:
     told = told or [level for _, level in (stream.coded if stream else ())]
     if not told:
         return Unknown(
-            "a folder of frames has no stream" if stream is None else "the decoder exports no quantisers of this codec"
+            "a folder of frames has no stream"
+            if stream is None
+            else "the decoder exports no quantisers of this codec"
         )
     low, high = np.quantile(told, [0.05, 0.95])
     return Estimate(float(np.mean(told)), float(low), float(high))
@@ -40,10 +42,14 @@ def crf(stream: Stream | None) -> Estimate | Unknown:
     if stream is None:
         return Unknown("a folder of frames has no stream")
     told = stream.setting("crf")
-    if told is not None and str(stream.settings).startswith("x264"):  # the scale of x265 is another one
+    if told is not None and str(stream.settings).startswith(
+        "x264"
+    ):  # the scale of x265 is another one
         return Estimate.exact(float(told))
     if stream.initial is None:
-        return compression.of_stream(stream) or Unknown(f"the quantisers of {stream.codec or 'this codec'} cannot be read")
+        return compression.of_stream(stream) or Unknown(
+            f"the quantisers of {stream.codec or 'this codec'} cannot be read"
+        )
     keys = [level for index in stream.keys if (level := stream.quantisers[index]) is not None]
     if not keys:
         return Unknown("the decoder exports no quantisers of key frames")
@@ -59,7 +65,9 @@ NEARLY_LOSSLESS = {"rawvideo", "ffv1", "huffyuv", "ffvhuff", "utvideo", "magicyu
 """Codecs that add no visible loss, so that only their frames can tell of compression."""
 
 
-def in_frames(frames: Sequence[np.ndarray], stream: Stream | None, noisy: bool) -> Estimate | Unknown | None:
+def in_frames(
+    frames: Sequence[np.ndarray], stream: Stream | None, noisy: bool
+) -> Estimate | Unknown | None:
     """The rate factor that frames show, for a clip whose stream does not tell it; None if nothing suggests compression.
 
     Args:
@@ -70,9 +78,13 @@ def in_frames(frames: Sequence[np.ndarray], stream: Stream | None, noisy: bool) 
     if traces.has_grid(frames):
         return compression.WITH_GRID
     if stream is not None and stream.codec not in NEARLY_LOSSLESS:
-        return Unknown(f"{stream.codec} is lossy, but neither its quantisers nor the frames tell how much")
+        return Unknown(
+            f"{stream.codec} is lossy, but neither its quantisers nor the frames tell how much"
+        )
     if not noisy and traces.has_halved_colour(frames):
-        return Unknown("colour has half the resolution, as in a compressed video, but the frames do not tell how much was lost")
+        return Unknown(
+            "colour has half the resolution, as in a compressed video, but the frames do not tell how much was lost"
+        )
     return None
 
 
@@ -85,7 +97,9 @@ FITS = 0.35
 @lru_cache
 def _steps() -> np.ndarray:
     """The steps of the luma tables at qualities 1 to 100, (100, 64)."""
-    return np.stack([quantisation(quality)[0].reshape(64).astype(float) for quality in range(1, 101)])
+    return np.stack(
+        [quantisation(quality)[0].reshape(64).astype(float) for quality in range(1, 101)]
+    )
 
 
 def jpeg(frames: Sequence[np.ndarray]) -> Estimate | Unknown:

@@ -1,6 +1,7 @@
 """The strength of any compression on one scale: the CRF at which x264 loses as much luma PSNR.
 
-The scales are straight lines, fitted on real clips by `benchmarks/quality/compression.py` (docs/compression.md).
+The scales are straight lines, fitted on real clips by `benchmarks/quality/compression.py`
+(docs/compression.md).
 """
 
 from __future__ import annotations
@@ -33,7 +34,12 @@ class Scale(NamedTuple):
 
     def __call__(self, level: float) -> Estimate:
         value = self.slope * level + self.offset
-        return Estimate(*(round(min(max(crf, 0.0), 51.0), 1) for crf in (value, value - self.error, value + self.error)))
+        return Estimate(
+            *(
+                round(min(max(crf, 0.0), 51.0), 1)
+                for crf in (value, value - self.error, value + self.error)
+            )
+        )
 
 
 SCALES = {
@@ -52,7 +58,13 @@ SCALES = {
 WITH_GRID = Estimate(34, 20, 50)
 """The CRF of frames that show a grid of blocks."""
 
-_SAME_QUANTISERS = {"mpeg1video": "mpeg2video", "h263": "mpeg4", "flv1": "mpeg4", "msmpeg4v2": "mpeg4", "msmpeg4v3": "mpeg4"}
+_SAME_QUANTISERS = {
+    "mpeg1video": "mpeg2video",
+    "h263": "mpeg4",
+    "flv1": "mpeg4",
+    "msmpeg4v2": "mpeg4",
+    "msmpeg4v3": "mpeg4",
+}
 
 
 def level(stream: Stream) -> float:
@@ -62,7 +74,12 @@ def level(stream: Stream) -> float:
     quantisers are step sizes, the result is the binary logarithm.
     """
     every = [quantiser for _, quantiser in stream.coded]
-    middle = float(np.mean([quantiser for key, quantiser in stream.coded if key] or every) + np.mean(every)) / 2
+    middle = (
+        float(
+            np.mean([quantiser for key, quantiser in stream.coded if key] or every) + np.mean(every)
+        )
+        / 2
+    )
     return middle if stream.codec in ("hevc", "vp9", "av1") else math.log2(max(middle, 1))
 
 
@@ -98,7 +115,9 @@ def of_recipe(steps: Sequence[params.Step], size: tuple[int, int] | None = None)
     return None if factor is None else round(factor, 1)
 
 
-def _follow(steps: Sequence[params.Step], side: float, factor: float | None, pixels: float) -> tuple[float, float | None]:
+def _follow(
+    steps: Sequence[params.Step], side: float, factor: float | None, pixels: float
+) -> tuple[float, float | None]:
     """Track the frame size and the accumulated CRF through some steps of a recipe.
 
     Args:
@@ -112,10 +131,16 @@ def _follow(steps: Sequence[params.Step], side: float, factor: float | None, pix
     """
     for step in steps:
         if isinstance(step, params.Choice):
-            ends = [(option.share, *_follow(option.steps, side, factor, pixels)) for option in step.of]
+            ends = [
+                (option.share, *_follow(option.steps, side, factor, pixels)) for option in step.of
+            ]
             side = math.prod(end**share for share, end, _ in ends)
             compressed = any(crf is not None for *_, crf in ends)
-            factor = sum(share * (UNCODED if crf is None else crf) for share, _, crf in ends) if compressed else None
+            factor = (
+                sum(share * (UNCODED if crf is None else crf) for share, _, crf in ends)
+                if compressed
+                else None
+            )
             continue
         if compression := implementation(step).compression(pixels * side**2):
             scale, strength = compression

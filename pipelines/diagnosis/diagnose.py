@@ -63,7 +63,11 @@ class Diagnosis:
         if across is None or along is None or self.noise is None:
             return None
         factor, quality = self.estimate("crf"), self.estimate("jpeg")
-        factors = [estimate.value for estimate in (factor, quality and compression.of_jpeg(quality.value)) if estimate]
+        factors = [
+            estimate.value
+            for estimate in (factor, quality and compression.of_jpeg(quality.value))
+            if estimate
+        ]
         in_luma = self.noise["sigma"].value * (1.0 if self.noise["grey"] else estimator.COLOUR)
         return Severity(
             math.sqrt(across.value * along.value),
@@ -77,8 +81,14 @@ class Diagnosis:
         """The reasons for missing estimates, by name."""
         reasons: dict[str, str] = {}
         for name, value in self.found.items():
-            parts = {name: value} if not isinstance(value, dict) else {f"{name}.{key}": each for key, each in value.items()}
-            reasons |= {key: each.reason for key, each in parts.items() if isinstance(each, Unknown)}
+            parts = (
+                {name: value}
+                if not isinstance(value, dict)
+                else {f"{name}.{key}": each for key, each in value.items()}
+            )
+            reasons |= {
+                key: each.reason for key, each in parts.items() if isinstance(each, Unknown)
+            }
         return reasons
 
     @property
@@ -87,7 +97,11 @@ class Diagnosis:
         return None if isinstance(found := self.found["noise"], Unknown) else found
 
     def as_json(self) -> dict[str, object]:
-        return {**self.facts, **{name: plain(value) for name, value in self.found.items()}, "unknown": self.unknown}
+        return {
+            **self.facts,
+            **{name: plain(value) for name, value in self.found.items()},
+            "unknown": self.unknown,
+        }
 
 
 def diagnose(clip: Footage, counted: Counted = iter) -> Diagnosis:
@@ -100,7 +114,11 @@ def diagnose(clip: Footage, counted: Counted = iter) -> Diagnosis:
     Raises:
         VSRError: the clip cannot be read, has a single frame, or is black.
     """
-    stream = quantisers.stream(clip.path, clip.rate, clip.kept.stop if clip.kept else None) if clip.kind == "video" else None
+    stream = (
+        quantisers.stream(clip.path, clip.rate, clip.kept.stop if clip.kept else None)
+        if clip.kind == "video"
+        else None
+    )
     seen = look(map(to_uint8, counted(clip.frames())), clip.count, str(clip.path))
     measured = spectra(luma(frame) for frame in seen.kept)
     factor = coding.crf(stream)
@@ -121,14 +139,22 @@ def diagnose(clip: Footage, counted: Counted = iter) -> Diagnosis:
         noisy = isinstance(found["noise"], dict) and found["noise"]["sigma"].value > NOISY
         shown = coding.in_frames(seen.kept, stream, noisy)
         found["crf"] = shown or Unknown("the frames show no trace of compression")
-    return Diagnosis(clip.name, _facts(clip, stream), found, seen, measured, stream, isinstance(shown, Unknown))
+    return Diagnosis(
+        clip.name, _facts(clip, stream), found, seen, measured, stream, isinstance(shown, Unknown)
+    )
 
 
 def _facts(clip: Footage, stream: quantisers.Stream | None) -> Facts:
     """What the file says about itself."""
     info = clip.info
     if info is None or stream is None:
-        return {"codec": None, "fps": None, "variable_rate": False, "frames": clip.count, "size": list(clip.size)}
+        return {
+            "codec": None,
+            "fps": None,
+            "variable_rate": False,
+            "frames": clip.count,
+            "size": list(clip.size),
+        }
     return {
         "container": stream.container,
         "codec": info.codec,
@@ -140,7 +166,12 @@ def _facts(clip: Footage, stream: quantisers.Stream | None) -> Facts:
         "pixel_aspect": str(info.pixel_aspect),
         "pixels": info.pixels,
         "bits": info.depth,
-        "colour": {"matrix": info.matrix, "primaries": info.primaries, "transfer": info.transfer, "range": info.range},
+        "colour": {
+            "matrix": info.matrix,
+            "primaries": info.primaries,
+            "transfer": info.transfer,
+            "range": info.range,
+        },
         "encoder": stream.settings.partition(" - options:")[0] if stream.settings else None,
         "gop": stream.gop,
     }
@@ -162,7 +193,9 @@ def degraded(measured: np.ndarray | None, seen: Look, crf: float | None) -> Degr
     grey = noise.grey(light, seen.kept)
     factor = 1.0 if grey else 1 / estimator.COLOUR
     kind = noise.kind(light, factor * sigma.value)
-    if kind == "shot":  # the estimator looks at the flattest patches, which may be darker than others
+    if (
+        kind == "shot"
+    ):  # the estimator looks at the flattest patches, which may be darker than others
         factor *= noise.shot_sigma(light) / sigma.value
     return {
         "blur": estimator.blur(found),

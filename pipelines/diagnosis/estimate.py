@@ -18,7 +18,11 @@ class Estimate:
         return cls(value, value, value)
 
     def as_json(self) -> dict[str, float]:
-        return {"value": round(self.value, 4), "low": round(self.low, 4), "high": round(self.high, 4)}
+        return {
+            "value": round(self.value, 4),
+            "low": round(self.low, 4),
+            "high": round(self.high, 4),
+        }
 
     def __str__(self) -> str:
         if self.low == self.high:

@@ -46,7 +46,9 @@ def _weights() -> dict[str, np.ndarray]:
     return {name: value.astype(np.float64) for name, value in load_file(FILE).items()}
 
 
-def estimate(measured: np.ndarray, crf: float | None, weights: Mapping[str, np.ndarray] | None = None) -> Found:
+def estimate(
+    measured: np.ndarray, crf: float | None, weights: Mapping[str, np.ndarray] | None = None
+) -> Found:
     """Estimate the degradation of a clip.
 
     Args:
@@ -82,7 +84,13 @@ def axes(covariance: np.ndarray) -> tuple[float, float, float]:
     xx, yy, xy = covariance
     values, vectors = np.linalg.eigh(np.array([[xx, xy], [xy, yy]]))
     theta = math.atan2(vectors[1, 1], vectors[0, 1])
-    theta = theta - math.pi if theta > math.pi / 2 else theta + math.pi if theta <= -math.pi / 2 else theta
+    theta = (
+        theta - math.pi
+        if theta > math.pi / 2
+        else theta + math.pi
+        if theta <= -math.pi / 2
+        else theta
+    )
     return math.exp(values[1] / 2), math.exp(values[0] / 2), theta
 
 
@@ -106,7 +114,9 @@ def blur(found: Found) -> dict[str, Estimate | Unknown]:
 def noise(found: Found) -> Estimate:
     """The standard deviation of the noise in luma, in 8-bit levels."""
     mean, spread = found.mean[3], NINETY * found.deviation[3]
-    value, low, high = (max(0.0, math.exp(level) - QUIET) for level in (mean, mean - spread, mean + spread))
+    value, low, high = (
+        max(0.0, math.exp(level) - QUIET) for level in (mean, mean - spread, mean + spread)
+    )
     return Estimate(value, low, high)
 
 

@@ -58,15 +58,31 @@ def pictures() -> list[tuple[str, np.ndarray]]:
         "text",
     )
     found = [(name, getattr(skimage.data, name)()) for name in names]
-    found = [(name, np.repeat(picture[..., None], 3, -1) if picture.ndim == 2 else picture) for name, picture in found]
+    found = [
+        (name, np.repeat(picture[..., None], 3, -1) if picture.ndim == 2 else picture)
+        for name, picture in found
+    ]
     found += [("motorcycle", skimage.data.stereo_motorcycle()[0])]
     found += [(name, load_sample_image(f"{name}.jpg")) for name in ("china", "flower")]
-    found += [("grace_hopper", np.asarray(Image.open(cbook.get_sample_data("grace_hopper.jpg", asfileobj=False)).convert("RGB")))]
+    found += [
+        (
+            "grace_hopper",
+            np.asarray(
+                Image.open(cbook.get_sample_data("grace_hopper.jpg", asfileobj=False)).convert(
+                    "RGB"
+                )
+            ),
+        )
+    ]
     spec = Parallax(
         kind="parallax", source="pipelines/clips/parallax", seed=0, height=432, width=768, frames=2,
         clips={"train": 12, "validation": 1, "test": 1}, rendered=None,
     )  # fmt: skip
-    found += [(name, next(parallax.render(spec, name))["rgb"]) for name, split in parallax.clips(spec) if split == "train"]
+    found += [
+        (name, next(parallax.render(spec, name))["rgb"])
+        for name, split in parallax.clips(spec)
+        if split == "train"
+    ]
     return found
 
 
@@ -91,10 +107,14 @@ def sample(index: int) -> tuple[int, np.ndarray, float | None, np.ndarray] | Non
     sigma_y = sigma_x if rng.random() < 0.25 else _log_uniform(rng, least, most)
     theta = rng.uniform(-math.pi, math.pi)
     side = 2 * math.ceil(3.5 * max(sigma_x, sigma_y)) + 3
-    clip = filtering.anisotropic(clip, filtering.block_kernel(side, sigma_x, sigma_y, theta, scale)[None], scale)
+    clip = filtering.anisotropic(
+        clip, filtering.block_kernel(side, sigma_x, sigma_y, theta, scale)[None], scale
+    )
     if larger > 1:
         mode = str(rng.choice(["bilinear", "bicubic"]))
-        clip = nn.functional.interpolate(clip, scale_factor=larger, mode=mode, align_corners=False).clamp(0, 255)
+        clip = nn.functional.interpolate(
+            clip, scale_factor=larger, mode=mode, align_corners=False
+        ).clamp(0, 255)
         clip = clip[..., : clip.shape[-2] // 2 * 2, : clip.shape[-1] // 2 * 2]
     level = 0.0
     kind = rng.random()
@@ -102,9 +122,13 @@ def sample(index: int) -> tuple[int, np.ndarray, float | None, np.ndarray] | Non
         grey = bool(rng.random() < 0.5)
         before = clip
         if kind > 0.6:
-            clip = noise.gaussian(clip, [_log_uniform(rng, 0.7, 32)] * FRAMES, grey, index, range(FRAMES))
+            clip = noise.gaussian(
+                clip, [_log_uniform(rng, 0.7, 32)] * FRAMES, grey, index, range(FRAMES)
+            )
         else:
-            clip = noise.poisson(clip, [_log_uniform(rng, 0.05, 3)] * FRAMES, grey, index, range(FRAMES))
+            clip = noise.poisson(
+                clip, [_log_uniform(rng, 0.05, 3)] * FRAMES, grey, index, range(FRAMES)
+            )
         inside = (before > 20) & (before < 235)
         added = ((clip - before) * torch.tensor(LUMA).view(3, 1, 1)).sum(1)[inside.all(1)]
         if added.numel() < 1000:
@@ -114,12 +138,19 @@ def sample(index: int) -> tuple[int, np.ndarray, float | None, np.ndarray] | Non
     crf = None
     if rng.random() < 0.25:
         crf = float(rng.integers(8, 41))
-        with video.recompressed(frames, 25, "libx264", crf=int(crf), preset="medium") as (decoded, _):
+        with video.recompressed(frames, 25, "libx264", crf=int(crf), preset="medium") as (
+            decoded,
+            _,
+        ):
             frames = list(decoded)
     measured = spectra.spectra([spectra.luma(frame) for frame in frames[1:]])
     if measured is None:
         return None
-    done = [*log_covariance(sigma_x / scale, sigma_y / scale, theta), math.log(level + QUIET), larger]
+    done = [
+        *log_covariance(sigma_x / scale, sigma_y / scale, theta),
+        math.log(level + QUIET),
+        larger,
+    ]
     return number, measured, crf, np.array(done)
 
 
@@ -133,19 +164,42 @@ def _moving(rng: np.random.Generator, picture: np.ndarray, scale: int, larger: f
     reach = 3 * FRAMES
     room = [int(side / shrink) for side in picture.shape[:2]]
     size = [
-        max(48 * scale, min(int(most / larger) * scale, side - 2 * reach) // (2 * scale) * 2 * scale)
+        max(
+            48 * scale, min(int(most / larger) * scale, side - 2 * reach) // (2 * scale) * 2 * scale
+        )
         for most, side in zip(LARGEST, room, strict=True)
     ]
-    size = [min(wanted, (side - 2 * reach) // (2 * scale) * 2 * scale) for wanted, side in zip(size, room, strict=True)]
-    first = [int(rng.integers(0, side - wanted - 2 * reach + 1)) for side, wanted in zip(room, size, strict=True)]
-    (y, x), (height, width) = (int(start * shrink) for start in first), (int((wanted + 2 * reach) * shrink) for wanted in size)
-    part = torch.from_numpy(picture[y : y + height, x : x + width].copy()).permute(2, 0, 1)[None].float()
-    part = nn.functional.interpolate(
-        part, size=[wanted + 2 * reach for wanted in size], mode="bicubic", antialias=True, align_corners=False
+    size = [
+        min(wanted, (side - 2 * reach) // (2 * scale) * 2 * scale)
+        for wanted, side in zip(size, room, strict=True)
+    ]
+    first = [
+        int(rng.integers(0, side - wanted - 2 * reach + 1))
+        for side, wanted in zip(room, size, strict=True)
+    ]
+    (y, x), (height, width) = (
+        (int(start * shrink) for start in first),
+        (int((wanted + 2 * reach) * shrink) for wanted in size),
     )
-    part = ((part.clamp(0, 255) - 128) * rng.uniform(0.5, 1.1) + 128 + rng.uniform(-30, 30)).clamp(0, 255)
+    part = (
+        torch.from_numpy(picture[y : y + height, x : x + width].copy())
+        .permute(2, 0, 1)[None]
+        .float()
+    )
+    part = nn.functional.interpolate(
+        part,
+        size=[wanted + 2 * reach for wanted in size],
+        mode="bicubic",
+        antialias=True,
+        align_corners=False,
+    )
+    part = ((part.clamp(0, 255) - 128) * rng.uniform(0.5, 1.1) + 128 + rng.uniform(-30, 30)).clamp(
+        0, 255
+    )
     places = [(reach + t * int(step[0]), reach + t * int(step[1])) for t in range(FRAMES)]
-    clip = torch.cat([part[..., top : top + size[0], left : left + size[1]] for top, left in places])
+    clip = torch.cat(
+        [part[..., top : top + size[0], left : left + size[1]] for top, left in places]
+    )
     return clip.transpose(-1, -2) if rng.random() < 0.5 else clip
 
 
@@ -153,7 +207,11 @@ def log_covariance(sigma_x: float, sigma_y: float, theta: float) -> tuple[float,
     """The entries xx, yy and xy of the matrix logarithm of the kernel's covariance."""
     first, second = 2 * math.log(sigma_x), 2 * math.log(sigma_y)
     cos, sin = math.cos(theta), math.sin(theta)
-    return first * cos * cos + second * sin * sin, first * sin * sin + second * cos * cos, (first - second) * sin * cos
+    return (
+        first * cos * cos + second * sin * sin,
+        first * sin * sin + second * cos * cos,
+        (first - second) * sin * cos,
+    )
 
 
 def draw(path: Path, count: int, workers: int) -> None:
@@ -185,7 +243,9 @@ OUTPUTS = 5
 def _network() -> nn.Sequential:
     sides = (COMPONENTS, WIDTH, WIDTH)
     hidden = [
-        part for one, other in zip(sides, sides[1:], strict=False) for part in (nn.Linear(one, other), nn.SiLU(), nn.Dropout(0.1))
+        part
+        for one, other in zip(sides, sides[1:], strict=False)
+        for part in (nn.Linear(one, other), nn.SiLU(), nn.Dropout(0.1))
     ]
     return nn.Sequential(*hidden, nn.Linear(WIDTH, 2 * OUTPUTS))
 
@@ -193,7 +253,9 @@ def _network() -> nn.Sequential:
 def _loss(out: Tensor, wanted: Tensor, weight: Tensor) -> Tensor:
     """Gaussian negative log likelihood, weighted per target."""
     mean, log_variance = out[:, :OUTPUTS], out[:, OUTPUTS:].clamp(-9, 6)
-    return (weight * ((wanted - mean).square() * (-log_variance).exp() + log_variance)).sum() / weight.sum()
+    return (
+        weight * ((wanted - mean).square() * (-log_variance).exp() + log_variance)
+    ).sum() / weight.sum()
 
 
 def fit(path: Path, held: frozenset[int] = frozenset()) -> dict[str, np.ndarray]:
@@ -214,18 +276,27 @@ def fit(path: Path, held: frozenset[int] = frozenset()) -> dict[str, np.ndarray]
             goal = wanted.copy()
             goal[:, 2] *= -1 if flip else 1
             goal[:, :2] = goal[:, 1::-1] if turn else goal[:, :2]
-            rows.append(np.stack([spectra.features(*each) for each in zip(view, levels, strict=True)]))
+            rows.append(
+                np.stack([spectra.features(*each) for each in zip(view, levels, strict=True)])
+            )
             goals.append(goal)
     given, target = np.concatenate(rows), np.concatenate(goals)
     centre = given.mean(0)
     _, vectors = np.linalg.eigh(np.cov((given[::2] - centre).T))
     project = vectors[:, ::-1][:, :COMPONENTS]
     spread = ((given - centre) @ project).std(0)
-    project = (project / np.maximum(spread, 0.01 * spread[0])).astype(np.float16).astype(np.float64)  # as it is stored
+    project = (
+        (project / np.maximum(spread, 0.01 * spread[0])).astype(np.float16).astype(np.float64)
+    )  # as it is stored
     x, y = torch.from_numpy((given - centre) @ project).float(), torch.from_numpy(target).float()
     weight = torch.ones_like(y)
     weight[:, :3] = (y[:, 4:] == 1).float()
-    weights = {"centre": centre, "project": project, "members": np.array(MEMBERS), "calibration": np.ones(OUTPUTS)}
+    weights = {
+        "centre": centre,
+        "project": project,
+        "members": np.array(MEMBERS),
+        "calibration": np.ones(OUTPUTS),
+    }
     steps = len(x) // BATCH
     for member in range(MEMBERS):
         torch.manual_seed(SEED + member)
@@ -242,11 +313,21 @@ def fit(path: Path, held: frozenset[int] = frozenset()) -> dict[str, np.ndarray]
                 schedule.step()
                 total += float(loss.detach())
             if epoch % 10 == 9:
-                print(f"member {member}, epoch {epoch + 1}: {total / steps:.4f}", file=sys.stderr, flush=True)
+                print(
+                    f"member {member}, epoch {epoch + 1}: {total / steps:.4f}",
+                    file=sys.stderr,
+                    flush=True,
+                )
         linear = [layer for layer in network if isinstance(layer, nn.Linear)]
         for index, layer in enumerate(linear):
-            weights |= {f"{member}.{index}.{name}": value.detach().numpy() for name, value in layer.named_parameters()}
-    return {name: np.asarray(value, np.float16 if name == "project" else np.float32) for name, value in weights.items()}
+            weights |= {
+                f"{member}.{index}.{name}": value.detach().numpy()
+                for name, value in layer.named_parameters()
+            }
+    return {
+        name: np.asarray(value, np.float16 if name == "project" else np.float32)
+        for name, value in weights.items()
+    }
 
 
 def calibrated(path: Path) -> dict[str, np.ndarray]:
@@ -257,12 +338,15 @@ def calibrated(path: Path) -> dict[str, np.ndarray]:
     away = []
     for index in np.flatnonzero(np.isin(kept["number"], list(held))):
         level = float(kept["quantiser"][index])
-        found = estimator.estimate(kept["measured"][index].astype(float), None if math.isnan(level) else level, trial)
+        found = estimator.estimate(
+            kept["measured"][index].astype(float), None if math.isnan(level) else level, trial
+        )
         away.append((kept["target"][index] - found.mean) / found.deviation)
     off = np.abs(np.array(away))
     plain = kept["target"][np.isin(kept["number"], list(held))][:, 4] == 1
     factors = [
-        np.quantile(off[plain, column] if column < 3 else off[:, column], 0.9) / estimator.NINETY for column in range(OUTPUTS)
+        np.quantile(off[plain, column] if column < 3 else off[:, column], 0.9) / estimator.NINETY
+        for column in range(OUTPUTS)
     ]
     print(f"calibration factors of the deviations: {np.round(factors, 2)}", file=sys.stderr)
     return {**fit(path), "calibration": np.asarray(factors, np.float32)}
@@ -270,7 +354,9 @@ def calibrated(path: Path) -> dict[str, np.ndarray]:
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
-    parser.add_argument("--keep", type=Path, required=True, help="file to save the spectra of the degraded clips in")
+    parser.add_argument(
+        "--keep", type=Path, required=True, help="file to save the spectra of the degraded clips in"
+    )
     parser.add_argument("--workers", type=int, default=2)
     parser.add_argument("--samples", type=int, default=SAMPLES)
     given = parser.parse_args()

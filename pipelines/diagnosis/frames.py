@@ -32,18 +32,32 @@ def doubled(seen: Look) -> list[int] | Unknown:
     steps = seen.steps
     if np.median(steps[1:]) < STILL and (steps[1:] > 0).any():
         still = "hardly anything moves, so a duplicate looks like a normal frame"
-        return Unknown(still) if not (steps[1:] == 0).any() else [int(index) for index in np.flatnonzero(steps == 0)]
+        return (
+            Unknown(still)
+            if not (steps[1:] == 0).any()
+            else [int(index) for index in np.flatnonzero(steps == 0)]
+        )
     alike = []
     for index in range(1, len(steps)):
-        around = np.concatenate([steps[max(1, index - AROUND) : index], steps[index + 1 : index + 1 + AROUND]])
+        around = np.concatenate(
+            [steps[max(1, index - AROUND) : index], steps[index + 1 : index + 1 + AROUND]]
+        )
         usual = float(np.quantile(around, 0.6)) if len(around) else 0.0
         if steps[index] == 0 or (usual > STILL and steps[index] < ALIKE * usual):
             alike.append(index)
     found: list[int] = []
     for run in np.split(alike, np.flatnonzero(np.diff(alike) > 1) + 1):
         # Motion stops abruptly at a duplicate. Where it turns round, as at the end of a pan, it slows down before.
-        beside = [steps[index] for index in (run[0] - 1, run[-1] + 1) if 0 < index < len(steps)] if len(run) else []
-        found += [int(index) for index in run if steps[index] == 0 or steps[index] < ALIKE * max(beside, default=0)]
+        beside = (
+            [steps[index] for index in (run[0] - 1, run[-1] + 1) if 0 < index < len(steps)]
+            if len(run)
+            else []
+        )
+        found += [
+            int(index)
+            for index in run
+            if steps[index] == 0 or steps[index] < ALIKE * max(beside, default=0)
+        ]
     return found
 
 
@@ -59,7 +73,12 @@ def fields(seen: Look) -> Interlacing | Unknown:
         kind = "interlaced"
         places = np.flatnonzero(combed)
         phases = np.bincount(places % 5, minlength=5) / max(1, len(seen.combs) / 5)
-        if len(seen.combs) >= 15 and share < 0.65 and (np.sort(phases)[:2] < 0.2).all() and np.sort(phases)[-2:].min() > 0.6:
+        if (
+            len(seen.combs) >= 15
+            and share < 0.65
+            and (np.sort(phases)[:2] < 0.2).all()
+            and np.sort(phases)[-2:].min() > 0.6
+        ):
             kind = "telecine"
     return {"kind": kind, "share": round(share, 3)}
 
@@ -69,7 +88,9 @@ def letterbox(seen: Look) -> dict[str, int]:
 
     def sides(lines: np.ndarray) -> tuple[int, int]:
         lit = np.flatnonzero(lines >= DARK)
-        return (int(lit[0]), int(len(lines) - 1 - lit[-1])) if len(lit) else (0, 0)  # a night sky has only a few bright pixels
+        return (
+            (int(lit[0]), int(len(lines) - 1 - lit[-1])) if len(lit) else (0, 0)
+        )  # a night sky has only a few bright pixels
 
     (top, bottom), (left, right) = sides(seen.rows), sides(seen.columns)
     found = {"top": top, "bottom": bottom, "left": left, "right": right}

@@ -73,7 +73,10 @@ def look(frames: Iterable[np.ndarray], count: int, name: str) -> Look:
             kept.append(frame)
             levels += np.bincount(light.astype(np.uint8).ravel(), minlength=256)
         signatures.append(signature(frame))
-        across, down = np.percentile(light[:, ::4], 99, axis=1), np.percentile(light[::4], 99, axis=0)
+        across, down = (
+            np.percentile(light[:, ::4], 99, axis=1),
+            np.percentile(light[::4], 99, axis=0),
+        )
         rows = across if rows is None else np.maximum(rows, across)
         columns = down if columns is None else np.maximum(columns, down)
         step = -1.0 if before is None else float(np.abs(light - before).mean())
@@ -83,7 +86,9 @@ def look(frames: Iterable[np.ndarray], count: int, name: str) -> Look:
     assert rows is not None and columns is not None
     if levels[DARK:].sum() < 1e-3 * levels.sum():
         raise VSRError(f"{name} is black: give a clip with visible content.")
-    return Look(tuple(kept), tuple(signatures), np.array(steps), np.array(combs), levels, rows, columns)
+    return Look(
+        tuple(kept), tuple(signatures), np.array(steps), np.array(combs), levels, rows, columns
+    )
 
 
 def _comb(light: np.ndarray, before: np.ndarray) -> float:

@@ -82,7 +82,9 @@ def shot_sigma(light: Patches) -> float:
 
 def grey(light: Patches, frames: Sequence[np.ndarray]) -> bool:
     """Whether the noise of frames, (H, W, 3) RGB, is the same in all channels: it then cancels in the difference of two channels."""
-    difference = measured([frame[..., 0].astype(np.float32) - frame[..., 1] + 128 for frame in frames])
+    difference = measured(
+        [frame[..., 0].astype(np.float32) - frame[..., 1] + 128 for frame in frames]
+    )
     # With independent channels the difference has 2 times the variance of one channel, and luma 0.45 times.
     return _flattest(difference) < _flattest(light)
 

@@ -63,21 +63,33 @@ def _spectrum(plot: Axes, one: Diagnosis) -> None:
 
 def _kernel(plot: Axes, one: Diagnosis) -> None:
     across, along, theta = (one.estimate("blur", name) for name in ("sigma_x", "sigma_y", "theta"))
-    plot.set(title="blur kernel at 1σ and 2σ, pixels", xlim=(-REACH, REACH), ylim=(REACH, -REACH), aspect="equal")
+    plot.set(
+        title="blur kernel at 1σ and 2σ, pixels",
+        xlim=(-REACH, REACH),
+        ylim=(REACH, -REACH),
+        aspect="equal",
+    )
     if not (across and along):
         return
     turns = np.linspace(0, 2 * math.pi, 200)
     angle = theta.value if theta else 0.0
     for times in (1, 2):
         x, y = times * across.value * np.cos(turns), times * along.value * np.sin(turns)
-        plot.plot(math.cos(angle) * x - math.sin(angle) * y, math.sin(angle) * x + math.cos(angle) * y)
+        plot.plot(
+            math.cos(angle) * x - math.sin(angle) * y, math.sin(angle) * x + math.cos(angle) * y
+        )
     plot.grid(alpha=0.3)
 
 
 def _noise(plot: Axes, one: Diagnosis) -> None:
     level, variance = noise.by_level(noise.of_luma(one.seen.kept))
     plot.plot(level, np.sqrt(variance), "o-")
-    plot.set(title="noise in flat patches", xlabel="luma level", ylabel="standard deviation, levels", ylim=(0, None))
+    plot.set(
+        title="noise in flat patches",
+        xlabel="luma level",
+        ylabel="standard deviation, levels",
+        ylim=(0, None),
+    )
 
 
 def _quantisers(plot: Axes, one: Diagnosis) -> None:
@@ -85,7 +97,9 @@ def _quantisers(plot: Axes, one: Diagnosis) -> None:
     if one.stream is not None and isinstance(one.found["quantiser"], Estimate):
         for kind in sorted(set(one.stream.kinds)):
             at = [index for index, each in enumerate(one.stream.kinds) if each == kind]
-            plot.plot(at, np.array([one.stream.quantisers[index] for index in at], float), ".", label=kind)
+            plot.plot(
+                at, np.array([one.stream.quantisers[index] for index in at], float), ".", label=kind
+            )
         plot.legend()
     for cut in one.found["cuts"]:
         plot.axvline(cut, color="black", linewidth=0.7)

@@ -41,13 +41,25 @@ def steps(found: Sequence[Diagnosis], scale: int) -> tuple[list[dict[str, Any]],
     """
     made: list[dict[str, Any]] = []
     left: list[str] = []
-    blurs = [(one.estimate("blur", "sigma_x"), one.estimate("blur", "sigma_y"), one.estimate("blur", "theta")) for one in found]
+    blurs = [
+        (
+            one.estimate("blur", "sigma_x"),
+            one.estimate("blur", "sigma_y"),
+            one.estimate("blur", "theta"),
+        )
+        for one in found
+    ]
     wide = [(x, y, theta) for x, y, theta in blurs if x and y]
     if wide:
         across, along = [scale * x.value for x, _, _ in wide], [scale * y.value for _, y, _ in wide]
         turns = _arc([theta.value for _, _, theta in wide if theta] or [0.0])
         side = 2 * math.ceil(3.5 * max(across)) + 1
-        step = {"op": "anisotropic", "sigma_x": _range(across), "sigma_y": _range(along), "theta": _range(turns)}
+        step = {
+            "op": "anisotropic",
+            "sigma_x": _range(across),
+            "sigma_y": _range(along),
+            "theta": _range(turns),
+        }
         made.append({**step, "size": side, "scale": scale})
     else:
         made.append({"op": "bicubic", "scale": scale})
@@ -57,11 +69,15 @@ def steps(found: Sequence[Diagnosis], scale: int) -> tuple[list[dict[str, Any]],
     if qualities:
         made.append({"op": "jpeg", "quality": _range(qualities)})
     factors = sorted({round(value.value) for one in found if (value := one.estimate("crf"))})
-    coded = [{"op": "x264", "crf": min(max(factor, 0), 51), "preset": "medium"} for factor in factors]
+    coded = [
+        {"op": "x264", "crf": min(max(factor, 0), 51), "preset": "medium"} for factor in factors
+    ]
     made += [_one_of(coded)] if coded else []
     smooth = [one.name for one in found if (value := one.estimate("crf")) and value.value >= SMOOTH]
     if smooth:
-        left.append(f"the coding of {', '.join(smooth)} hides noise, so the recipe may have too little of it")
+        left.append(
+            f"the coding of {', '.join(smooth)} hides noise, so the recipe may have too little of it"
+        )
     return made, left + _unreproduced(found)
 
 
@@ -73,10 +89,19 @@ def over_intervals(one: Diagnosis, scale: int) -> tuple[list[dict[str, Any]], li
     made: list[dict[str, Any]] = [bicubic := {"op": "bicubic", "scale": scale}]
     across, along, theta = (one.estimate("blur", name) for name in ("sigma_x", "sigma_y", "theta"))
     if across and along:
-        sigmas = {name: _range([scale * each.low, scale * each.high]) for name, each in (("sigma_x", across), ("sigma_y", along))}
+        sigmas = {
+            name: _range([scale * each.low, scale * each.high])
+            for name, each in (("sigma_x", across), ("sigma_y", along))
+        }
         turns = _range([theta.low, theta.high] if theta else [-math.pi, math.pi])
         made = [
-            {"op": "anisotropic", **sigmas, "theta": turns, "size": 2 * math.ceil(3 * scale * across.high) + 1, "scale": scale}
+            {
+                "op": "anisotropic",
+                **sigmas,
+                "theta": turns,
+                "size": 2 * math.ceil(3 * scale * across.high) + 1,
+                "scale": scale,
+            }
         ]
         made = [_one_of([*made, bicubic])] if across.low < SHARP else made
     factor, quality = one.estimate("crf"), one.estimate("jpeg")
@@ -86,15 +111,34 @@ def over_intervals(one: Diagnosis, scale: int) -> tuple[list[dict[str, Any]], li
         shot, grey = one.noise["kind"] == "shot", float(one.noise["grey"])
         root = math.sqrt(max(_mean(one), 1.0))
         if high >= VISIBLE and shot:
-            made.append({"op": "poisson_noise", "scale": _range([sigma.low / root, high / root]), "grey": grey})
+            made.append(
+                {
+                    "op": "poisson_noise",
+                    "scale": _range([sigma.low / root, high / root]),
+                    "grey": grey,
+                }
+            )
         elif high >= VISIBLE:
             made.append({"op": "gaussian_noise", "sigma": _range([sigma.low, high]), "grey": grey})
     if quality:
-        made.append({"op": "jpeg", "quality": _range([max(1, quality.low), min(100, quality.high)])})
+        made.append(
+            {"op": "jpeg", "quality": _range([max(1, quality.low), min(100, quality.high)])}
+        )
     if factor:
-        factors = sorted({min(max(round(value), 0), 51) for value in (factor.low, factor.value, factor.high)})
-        made.append(_one_of([{"op": "x264", "crf": crf, "preset": "medium", "fps": one.facts["fps"] or 25} for crf in factors]))
-    unknown = [] if across and along else ["the blur is unknown, so the recipe downscales HR by bicubic"]
+        factors = sorted(
+            {min(max(round(value), 0), 51) for value in (factor.low, factor.value, factor.high)}
+        )
+        made.append(
+            _one_of(
+                [
+                    {"op": "x264", "crf": crf, "preset": "medium", "fps": one.facts["fps"] or 25}
+                    for crf in factors
+                ]
+            )
+        )
+    unknown = (
+        [] if across and along else ["the blur is unknown, so the recipe downscales HR by bicubic"]
+    )
     return made, unknown + _unreproduced([one])
 
 
@@ -102,7 +146,10 @@ def _one_of(options: list[dict[str, Any]]) -> dict[str, Any]:
     """A step that takes one of these steps, each equally often."""
     if len(options) == 1:
         return options[0]
-    return {"op": "choice", "of": [{"share": round(1 / len(options), 7), "steps": [step]} for step in options]}
+    return {
+        "op": "choice",
+        "of": [{"share": round(1 / len(options), 7), "steps": [step]} for step in options],
+    }
 
 
 def _unreproduced(found: Sequence[Diagnosis]) -> list[str]:
@@ -110,16 +157,30 @@ def _unreproduced(found: Sequence[Diagnosis]) -> list[str]:
     left = []
     untold = [one.name for one in found if one.facts["codec"] and one.estimate("crf") is None]
     if untold:
-        left.append(f"the recipe leaves out the coding of {', '.join(untold)}, whose strength is unknown")
-    sharp = [one.name for one in found if isinstance(share := one.found["halos"], float) and share >= SHARPENED]
+        left.append(
+            f"the recipe leaves out the coding of {', '.join(untold)}, whose strength is unknown"
+        )
+    sharp = [
+        one.name
+        for one in found
+        if isinstance(share := one.found["halos"], float) and share >= SHARPENED
+    ]
     if sharp:
-        left.append(f"{', '.join(sharp)} {'was' if len(sharp) == 1 else 'were'} sharpened, which the recipe leaves out")
-    woven = [one.name for one in found if isinstance(fields := one.found["interlaced"], dict) and fields["kind"] != "progressive"]
+        left.append(
+            f"{', '.join(sharp)} {'was' if len(sharp) == 1 else 'were'} sharpened, which the recipe leaves out"
+        )
+    woven = [
+        one.name
+        for one in found
+        if isinstance(fields := one.found["interlaced"], dict) and fields["kind"] != "progressive"
+    ]
     if woven:
         left.append(
             f"{', '.join(woven)} {'has' if len(woven) == 1 else 'have'} interlaced frames, which recipes cannot reproduce: deinterlace before restoring"
         )
-    large = [one.name for one in found if (value := one.estimate("upscaled")) and value.value >= ENLARGED]
+    large = [
+        one.name for one in found if (value := one.estimate("upscaled")) and value.value >= ENLARGED
+    ]
     if large:
         left.append(
             f"{', '.join(large)} {'was' if len(large) == 1 else 'were'} upscaled, which recipes cannot reproduce: downscale before restoring"
@@ -136,7 +197,9 @@ def _arc(angles: Sequence[float]) -> list[float]:
 def _noise(found: Sequence[Diagnosis]) -> list[dict[str, object]]:
     """The noise step, of the kind that most clips have; empty without noise."""
     told = [(one, value.value) for one in found if (value := one.estimate("noise", "sigma"))]
-    sure = any(value.low > VISIBLE / 4 for one in found if (value := one.estimate("noise", "sigma")))
+    sure = any(
+        value.low > VISIBLE / 4 for one in found if (value := one.estimate("noise", "sigma"))
+    )
     if not told or max(sigma for _, sigma in told) < VISIBLE or not sure:
         return []
     grey = sum(one.noise["grey"] for one, _ in told if one.noise) / len(told)
@@ -144,7 +207,13 @@ def _noise(found: Sequence[Diagnosis]) -> list[dict[str, object]]:
         # In recipes, shot noise has the variance level * scale^2, in levels.
         scales = [sigma / math.sqrt(max(_mean(one), 1.0)) for one, sigma in told]
         return [{"op": "poisson_noise", "scale": _range(scales), "grey": round(grey, 3)}]
-    return [{"op": "gaussian_noise", "sigma": _range([sigma for _, sigma in told]), "grey": round(grey, 3)}]
+    return [
+        {
+            "op": "gaussian_noise",
+            "sigma": _range([sigma for _, sigma in told]),
+            "grey": round(grey, 3),
+        }
+    ]
 
 
 def _mean(one: Diagnosis) -> float:
@@ -179,11 +248,19 @@ def check_new(path: Path, name: str, scale: int) -> tuple[params.Params, list[st
         raise VSRError(f"{path} already has a recipe or suite {name!r}: choose another name.")
     methods = _methods(known, scale)
     if not methods:
-        raise VSRError(f"no suite of {path} has a degradation of scale {scale}: give another --scale, e.g. 4.")
+        raise VSRError(
+            f"no suite of {path} has a degradation of scale {scale}: give another --scale, e.g. 4."
+        )
     return known, methods
 
 
-def add(path: Path, name: str, found: Sequence[Diagnosis], scale: int, pretrained: Candidates | None = None) -> str:
+def add(
+    path: Path,
+    name: str,
+    found: Sequence[Diagnosis],
+    scale: int,
+    pretrained: Candidates | None = None,
+) -> str:
     """Add the recipe to the file of recipes, and to params.yaml as a degradation in use, a tested one, and a suite.
 
     Comments and order stay. If an error is raised, nothing has changed.
@@ -203,15 +280,27 @@ def add(path: Path, name: str, found: Sequence[Diagnosis], scale: int, pretraine
     """
     known, methods = check_new(path, name, scale)
     pretrained = pretrained or Candidates()
-    lacking = {key for key, baseline in known.baselines.items() if baseline.weights in pretrained.missing}
-    methods = [method for method in dict.fromkeys([*methods, *pretrained.methods]) if method not in lacking]
+    lacking = {
+        key for key, baseline in known.baselines.items() if baseline.weights in pretrained.missing
+    }
+    methods = [
+        method for method in dict.fromkeys([*methods, *pretrained.methods]) if method not in lacking
+    ]
     made, left = steps(found, scale)
-    corpora = [corpus for corpus in known.tests.corpora if not isinstance(known.corpora[corpus], params.Unpaired)]
+    corpora = [
+        corpus
+        for corpus in known.tests.corpora
+        if not isinstance(known.corpora[corpus], params.Unpaired)
+    ]
     recipes = path.parent / params.FILES["recipes"]
     text = recipes.read_text(encoding="utf-8").rstrip("\n")
     sources = ", ".join(one.name for one in found)
-    text += f"\n{name}:  # diagnosed from {sources}\n" + "".join(f"  - {editing.flow(step)}\n" for step in made)
-    extended = with_suite(path.read_text(encoding="utf-8"), name, methods, corpora, found, ["psnr", "ssim"])
+    text += f"\n{name}:  # diagnosed from {sources}\n" + "".join(
+        f"  - {editing.flow(step)}\n" for step in made
+    )
+    extended = with_suite(
+        path.read_text(encoding="utf-8"), name, methods, corpora, found, ["psnr", "ssim"]
+    )
     for place, entries in pretrained.entries.items():
         for key, entry in entries.items():
             extended = editing.with_entry(extended, (place,), f"{key}: {editing.flow(entry)}")
@@ -223,9 +312,13 @@ def add(path: Path, name: str, found: Sequence[Diagnosis], scale: int, pretraine
     said += [f"{note[0].upper()}{note[1:]}." for note in left]
     said += pretrained.notes
     if pretrained.methods and {*pretrained.methods} != {*methods}:
-        said.append(f"To compare the pretrained networks on it: {command} {' '.join(pretrained.methods)}")
+        said.append(
+            f"To compare the pretrained networks on it: {command} {' '.join(pretrained.methods)}"
+        )
     elif trained and not pretrained.methods:
-        said.append(f"To compare the {len(trained)} trained methods on it: {command} {' '.join(trained)}")
+        said.append(
+            f"To compare the {len(trained)} trained methods on it: {command} {' '.join(trained)}"
+        )
     said += [f"To train and compare all {len(methods)} methods: {command}"]
     return "\n".join(said)
 
@@ -243,21 +336,40 @@ def _methods(known: params.Params, scale: int) -> list[str]:
         for degradation in suite.degradations:
             if reduces(known, degradation, scale):
                 there |= set(suite.methods)
-    commands = {name for name, external in known.externals.items() if external.command and not external.degradation}
-    return [method for method in known.tested if method in there and (method not in known.externals or method in commands)]
+    commands = {
+        name
+        for name, external in known.externals.items()
+        if external.command and not external.degradation
+    }
+    return [
+        method
+        for method in known.tested
+        if method in there and (method not in known.externals or method in commands)
+    ]
 
 
 def with_suite(
-    text: str, name: str, methods: list[str], corpora: list[str], found: Sequence[Diagnosis], metrics: list[str]
+    text: str,
+    name: str,
+    methods: list[str],
+    corpora: list[str],
+    found: Sequence[Diagnosis],
+    metrics: list[str],
 ) -> str:
     """The text of params.yaml with the degradation in use, tested, and shown by a suite that keeps what was diagnosed."""
     sources = ", ".join(one.name for one in found)
-    lines = [f"{name}:", f"  title: {json.dumps(f'Footage as degraded as {sources}', ensure_ascii=False)}"]
+    lines = [
+        f"{name}:",
+        f"  title: {json.dumps(f'Footage as degraded as {sources}', ensure_ascii=False)}",
+    ]
     rows = {"methods": methods, "corpora": corpora, "degradations": [name], "metrics": metrics}
     lines += [f"  {key}: {editing.flow(values)}" for key, values in rows.items()]
     lines += [
         "  footage:",
-        *(f"    {json.dumps(one.name, ensure_ascii=False)}: {editing.flow(_diagnosed(one))}" for one in found),
+        *(
+            f"    {json.dumps(one.name, ensure_ascii=False)}: {editing.flow(_diagnosed(one))}"
+            for one in found
+        ),
     ]
     for keys in (("degradations",), ("tests", "degradations")):
         text = editing.with_items(text, keys, [name])

@@ -94,6 +94,8 @@ def of_degraded(frames: Sequence[np.ndarray], steps: Sequence[params.Step]) -> S
     The steps determine the compression, and whether there is any noise: the estimator mistakes fine
     texture for noise.
     """
-    severity = of_frames(frames, compression.of_recipe(steps, frames[0].shape[:2])) if frames else None
+    severity = (
+        of_frames(frames, compression.of_recipe(steps, frames[0].shape[:2])) if frames else None
+    )
     noiseless = steps and not any(step.adds_noise for step in all_steps(steps))
     return replace(severity, noise=0.0) if severity and noiseless else severity

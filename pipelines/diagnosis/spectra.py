@@ -40,7 +40,9 @@ def patches(luma: np.ndarray) -> np.ndarray:
     height, width = luma.shape
     if min(height, width) < SIDE:
         return np.empty((0, SIDE, SIDE), np.float32)
-    seen = np.lib.stride_tricks.sliding_window_view(luma.astype(np.float32), (SIDE, SIDE))[::STEP, ::STEP].reshape(-1, SIDE, SIDE)
+    seen = np.lib.stride_tricks.sliding_window_view(luma.astype(np.float32), (SIDE, SIDE))[
+        ::STEP, ::STEP
+    ].reshape(-1, SIDE, SIDE)
     low, high = seen.min((1, 2)), seen.max((1, 2))
     return seen[(low > 0.5) & (high < 254.5) & (high > low)]
 
@@ -61,7 +63,9 @@ def spectra(frames: Iterable[np.ndarray]) -> np.ndarray | None:
         (3, 2, SIDE, SIDE) float64: for each of `SETS`, the log of the mean power and the mean of the log power at the frequencies
         `numpy.fft.fftfreq(SIDE)` along both axes. None for fewer than `LEAST` patches.
     """
-    found = np.concatenate([patches(luma) for luma in frames] or [np.empty((0, SIDE, SIDE), np.float32)])
+    found = np.concatenate(
+        [patches(luma) for luma in frames] or [np.empty((0, SIDE, SIDE), np.float32)]
+    )
     if len(found) < LEAST:
         return None
     found = found - found.mean((1, 2), keepdims=True)

@@ -25,9 +25,14 @@ def has_grid(frames: Sequence[np.ndarray]) -> bool:
         return False
     lights, cells = [luma(frame) for frame in frames], []
     for axis in (0, 1):
-        curvature = np.mean([np.log(np.abs(np.diff(light, 2, axis)) + 0.5).mean(1 - axis) for light in lights], axis=0)
+        curvature = np.mean(
+            [np.log(np.abs(np.diff(light, 2, axis)) + 0.5).mean(1 - axis) for light in lights],
+            axis=0,
+        )
         phases = curvature[: len(curvature) // 8 * 8].reshape(-1, 8)
-        cells.append(phases[:, 6:].mean(1) - phases[:, [0, 1, 4, 5]].mean(1))  # phases 2 and 3 lie on the grid of 4x4 blocks
+        cells.append(
+            phases[:, 6:].mean(1) - phases[:, [0, 1, 4, 5]].mean(1)
+        )  # phases 2 and 3 lie on the grid of 4x4 blocks
     excess = np.concatenate(cells)
     return bool(np.median(excess) >= GRID and np.sign(excess).sum() >= CERTAIN * len(excess) ** 0.5)
 
@@ -38,12 +43,22 @@ def has_halved_colour(frames: Sequence[np.ndarray]) -> bool:
     height, width = (min(side, 512) // 16 * 16 for side in frames[0].shape[:2])
     if not (height and width):
         return False
-    top, left = ((whole - part) // 32 * 16 for whole, part in zip(frames[0].shape, (height, width), strict=False))
-    crops = np.stack([frame[top : top + height, left : left + width] for frame in frames]).astype(np.float32)
+    top, left = (
+        (whole - part) // 32 * 16
+        for whole, part in zip(frames[0].shape, (height, width), strict=False)
+    )
+    crops = np.stack([frame[top : top + height, left : left + width] for frame in frames]).astype(
+        np.float32
+    )
     light = crops @ np.array([0.299, 0.587, 0.114], np.float32)
-    blocks = np.stack([light, crops[..., 0] - light, crops[..., 2] - light]).reshape(3, -1, 16, width // 16, 16)
+    blocks = np.stack([light, crops[..., 0] - light, crops[..., 2] - light]).reshape(
+        3, -1, 16, width // 16, 16
+    )
     power = (dctn(blocks, axes=(2, 4), norm="ortho") ** 2).mean((1, 3))
     ring = np.maximum(*np.mgrid[:16, :16])
-    fine, coarse = power[:, (ring >= 10) & (ring < 14)].mean(1), power[:, (ring >= 4) & (ring < 7)].mean(1)
+    fine, coarse = (
+        power[:, (ring >= 10) & (ring < 14)].mean(1),
+        power[:, (ring >= 4) & (ring < 7)].mean(1),
+    )
     expected = (coarse[1:].sum() - _ROUNDING) * fine[0] / max(coarse[0], 1e-6)
     return bool(expected > 4 * _ROUNDING and fine[1:].sum() - _ROUNDING < HALVED * expected)

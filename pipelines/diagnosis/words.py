@@ -19,7 +19,9 @@ def rows(one: Diagnosis) -> list[tuple[str, str]]:
     height, width = facts["size"]
     told = [("size", f"{width}x{height}, {facts['frames']} frames")]
     if facts["codec"]:
-        rate = f"{facts['fps']:g} frames per second" + (", variable" if facts["variable_rate"] else "")
+        rate = f"{facts['fps']:g} frames per second" + (
+            ", variable" if facts["variable_rate"] else ""
+        )
         told.append(
             (
                 "stream",
@@ -39,9 +41,16 @@ def rows(one: Diagnosis) -> list[tuple[str, str]]:
     told.append(("doubled", _list(found["doubled"])))
     told.append(("cuts", _list(found["cuts"])))
     borders = {side: lines for side, lines in found["letterbox"].items() if lines}
-    told.append(("black borders", ", ".join(f"{side} {lines}" for side, lines in borders.items()) or "none"))
+    told.append(
+        ("black borders", ", ".join(f"{side} {lines}" for side, lines in borders.items()) or "none")
+    )
     levels = found["levels"]
-    told.append(("luma", f"{levels['low']} to {levels['high']}, {levels['black']:.1%} black, {levels['white']:.1%} white"))
+    told.append(
+        (
+            "luma",
+            f"{levels['low']} to {levels['high']}, {levels['black']:.1%} black, {levels['white']:.1%} white",
+        )
+    )
     return told
 
 
@@ -69,7 +78,11 @@ def _blur(blur: dict[str, Estimate | Unknown] | Unknown) -> str:
     if isinstance(blur, Unknown):
         return _text(blur)
     theta = blur["theta"]
-    turned = f", rotated by {math.degrees(theta.value):.0f}°" if isinstance(theta, Estimate) else ", nearly round"
+    turned = (
+        f", rotated by {math.degrees(theta.value):.0f}°"
+        if isinstance(theta, Estimate)
+        else ", nearly round"
+    )
     return f"σ {blur['sigma_x']} by {blur['sigma_y']} pixels of the clip{turned}"
 
 

@@ -17,7 +17,14 @@ from pipelines.evaluation.pictures import HALLUCINATION_MAP, ClipPictures
 from pipelines.evaluation.profiles import most_active_row
 from pipelines.evaluation.protocols import Protocol, with_parts
 from pipelines.evaluation.redegrade import hallucination_map, redegrade
-from pipelines.evaluation.score import ClipScore, Scorer, frame_pairs, metrics_by_protocol, score_clip, summarise
+from pipelines.evaluation.score import (
+    ClipScore,
+    Scorer,
+    frame_pairs,
+    metrics_by_protocol,
+    score_clip,
+    summarise,
+)
 from pipelines.metrics import get as registered
 from pipelines.results import VIDEO, Restored, Result, Scores
 from pipelines.support.errors import VSRError, unknown
@@ -91,8 +98,18 @@ class Score:
         if self._pictured is None or name in self._pictured:
             clip = replace(clip, row=most_active_row(self._hr.frames(name)))
         protocols = with_parts(self._protocols, clip.time_scale)
-        applicable = [protocol for protocol in protocols if protocol.applies_to(self._hr.clips[name].attributes.parameters)]
-        result = score(clip, applicable, metrics_by_protocol(protocols, self._metrics), self._device, lenient=True)
+        applicable = [
+            protocol
+            for protocol in protocols
+            if protocol.applies_to(self._hr.clips[name].attributes.parameters)
+        ]
+        result = score(
+            clip,
+            applicable,
+            metrics_by_protocol(protocols, self._metrics),
+            self._device,
+            lenient=True,
+        )
         lead_applies = applicable[:1] == protocols[:1]
         yield self._add_lr_metrics(result) if self._lr_metrics and lead_applies else result
 
@@ -130,18 +147,35 @@ class Score:
 
         def redegraded() -> Iterator[np.ndarray]:
             restored = redegrade(lr.attributes.parameters, self._restored.frames(clip))
-            for index, (frame, target) in enumerate(zip(restored, self._lr.frames(clip), strict=True)):
+            for index, (frame, target) in enumerate(
+                zip(restored, self._lr.frames(clip), strict=True)
+            ):
                 if pictures and index == frames // 2:
-                    pictures[f"{HALLUCINATION_MAP}.png"] = encode_png(hallucination_map(frame, target))
+                    pictures[f"{HALLUCINATION_MAP}.png"] = encode_png(
+                        hallucination_map(frame, target)
+                    )
                 yield frame
 
-        found = score_clip(redegraded(), self._lr.frames(clip), protocol, self._lr_metrics, clip=clip, frames=frames)
-        lead = replace(lead, measured=[*lead.measured, *found.measured], values={**lead.values, **found.values})
+        found = score_clip(
+            redegraded(),
+            self._lr.frames(clip),
+            protocol,
+            self._lr_metrics,
+            clip=clip,
+            frames=frames,
+        )
+        lead = replace(
+            lead, measured=[*lead.measured, *found.measured], values={**lead.values, **found.values}
+        )
         return replace(result, scores=[lead, *others], pictures=pictures)
 
 
 def score(
-    clip: Clip, protocols: Sequence[Protocol], metrics: Mapping[str, Sequence[str]], device: str = "cpu", lenient: bool = False
+    clip: Clip,
+    protocols: Sequence[Protocol],
+    metrics: Mapping[str, Sequence[str]],
+    device: str = "cpu",
+    lenient: bool = False,
 ) -> ClipResult:
     """Score a restored clip by several protocols in one pass over its frames.
 
@@ -157,7 +191,15 @@ def score(
         VSRError: frame counts or sizes do not match, or there is nothing to score.
     """
     scorers = [
-        Scorer(clip.name, clip.frames, protocol, metrics[protocol.name], device, clip.time_scale, lenient)
+        Scorer(
+            clip.name,
+            clip.frames,
+            protocol,
+            metrics[protocol.name],
+            device,
+            clip.time_scale,
+            lenient,
+        )
         for protocol in protocols
     ]
     pictures = None if clip.row is None else ClipPictures(clip.frames, clip.row, clip.filmed)
@@ -170,21 +212,37 @@ def score(
     if pictures is None:
         return ClipResult(clip.name, scores, clip.frames, {})
     files = {f"{name}.png": encode_png(picture) for name, picture in pictures.pictures().items()}
-    return ClipResult(clip.name, scores, clip.frames, files | ({VIDEO: pictures.video(clip.fps)} if clip.filmed else {}))
+    return ClipResult(
+        clip.name,
+        scores,
+        clip.frames,
+        files | ({VIDEO: pictures.video(clip.fps)} if clip.filmed else {}),
+    )
 
 
 def _aligned(clip: Clip) -> Iterator[tuple[np.ndarray, np.ndarray, np.ndarray]]:
     """For each restored frame: the LR frame, that frame, and the true one at its size."""
     pairs = frame_pairs(clip.restored, clip.truth, clip.name)
-    lr_frames = (lr for lr in clip.lr for _ in range(clip.time_scale))  # interpolated frames are shown with the LR frame before
-    for index, ((restored, truth), lr) in enumerate(zip(pairs, lr_frames, strict=clip.time_scale == 1)):
+    lr_frames = (
+        lr for lr in clip.lr for _ in range(clip.time_scale)
+    )  # interpolated frames are shown with the LR frame before
+    for index, ((restored, truth), lr) in enumerate(
+        zip(pairs, lr_frames, strict=clip.time_scale == 1)
+    ):
         height, width = restored.shape[:2]
         scale = max(height / lr.shape[0], width / lr.shape[1])
-        yield lr, restored, fit.crop(truth, (height, width), scale, f"clip {clip.name!r} frame {index}")
+        yield (
+            lr,
+            restored,
+            fit.crop(truth, (height, width), scale, f"clip {clip.name!r} frame {index}"),
+        )
 
 
 def combine(
-    restored: Restored, clips: Sequence[ClipResult], skipped: Mapping[str, Mapping[str, str]], inputs: Mapping[str, str]
+    restored: Restored,
+    clips: Sequence[ClipResult],
+    skipped: Mapping[str, Mapping[str, str]],
+    inputs: Mapping[str, str],
 ) -> Result:
     """The result of a method on a test pair, from its scored clips.
 
@@ -205,7 +263,9 @@ def combine(
         )
     scores = [score for one in clips for score in one.scores]
     means = {
-        protocol: summarise([score for score in scores if score.protocol == protocol], reasons, lenient=True)
+        protocol: summarise(
+            [score for score in scores if score.protocol == protocol], reasons, lenient=True
+        )
         for protocol, reasons in skipped.items()
     }
     return Result(
@@ -214,14 +274,18 @@ def combine(
         inputs={**restored.inputs, **inputs},
         lead_protocol=next(iter(means)),
         protocols=means,
-        measured_with={name: details for score in scores for name, details in score.details.items()},
+        measured_with={
+            name: details for score in scores for name, details in score.details.items()
+        },
     )
 
 
 def _left_out(scores: Sequence[ClipScore], means: Mapping[str, Scores]) -> Iterator[str]:
     """A note on every metric that could not score some frames, with the first reason."""
     for protocol, mean in means.items():
-        own = sorted((score for score in scores if score.protocol == protocol), key=lambda score: score.clip)
+        own = sorted(
+            (score for score in scores if score.protocol == protocol), key=lambda score: score.clip
+        )
         for name in dict.fromkeys(name for score in own for name in score.left_out):
             parts = [score.left_out[name] for score in own if name in score.left_out]
             count = sum(part.frames for part in parts)

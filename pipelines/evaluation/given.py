@@ -22,7 +22,9 @@ class IngestGiven:
     """A worker like `Ingest` for an LR clip and its HR clip. It reads the former, and compares it
     with a few frames of the latter. Without an HR clip, it only reads."""
 
-    def __call__(self, pair: tuple[SourceClip, SourceClip | None]) -> Iterator[list[Frame] | ClipAttributes]:
+    def __call__(
+        self, pair: tuple[SourceClip, SourceClip | None]
+    ) -> Iterator[list[Frame] | ClipAttributes]:
         lr, hr = pair
         if hr is None:
             yield from Ingest()(lr)
@@ -33,21 +35,32 @@ class IngestGiven:
         with closing(_sampled(hr, search.samples, count)) as truth:
             for part in Ingest()(lr):
                 if isinstance(part, ClipAttributes):
-                    part = replace(part, parameters=part.parameters | misalignment.found(search, swapped=True))
+                    part = replace(
+                        part, parameters=part.parameters | misalignment.found(search, swapped=True)
+                    )
                 else:
                     for frame, true in zip(part, truth, strict=False):
-                        upscaled = cv2.resize(frame["rgb"], (width, height), interpolation=cv2.INTER_CUBIC)
+                        upscaled = cv2.resize(
+                            frame["rgb"], (width, height), interpolation=cv2.INTER_CUBIC
+                        )
                         # The roles are swapped, so that only the sampled HR frames have to be read.
                         search.add(None if true is None else true[:height, :width], upscaled)
                 yield part
 
 
-def _sampled(clip: SourceClip, samples: Sequence[int], count: int) -> Generator[np.ndarray | None, None, None]:
+def _sampled(
+    clip: SourceClip, samples: Sequence[int], count: int
+) -> Generator[np.ndarray | None, None, None]:
     """For each of the `count` frames of a clip, the frame if it is among `samples`, or None."""
     if isinstance(clip.location, Frames):
         names = tuple(clip.location.names[index] for index in samples)
         with open_clip(replace(clip, location=replace(clip.location, names=names))) as opened:
-            yield from (next(opened.frames)["rgb"] if index in samples else None for index in range(count))
+            yield from (
+                next(opened.frames)["rgb"] if index in samples else None for index in range(count)
+            )
     else:
         with open_clip(clip) as opened:
-            yield from (frame["rgb"] if index in samples else None for index, frame in enumerate(opened.frames))
+            yield from (
+                frame["rgb"] if index in samples else None
+                for index, frame in enumerate(opened.frames)
+            )

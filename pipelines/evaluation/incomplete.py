@@ -18,7 +18,8 @@ from pipelines.evaluation.score import Scorer, metrics_by_protocol
 def is_incomplete(restored: Store, hr: Store) -> bool:
     """Whether the restored clips of a pair need `ScoreIncomplete`."""
     return any(
-        clip.attributes.parameters.get(fit.PART) or not fit.has_truth(hr.clip(name)) for name, clip in restored.clips.items()
+        clip.attributes.parameters.get(fit.PART) or not fit.has_truth(hr.clip(name))
+        for name, clip in restored.clips.items()
     )
 
 
@@ -48,25 +49,43 @@ class ScoreIncomplete:
         # A part may begin with an interpolated frame, so these are not scored separately.
         metrics = metrics_by_protocol(self._protocols, self._metrics)
         scorers = [
-            Scorer(name, clip.frames, protocol, metrics[protocol.name], self._device, time_scale, lenient=True)
+            Scorer(
+                name,
+                clip.frames,
+                protocol,
+                metrics[protocol.name],
+                self._device,
+                time_scale,
+                lenient=True,
+            )
             for protocol in self._protocols
             if protocol.applies_to(hr.attributes.parameters)
         ]
-        shown = name in self._pictured and not fit.has_truth(hr) and not clip.attributes.parameters.get(fit.PART)
+        shown = (
+            name in self._pictured
+            and not fit.has_truth(hr)
+            and not clip.attributes.parameters.get(fit.PART)
+        )
         files = {}
         for index, restored in enumerate(self._restored.frames(name)):
             truth = restored  # metrics without reference ignore it
             if fit.has_truth(hr):
-                truth = self._hr.frame(name, fit.spanned(lr)[part["first"] + index])[part["top"] :, part["left"] :][
-                    :height, :width
-                ]
+                truth = self._hr.frame(name, fit.spanned(lr)[part["first"] + index])[
+                    part["top"] :, part["left"] :
+                ][:height, :width]
             for scorer in scorers:
                 scorer.add(restored, truth)
             if shown and index == clip.frames // 2:
                 pictures = ClipPictures(1, 0)
                 pictures.add(0, self._lr.frame(name, index), restored, restored)
-                files = {f"{key}.png": encode_png(pictures.pictures()[key]) for key in ("lr", "bicubic", "restored")}
+                files = {
+                    f"{key}.png": encode_png(pictures.pictures()[key])
+                    for key in ("lr", "bicubic", "restored")
+                }
         scores = [scorer.finish() for scorer in scorers]
         yield ClipResult(
-            name, scores if fit.has_truth(hr) else [replace(score, lossless=0) for score in scores], clip.frames, files
+            name,
+            scores if fit.has_truth(hr) else [replace(score, lossless=0) for score in scores],
+            clip.frames,
+            files,
         )

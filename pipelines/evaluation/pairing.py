@@ -37,10 +37,16 @@ class View:
         """Yield the frames, (H, W, 3) uint8 RGB of this size."""
         frames: Iterable[np.ndarray]
         if self.clip.files:
-            frames = replace(self.clip, files=tuple(self.clip.files[index] for index in self.indices)).frames()
+            frames = replace(
+                self.clip, files=tuple(self.clip.files[index] for index in self.indices)
+            ).frames()
         else:
             wanted = set(self.indices)
-            frames = (frame for index, frame in zip(range(max(wanted) + 1), self.clip.frames(), strict=False) if index in wanted)
+            frames = (
+                frame
+                for index, frame in zip(range(max(wanted) + 1), self.clip.frames(), strict=False)
+                if index in wanted
+            )
         top, left = self.corner
         return (to_uint8(frame[top : top + size[0], left : left + size[1]]) for frame in frames)
 
@@ -66,14 +72,23 @@ class Pair:
 
         def moved(view: View, sign: int) -> View:
             first, top, left = (max(0, sign * amount) for amount in (frames, down, right))
-            return View(view.clip, view.indices[first:][: len(self) - abs(frames)], (view.corner[0] + top, view.corner[1] + left))
+            return View(
+                view.clip,
+                view.indices[first:][: len(self) - abs(frames)],
+                (view.corner[0] + top, view.corner[1] + left),
+            )
 
         size = (self.size[0] - abs(down), self.size[1] - abs(right))
-        return replace(self, restored=moved(self.restored, 1), truth=moved(self.truth, -1), size=size)
+        return replace(
+            self, restored=moved(self.restored, 1), truth=moved(self.truth, -1), size=size
+        )
 
 
 def clips(
-    restored: Mapping[str, Footage], truth: Mapping[str, Footage], failed: Iterable[str], common: bool
+    restored: Mapping[str, Footage],
+    truth: Mapping[str, Footage],
+    failed: Iterable[str],
+    common: bool,
 ) -> tuple[dict[str, tuple[Footage, Footage]], list[str]]:
     """Pairs of a restored clip and its ground truth by the name of the latter, and notes on them.
 
@@ -104,22 +119,36 @@ def clips(
         lacking -= matching.by_name(failed, lacking).keys()
         if lacking and not (common and found):
             advice = ", or score those that both have with --common" if found else ""
-            raise VSRError(f"{where} lacks the clip {min(lacking)!r}: give folders with the same clips{advice}.")
+            raise VSRError(
+                f"{where} lacks the clip {min(lacking)!r}: give folders with the same clips{advice}."
+            )
         if lacking:
-            notes.append(f"{where} lacks {len(lacking)} of the clips, which are left out: {listed(sorted(lacking))}")
+            notes.append(
+                f"{where} lacks {len(lacking)} of the clips, which are left out: {listed(sorted(lacking))}"
+            )
     return {name: (restored[found[name]], truth[name]) for name in truth if name in found}, notes
 
 
 def _as_images(restored: Mapping[str, Footage]) -> dict[str, Footage]:
     """Every frame as a clip of its own."""
     return {
-        str(PurePosixPath("" if clip.alone else name, file.stem)): replace(clip, files=(file,), count=1)
+        str(PurePosixPath("" if clip.alone else name, file.stem)): replace(
+            clip, files=(file,), count=1
+        )
         for name, clip in restored.items()
         for file in clip.files
     }
 
 
-def frames(name: str, restored: Footage, truth: Footage, *, common: bool, by: By | None = None, centre: bool = False) -> Pair:
+def frames(
+    name: str,
+    restored: Footage,
+    truth: Footage,
+    *,
+    common: bool,
+    by: By | None = None,
+    centre: bool = False,
+) -> Pair:
     """Pair the frames and pixels of a clip.
 
     Args:
@@ -136,18 +165,30 @@ def frames(name: str, restored: Footage, truth: Footage, *, common: bool, by: By
     size = (min(restored.size[0], truth.size[0]), min(restored.size[1], truth.size[1]))
     corners = [(0, 0), (0, 0)]
     if restored.size != truth.size and fit.covers(truth.size, restored.size, SCALE):
-        notes.append(f"only {_text(size)} pixels of the ground truth are scored, as the rest did not fill an LR pixel")
+        notes.append(
+            f"only {_text(size)} pixels of the ground truth are scored, as the rest did not fill an LR pixel"
+        )
     elif restored.size != truth.size:
-        border = all(max(sides) < MOST_CROPPED * min(sides) for sides in zip(restored.size, truth.size, strict=True))
+        border = all(
+            max(sides) < MOST_CROPPED * min(sides)
+            for sides in zip(restored.size, truth.size, strict=True)
+        )
         if not (common and border):
             raise VSRError(
                 f"clip {name!r}: the restored frame is {_text(restored.size)}, but the true one is {_text(truth.size)}: both must have "
                 f"the same size{'; --common scores the centre that both have' if border else ''}."
             )
-        rows, columns = (matching.overlap(*sides, centred=True) for sides in zip(restored.size, truth.size, strict=True))
+        rows, columns = (
+            matching.overlap(*sides, centred=True)
+            for sides in zip(restored.size, truth.size, strict=True)
+        )
         corners = [(rows.ours, columns.ours), (rows.truth, columns.truth)]
-        notes.append(f"only the central {_text(size)} pixels are scored, of {_text(restored.size)} and {_text(truth.size)}")
-    return Pair(View(restored, ours, corners[0]), View(truth, theirs, corners[1]), size, tuple(notes))
+        notes.append(
+            f"only the central {_text(size)} pixels are scored, of {_text(restored.size)} and {_text(truth.size)}"
+        )
+    return Pair(
+        View(restored, ours, corners[0]), View(truth, theirs, corners[1]), size, tuple(notes)
+    )
 
 
 def _indices(
@@ -158,32 +199,56 @@ def _indices(
     shared = sorted(set(ours or ()) & set(theirs or ()))
     same_count, count = restored.count == truth.count, min(restored.count, truth.count)
     if not same_count and count == 1 and by is None and (centre or (common and not shared)):
-        return [restored.count // 2], [truth.count // 2], ["its single frame is paired with the centre frame of the other clip"]
+        return (
+            [restored.count // 2],
+            [truth.count // 2],
+            ["its single frame is paired with the centre frame of the other clip"],
+        )
     if not (same_count or common):
-        shorter, longer = ("restored", "true") if restored.count < truth.count else ("true", "restored")
+        shorter, longer = (
+            ("restored", "true") if restored.count < truth.count else ("true", "restored")
+        )
         raise VSRError(
             f"clip {name!r}: the {shorter} clip ends after {count} frames, but the {longer} one has more: both must have the same "
             "number of frames; --common scores those that both have."
         )
     if by == "number" and not shared:
-        raise VSRError(f"clip {name!r}: no restored frame has the number of a true one: leave --pair out.")
+        raise VSRError(
+            f"clip {name!r}: no restored frame has the number of a true one: leave --pair out."
+        )
     if ours and theirs and ours != theirs:
         numbers = matching.numbers_text("restored", ours, theirs)
         renumbered = same_count and ({ours[0], theirs[0]} == {0, 1} or _step(ours) != _step(theirs))
         if by == "number" or (by is None and shared and not renumbered):
             note = f"{numbers}: the {len(shared)} with the same number are scored (--pair position pairs them in order)"
-            places = [{number: index for index, number in enumerate(side)} for side in (ours, theirs)]
-            return [places[0][number] for number in shared], [places[1][number] for number in shared], [note]
+            places = [
+                {number: index for index, number in enumerate(side)} for side in (ours, theirs)
+            ]
+            return (
+                [places[0][number] for number in shared],
+                [places[1][number] for number in shared],
+                [note],
+            )
         other = " (--pair number pairs equal numbers)" if shared else ""
-        return range(count), range(count), [f"{numbers}: the first {count} are paired in order{other}"]
+        return (
+            range(count),
+            range(count),
+            [f"{numbers}: the first {count} are paired in order{other}"],
+        )
     notes = (
-        [] if same_count else [f"the first {count} frames are scored, of {restored.count} restored and {truth.count} true ones"]
+        []
+        if same_count
+        else [
+            f"the first {count} frames are scored, of {restored.count} restored and {truth.count} true ones"
+        ]
     )
     return range(count), range(count), notes + matching.rate_notes(restored.fps, truth.fps)
 
 
 def _step(numbers: Sequence[int]) -> int:
-    return min((after - before for before, after in zip(numbers, numbers[1:], strict=False)), default=1)
+    return min(
+        (after - before for before, after in zip(numbers, numbers[1:], strict=False)), default=1
+    )
 
 
 def _text(size: fit.Size) -> str:

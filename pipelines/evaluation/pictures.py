@@ -45,7 +45,9 @@ class ClipPictures:
     def __init__(self, frames: int, row: int, filmed: bool = True) -> None:
         self._middle = frames // 2
         first = max(0, self._middle - VIDEO_FRAMES // 2)
-        self.in_video = range(first, min(frames, first + VIDEO_FRAMES)) if filmed else [self._middle]
+        self.in_video = (
+            range(first, min(frames, first + VIDEO_FRAMES)) if filmed else [self._middle]
+        )
         self._row = row
         self._video: list[np.ndarray] = []
         self._rows: tuple[list[np.ndarray], list[np.ndarray]] = [], []
@@ -60,7 +62,12 @@ class ClipPictures:
             return
         bicubic = _upsampled(lr, restored.shape[:2])
         if index == self._middle:
-            self._middle_frame = {"lr": lr, "bicubic": bicubic, "restored": restored, "truth": truth}
+            self._middle_frame = {
+                "lr": lr,
+                "bicubic": bicubic,
+                "restored": restored,
+                "truth": truth,
+            }
         self._video.append(np.hstack([_pane(frame) for frame in (bicubic, restored, truth)]))
 
     def pictures(self) -> dict[str, np.ndarray]:
@@ -86,12 +93,18 @@ def _upsampled(lr: np.ndarray, size: tuple[int, ...]) -> np.ndarray:
     height, width = lr.shape[:2]
     planes = np.pad(np.moveaxis(lr, 2, 0).astype(np.float32), ((0, 0), (2, 2), (2, 2)), "symmetric")
     box = (2, 2, width + 2, height + 2)
-    enlarged = [np.asarray(Image.fromarray(plane).resize((size[1], size[0]), Image.Resampling.BICUBIC, box)) for plane in planes]
+    enlarged = [
+        np.asarray(Image.fromarray(plane).resize((size[1], size[0]), Image.Resampling.BICUBIC, box))
+        for plane in planes
+    ]
     return np.stack([(plane + 0.5).clip(0, 255).astype(np.uint8) for plane in enlarged], axis=2)
 
 
 def _pane(frame: np.ndarray) -> np.ndarray:
     """The centre of a frame, with even sides as the codec needs them."""
-    height, width = (min(side, most) // 2 * 2 for side, most in zip(frame.shape[:2], (PANE_HEIGHT, PANE_WIDTH), strict=True))
+    height, width = (
+        min(side, most) // 2 * 2
+        for side, most in zip(frame.shape[:2], (PANE_HEIGHT, PANE_WIDTH), strict=True)
+    )
     top, left = (frame.shape[0] - height) // 2, (frame.shape[1] - width) // 2
     return frame[top : top + height, left : left + width]

@@ -77,19 +77,30 @@ class Protocol:
         if self.frames == "centre":
             return list(range(frames // 2, min(frames, frames // 2 + 1)))
         inner = range(self.skip, frames - self.skip)
-        return [frame for frame in inner if self.frames == "all" or (frame % time_scale == 0) == (self.frames == "given")]
+        return [
+            frame
+            for frame in inner
+            if self.frames == "all" or (frame % time_scale == 0) == (self.frames == "given")
+        ]
 
     def parts(self) -> list[Protocol]:
         """`<name>_given` and `<name>_made`, which score given and interpolated frames separately; none unless it scores all frames."""
         if self.frames != "all":
             return []
-        parts: dict[Frames, str] = {"given": "only the frames that were given", "made": "only the interpolated frames"}
+        parts: dict[Frames, str] = {
+            "given": "only the frames that were given",
+            "made": "only the interpolated frames",
+        }
         return [
-            replace(self, name=f"{self.name}_{part}", frames=part, source=f"{self.source}; {frames}")
+            replace(
+                self, name=f"{self.name}_{part}", frames=part, source=f"{self.source}; {frames}"
+            )
             for part, frames in parts.items()
         ]
 
-    def select(self, frame: np.ndarray, channel: Literal["protocol", "rgb", "luma"] = "protocol") -> np.ndarray:
+    def select(
+        self, frame: np.ndarray, channel: Literal["protocol", "rgb", "luma"] = "protocol"
+    ) -> np.ndarray:
         """The part of a frame that is scored, without the border.
 
         Args:
@@ -105,7 +116,9 @@ class Protocol:
         return luma(inside) if grey else inside.astype(np.float64)
 
 
-def _vimeo90k(channel: Literal["y", "rgb"], name: str, motion_name: str, source: str) -> Iterator[Protocol]:
+def _vimeo90k(
+    channel: Literal["y", "rgb"], name: str, motion_name: str, source: str
+) -> Iterator[Protocol]:
     """The protocols of Vimeo-90K-T: one for all clips, and one for the clips of each motion."""
     shared: dict[str, Any] = {"channel": channel, "frames": "centre", "mirrored": True}
     scored = "the fourth of seven frames, which recurrent networks see forwards and then backwards"
@@ -113,7 +126,10 @@ def _vimeo90k(channel: Literal["y", "rgb"], name: str, motion_name: str, source:
     for motion in MOTIONS:
         clips = f"the {motion} clips of Vimeo-90K-T as RBPN lists them (Haris et al., CVPR 2019)"
         yield Protocol(
-            f"vimeo90k_{motion_name.format(motion)}", **shared, motion=motion, source=f"{clips}, as {source}, {scored}"
+            f"vimeo90k_{motion_name.format(motion)}",
+            **shared,
+            motion=motion,
+            source=f"{clips}, as {source}, {scored}",
         )
 
 
@@ -122,13 +138,36 @@ PROTOCOLS = {
     for protocol in (
         Protocol("y", "y", source="luma, whole frame, all frames"),
         Protocol("rgb", "rgb", source="RGB, whole frame, all frames"),
-        Protocol("reds4", "rgb", source="REDS4 as EDVR and its successors score it (Wang et al., CVPRW 2019)"),
-        Protocol("vid4", "y", source="Vid4 as BasicVSR and its successors score it (Chan et al., CVPR 2021)"),
-        Protocol("vid4_duf", "y", border=8, skip=2, source="Vid4 as DUF scores it (Jo et al., CVPR 2018)"),
-        *_vimeo90k("y", "t", "{}", "EDVR and BasicVSR score it (Wang et al., CVPRW 2019; Chan et al., CVPR 2021)"),
+        Protocol(
+            "reds4",
+            "rgb",
+            source="REDS4 as EDVR and its successors score it (Wang et al., CVPRW 2019)",
+        ),
+        Protocol(
+            "vid4",
+            "y",
+            source="Vid4 as BasicVSR and its successors score it (Chan et al., CVPR 2021)",
+        ),
+        Protocol(
+            "vid4_duf", "y", border=8, skip=2, source="Vid4 as DUF scores it (Jo et al., CVPR 2018)"
+        ),
+        *_vimeo90k(
+            "y",
+            "t",
+            "{}",
+            "EDVR and BasicVSR score it (Wang et al., CVPRW 2019; Chan et al., CVPR 2021)",
+        ),
         *_vimeo90k("rgb", "rgb", "{}_rgb", "SEEM scores it: RGB"),
-        Protocol("udm10", "y", source="UDM10 as BasicVSR and its successors score it (Chan et al., CVPR 2021)"),
-        Protocol("compressed", "y", source="H.264 at CRF 15, 25 and 35 as SDATC scores it: luma on REDS4 too"),
+        Protocol(
+            "udm10",
+            "y",
+            source="UDM10 as BasicVSR and its successors score it (Chan et al., CVPR 2021)",
+        ),
+        Protocol(
+            "compressed",
+            "y",
+            source="H.264 at CRF 15, 25 and 35 as SDATC scores it: luma on REDS4 too",
+        ),
         Protocol("rendering", "rgb", source="rendered scenes as RDG scores them: RGB, all frames"),
         Protocol(
             "space_time",
@@ -147,7 +186,9 @@ PROTOCOLS = {
             )
             for motion in MOTIONS
         ),
-        Protocol("arbitrary_scale", "rgb", source="REDS4 at any scale as DCGU scores it: RGB, all frames"),
+        Protocol(
+            "arbitrary_scale", "rgb", source="REDS4 at any scale as DCGU scores it: RGB, all frames"
+        ),
     )
 }
 
@@ -167,7 +208,11 @@ def get(name: str) -> Protocol:
 
 def with_parts(protocols: Sequence[Protocol], time_scale: int) -> list[Protocol]:
     """The protocols, each followed by its parts if the clips have interpolated frames."""
-    return [one for protocol in protocols for one in (protocol, *(protocol.parts() if time_scale > 1 else []))]
+    return [
+        one
+        for protocol in protocols
+        for one in (protocol, *(protocol.parts() if time_scale > 1 else []))
+    ]
 
 
 def check(params: Params) -> None:
@@ -178,10 +223,20 @@ def check(params: Params) -> None:
     """
     for corpus, test in params.tests.corpora.items():
         with _prefixed(f"tests.corpora.{corpus}"):
-            check_mirrored([get(name) for name in test.protocols], test.passes.mirrored, f"tests.corpora.{corpus}")
-            blind = [name for name in test.metrics if not metrics.get(name).reference and not metrics.get(name).degraded]
+            check_mirrored(
+                [get(name) for name in test.protocols],
+                test.passes.mirrored,
+                f"tests.corpora.{corpus}",
+            )
+            blind = [
+                name
+                for name in test.metrics
+                if not metrics.get(name).reference and not metrics.get(name).degraded
+            ]
             if isinstance(params.corpora[corpus], Unpaired) and not blind:
-                raise VSRError("the corpus has no ground truth: add a metric that needs none, such as niqe.")
+                raise VSRError(
+                    "the corpus has no ground truth: add a metric that needs none, such as niqe."
+                )
     for key, suite in params.suites.items():
         with _prefixed(f"suites.{key}"):
             for name in suite.metrics:

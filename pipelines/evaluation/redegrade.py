@@ -8,7 +8,9 @@ from collections.abc import Iterable, Iterator, Mapping
 import numpy as np
 
 
-def redegrade(parameters: Mapping[str, object], restored: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
+def redegrade(
+    parameters: Mapping[str, object], restored: Iterable[np.ndarray]
+) -> Iterator[np.ndarray]:
     """Apply the drawn recipe of an LR clip to restored frames.
 
     Args:

@@ -94,8 +94,14 @@ class Scorer:
         self._scored = protocol.scored_frames(frames, time_scale)
         self._metrics = [registry.get(name) for name in dict.fromkeys(metrics)]
         if not self._scored:
-            skipped = f", of which protocol {protocol.name!r} skips {2 * protocol.skip}" if protocol.skip else ""
-            raise VSRError(f"clip {clip!r} has {frames} frames{skipped}: nothing is left to score, use a longer clip.")
+            skipped = (
+                f", of which protocol {protocol.name!r} skips {2 * protocol.skip}"
+                if protocol.skip
+                else ""
+            )
+            raise VSRError(
+                f"clip {clip!r} has {frames} frames{skipped}: nothing is left to score, use a longer clip."
+            )
         self._measures = {metric.name: metric.build(device) for metric in self._metrics}
         sides = [metric.smallest for metric in self._metrics] or [1]
         self._smallest = 2 * protocol.border + (min(sides) if lenient else max(sides))
@@ -141,10 +147,15 @@ class Scorer:
                     self.protocol.select(truth, metric.channel),
                 )
             # A measure with a state cannot go on after an error.
-            with self._leaving_out(metric, 1 if isinstance(self._measures[metric.name], Framewise) else len(self._scored)):
+            with self._leaving_out(
+                metric,
+                1 if isinstance(self._measures[metric.name], Framewise) else len(self._scored),
+            ):
                 with _prefixed(where, metric):
                     if min(pair[0].shape[:2]) < metric.smallest:
-                        raise VSRError(f"it needs frames of at least {metric.smallest}x{metric.smallest} inside the border.")
+                        raise VSRError(
+                            f"it needs frames of at least {metric.smallest}x{metric.smallest} inside the border."
+                        )
                     value = self._measures[metric.name].add(*pairs[metric.channel])
                 if value is not None:
                     self._record(frame, metric, value, where)
@@ -176,7 +187,9 @@ class Scorer:
                 elif found is not None:
                     values[metric.name] = self._record(WHOLE_CLIP, metric, found, where)
                 else:
-                    values[metric.name] = _mean([one["value"] for one in self._measured if one["metric"] == metric.name])
+                    values[metric.name] = _mean(
+                        [one["value"] for one in self._measured if one["metric"] == metric.name]
+                    )
         finished = values.keys() | set_parts.keys()
         if self._left_out and not finished:
             raise VSRError(next(iter(self._left_out.values())).reason)
@@ -198,7 +211,11 @@ class Scorer:
 
     def _going_on(self) -> list[Metric]:
         """The metrics that have not left out the whole clip."""
-        given_up = {name for name, left_out in self._left_out.items() if left_out.frames == len(self._scored)}
+        given_up = {
+            name
+            for name, left_out in self._left_out.items()
+            if left_out.frames == len(self._scored)
+        }
         return [metric for metric in self._metrics if metric.name not in given_up]
 
     @contextmanager
@@ -210,19 +227,31 @@ class Scorer:
             if not self._lenient:
                 raise
             before = self._left_out.get(metric.name, LeftOut(0, str(error)))
-            self._left_out[metric.name] = LeftOut(min(before.frames + frames, len(self._scored)), before.reason)
+            self._left_out[metric.name] = LeftOut(
+                min(before.frames + frames, len(self._scored)), before.reason
+            )
 
     def _record(self, frame: int, metric: Metric, value: float, where: str) -> float:
         value = float(value)
         if not math.isfinite(value):
-            raise VSRError(f"{where}: {metric.name} is {value}, not a finite number: leave {metric.name} out.")
+            raise VSRError(
+                f"{where}: {metric.name} is {value}, not a finite number: leave {metric.name} out."
+            )
         self._measured.append(
-            FrameValue(clip=self.clip, frame=frame, protocol=self.protocol.name, metric=metric.name, value=value)
+            FrameValue(
+                clip=self.clip,
+                frame=frame,
+                protocol=self.protocol.name,
+                metric=metric.name,
+                value=value,
+            )
         )
         return value
 
 
-def metrics_by_protocol(protocols: Sequence[Protocol], metrics: Sequence[str]) -> dict[str, list[str]]:
+def metrics_by_protocol(
+    protocols: Sequence[Protocol], metrics: Sequence[str]
+) -> dict[str, list[str]]:
     """The names of the metrics that each protocol measures, by name of protocol.
 
     The first protocol measures all metrics, the others only those that depend on the protocol's channel.
@@ -231,10 +260,15 @@ def metrics_by_protocol(protocols: Sequence[Protocol], metrics: Sequence[str]) -
         VSRError: a metric is unknown.
     """
     dependent = [name for name in metrics if registry.get(name).channel == "protocol"]
-    return {protocol.name: dependent if index else list(metrics) for index, protocol in enumerate(protocols)}
+    return {
+        protocol.name: dependent if index else list(metrics)
+        for index, protocol in enumerate(protocols)
+    }
 
 
-def available(metrics: Sequence[str], no_redegrading: str | None) -> tuple[list[str], dict[str, str]]:
+def available(
+    metrics: Sequence[str], no_redegrading: str | None
+) -> tuple[list[str], dict[str, str]]:
     """Split metrics into those to compute and those to skip.
 
     Args:
@@ -249,10 +283,20 @@ def available(metrics: Sequence[str], no_redegrading: str | None) -> tuple[list[
         VSRError: a metric is unknown, its weights, library or tool are not on this machine, or none applies.
     """
     chosen = {name: registry.get(name) for name in metrics}
-    missing = [f"{name} {reason}" for name, metric in chosen.items() if (reason := registry.unavailable(metric))]
+    missing = [
+        f"{name} {reason}"
+        for name, metric in chosen.items()
+        if (reason := registry.unavailable(metric))
+    ]
     if missing:
-        raise VSRError(f"not all metrics can be computed here ({'; '.join(missing)}): install what they need, or leave them out.")
-    skipped = {name: no_redegrading for name, metric in chosen.items() if metric.degraded and no_redegrading}
+        raise VSRError(
+            f"not all metrics can be computed here ({'; '.join(missing)}): install what they need, or leave them out."
+        )
+    skipped = {
+        name: no_redegrading
+        for name, metric in chosen.items()
+        if metric.degraded and no_redegrading
+    }
     measured = [name for name in chosen if name not in skipped]
     if not measured:
         raise VSRError(f"{' and '.join(skipped)} {no_redegrading}: choose another metric, too.")
@@ -307,7 +351,9 @@ def frame_pairs(
         yield one, other
 
 
-def summarise(scores: Sequence[ClipScore], skipped: Mapping[str, str], lenient: bool = False) -> Scores:
+def summarise(
+    scores: Sequence[ClipScore], skipped: Mapping[str, str], lenient: bool = False
+) -> Scores:
     """The scores of a test set by one protocol: the mean of its clips, or the value of a metric of whole sets.
 
     Args:
@@ -320,10 +366,15 @@ def summarise(scores: Sequence[ClipScore], skipped: Mapping[str, str], lenient: 
     """
     protocols = {score.protocol for score in scores}
     if len(protocols) != 1:
-        raise VSRError(f"cannot average scores of {len(protocols)} protocols: use the scores of one.")
+        raise VSRError(
+            f"cannot average scores of {len(protocols)} protocols: use the scores of one."
+        )
     scores = sorted(scores, key=lambda score: score.clip)
     names = dict.fromkeys(name for score in scores for name in score.values)
-    means = {name: _mean([score.values[name] for score in scores if name in score.values]) for name in names}
+    means = {
+        name: _mean([score.values[name] for score in scores if name in score.values])
+        for name in names
+    }
     skipped = dict(skipped)
     for name in dict.fromkeys(name for score in scores for name in score.set_parts):
         try:
@@ -337,7 +388,12 @@ def summarise(scores: Sequence[ClipScore], skipped: Mapping[str, str], lenient: 
         frames=sum(score.frames for score in scores),
         lossless=sum(score.lossless for score in scores),
         skipped=dict(skipped),
-        clips={score.clip: ClipScores(metrics=score.values, frames=score.frames, lossless=score.lossless) for score in scores},
+        clips={
+            score.clip: ClipScores(
+                metrics=score.values, frames=score.frames, lossless=score.lossless
+            )
+            for score in scores
+        },
     )
 
 
@@ -368,7 +424,9 @@ def _mean(values: Sequence[float]) -> float:
 
 def _check(frame: np.ndarray, where: str, kind: str) -> None:
     if frame.dtype != np.uint8 or frame.ndim != 3 or frame.shape[2] != 3:
-        raise VSRError(f"{where}: the {kind} frame is {frame.dtype} of shape {frame.shape}: it has to be (H, W, 3) uint8 RGB.")
+        raise VSRError(
+            f"{where}: the {kind} frame is {frame.dtype} of shape {frame.shape}: it has to be (H, W, 3) uint8 RGB."
+        )
 
 
 def _size(frame: np.ndarray) -> str:

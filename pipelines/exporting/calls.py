@@ -31,7 +31,9 @@ class Call:
     state: tuple[Tensor, ...] = ()
     first: Call | None = None
 
-    def arguments(self, clip: Tensor, priors: Sequence[Tensor], t: int, state: Sequence[Tensor]) -> tuple[Tensor, ...]:
+    def arguments(
+        self, clip: Tensor, priors: Sequence[Tensor], t: int, state: Sequence[Tensor]
+    ) -> tuple[Tensor, ...]:
         """The arguments for frame t of a clip (1, T, 3, h, w) with its priors (1, T, C, h, w)."""
         if self.frames is not None:
             return clip, *priors
@@ -47,7 +49,9 @@ class Clip(nn.Module):
         self.keywords: dict[str, object] = {} if size is None else {"size": size}
 
     def forward(self, clip: Tensor, *priors: Tensor) -> Tensor:
-        restored: Tensor = self.network(clip, **dict(zip(self.network.priors, priors, strict=True)), **self.keywords)
+        restored: Tensor = self.network(
+            clip, **dict(zip(self.network.priors, priors, strict=True)), **self.keywords
+        )
         return restored
 
 
@@ -87,12 +91,20 @@ def call(network: Network, frames: int, lr: Size, size: Size | None) -> Call:
     return Call(step, (*inputs, *names), outputs, None, tuple(state), first) if state else first
 
 
-def random_clip(network: Network, frames: int, lr: Size, seed: int = 0) -> tuple[Tensor, list[Tensor]]:
+def random_clip(
+    network: Network, frames: int, lr: Size, seed: int = 0
+) -> tuple[Tensor, list[Tensor]]:
     """A clip of random frames (1, T, 3, h, w) in [0, 1], and random priors (1, T, C, h, w) of the kinds that the network takes."""
     generator = torch.Generator().manual_seed(seed)
     clip = torch.rand(1, frames, 3, *lr, generator=generator)
-    priors = [torch.rand(1, frames, kinds.get(name).channels, *lr, generator=generator) for name in network.priors]
-    return clip, [prior.round() if name == "masks" else prior for name, prior in zip(network.priors, priors, strict=True)]
+    priors = [
+        torch.rand(1, frames, kinds.get(name).channels, *lr, generator=generator)
+        for name in network.priors
+    ]
+    return clip, [
+        prior.round() if name == "masks" else prior
+        for name, prior in zip(network.priors, priors, strict=True)
+    ]
 
 
 def rendered_clip(network: Network, frames: int, lr: Size) -> tuple[Tensor, list[Tensor]]:
@@ -107,7 +119,14 @@ def rendered_clip(network: Network, frames: int, lr: Size) -> tuple[Tensor, list
 
     height, width = lr
     spec = params.Parallax.model_construct(
-        kind="parallax", source="", seed=0, height=height, width=width, frames=frames + 1, clips={"test": 1}, rendered=None
+        kind="parallax",
+        source="",
+        seed=0,
+        height=height,
+        width=width,
+        frames=frames + 1,
+        clips={"test": 1},
+        rendered=None,
     )
     (name, _), *_ = parallax.clips(spec)
     rendered = []
@@ -115,7 +134,10 @@ def rendered_clip(network: Network, frames: int, lr: Size) -> tuple[Tensor, list
         objects = [frame["ids"] == index for index in np.unique(frame["ids"])]
         rendered.append({**frame, "masks": np.stack(objects[: kinds.get("masks").channels])})
     clip = to_tensor([frame["rgb"] for frame in rendered])[None]
-    return clip, [torch.from_numpy(np.stack(list(_planes(name, rendered))))[None].float() for name in network.priors]
+    return clip, [
+        torch.from_numpy(np.stack(list(_planes(name, rendered))))[None].float()
+        for name in network.priors
+    ]
 
 
 def _planes(name: str, frames: Sequence[dict[str, np.ndarray]]) -> Iterator[np.ndarray]:

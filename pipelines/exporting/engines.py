@@ -39,7 +39,9 @@ def import_openvino() -> ModuleType:
     """OpenVINO's runtime, without `CONVERTER`."""
     if "openvino" in sys.modules:
         return sys.modules["openvino"]
-    sys.modules[CONVERTER] = cast(ModuleType, None)  # makes its import fail, which OpenVINO allows for
+    sys.modules[CONVERTER] = cast(
+        ModuleType, None
+    )  # makes its import fail, which OpenVINO allows for
     try:
         return importlib.import_module("openvino")
     finally:
@@ -51,7 +53,9 @@ def _onnxruntime(file: Path, threads: int) -> Session:
     options = onnxruntime.SessionOptions()
     options.intra_op_num_threads = threads
     options.log_severity_level = 4  # errors are raised as well
-    options.add_session_config_entry("session.force_spinning_stop", "1")  # after a call, its threads would slow what runs next
+    options.add_session_config_entry(
+        "session.force_spinning_stop", "1"
+    )  # after a call, its threads would slow what runs next
     session = onnxruntime.InferenceSession(file, options, providers=["CPUExecutionProvider"])
     names = [node.name for node in session.get_inputs()]
     return lambda inputs: session.run(None, {name: inputs[name] for name in names})
@@ -59,8 +63,16 @@ def _onnxruntime(file: Path, threads: int) -> Session:
 
 def _openvino(file: Path, threads: int) -> Session:
     # By default it computes in 16 bits where the processor can, and binds its threads to cores.
-    options = {"INFERENCE_PRECISION_HINT": "f32", "INFERENCE_NUM_THREADS": threads, "ENABLE_CPU_PINNING": False}
-    model = import_openvino().Core().compile_model(file, "CPU", {"PERFORMANCE_HINT": "LATENCY", **options})
+    options = {
+        "INFERENCE_PRECISION_HINT": "f32",
+        "INFERENCE_NUM_THREADS": threads,
+        "ENABLE_CPU_PINNING": False,
+    }
+    model = (
+        import_openvino()
+        .Core()
+        .compile_model(file, "CPU", {"PERFORMANCE_HINT": "LATENCY", **options})
+    )
     request, ports = model.create_infer_request(), [port.get_names() for port in model.inputs]
 
     def run(inputs: Mapping[str, np.ndarray]) -> list[np.ndarray]:
@@ -71,5 +83,8 @@ def _openvino(file: Path, threads: int) -> Session:
     return run
 
 
-ENGINES: dict[str, Callable[[Path, int], Session]] = {ONNX_RUNTIME: _onnxruntime, OPENVINO: _openvino}
+ENGINES: dict[str, Callable[[Path, int], Session]] = {
+    ONNX_RUNTIME: _onnxruntime,
+    OPENVINO: _openvino,
+}
 """Each opens a file, to run on that many threads. They raise their own errors, which have no common type."""

@@ -57,7 +57,12 @@ class Comparison:
 
 
 def export(
-    network: Network, target: Path, lr: Size, frames: int, size: Size | None = None, free_size: bool = False
+    network: Network,
+    target: Path,
+    lr: Size,
+    frames: int,
+    size: Size | None = None,
+    free_size: bool = False,
 ) -> list[Comparison]:
     """Export a network.
 
@@ -76,11 +81,19 @@ def export(
     Raises:
         VSRError: a package is missing, the network cannot be exported, or an engine and PyTorch disagree.
     """
-    missing = [name for name in ("onnx", "onnxscript", "onnxruntime") if importlib.util.find_spec(name) is None]
+    missing = [
+        name
+        for name in ("onnx", "onnxscript", "onnxruntime")
+        if importlib.util.find_spec(name) is None
+    ]
     if missing:
-        raise VSRError(f"exporting to ONNX needs {' and '.join(missing)}: run `pip install onnx onnxruntime onnxscript`.")
+        raise VSRError(
+            f"exporting to ONNX needs {' and '.join(missing)}: run `pip install onnx onnxruntime onnxscript`."
+        )
     if network.window is None and frames < network.min_frames:
-        raise VSRError(f"{network.name} needs at least {network.min_frames} frames: raise --frames.")
+        raise VSRError(
+            f"{network.name} needs at least {network.min_frames} frames: raise --frames."
+        )
     if network.options.get("flow") == "dis":
         raise VSRError(
             f"{network.name} searches flow with OpenCV, which ONNX does not contain: train it with the option `flow: own` or `flow: given`."
@@ -108,7 +121,9 @@ def export(
         for path in files:
             os.replace(drafts[path], path)
     except OSError as error:
-        raise VSRError(f"{target} cannot be written ({error.strerror}): free some space or choose another path.") from error
+        raise VSRError(
+            f"{target} cannot be written ({error.strerror}): free some space or choose another path."
+        ) from error
     finally:
         for path in files:
             drafts[path].unlink(missing_ok=True)
@@ -126,7 +141,14 @@ def other_size(lr: Size) -> Size:
     return OTHER_SIZE[0] + lr[0] % 2, OTHER_SIZE[1] + lr[1] % 2
 
 
-def write(network: Network, call: Call, path: Path, lr: Size, size: Size | None = None, free_size: bool = False) -> None:
+def write(
+    network: Network,
+    call: Call,
+    path: Path,
+    lr: Size,
+    size: Size | None = None,
+    free_size: bool = False,
+) -> None:
     """Write one call of a network as an ONNX file, without checking it. See `export` for the arguments.
 
     Raises:
@@ -138,7 +160,11 @@ def write(network: Network, call: Call, path: Path, lr: Size, size: Size | None 
     arguments = call.arguments(clip, priors, 0, call.state)
     try:
         with torch.no_grad(), _quiet():
-            program = _trace_free(call, arguments) if free_size else torch.export.export(call.module, arguments, strict=False)
+            program = (
+                _trace_free(call, arguments)
+                if free_size
+                else torch.export.export(call.module, arguments, strict=False)
+            )
             graph = torch.onnx.export(
                 program,
                 dynamo=True,
@@ -150,7 +176,9 @@ def write(network: Network, call: Call, path: Path, lr: Size, size: Size | None 
             )
     except Exception as error:  # torch's tracer and exporter raise many types
         if free_size and "Constraints violated" in str(error):
-            raise _not_free(network, "its code makes a constant of the height or the width") from error
+            raise _not_free(
+                network, "its code makes a constant of the height or the width"
+            ) from error
         if free_size:
             raise _not_free(network, f"torch's exporter fails with {_reason(error)}") from error
         raise VSRError(
@@ -163,28 +191,39 @@ def write(network: Network, call: Call, path: Path, lr: Size, size: Size | None 
         graph.rename_axes({str(frame[2]): "height", str(frame[3]): "width"})
     sizes = {"lr": None if free_size else lr, "size": size, "frames": call.frames}
     description = {"network": network.name, "options": network.options, **sizes}
-    graph.model.metadata_props[METADATA] = json.dumps({**description, "torch": torch.__version__, "opset": OPSET}, sort_keys=True)
+    graph.model.metadata_props[METADATA] = json.dumps(
+        {**description, "torch": torch.__version__, "opset": OPSET}, sort_keys=True
+    )
     graph.save(path)
 
 
 def _trace_free(call: Call, arguments: tuple[Tensor, ...]) -> torch.export.ExportedProgram:
     """Trace a step with symbols for the height and width of all inputs. It fails if the network makes a constant of one."""
     shapes = torch.export.ShapesCollection()
-    arguments = tuple(argument.clone(memory_format=torch.contiguous_format) for argument in arguments)
+    arguments = tuple(
+        argument.clone(memory_format=torch.contiguous_format) for argument in arguments
+    )
     for argument in arguments:
         shapes[argument] = dict.fromkeys((2, 3), torch.export.Dim.DYNAMIC)
     # Otherwise a side that is 1 in this example, such as that of a pooled level, is taken to be 1 always.
     with torch.fx.experimental._config.patch(backed_size_oblivious=True):  # type: ignore[attr-defined]
         return torch.export.export(
-            call.module, arguments, dynamic_shapes=shapes.dynamic_shapes(call.module, arguments), strict=False
+            call.module,
+            arguments,
+            dynamic_shapes=shapes.dynamic_shapes(call.module, arguments),
+            strict=False,
         )
 
 
 def _not_free(network: Network, reason: str) -> VSRError:
-    return VSRError(f"{network.name} cannot have a free size, because {reason}: leave out --free-size to fix the size to --lr.")
+    return VSRError(
+        f"{network.name} cannot have a free size, because {reason}: leave out --free-size to fix the size to --lr."
+    )
 
 
-def _compare(network: Network, main: Call, files: Sequence[Path], lr: Size, free_size: bool) -> Iterator[Comparison]:
+def _compare(
+    network: Network, main: Call, files: Sequence[Path], lr: Size, free_size: bool
+) -> Iterator[Comparison]:
     """Run the files in the engines and the network in PyTorch on the same frames.
 
     Raises:
@@ -192,16 +231,25 @@ def _compare(network: Network, main: Call, files: Sequence[Path], lr: Size, free
     """
 
     def refusal(reason: str) -> VSRError:
-        return _not_free(network, reason) if free_size else VSRError(f"{reason}, so no file was written: use PyTorch.")
+        return (
+            _not_free(network, reason)
+            if free_size
+            else VSRError(f"{reason}, so no file was written: use PyTorch.")
+        )
 
     def by_engine(engine: str, call: Call, *arguments: Tensor) -> list[Tensor]:
-        file, inputs = files[call is main.first], {name: part.numpy() for name, part in zip(call.inputs, arguments, strict=True)}
+        file, inputs = (
+            files[call is main.first],
+            {name: part.numpy() for name, part in zip(call.inputs, arguments, strict=True)},
+        )
         try:
             if (engine, file) not in sessions:
                 sessions[engine, file] = engines.ENGINES[engine](file, torch.get_num_threads())
             return [torch.tensor(part) for part in sessions[engine, file](inputs)]
         except Exception as error:  # the engines raise many types
-            raise refusal(f"{engine} fails on the graph of {network.name} with {_reason(error)}") from error
+            raise refusal(
+                f"{engine} fails on the graph of {network.name} with {_reason(error)}"
+            ) from error
 
     def by_torch(call: Call, *arguments: Tensor) -> list[Tensor]:
         results = call.module(*arguments)
@@ -214,19 +262,25 @@ def _compare(network: Network, main: Call, files: Sequence[Path], lr: Size, free
             expected, torch_ms = _run(by_torch, main, clip, priors)
             for engine in engines.installed() if free_size else [engines.ONNX_RUNTIME]:
                 found, onnx_ms = _run(partial(by_engine, engine), main, clip, priors)
-                output = f"the output of {network.name} in {engine}" + (f" for {height}x{width}" if free_size else "")
+                output = f"the output of {network.name} in {engine}" + (
+                    f" for {height}x{width}" if free_size else ""
+                )
                 if found.shape != expected.shape:
                     raise refusal(f"{output} has another size than in PyTorch")
                 difference = (expected - found).double()
                 largest, error = float(difference.abs().max()), float(difference.square().mean())
                 if not largest <= TOLERANCE:  # also true for NaN
-                    raise refusal(f"{output} differs from PyTorch by up to {largest:.2g}, more than the tolerance {TOLERANCE:g}")
+                    raise refusal(
+                        f"{output} differs from PyTorch by up to {largest:.2g}, more than the tolerance {TOLERANCE:g}"
+                    )
                 psnr = -10 * math.log10(error) if error else math.inf
                 yield Comparison(name, largest, psnr, torch_ms, onnx_ms, engine, (height, width))
 
 
 @torch.no_grad()
-def _run(step: Callable[..., list[Tensor]], main: Call, clip: Tensor, priors: Sequence[Tensor]) -> tuple[Tensor, float]:
+def _run(
+    step: Callable[..., list[Tensor]], main: Call, clip: Tensor, priors: Sequence[Tensor]
+) -> tuple[Tensor, float]:
     """Restore a clip; returns the frames, and the milliseconds per call without the first call of each file."""
     restored, times = [], []
     state: Sequence[Tensor] = ()

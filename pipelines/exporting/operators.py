@@ -61,18 +61,31 @@ def deform_conv2d(
 def imresize(x: onnx_ir.Value, scales: Sequence[float], size: Sequence[int]) -> onnx_ir.Value:
     """`models.common.resize.imresize` as a product of three matrices: row weights, image, column weights."""
     height, width = _size(x)
-    rows, columns = weight_matrix(height, scales[0], size[0]), weight_matrix(width, scales[1], size[1]).T
-    return op.MatMul(op.MatMul(_constant(rows.astype(np.float32)), x), _constant(columns.astype(np.float32)))
+    rows, columns = (
+        weight_matrix(height, scales[0], size[0]),
+        weight_matrix(width, scales[1], size[1]).T,
+    )
+    return op.MatMul(
+        op.MatMul(_constant(rows.astype(np.float32)), x), _constant(columns.astype(np.float32))
+    )
 
 
-def adaptive_max_pool2d(x: onnx_ir.Value, size: Sequence[int]) -> tuple[onnx_ir.Value, onnx_ir.Value]:
+def adaptive_max_pool2d(
+    x: onnx_ir.Value, size: Sequence[int]
+) -> tuple[onnx_ir.Value, onnx_ir.Value]:
     """The maximum of every area. Along an axis, area i reaches from floor(i h / H) to ceil((i + 1) h / H). The second result stands for the
     indices of the maxima, which no network uses."""
     for axis, length, side in zip((2, 3), _size(x), size, strict=True):
         begins, ends = np.arange(side) * length // side, -(-(np.arange(side) + 1) * length // side)
         reach = np.arange((ends - begins).max())
-        seen = np.minimum(begins[:, None] + reach, ends[:, None] - 1)  # shorter areas repeat their last pixel
-        x = op.ReduceMax(op.Gather(x, _constant(seen.astype(np.int64)), axis=axis), _constant(np.array([axis + 1])), keepdims=0)
+        seen = np.minimum(
+            begins[:, None] + reach, ends[:, None] - 1
+        )  # shorter areas repeat their last pixel
+        x = op.ReduceMax(
+            op.Gather(x, _constant(seen.astype(np.int64)), axis=axis),
+            _constant(np.array([axis + 1])),
+            keepdims=0,
+        )
     return x, x
 
 
@@ -88,11 +101,22 @@ def free_imresize(x: onnx_ir.Value, scales: Sequence[float], size: Sequence[Side
         length = _length(x, axis)
         places = op.Range(_integer(-MARGIN), op.Add(length, _integer(MARGIN)), _integer(1))
         mirrored = op.Min(
-            op.Max(places, op.Sub(_integer(-1), places)), op.Sub(op.Add(length, length), op.Add(places, _integer(1)))
+            op.Max(places, op.Sub(_integer(-1), places)),
+            op.Sub(op.Add(length, length), op.Add(places, _integer(1))),
         )
         x = op.Gather(x, mirrored, axis=axis)
-    factors, margins = _constant(np.array([1, 1, *scales], np.float32)), MARGIN * np.array(scales, np.int64)
-    large = op.Resize(x, None, factors, mode="cubic", cubic_coeff_a=-0.5, coordinate_transformation_mode="half_pixel")
+    factors, margins = (
+        _constant(np.array([1, 1, *scales], np.float32)),
+        MARGIN * np.array(scales, np.int64),
+    )
+    large = op.Resize(
+        x,
+        None,
+        factors,
+        mode="cubic",
+        cubic_coeff_a=-0.5,
+        coordinate_transformation_mode="half_pixel",
+    )
     return op.Slice(large, _constant(margins), _constant(-margins), _constant(np.array([2, 3])))
 
 
@@ -100,7 +124,10 @@ def free_adaptive_max_pool(x: onnx_ir.Value, size: Sequence[Side]) -> onnx_ir.Va
     """`adaptive_max_pool2d`, with the areas computed in the graph."""
     zero, one = _integer(0), _integer(1)
     for axis, side in zip((2, 3), map(_integer, size), strict=True):
-        length, areas = _length(x, axis), op.Unsqueeze(op.Range(zero, side, one), _constant(np.array([1])))
+        length, areas = (
+            _length(x, axis),
+            op.Unsqueeze(op.Range(zero, side, one), _constant(np.array([1]))),
+        )
         begins = op.Div(op.Mul(areas, length), side)
         lasts = op.Div(op.Sub(op.Mul(op.Add(areas, one), length), one), side)
         reach = op.Range(zero, op.Add(op.ReduceMax(op.Sub(lasts, begins), keepdims=0), one), one)
@@ -109,16 +136,33 @@ def free_adaptive_max_pool(x: onnx_ir.Value, size: Sequence[Side]) -> onnx_ir.Va
     return x
 
 
-def free_nearest(x: onnx_ir.Value, size: Sequence[Side] | None, scales: Sequence[float] | None) -> onnx_ir.Value:
+def free_nearest(
+    x: onnx_ir.Value, size: Sequence[Side] | None, scales: Sequence[float] | None
+) -> onnx_ir.Value:
     """Resizing by the nearest neighbour, with PyTorch's float32 arithmetic. Resize rounds in another way, and at some sizes takes the row
     next to PyTorch's."""
     if size is None:
         factors = _constant(np.array([1, 1, *(scales or ())], np.float32))
-        return op.Resize(x, None, factors, mode="nearest", nearest_mode="floor", coordinate_transformation_mode="asymmetric")
-    for axis, side in zip((3, 2), map(_integer, reversed(size)), strict=True):  # columns are slower, so while there are fewer
+        return op.Resize(
+            x,
+            None,
+            factors,
+            mode="nearest",
+            nearest_mode="floor",
+            coordinate_transformation_mode="asymmetric",
+        )
+    for axis, side in zip(
+        (3, 2), map(_integer, reversed(size)), strict=True
+    ):  # columns are slower, so while there are fewer
         places = op.Range(_integer(0), side, _integer(1))
-        length, count, targets = (op.Cast(each, to=onnx_ir.DataType.FLOAT) for each in (_length(x, axis), side, places))
-        x = op.Gather(x, op.Cast(op.Floor(op.Mul(targets, _quotient(length, count))), to=onnx_ir.DataType.INT64), axis=axis)
+        length, count, targets = (
+            op.Cast(each, to=onnx_ir.DataType.FLOAT) for each in (_length(x, axis), side, places)
+        )
+        x = op.Gather(
+            x,
+            op.Cast(op.Floor(op.Mul(targets, _quotient(length, count))), to=onnx_ir.DataType.INT64),
+            axis=axis,
+        )
     return x
 
 

@@ -37,7 +37,9 @@ class Tool:
     folder: Path
     environment: Mapping[str, str]
 
-    def restore(self, frames: Iterable[np.ndarray], fps: float, size: Size, scratch: Path, log: Path) -> tuple[Footage, float]:
+    def restore(
+        self, frames: Iterable[np.ndarray], fps: float, size: Size, scratch: Path, log: Path
+    ) -> tuple[Footage, float]:
         """Give the tool an LR clip.
 
         Args:
@@ -58,10 +60,22 @@ class Tool:
         for folder in (inputs, output, log.parent):
             folder.mkdir(parents=True, exist_ok=True)
         given, lr = self._write(list(frames), fps, inputs)
-        values = {"input": given, "input_folder": inputs, "output": output, "height": size[0], "width": size[1]}
+        values = {
+            "input": given,
+            "input_folder": inputs,
+            "output": output,
+            "height": size[0],
+            "width": size[1],
+        }
         values |= {"short_side": min(size), "scale": f"{size[0] / lr[0]:g}", "fps": f"{fps:g}"}
         pattern = re.compile(rf"\{{({'|'.join(values)})\}}")
-        seconds = self._run([pattern.sub(lambda found: str(values[found[1]]), word) for word in self.external.words], log)
+        seconds = self._run(
+            [
+                pattern.sub(lambda found: str(values[found[1]]), word)
+                for word in self.external.words
+            ],
+            log,
+        )
         return self._made(output, log), seconds
 
     def _write(self, frames: list[np.ndarray], fps: float, folder: Path) -> tuple[Path, Size]:
@@ -106,7 +120,9 @@ class Tool:
                 process.wait()
         if status:
             last = "".join(log.read_text(errors="replace").strip().splitlines()[-1:])[-200:]
-            raise VSRError(f"{words[0]} ended with status {status}{f' ({last})' if last else ''}: see {log}.")
+            raise VSRError(
+                f"{words[0]} ended with status {status}{f' ({last})' if last else ''}: see {log}."
+            )
         return time.perf_counter() - began
 
     def _made(self, output: Path, log: Path) -> Footage:

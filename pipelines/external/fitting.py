@@ -55,7 +55,15 @@ class Fit:
         return {"first": self.first, "top": top, "left": left}
 
 
-def fit(name: str, external: External, clip: Footage, what: str, frames: int, whole: Size, truth: str = "") -> Fit:
+def fit(
+    name: str,
+    external: External,
+    clip: Footage,
+    what: str,
+    frames: int,
+    whole: Size,
+    truth: str = "",
+) -> Fit:
     """How a restored clip fits ground truth of `frames` frames of the size `whole`.
 
     Args:
@@ -123,17 +131,29 @@ def notes(fits: Sequence[Fit], external: External) -> list[str]:
     said = []
     if offsets := [one.offset for one in fits if any(one.offset)]:
         amounts = ", ".join(
-            f"{key}: {amount}" for key, amount in zip(("frames", "down", "right"), offsets[0], strict=True) if amount
+            f"{key}: {amount}"
+            for key, amount in zip(("frames", "down", "right"), offsets[0], strict=True)
+            if amount
         )
-        said.append(f"scored without the stated offset{', e.g.' * (len(set(offsets)) > 1)} ({amounts})")
-    scored, frames, made = (sum(getattr(one, key) for one in fits) for key in ("count", "frames", "made"))
+        said.append(
+            f"scored without the stated offset{', e.g.' * (len(set(offsets)) > 1)} ({amounts})"
+        )
+    scored, frames, made = (
+        sum(getattr(one, key) for one in fits) for key in ("count", "frames", "made")
+    )
     if scored < frames:
-        which = f", the {external.frames} ones of each clip" if external.frames and not any(late for late, *_ in offsets) else ""
+        which = (
+            f", the {external.frames} ones of each clip"
+            if external.frames and not any(late for late, *_ in offsets)
+            else ""
+        )
         said.append(f"scored on {scored} of {frames} frames{which}")
     if scored < made:
         said.append(f"{made - scored} surplus frames are left out")
     if other := next((one for one in fits if one.size != one.whole), None):
-        part = {"centre": "common centre", "top_left": "common top left part"}.get(external.size or "", "common part")
+        part = {"centre": "common centre", "top_left": "common top left part"}.get(
+            external.size or "", "common part"
+        )
         done = "resized bicubically" if other.resized else f"scored on the {part}"
         said.append(f"{done}, e.g. {_text(other.size)} for {_text(other.whole)}")
     return said

@@ -41,14 +41,20 @@ class Results:
         VSRError: the folder cannot be read, or has no single result for a test clip.
     """
 
-    def __init__(self, folder: Path, external: External, tested: Sequence[Clip], corpus: Iterable[str]) -> None:
+    def __init__(
+        self, folder: Path, external: External, tested: Sequence[Clip], corpus: Iterable[str]
+    ) -> None:
         self._tested = [clip.name for clip in tested]
         self._corpus = list(corpus)
         how = reading(external)
         try:
             listing = self._list(footage.open_source, folder, how)
-        except VSRError as error:  # images of several sizes, or with gaps in their numbers, are no clip
-            listing = self._list(footage.open_images, folder, how) if folder.is_dir() else _Listing()
+        except (
+            VSRError
+        ) as error:  # images of several sizes, or with gaps in their numbers, are no clip
+            listing = (
+                self._list(footage.open_images, folder, how) if folder.is_dir() else _Listing()
+            )
             if not listing.matches:
                 raise error
         alone = next((clip for clip in listing.clips.values() if clip.alone), None)
@@ -77,11 +83,18 @@ class Results:
         return self._listing.clips[name], str(self._listing.clips[name].path)
 
     def _list(
-        self, open_clips: Callable[[Path, dict[str, str], Reading], dict[str, Footage]], folder: Path, how: Reading
+        self,
+        open_clips: Callable[[Path, dict[str, str], Reading], dict[str, Footage]],
+        folder: Path,
+        how: Reading,
     ) -> _Listing:
         failures: dict[str, str] = {}
         clips = open_clips(folder, failures, how)
         there = clips.keys() | failures.keys()
         sought = {name: name if name in there else exported_name(name) for name in self._corpus}
         found = matching.by_name(there, sought.values())
-        return _Listing(clips, failures, {name: found[sought[name]] for name in self._tested if sought[name] in found})
+        return _Listing(
+            clips,
+            failures,
+            {name: found[sought[name]] for name in self._tested if sought[name] in found},
+        )

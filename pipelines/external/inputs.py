@@ -26,7 +26,12 @@ _NUMBERS = re.compile(r"\{(?:scale|width|height|short_side|fps)\}")
 def results_folder(external: External, corpus: str, degradation: str, root: Path) -> Path:
     """The folder with the results on a pair; the method must have `results`."""
     assert external.results is not None
-    return root / Path(external.results.replace("{corpus}", corpus).replace("{degradation}", degradation)).expanduser()
+    return (
+        root
+        / Path(
+            external.results.replace("{corpus}", corpus).replace("{degradation}", degradation)
+        ).expanduser()
+    )
 
 
 def working_folder(external: External, root: Path) -> Path:
@@ -46,7 +51,9 @@ def record(params: Params, name: str, root: Path) -> None:
                 if external.results and external.applies_to(corpus, degradation):
                     folder = results_folder(external, corpus, degradation, root)
                     files = [folder] if folder.is_file() else digests.files_below(folder)
-                    text = _text({file.relative_to(folder).as_posix(): sha256(file) for file in files})
+                    text = _text(
+                        {file.relative_to(folder).as_posix(): sha256(file) for file in files}
+                    )
                 texts[Path(corpus, f"{degradation}.json")] = text
     out = root / GUIDES / name
     if texts != {file.relative_to(out): file.read_text() for file in out.rglob("*.json")}:
@@ -59,7 +66,9 @@ def record(params: Params, name: str, root: Path) -> None:
 def _of_command(external: External, root: Path, sha256: Callable[[Path], str]) -> dict[str, str]:
     """The sha256 of the program, and of the files and folders that its arguments name."""
     folder, found = working_folder(external, root), {}
-    changing = [place.resolve() for place in (root / GUIDES, folder)]  # with every run, as do the folders above them
+    changing = [
+        place.resolve() for place in (root / GUIDES, folder)
+    ]  # with every run, as do the folders above them
     for index, word in enumerate(external.words):
         program = shutil.which(word) if index == 0 and "/" not in word else None
         for key, named in [(word, program)] if program else _named(word, folder):
@@ -67,9 +76,17 @@ def _of_command(external: External, root: Path, sha256: Callable[[Path], str]) -
             try:
                 if path.is_file():
                     found[key] = sha256(path)
-                elif path.is_dir() and not any(place.is_relative_to(path.resolve()) for place in changing):
-                    files = (file for file in digests.files_below(path) if "__pycache__" not in file.parts)
-                    found |= {f"{key}/{file.relative_to(path).as_posix()}": sha256(file) for file in files}
+                elif path.is_dir() and not any(
+                    place.is_relative_to(path.resolve()) for place in changing
+                ):
+                    files = (
+                        file
+                        for file in digests.files_below(path)
+                        if "__pycache__" not in file.parts
+                    )
+                    found |= {
+                        f"{key}/{file.relative_to(path).as_posix()}": sha256(file) for file in files
+                    }
             except OSError:  # an argument that is too long for a name, or a file that the tool itself will report
                 continue
     return found
@@ -86,10 +103,18 @@ def _named(word: str, folder: Path) -> Iterator[tuple[str, str]]:
     for part in dict.fromkeys([whole, *re.split("[=,:]", whole)]):
         pattern = _NUMBERS.sub("[0-9]*", glob.escape(os.path.expanduser(part)))
         if _NUMBERS.search(part) and not _NUMBERS.fullmatch(part):
-            yield from ((f"{word} {name}", name) for name in sorted(glob.glob(pattern, root_dir=folder)))
+            yield from (
+                (f"{word} {name}", name) for name in sorted(glob.glob(pattern, root_dir=folder))
+            )
         elif part != whole:
             yield f"{word} {part}", part
 
 
 def _text(files: dict[str, str]) -> str:
-    return json.dumps({"files": len(files), "sha256": hashlib.sha256(json.dumps(files).encode()).hexdigest()}, indent=2) + "\n"
+    return (
+        json.dumps(
+            {"files": len(files), "sha256": hashlib.sha256(json.dumps(files).encode()).hexdigest()},
+            indent=2,
+        )
+        + "\n"
+    )

@@ -42,11 +42,15 @@ def lossy_codec(clip: Footage) -> str | None:
     """
     if clip.info is None:
         first = {file.suffix.lower(): file for file in reversed(clip.files)}
-        return next(filter(None, (_of_image(clip, first[suffix].name) for suffix in sorted(first))), None)
+        return next(
+            filter(None, (_of_image(clip, first[suffix].name) for suffix in sorted(first))), None
+        )
     if not _keeps_samples(clip, clip.info):
         return clip.info.codec
     pixels = av.VideoFormat(clip.info.pixels, 4, 4)
-    subsampled = not clip.info.rgb and any((plane.width, plane.height) != (4, 4) for plane in pixels.components)
+    subsampled = not clip.info.rgb and any(
+        (plane.width, plane.height) != (4, 4) for plane in pixels.components
+    )
     return f"{clip.info.codec} in {clip.info.pixels}" if subsampled else None
 
 
@@ -66,7 +70,10 @@ def _of_image(clip: Footage, name: str) -> str | None:
     if data.startswith(b"RIFF"):
         return "WebP" if b"VP8 " in _chunks(data) else None
     if data.startswith((b"II", b"MM")):
-        with suppress(OSError), Image.open(io.BytesIO(data)) as image:  # Pillow cannot open every TIFF
+        with (
+            suppress(OSError),
+            Image.open(io.BytesIO(data)) as image,
+        ):  # Pillow cannot open every TIFF
             return "JPEG in TIFF" if "jpeg" in str(image.info.get("compression")) else None
     return None
 

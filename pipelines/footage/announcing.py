@@ -19,7 +19,14 @@ def announce(model: Model, clips: Sequence[tuple[int, Size]], pieces: Pieces) ->
     if model.network.frozen and clips:
         from pipelines.restoring import forecast
 
-        job = forecast.Job(list(clips), pieces.window, pieces.overlap, pieces.mirrored, pieces.tile, pieces.tile_overlap)
+        job = forecast.Job(
+            list(clips),
+            pieces.window,
+            pieces.overlap,
+            pieces.mirrored,
+            pieces.tile,
+            pieces.tile_overlap,
+        )
         for sentence in forecast.of_network(model.network, job, model.device, model.speed):
             say(sentence)
         forecast.fetch(model.network)

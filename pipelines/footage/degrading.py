@@ -33,7 +33,12 @@ def steps_of(recipe: str) -> params.Recipe:
 
 
 def degrade_files(
-    source: str | Path, destination: str | Path, recipe: str, *, exclude: Iterable[str] | None = None, raw: str | None = None
+    source: str | Path,
+    destination: str | Path,
+    recipe: str,
+    *,
+    exclude: Iterable[str] | None = None,
+    raw: str | None = None,
 ) -> None:
     """Degrade footage as `vsr degrade` does, whose options the arguments are. Beside each clip, a JSON file has the values that were drawn.
 
@@ -41,13 +46,23 @@ def degrade_files(
         VSRError: the recipe is unknown or does not fit a clip, SRC cannot be read, or DST exists.
     """
     source, destination, steps = Path(source), Path(destination), steps_of(recipe)
-    lossless = footage.Writing(lossless=True, codec="ffv1" if destination.suffix.lower() == ".mkv" else None)
+    lossless = footage.Writing(
+        lossless=True, codec="ffv1" if destination.suffix.lower() == ".mkv" else None
+    )
 
     def work(clip: footage.Footage, progress: Progress) -> None:
         frames, drawn = recipes.degrade(
-            steps, clip.frames(), degradation=recipe, clip=clip.name, count=clip.count, size=clip.size, fps=clip.rate
+            steps,
+            clip.frames(),
+            degradation=recipe,
+            clip=clip.name,
+            count=clip.count,
+            size=clip.size,
+            fps=clip.rate,
         )
-        target, _ = footage.write_like(destination, clip, progress.counted(frames), recipes.hr_indices(drawn), lossless)
+        target, _ = footage.write_like(
+            destination, clip, progress.counted(frames), recipes.hr_indices(drawn), lossless
+        )
         _record_of(target).write_text(json.dumps({"degradation": recipe, **drawn}) + "\n")
 
     check_name(destination)
@@ -65,21 +80,34 @@ def _record_of(target: Path) -> Path:
 
 
 def preview_file(
-    source: Path, destination: Path, recipe: str, *, exclude: Iterable[str] | None = None, raw: str | None = None
+    source: Path,
+    destination: Path,
+    recipe: str,
+    *,
+    exclude: Iterable[str] | None = None,
+    raw: str | None = None,
 ) -> None:
     """Write an image of a frame of the first clip of SRC after each step of a recipe. Errors as `degrade_files`."""
     from pipelines.footage.preview import caption, sheet  # matplotlib is slow to import
 
     steps = steps_of(recipe)
     if destination.suffix.lower() != ".png":
-        raise VSRError(f"--preview writes one image, and DST is {str(destination)!r}: give a name that ends in .png.")
+        raise VSRError(
+            f"--preview writes one image, and DST is {str(destination)!r}: give a name that ends in .png."
+        )
     if destination.exists():
         raise VSRError(f"{destination} already exists: choose another name.")
     clip = next(iter(footage.open_source(source, reading=reading("hr", exclude, raw)).values()))
     frames = list(itertools.islice(clip.frames(), PREVIEWED))
     drawn = draw(steps, rng(recipe, clip.name), len(frames), clip.size, float(clip.rate))
     shown = len(frames) // 2
-    after = [(caption(entry), frame) for entry, frame in recipes.intermediate_frames(drawn, frames, shown)]
+    after = [
+        (caption(entry), frame)
+        for entry, frame in recipes.intermediate_frames(drawn, frames, shown)
+    ]
     height, width = drawn["crop"]
     destination.parent.mkdir(parents=True, exist_ok=True)
-    write_png(destination, sheet([("HR", frames[shown][:height, :width]), *after], f"{recipe} · {clip.name}"))
+    write_png(
+        destination,
+        sheet([("HR", frames[shown][:height, :width]), *after], f"{recipe} · {clip.name}"),
+    )

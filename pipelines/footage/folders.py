@@ -36,7 +36,9 @@ def each_clip(
                     work(clip, progress)
                     progress.clip()
                 except VSRError as error:
-                    for folder in Path(name).parents[:-1]:  # of a nested clip, unless they hold others
+                    for folder in Path(name).parents[
+                        :-1
+                    ]:  # of a nested clip, unless they hold others
                         with contextlib.suppress(OSError):
                             (destination / folder).rmdir()
                     if count == 1:

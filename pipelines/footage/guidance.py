@@ -56,7 +56,9 @@ Guiding = Callable[[Clip], tuple[Iterator[np.ndarray], Mapping[str, Iterator[np.
 Adapting = Callable[[Clip, int], Network]
 
 
-def guiding(network: Network, weights: Path | None, name: str | None, device: str, masks: str | None = None) -> Guiding:
+def guiding(
+    network: Network, weights: Path | None, name: str | None, device: str, masks: str | None = None
+) -> Guiding:
     """A function from a clip to the network's inputs: the frames, and their priors by keyword.
 
     Args:
@@ -85,7 +87,9 @@ def guiding(network: Network, weights: Path | None, name: str | None, device: st
     trained = _trained_prior(weights)
     if masks is not None:
         segmenters = {prior: prior for prior in loaded.priors_of(("masks",))}
-        name = params.entry("masks", segmenters | {key: entry.prior for key, entry in loaded.masks.items()}, masks)
+        name = params.entry(
+            "masks", segmenters | {key: entry.prior for key, entry in loaded.masks.items()}, masks
+        )
         trained = None
     kinds = " and ".join(network.priors)
     if not known or (trained and trained["kind"] == "rendered"):
@@ -95,7 +99,9 @@ def guiding(network: Network, weights: Path | None, name: str | None, device: st
     if name is None and trained:
         name = str(trained["name"])
     if name is None:
-        raise VSRError(f"{network.name} is guided by {kinds}: choose a prior with --prior, one of {', '.join(known)}.")
+        raise VSRError(
+            f"{network.name} is guided by {kinds}: choose a prior with --prior, one of {', '.join(known)}."
+        )
     model = params.entry("prior", known, name)
     _check_prior(trained, name, model)
     worker = computed.worker(model, device)
@@ -121,7 +127,9 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
     record = _record(weights)
     found = saved_network.adaptation(record) if record else None
     if steps is not None and steps > 0:
-        found = params.Adaptation.model_validate({**(found.model_dump() if found else DEFAULT), "steps": steps})
+        found = params.Adaptation.model_validate(
+            {**(found.model_dump() if found else DEFAULT), "steps": steps}
+        )
     if found is None or steps == 0:
         return lambda clip, most: network
     if found.kernel == "oracle":  # the degradation of footage is unknown
@@ -143,7 +151,11 @@ def _record(weights: Path | None) -> Record | None:
     """The training record beside a file of parameters, None if there is none."""
     from pipelines.training import saved_network
 
-    if weights is None or weights.name != saved_network.WEIGHTS or not (weights.parent / saved_network.RECORD).is_file():
+    if (
+        weights is None
+        or weights.name != saved_network.WEIGHTS
+        or not (weights.parent / saved_network.RECORD).is_file()
+    ):
         return None
     return saved_network.read(weights.parent)
 
@@ -154,7 +166,9 @@ def _trained_prior(weights: Path | None) -> PriorRecord | None:
     return record.get("prior") if record else None
 
 
-def _check_prior(trained: PriorRecord | None, name: str, model: params.MaskModel | params.FlowModel) -> None:
+def _check_prior(
+    trained: PriorRecord | None, name: str, model: params.MaskModel | params.FlowModel
+) -> None:
     """Check that a prior is the same as in training, whatever its name.
 
     Raises:
@@ -165,7 +179,10 @@ def _check_prior(trained: PriorRecord | None, name: str, model: params.MaskModel
     found = weights.provenance(model)
     if trained is None or trained["model"] == found:
         return
-    wanted, given = (", ".join(f"{key} {value}" for key, value in (model or {}).items()) for model in (trained["model"], found))
+    wanted, given = (
+        ", ".join(f"{key} {value}" for key, value in (model or {}).items())
+        for model in (trained["model"], found)
+    )
     raise VSRError(
         f"the network was trained with the prior {trained['name']} ({wanted}), but {name} is another one ({given}): choose the first with --prior."
     )

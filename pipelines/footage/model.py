@@ -66,7 +66,9 @@ def load(
     device = devices.choose(device)
     speed = _speed(compiled, precision, fast, channels_last, device)
     if denoise is not None and not 0 <= denoise <= 1:
-        raise VSRError(f"--denoise is {denoise:g}: give a number from 0, which keeps the most noise, to 1.")
+        raise VSRError(
+            f"--denoise is {denoise:g}: give a number from 0, which keeps the most noise, to 1."
+        )
     if weights is None and method is None and denoise is not None:
         weights = _DENOISING
     elif weights is None and method is None:
@@ -88,10 +90,14 @@ def _blend_with_twin(network: Network, checkpoint: Path | None, share: float) ->
     The twin is the file beside the checkpoint that has `wdn` in its name, as the publisher names it, or else the registered weights.
     """
     if checkpoint is None or network.name != "realesr_general" or "wdn" in checkpoint.name:
-        raise VSRError(f"--denoise applies only to the weights {_DENOISING}: choose those, or use --strength.")
+        raise VSRError(
+            f"--denoise applies only to the weights {_DENOISING}: choose those, or use --strength."
+        )
     beside = checkpoint.with_name(checkpoint.name.replace("general-x4v3", "general-wdn-x4v3"))
     twin = networks.load_as(
-        beside if beside != checkpoint and beside.is_file() else weights_file(_TWIN), network.name, network.options
+        beside if beside != checkpoint and beside.is_file() else weights_file(_TWIN),
+        network.name,
+        network.options,
     )
     network.load_state_dict(mix(twin.state_dict(), network.state_dict(), share))
 
@@ -105,7 +111,9 @@ def weights_file(text: str) -> Path:
     from pipelines import weights  # with the schema of params.yaml, which is slow to import
 
     path = Path(text)
-    return path if path.suffix or path.exists() or weights.is_path(text) else weights.checkpoint(text)
+    return (
+        path if path.suffix or path.exists() or weights.is_path(text) else weights.checkpoint(text)
+    )
 
 
 def chosen(method: str | None, weights: Path | None) -> Network:
@@ -117,14 +125,18 @@ def chosen(method: str | None, weights: Path | None) -> Network:
     if weights is not None:
         return networks.restorer(networks.load(weights, expect=method))
     if method is None:
-        raise VSRError("no network is chosen: give --weights FILE, or a --method that needs none, such as bicubic.")
+        raise VSRError(
+            "no network is chosen: give --weights FILE, or a --method that needs none, such as bicubic."
+        )
     network = networks.restorer(networks.create(method))
     if network.needs_weights:
         raise VSRError(f"{method} needs trained parameters: give them with --weights FILE.")
     return network
 
 
-def _speed(compiled: bool, precision: str | None, fast: bool, channels_last: bool, device: str) -> Speed:
+def _speed(
+    compiled: bool, precision: str | None, fast: bool, channels_last: bool, device: str
+) -> Speed:
     """The options as a `Speed`. Says what --fast chose, and warns of a precision that is slow here."""
     if fast:
         if precision is not None:

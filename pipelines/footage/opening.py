@@ -18,7 +18,9 @@ from pipelines.support.errors import VSRError
 
 def reading(side: Side | None, exclude: Iterable[str] | None, raw: str | None) -> Reading:
     """What to read of a source, by the options --exclude and --raw."""
-    return Reading(side=side, exclude=tuple(exclude or ()), raw=video.raw_format_of(raw) if raw else None)
+    return Reading(
+        side=side, exclude=tuple(exclude or ()), raw=video.raw_format_of(raw) if raw else None
+    )
 
 
 def check_apart(source: Path, destination: Path) -> None:
@@ -61,20 +63,35 @@ def open_lr(
     return {name: _edited(clip, span, fields, fps) for name, clip in clips.items()}
 
 
-def _check_read(source: Path, clips: Mapping[str, Footage], raw: str | None, matrix: str | None, levels: str | None) -> None:
+def _check_read(
+    source: Path,
+    clips: Mapping[str, Footage],
+    raw: str | None,
+    matrix: str | None,
+    levels: str | None,
+) -> None:
     """Check that the options for reading videos apply to one of the clips, and say where tags overrule them."""
     videos = [(clip.path, clip.info) for clip in clips.values() if clip.info]
     if raw and not any(info.raw for _, info in videos):
-        raise VSRError(f"--raw applies only to streams and .yuv files, but SRC is {source}: omit it.")
+        raise VSRError(
+            f"--raw applies only to streams and .yuv files, but SRC is {source}: omit it."
+        )
     if (matrix or levels) and not videos:
-        raise VSRError(f"{'--matrix' if matrix else '--range'} applies only to streams and videos, but SRC is {source}: omit it.")
+        raise VSRError(
+            f"{'--matrix' if matrix else '--range'} applies only to streams and videos, but SRC is {source}: omit it."
+        )
     for path, info in videos:
-        for note in video.colour_notes(info, matrix, levels) if matrix or levels or info.raw else ():
+        for note in (
+            video.colour_notes(info, matrix, levels) if matrix or levels or info.raw else ()
+        ):
             say(f"{path.name}: {note}.")
 
 
 def _edited(
-    clip: Footage, span: tuple[editing.Position | None, editing.Position | None], fields: str | None, fps: Fraction | None
+    clip: Footage,
+    span: tuple[editing.Position | None, editing.Position | None],
+    fields: str | None,
+    fps: Fraction | None,
 ) -> Footage:
     """A clip after --from, --to and --deinterlace. Says what they did."""
     if any(span):

@@ -33,10 +33,18 @@ class Options:
     strength: float | None = None
 
     def __post_init__(self) -> None:
-        if self.protocol is not None and (self.window, self.overlap, self.tile) != (None, None, None):
-            raise VSRError("--protocol restores whole clips and frames: leave --window, --overlap and --tile out.")
+        if self.protocol is not None and (self.window, self.overlap, self.tile) != (
+            None,
+            None,
+            None,
+        ):
+            raise VSRError(
+                "--protocol restores whole clips and frames: leave --window, --overlap and --tile out."
+            )
         if self.strength is not None and not 0 <= self.strength <= 1:
-            raise VSRError(f"--strength is {self.strength:g}: give a number from 0, a plain resize, to 1.")
+            raise VSRError(
+                f"--strength is {self.strength:g}: give a number from 0, a plain resize, to 1."
+            )
         if self.cuts not in ("auto", "off"):
             raise unknown("--cuts", self.cuts, ("auto", "off"))
 

@@ -64,17 +64,30 @@ class Divider:
             window, overlap = default_passes(model.network, options.window, options.overlap)
             self.asked = Pieces(window, overlap, False, options.tile, options.tile_overlap)
         else:
-            self.asked = Pieces(None, 0, protocols.get(options.protocol).mirrored, options.tile, options.tile_overlap)
+            self.asked = Pieces(
+                None,
+                0,
+                protocols.get(options.protocol).mirrored,
+                options.tile,
+                options.tile_overlap,
+            )
         self.used: dict[Size, Pieces] = {}
         self._device = model.device
         # Other lengths would compile the network again.
-        self._lengthens = model.network.skips and options.window is None and options.protocol is None and not model.speed.compile
+        self._lengthens = (
+            model.network.skips
+            and options.window is None
+            and options.protocol is None
+            and not model.speed.compile
+        )
 
     def window(self, frames: int) -> int:
         """Frames per pass of a clip of this length, unless memory allows more."""
         return self.asked.window or max(frames, 1)
 
-    def attempts(self, network: Network, clip: Clip, sizes: Sizes, note: Callable[[str], None]) -> Iterator[Pieces]:
+    def attempts(
+        self, network: Network, clip: Clip, sizes: Sizes, note: Callable[[str], None]
+    ) -> Iterator[Pieces]:
         """The pieces that should fit into memory, and each time that they do not, shorter passes and then smaller tiles. Tiles are not
         chosen if the user gave tiles or a protocol.
 
@@ -87,11 +100,15 @@ class Divider:
         if clip.size in self.used:
             tile = self.used[clip.size].tile
         elif chooses and (tile := self._tile(network, clip, sizes, window)):
-            note(f"whole frames do not fit into memory: restoring tiles of {tile} pixels, as with --tile {tile}.")
+            note(
+                f"whole frames do not fit into memory: restoring tiles of {tile} pixels, as with --tile {tile}."
+            )
         if tile is None and longest > window:
             yield self._noted(clip.size, longest, None)
             self._lengthens = False
-            note(f"out of memory: continuing in passes of {window} frames, as with --window {window}.")
+            note(
+                f"out of memory: continuing in passes of {window} frames, as with --window {window}."
+            )
         yield self._noted(clip.size, window, tile)
         for side in TILES:
             if chooses and side < (tile or max(clip.size)):
@@ -109,7 +126,9 @@ class Divider:
     def _longest(self, size: Size, sizes: Sizes) -> int:
         """The most frames per pass that half of the free memory holds."""
         pixels = math.prod(size)
-        per_frame = FRAME_BYTES * pixels + 24 * math.prod(sizes.made)  # the restored frames are there twice, in float32
+        per_frame = FRAME_BYTES * pixels + 24 * math.prod(
+            sizes.made
+        )  # the restored frames are there twice, in float32
         return min(LONGEST, int((self._free() / 2 - PASS_BYTES * pixels) / per_frame))
 
     def _tile(self, network: Network, clip: Clip, sizes: Sizes, window: int) -> int | None:
@@ -121,7 +140,9 @@ class Divider:
         if height * width < 100 * TRIAL**2 or network.frozen:
             return None
         free = self._free()
-        needed = memory_per_pixel(network, min(window, clip.count), sizes.made[0] / height, self._device)
+        needed = memory_per_pixel(
+            network, min(window, clip.count), sizes.made[0] / height, self._device
+        )
         pixels = 1.5 * free / max(1, needed)
         if height * width <= pixels:
             return None

@@ -51,7 +51,14 @@ _ORDER = (
 """Parameters that come first in a caption; the others follow in alphabetical order."""
 
 _HIDDEN = {"op", "frame", "frames", "seed", "size", "height", "width", "kernel", "measured"}
-_SYMBOLS = {"sigma": "σ", "sigma_x": "σx", "sigma_y": "σy", "theta": "θ", "beta": "β", "cutoff": "ωc"}
+_SYMBOLS = {
+    "sigma": "σ",
+    "sigma_x": "σx",
+    "sigma_y": "σy",
+    "theta": "θ",
+    "beta": "β",
+    "cutoff": "ωc",
+}
 
 Box = tuple[int, int, int, int]
 """left, top, width, height"""
@@ -71,9 +78,15 @@ def caption(step: Entry) -> str:
     Returns:
         For example `anisotropic  σx 2.10  σy 0.70  θ 0.30`.
     """
-    hidden = _HIDDEN if step["op"] == "poisson_noise" else _HIDDEN | {"scale"}  # its `scale` is the strength of the noise
+    hidden = (
+        _HIDDEN if step["op"] == "poisson_noise" else _HIDDEN | {"scale"}
+    )  # its `scale` is the strength of the noise
     order = [*(key for key in _ORDER if key in step), *sorted(step.keys() - {*_ORDER})]
-    items = [_item(key, step[key]) for key in order if key not in hidden and isinstance(step[key], str | int | float)]
+    items = [
+        _item(key, step[key])
+        for key in order
+        if key not in hidden and isinstance(step[key], str | int | float)
+    ]
     return "  ".join([step["op"].replace("_", " "), *filter(None, items)])
 
 
@@ -111,12 +124,18 @@ def sheet(stages: Sequence[tuple[str, np.ndarray]], title: str) -> np.ndarray:
     """
     hr = stages[0][1]
     region = detail_region(hr)
-    tiles = [_tile(number, label, frame, hr, region) for number, (label, frame) in enumerate(stages)]
+    tiles = [
+        _tile(number, label, frame, hr, region) for number, (label, frame) in enumerate(stages)
+    ]
     columns = _columns(len(tiles), max(len(head) + len(body) for head, body in tiles))
     width = columns * TILE + (columns - 1) * GAP
     heading = _join([_text(title, 28, width, bold=True), _text(LEGEND, 16, width, MUTED)], 0, PAD)
     rows = [_row(tiles[first : first + columns]) for first in range(0, len(tiles), columns)]
-    return np.pad(_join([heading, *rows], 0, GAP), ((MARGIN, MARGIN), (MARGIN, MARGIN), (0, 0)), constant_values=BACKGROUND)
+    return np.pad(
+        _join([heading, *rows], 0, GAP),
+        ((MARGIN, MARGIN), (MARGIN, MARGIN), (0, 0)),
+        constant_values=BACKGROUND,
+    )
 
 
 def detail_region(frame: np.ndarray) -> Box:
@@ -134,7 +153,12 @@ def detail_region(frame: np.ndarray) -> Box:
     energy[:, 1:] += np.square(np.diff(values, axis=1)).sum(2)
     energy[1:] += np.square(np.diff(values, axis=0)).sum(2)
     total = np.pad(energy.cumsum(0).cumsum(1), ((1, 0), (1, 0)))
-    sums = total[height:, width:] - total[:-height, width:] - total[height:, :-width] + total[:-height, :-width]
+    sums = (
+        total[height:, width:]
+        - total[:-height, width:]
+        - total[height:, :-width]
+        + total[:-height, :-width]
+    )
     top, left = np.unravel_index(int(sums.argmax()), sums.shape)
     return int(left), int(top), width, height
 
@@ -159,8 +183,13 @@ def _row(tiles: Sequence[tuple[np.ndarray, np.ndarray]]) -> np.ndarray:
 def _join(images: Sequence[np.ndarray], axis: int, gap: int) -> np.ndarray:
     """Join images vertically (axis 0) or horizontally (axis 1), aligned at the top left."""
     height, width = (max(image.shape[side] for image in images) for side in (0, 1))
-    sizes = [(len(image) + gap, width) if axis == 0 else (height, image.shape[1] + gap) for image in images]
-    joined = np.concatenate([_pad(image, *size) for image, size in zip(images, sizes, strict=True)], axis)
+    sizes = [
+        (len(image) + gap, width) if axis == 0 else (height, image.shape[1] + gap)
+        for image in images
+    ]
+    joined = np.concatenate(
+        [_pad(image, *size) for image, size in zip(images, sizes, strict=True)], axis
+    )
     return joined[:-gap] if axis == 0 else joined[:, :-gap]
 
 
@@ -173,7 +202,9 @@ def _pad(image: np.ndarray, height: int, width: int) -> np.ndarray:
 # ---------------------------------------------------------------- a tile
 
 
-def _tile(number: int, label: str, frame: np.ndarray, hr: np.ndarray, region: Box) -> tuple[np.ndarray, np.ndarray]:
+def _tile(
+    number: int, label: str, frame: np.ndarray, hr: np.ndarray, region: Box
+) -> tuple[np.ndarray, np.ndarray]:
     """The heading of a stage, and the images and text below it."""
     name, _, values = label.partition("  ")
     height, width = frame.shape[:2]
@@ -196,7 +227,9 @@ def _whole(frame: np.ndarray, hr: tuple[int, ...], region: Box) -> np.ndarray:
     """The frame, resized to the size of HR in a tile, with the region marked."""
     height, width = _fit(hr[0], hr[1])
     smaller = height < frame.shape[0] or width < frame.shape[1]
-    picture = cv2.resize(frame, (width, height), interpolation=cv2.INTER_AREA if smaller else cv2.INTER_CUBIC)
+    picture = cv2.resize(
+        frame, (width, height), interpolation=cv2.INTER_AREA if smaller else cv2.INTER_CUBIC
+    )
     left, top, across, down = (round(side * width / hr[1]) for side in region)
     return _marked(picture, (left, top, across, down))
 
@@ -223,7 +256,12 @@ def _marked(picture: np.ndarray, box: Box) -> np.ndarray:
     image = Image.fromarray(picture)
     for inset, colour in enumerate((WHITE, MARK, MARK, WHITE)):
         if min(width, height) > 2 * inset:
-            corners = (left + inset, top + inset, left + width - 1 - inset, top + height - 1 - inset)
+            corners = (
+                left + inset,
+                top + inset,
+                left + width - 1 - inset,
+                top + height - 1 - inset,
+            )
             ImageDraw.Draw(image).rectangle(corners, outline=colour)
     return np.array(image)
 
@@ -238,7 +276,9 @@ def _font(size: int, bold: bool) -> ImageFont.FreeTypeFont:
     return ImageFont.truetype(str(file), size, layout_engine=ImageFont.Layout.BASIC)
 
 
-def _text(text: str, size: int, width: int, colour: tuple[int, int, int] = TEXT, bold: bool = False) -> np.ndarray:
+def _text(
+    text: str, size: int, width: int, colour: tuple[int, int, int] = TEXT, bold: bool = False
+) -> np.ndarray:
     """An image of wrapped text, (H, width, 3)."""
     font = _font(size, bold)
     lines = _wrap(_clean(text), font, width)
@@ -256,7 +296,9 @@ def _clean(text: str) -> str:
     return re.sub(" {3,}", "  ", drawn).strip()
 
 
-def _wrap(text: str, font: ImageFont.FreeTypeFont, width: int, separators: Sequence[str] = ("  ", " ", "")) -> list[str]:
+def _wrap(
+    text: str, font: ImageFont.FreeTypeFont, width: int, separators: Sequence[str] = ("  ", " ", "")
+) -> list[str]:
     """Break text into lines of at most `width` pixels: between items if possible, else between words, else within words."""
     if not separators or font.getlength(text) <= width:
         return [text]

@@ -36,12 +36,18 @@ class Restorer:
         network, checkpoint = model.network, model.checkpoint
         self.model, self._strength = model, 1.0 if options.strength is None else options.strength
         if self._strength < 1 and network.time_scale > 1:
-            raise VSRError(f"{network.name} adds frames, for which there is no plain resize to blend with: leave --strength out.")
+            raise VSRError(
+                f"{network.name} adds frames, for which there is no plain resize to blend with: leave --strength out."
+            )
         self._wanted = Wanted(options.scale, options.size, options.height, options.width)
-        self._guided = guidance.guiding(network, checkpoint, options.prior, model.device, options.masks)
+        self._guided = guidance.guiding(
+            network, checkpoint, options.prior, model.device, options.masks
+        )
         self._adapted = guidance.adapting(network, checkpoint, options.adapt, model.device)
         self.divider = Divider(model, options)
-        self._by_scene = options.cuts == "auto" and options.protocol is None and uses_other_frames(network)
+        self._by_scene = (
+            options.cuts == "auto" and options.protocol is None and uses_other_frames(network)
+        )
 
     def sizes(self, clip: Clip, multiples: Size = (1, 1)) -> Sizes:
         """The sizes of the restored frames of a clip, see `Wanted.of`."""
@@ -71,16 +77,25 @@ class Restorer:
         """
         network = self._adapted(clip, self.divider.window(clip.count))
         for pieces in self.divider.attempts(network, clip, sizes, note):
-            how = asdict(pieces) | {"begin": first, "size": sizes.asked, "device": self.model.device, "speed": self.model.speed}
+            how = asdict(pieces) | {
+                "begin": first,
+                "size": sizes.asked,
+                "device": self.model.device,
+                "speed": self.model.speed,
+            }
             with suppress(TooLarge, MemoryError):
                 frames, priors = self._guided(clip)
                 if self._by_scene:
-                    cuts.find_before(clip.frames, first // network.time_scale)  # so that finished scenes are skipped
+                    cuts.find_before(
+                        clip.frames, first // network.time_scale
+                    )  # so that finished scenes are skipped
                     frames = cuts.watch(frames)
                 made = scenes.restore_scenes(network, frames, cuts.found, priors=priors, **how)
                 made = self._weakened(made, clip.frames, first)
                 if alphas is not None:
-                    grey = scenes.restore_scenes(network, alphas(), cuts.found, priors=self._guided(clip)[1], **how)
+                    grey = scenes.restore_scenes(
+                        network, alphas(), cuts.found, priors=self._guided(clip)[1], **how
+                    )
                     made = transparency.join_alpha(made, self._weakened(grey, alphas, first))
                 for frame in sizes.resized(made):
                     first += 1
@@ -95,7 +110,11 @@ class Restorer:
             return restored
         return (
             to_frame(
-                torch.lerp(imresize_to(to_tensor(lr), frame.shape[:2]).clamp(0, 1), to_tensor(frame), self._strength),
+                torch.lerp(
+                    imresize_to(to_tensor(lr), frame.shape[:2]).clamp(0, 1),
+                    to_tensor(frame),
+                    self._strength,
+                ),
                 frame.dtype == np.uint16,
             )
             for frame, lr in zip(restored, islice(read(), first, None), strict=True)

@@ -27,7 +27,18 @@ from pipelines.support.progress import Progress
 UNCHANGED_FRAMES = ("codec", "crf", "fps", "no_sound", "report", "exclude")
 """The options that no restored frame depends on."""
 
-ADDED = ("masks", "channels_last", "height", "width", "start", "end", "deinterlace", "fields", "levels", "prompt")
+ADDED = (
+    "masks",
+    "channels_last",
+    "height",
+    "width",
+    "start",
+    "end",
+    "deinterlace",
+    "fields",
+    "levels",
+    "prompt",
+)
 """Options that a release lacked. Unless they are given, what it began is resumed."""
 
 
@@ -49,7 +60,9 @@ def restore_files(
         VSRError: the footage cannot be read, or does not fit the options or the network. Other clips are finished first.
     """
     source, destination, options = Path(source), Path(destination), options or FileOptions()
-    writing = Writing(codec=options.codec, crf=options.crf, fps=_rate(options.fps), silent=options.no_sound)
+    writing = Writing(
+        codec=options.codec, crf=options.crf, fps=_rate(options.fps), silent=options.no_sound
+    )
     restorer, identity, report = Restorer(model, options), _identity(model, options), options.report
 
     def sizes(clip: Footage) -> Sizes:
@@ -64,13 +77,23 @@ def restore_files(
         say(f"{name} is left out: {reason}")
     for note in dict.fromkeys(note for clip in clips.values() for note in sizes(clip).notes):
         say(f"{note}.")
-    made_from = {name: resuming.made_from(clip, [identity, repr(writing)]) for name, clip in clips.items() if not clip.alone}
-    same = frozenset(name for name, digest in made_from.items() if digest == before["made_from"].get(name))
+    made_from = {
+        name: resuming.made_from(clip, [identity, repr(writing)])
+        for name, clip in clips.items()
+        if not clip.alone
+    }
+    same = frozenset(
+        name for name, digest in made_from.items() if digest == before["made_from"].get(name)
+    )
     if made_from and not before["made_from"]:
         same = _earlier(destination, clips, writing)
-    targets = footage.check_destination(destination, clips, writing, lambda clip: sizes(clip).written, same)
+    targets = footage.check_destination(
+        destination, clips, writing, lambda clip: sizes(clip).written, same
+    )
     _check_used(targets, options.fps, options.codec, options.crf)
-    remaining = {name: clip for name, clip in clips.items() if not (name in same and targets[name].exists)}
+    remaining = {
+        name: clip for name, clip in clips.items() if not (name in same and targets[name].exists)
+    }
     for name, clip in remaining.items():
         for note in plan.notes if (plan := targets[name].plan) else ():
             say(f"{clip.path.name}: {note}.")
@@ -81,13 +104,21 @@ def restore_files(
         say(f"{len(compared)} of {len(clips)} clips are already in {destination}.")
     announce(
         model,
-        [(clip.count, clip.size) for clip in remaining.values() for _ in range(1 + clip.transparent)],
+        [
+            (clip.count, clip.size)
+            for clip in remaining.values()
+            for _ in range(1 + clip.transparent)
+        ],
         restorer.divider.asked,
     )
-    begun = Begun(made_from=made_from, compared=compared, report=str(report.resolve()) if report else None)
+    begun = Begun(
+        made_from=made_from, compared=compared, report=str(report.resolve()) if report else None
+    )
 
     def work(clip: Footage, progress: Progress) -> None:
-        compared[clip.name] = write_restored(restorer, clip, sizes(clip), destination, writing, identity, progress)
+        compared[clip.name] = write_restored(
+            restorer, clip, sizes(clip), destination, writing, identity, progress
+        )
         if not clip.alone:
             resuming.mark(destination, begun)
 
@@ -112,35 +143,46 @@ def _earlier(destination: Path, clips: Mapping[str, Footage], writing: Writing) 
     restored = frozenset(
         name
         for name, target in targets.items()
-        if target.exists and target.path.stat().st_mtime >= max(file.stat().st_mtime for file in clips[name].stored)
+        if target.exists
+        and target.path.stat().st_mtime >= max(file.stat().st_mtime for file in clips[name].stored)
     )
     return restored if len(restored) < len(clips) else frozenset()
 
 
 def _identity(model: Model, options: FileOptions) -> dict[str, object]:
     """All that the restored frames depend on besides their source. Only work with the same identity is resumed."""
-    values = {name: value for name, value in asdict(options).items() if name not in UNCHANGED_FRAMES}
+    values = {
+        name: value for name, value in asdict(options).items() if name not in UNCHANGED_FRAMES
+    }
     values |= {
         "weights": model.checkpoint and resuming.file_stamp(model.checkpoint),
         "method": model.method,
         "prompt": model.prompt,
     }
     values |= {
-        name: value for name, value in (("strength", values.pop("strength")), ("denoise", model.denoise)) if value is not None
+        name: value
+        for name, value in (("strength", values.pop("strength")), ("denoise", model.denoise))
+        if value is not None
     }
     values |= {"device": model.device, "precision": model.speed.precision}
     values |= {"compile_network": model.speed.compile, "channels_last": model.speed.channels_last}
     return {name: value for name, value in sorted(values.items()) if value or name not in ADDED}
 
 
-def _check_used(targets: Mapping[str, footage.Target], fps: str | None, codec: str | None, crf: int | None) -> None:
+def _check_used(
+    targets: Mapping[str, footage.Target], fps: str | None, codec: str | None, crf: int | None
+) -> None:
     """Check that the options for videos apply to one of the targets."""
     if fps is not None and not any(target.coding for target in targets.values()):
         raise VSRError(
             "--fps is for videos that are made from frames, and there are none: leave it out, or name DST like a video."
         )
-    if (codec, crf) != (None, None) and not any(target.coding or target.plan for target in targets.values()):
-        raise VSRError("--codec and --crf are for videos, and only frames are written: leave them out, or name DST like a video.")
+    if (codec, crf) != (None, None) and not any(
+        target.coding or target.plan for target in targets.values()
+    ):
+        raise VSRError(
+            "--codec and --crf are for videos, and only frames are written: leave them out, or name DST like a video."
+        )
 
 
 def _rate(text: str | None) -> Fraction | None:

@@ -41,7 +41,11 @@ def made_from(clip: Footage, options: list[object]) -> str:
 def begun_in(destination: Path) -> Begun:
     """What `MARK` holds after an interrupted run."""
     path = destination / MARK
-    found: Begun = json.loads(path.read_text()) if path.is_file() else {"made_from": {}, "compared": {}, "report": None}
+    found: Begun = (
+        json.loads(path.read_text())
+        if path.is_file()
+        else {"made_from": {}, "compared": {}, "report": None}
+    )
     return found
 
 

@@ -71,33 +71,49 @@ def score_files(
     if pair not in (None, *get_args(pairing.By)):
         raise unknown("--pair", str(pair), get_args(pairing.By))
     if truth is None and (common or align or pair):
-        raise VSRError("--common, --align and --pair compare with ground truth: give GT, or leave them out.")
+        raise VSRError(
+            "--common, --align and --pair compare with ground truth: give GT, or leave them out."
+        )
     measured, skipped = computable(metrics, truth is not None)
     failures: dict[str, str] = {}
     partial = common or chosen.frames == "centre"
-    how = replace(reading(None, exclude, raw), deep=True, matrix=matrix, range=levels, partial=partial)
+    how = replace(
+        reading(None, exclude, raw), deep=True, matrix=matrix, range=levels, partial=partial
+    )
     open_clips = (
-        footage.open_images if restored.is_dir() and footage.holds_images(truth or restored, how) else footage.open_source
+        footage.open_images
+        if restored.is_dir() and footage.holds_images(truth or restored, how)
+        else footage.open_source
     )
     ours = open_clips(restored, failures, how)
     theirs = open_clips(truth, failures, replace(how, side="hr")) if truth else {}
-    pairs: dict[str, tuple[footage.Footage, footage.Footage | None]] = {name: (clip, None) for name, clip in ours.items()}
+    pairs: dict[str, tuple[footage.Footage, footage.Footage | None]] = {
+        name: (clip, None) for name, clip in ours.items()
+    }
     notes: dict[str, list[str]] = {}
     if truth is not None:
-        paired, said = pairing.clips(ours, theirs, failures, common) if ours and theirs else ({}, [])
+        paired, said = (
+            pairing.clips(ours, theirs, failures, common) if ours and theirs else ({}, [])
+        )
         pairs, notes = dict(paired), {note: [] for note in said}
     scores = []
     with Progress("score", len(pairs), sum(one.count for one, _ in pairs.values())) as progress:
         for name, (one, other) in pairs.items():
             for clip in (one, other):
-                for note in video.colour_notes(clip.info, matrix, levels) if clip and clip.info else ():
+                for note in (
+                    video.colour_notes(clip.info, matrix, levels) if clip and clip.info else ()
+                ):
                     notes.setdefault(note, []).append(str(clip and clip.path))
             try:
                 if other is None:
                     scores.append(score_alone(name, one, chosen, measured, progress.frames))
                 else:
-                    frames = pairing.frames(name, one, other, common=common, by=pair, centre=chosen.frames == "centre")
-                    scored, said = score_pair(name, frames, chosen, measured, progress.frames, align)
+                    frames = pairing.frames(
+                        name, one, other, common=common, by=pair, centre=chosen.frames == "centre"
+                    )
+                    scored, said = score_pair(
+                        name, frames, chosen, measured, progress.frames, align
+                    )
                     scores.append(scored)
                     for note in said:
                         notes.setdefault(note, []).append(name)
@@ -106,7 +122,9 @@ def score_files(
                 failures[name] = str(error)
     if failures:  # a metric of the whole set, such as FID, means nothing without a part of it
         scores = [replace(score, set_parts={}) for score in scores]
-    sentences = [f"{listed(clips, 3)}: {note}." if clips else f"{note}." for note, clips in notes.items()]
+    sentences = [
+        f"{listed(clips, 3)}: {note}." if clips else f"{note}." for note, clips in notes.items()
+    ]
     return Scored(scores, skipped, sentences, failures)
 
 
@@ -117,16 +135,25 @@ def computable(names: Sequence[str] | None, has_truth: bool) -> tuple[list[str],
         VSRError: a metric is unknown or not available on this machine, or none applies.
     """
     wanted = (("psnr", "ssim") if has_truth else ("niqe",)) if names is None else names
-    lacking = {name: "needs ground truth" for name in wanted if not has_truth and all_metrics.get(name).reference}
+    lacking = {
+        name: "needs ground truth"
+        for name in wanted
+        if not has_truth and all_metrics.get(name).reference
+    }
     if lacking.keys() == set(wanted):
-        raise VSRError(f"{' and '.join(lacking)} cannot be computed without ground truth: give GT, or choose --metrics niqe.")
+        raise VSRError(
+            f"{' and '.join(lacking)} cannot be computed without ground truth: give GT, or choose --metrics niqe."
+        )
     measured, skipped = available(
-        [name for name in wanted if name not in lacking], "needs the LR clips of a tested pair and the recipe that made them"
+        [name for name in wanted if name not in lacking],
+        "needs the LR clips of a tested pair and the recipe that made them",
     )
     return measured, skipped | lacking
 
 
-def protocol_of(name: str | None, channel: str | None, crop: int | None, skip: int | None) -> protocols.Protocol:
+def protocol_of(
+    name: str | None, channel: str | None, crop: int | None, skip: int | None
+) -> protocols.Protocol:
     """The protocol of that name, or one from the other options.
 
     Raises:

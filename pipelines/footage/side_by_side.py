@@ -55,12 +55,16 @@ def open_sample(path: Path) -> Sample:
     """
     clips = footage.open_source(path, reading=footage.Reading(deep=True, alpha="drop", side="lr"))
     if len(clips) > 1:
-        raise VSRError(f"{path} contains {len(clips)} clips: give one of them, such as {next(iter(clips.values())).path}.")
+        raise VSRError(
+            f"{path} contains {len(clips)} clips: give one of them, such as {next(iter(clips.values())).path}."
+        )
     (clip,) = clips.values()
     count = min(clip.count, _SAMPLE)
     first = min((clip.count - count) // 2, round(_SKIPPED_SECONDS * clip.rate))
     if clip.info:
-        start, end = (editing.Position(Fraction(index), "f") for index in (first, first + count - 1))
+        start, end = (
+            editing.Position(Fraction(index), "f") for index in (first, first + count - 1)
+        )
         part, _ = editing.part(clip, start, end)
     else:
         part = replace(clip, count=count, files=clip.files[first : first + count])
@@ -69,12 +73,16 @@ def open_sample(path: Path) -> Sample:
 
 def made_from(sample: Sample, models: Mapping[str, Model], scale: float) -> str:
     """A hash of all that a preview depends on."""
-    weights = {name: model.checkpoint and sha256(model.checkpoint) for name, model in models.items()}
+    weights = {
+        name: model.checkpoint and sha256(model.checkpoint) for name, model in models.items()
+    }
     files = [resuming.file_stamp(file) for file in sample.whole.stored]
     return hashlib.sha256(json.dumps([files, list(weights.items()), scale]).encode()).hexdigest()
 
 
-def restore_excerpt(sample: Sample, models: Mapping[str, Model], scale: float, folder: Path) -> Preview:
+def restore_excerpt(
+    sample: Sample, models: Mapping[str, Model], scale: float, folder: Path
+) -> Preview:
     """Restore the most detailed region of the first frames of a sample with every model, and write the frames for the player.
 
     Args:
@@ -92,14 +100,20 @@ def restore_excerpt(sample: Sample, models: Mapping[str, Model], scale: float, f
         for index, (name, model) in enumerate(models.items()):
             restorer = Restorer(model, Options(scale=scale))
             sizes = restorer.sizes(clip)
-            warm_up = InMemory(clip.images[: max(2, model.network.min_frames)])  # the first call loads code
+            warm_up = InMemory(
+                clip.images[: max(2, model.network.min_frames)]
+            )  # the first call loads code
             list(restorer.frames(warm_up, sizes, Cuts(), progress.note))
             began = time.perf_counter()
             frames = list(progress.counted(restorer.frames(clip, sizes, Cuts(), progress.note)))
-            tracks.append(Track(name=name, time=format_clock(max(1, (time.perf_counter() - began) / share))))
+            tracks.append(
+                Track(name=name, time=format_clock(max(1, (time.perf_counter() - began) / share)))
+            )
             (folder / str(index)).mkdir()
             for number, frame in enumerate(frames[:: model.network.time_scale]):
-                Image.fromarray(frame).save(folder / str(index) / f"{number}.jpg", quality=95, subsampling=0)
+                Image.fromarray(frame).save(
+                    folder / str(index) / f"{number}.jpg", quality=95, subsampling=0
+                )
             progress.clip()
     region = (
         ""

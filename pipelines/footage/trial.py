@@ -53,10 +53,14 @@ class Trial:
     niqe: float | None
 
     def __str__(self) -> str:
-        return f"consistency {self.consistency:.2f} dB" + ("" if self.niqe is None else f", NIQE {self.niqe:.2f}")
+        return f"consistency {self.consistency:.2f} dB" + (
+            "" if self.niqe is None else f", NIQE {self.niqe:.2f}"
+        )
 
 
-def compare(path: Path, clip: Footage, found: Diagnosis, methods: Iterable[str], scale: int) -> list[Trial]:
+def compare(
+    path: Path, clip: Footage, found: Diagnosis, methods: Iterable[str], scale: int
+) -> list[Trial]:
     """Restore the most detailed part of a clip with the first three methods that can, and write a picture of them.
 
     Args:
@@ -73,7 +77,10 @@ def compare(path: Path, clip: Footage, found: Diagnosis, methods: Iterable[str],
     frames = [to_uint8(frame) for frame in islice(clip.frames(), begin, begin + FRAMES)]
     middle = len(frames) // 2
     left, top, width, height = detail_region(frames[middle])
-    around = slice(max(0, top - MARGIN), top + height + MARGIN), slice(max(0, left - MARGIN), left + width + MARGIN)
+    around = (
+        slice(max(0, top - MARGIN), top + height + MARGIN),
+        slice(max(0, left - MARGIN), left + width + MARGIN),
+    )
     part = InMemory([frame[around] for frame in frames])
     inner = (
         slice(top - around[0].start, top - around[0].start + height),
@@ -93,7 +100,12 @@ def compare(path: Path, clip: Footage, found: Diagnosis, methods: Iterable[str],
                 break
     if not trials:
         raise VSRError(f"no method could restore {clip.path}: run `vsr repro` to train them.")
-    _draw(path, part.images[middle][inner], trials, [slice(scale * side.start, scale * side.stop) for side in inner])
+    _draw(
+        path,
+        part.images[middle][inner],
+        trials,
+        [slice(scale * side.start, scale * side.stop) for side in inner],
+    )
     return trials
 
 
@@ -109,13 +121,24 @@ def _restored(method: str, part: InMemory, scale: int) -> Iterator[np.ndarray]:
     return islice(made, 0, None, network.time_scale)
 
 
-def _measured(method: str, restored: Sequence[np.ndarray], part: InMemory, found: Diagnosis, scale: int) -> Trial:
+def _measured(
+    method: str, restored: Sequence[np.ndarray], part: InMemory, found: Diagnosis, scale: int
+) -> Trial:
     """Measure restored frames without a truth."""
     reduction = TypeAdapter(params.Recipe).validate_python(steps([found], scale)[0][:1])
     again, _ = recipes.degrade(
-        reduction, restored, degradation="", clip=method, count=len(restored), size=restored[0].shape[:2], fps=1
+        reduction,
+        restored,
+        degradation="",
+        clip=method,
+        count=len(restored),
+        size=restored[0].shape[:2],
+        fps=1,
     )
-    values = [psnr(one.astype(float), lr.astype(float)) for one, lr in zip(again, part.images, strict=True)]
+    values = [
+        psnr(one.astype(float), lr.astype(float))
+        for one, lr in zip(again, part.images, strict=True)
+    ]
     middle, niqe = restored[len(restored) // 2], metrics.get("niqe")
     natural: float | None = None
     if metrics.unavailable(niqe) is None and min(middle.shape[:2]) >= niqe.smallest:
@@ -126,7 +149,10 @@ def _measured(method: str, restored: Sequence[np.ndarray], part: InMemory, found
 
 def _draw(path: Path, lr: np.ndarray, trials: Sequence[Trial], shown: Sequence[slice]) -> None:
     """Write the picture: the clip, then the restored frames."""
-    tiles = [("the clip", "", lr), *((one.method, str(one), one.frame[tuple(shown)]) for one in trials)]
+    tiles = [
+        ("the clip", "", lr),
+        *((one.method, str(one), one.frame[tuple(shown)]) for one in trials),
+    ]
     height, width = lr.shape[:2]
     figure = Figure(figsize=(5 * len(tiles), 5 * height / width + 0.7), layout="constrained")
     for plot, (name, values, picture) in zip(figure.subplots(1, len(tiles)), tiles, strict=True):

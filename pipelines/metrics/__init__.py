@@ -1,6 +1,7 @@
 """All metrics by name, and a check of what each needs on this machine.
 
-Importing this module is cheap: a metric loads its library and weights when it measures its first clip.
+Importing this module is cheap: a metric loads its library and weights when it measures its first
+clip.
 """
 
 from __future__ import annotations
@@ -14,10 +15,24 @@ from pipelines.metrics.fidelity import PEAK, PSNR_CAP, luma, ms_ssim, psnr, ssim
 from pipelines.metrics.metric import Measure, Metric
 from pipelines.support.errors import unknown
 
-__all__ = ["METRICS", "PEAK", "PSNR_CAP", "Measure", "Metric", "get", "luma", "ms_ssim", "psnr", "ssim", "unavailable"]
+__all__ = [
+    "METRICS",
+    "PEAK",
+    "PSNR_CAP",
+    "Measure",
+    "Metric",
+    "get",
+    "luma",
+    "ms_ssim",
+    "psnr",
+    "ssim",
+    "unavailable",
+]
 
 _MODULES = (fidelity, consistency, niqe, perceptual, temporal, iqa)
-METRICS: dict[str, Metric] = {metric.name: metric for metric in chain.from_iterable(module.METRICS for module in _MODULES)}
+METRICS: dict[str, Metric] = {
+    metric.name: metric for metric in chain.from_iterable(module.METRICS for module in _MODULES)
+}
 
 EXTRAS = {"iqa": "pyiqa"}
 """The library that each optional extra installs."""
@@ -37,8 +52,8 @@ def get(name: str) -> Metric:
 def unavailable(metric: Metric) -> str | None:
     """Why a metric cannot be computed on this machine and how to fix that, or None if it can.
 
-    Scoring downloads nothing, so weights have to be on the machine. The reason is a phrase such as "needs …", without paths, so
-    that results are the same on every machine.
+    Scoring downloads nothing, so weights have to be on the machine. The reason is a phrase such as
+    "needs …", without paths, so that results are the same on every machine.
 
     Raises:
         VSRError: a file of weights differs from the published one.

@@ -19,7 +19,9 @@ from pipelines.metrics.metric import Metric
 from pipelines.support.cuda import without_tf32
 from pipelines.support.errors import VSRError
 
-LICENCE = "non-commercial use only: PolyForm-Noncommercial-1.0.0 and the NTU S-Lab License 1.0 (pyiqa)"
+LICENCE = (
+    "non-commercial use only: PolyForm-Noncommercial-1.0.0 and the NTU S-Lab License 1.0 (pyiqa)"
+)
 
 
 @functools.cache
@@ -60,7 +62,15 @@ def score(name: str, device: str = "cpu") -> Callable[[np.ndarray, np.ndarray], 
     return measure
 
 
-def _metric(name: str, label: str, decimals: int, higher_is_better: bool, high: float, source: str, smallest: int = 1) -> Metric:
+def _metric(
+    name: str,
+    label: str,
+    decimals: int,
+    higher_is_better: bool,
+    high: float,
+    source: str,
+    smallest: int = 1,
+) -> Metric:
     return Metric(
         name=name,
         label=label,
@@ -80,7 +90,9 @@ def _metric(name: str, label: str, decimals: int, higher_is_better: bool, high: 
 
 
 METRICS = (
-    _metric("maniqa", "MANIQA", 4, True, 1.0, "Yang et al., CVPR Workshops 2022; trained on KonIQ-10k"),
+    _metric(
+        "maniqa", "MANIQA", 4, True, 1.0, "Yang et al., CVPR Workshops 2022; trained on KonIQ-10k"
+    ),
     _metric("clipiqa", "CLIP-IQA", 4, True, 1.0, "Wang et al., AAAI 2023", smallest=32),
     _metric("ilniqe", "IL-NIQE", 2, False, math.inf, "Zhang et al., IEEE TIP 24(8), 2015"),
     _metric("musiq", "MUSIQ", 2, True, 100.0, "Ke et al., ICCV 2021; trained on KonIQ-10k"),

@@ -64,4 +64,4 @@ class Metric:
     degraded: bool = False
     """Whether it compares redegraded frames with LR frames instead of restored frames with true ones."""
     lacks: Callable[[], str | None] | None = None
-    """Checks further requirements. Returns a phrase "needs …" without paths, or None if they are met."""
+    """Checks further requirements: returns "needs …", without paths, or None if they are met."""

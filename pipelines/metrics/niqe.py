@@ -63,7 +63,11 @@ def niqe(grey: np.ndarray, pristine: Pristine) -> float:
     height, width = (side // BLOCK * BLOCK for side in grey.shape)
     plane = grey[:height, :width]
     found = np.concatenate(
-        [features(plane, pristine.window, BLOCK), features(_half_size(plane), pristine.window, BLOCK // 2)], axis=1
+        [
+            features(plane, pristine.window, BLOCK),
+            features(_half_size(plane), pristine.window, BLOCK // 2),
+        ],
+        axis=1,
     )
     defined = found[np.isfinite(found).all(axis=1)]
     if len(defined) < 2:
@@ -91,7 +95,9 @@ def features(plane: np.ndarray, window: np.ndarray, side: int) -> np.ndarray:
         (blocks, 18); not finite for flat blocks.
     """
     height, width = plane.shape
-    coefficients = _normalise(plane, window).reshape(height // side, side, width // side, side).swapaxes(1, 2)
+    coefficients = (
+        _normalise(plane, window).reshape(height // side, side, width // side, side).swapaxes(1, 2)
+    )
     blocks = coefficients.reshape(-1, side, side)
     shape, left, right = fit(blocks)
     columns = [shape, (left + right) / 2]
@@ -168,7 +174,9 @@ def pristine() -> Pristine:
         VSRError: its file is missing or differs from the published one.
     """
     with np.load(weights.resolve("niqe"), allow_pickle=False) as found:
-        return Pristine(found["mu_pris_param"][0], found["cov_pris_param"], found["gaussian_window"])
+        return Pristine(
+            found["mu_pris_param"][0], found["cov_pris_param"], found["gaussian_window"]
+        )
 
 
 def niqe_basicsr(restored: np.ndarray, truth: np.ndarray) -> float:
@@ -189,7 +197,10 @@ def niqe_matlab(restored: np.ndarray, truth: np.ndarray) -> float:
         truth: ignored.
     """
     # The first row of the inverse YIQ matrix, as in `rgb2gray`.
-    grey = restored @ np.linalg.inv(np.array([[1, 0.956, 0.621], [1, -0.272, -0.647], [1, -1.106, 1.703]]))[0]
+    grey = (
+        restored
+        @ np.linalg.inv(np.array([[1, 0.956, 0.621], [1, -0.272, -0.647], [1, -1.106, 1.703]]))[0]
+    )
     return niqe(np.floor(grey + 0.5), pristine())
 
 

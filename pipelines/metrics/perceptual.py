@@ -30,7 +30,11 @@ Layers = Sequence[Callable[["Tensor"], "Tensor"]]
 Distance = Callable[[np.ndarray, np.ndarray], float]
 
 BACKBONES: dict[Net, str] = {"squeeze": "squeezenet1_1", "alex": "alexnet", "vgg": "vgg16"}
-TAPS = {"squeezenet1_1": (1, 4, 7, 9, 10, 11, 12), "alexnet": (1, 4, 7, 9, 11), "vgg16": (3, 8, 15, 22, 29)}
+TAPS = {
+    "squeezenet1_1": (1, 4, 7, 9, 10, 11, 12),
+    "alexnet": (1, 4, 7, 9, 11),
+    "vgg16": (3, 8, 15, 22, 29),
+}
 """Indices of the layers in torchvision's `features` whose outputs are compared: ReLUs, or Fire modules that end in ReLUs."""
 POOLS = (4, 9, 16, 23)
 """The max-pooling layers of VGG16, which DISTS replaces by L2 pooling."""
@@ -60,10 +64,15 @@ def lpips(net: Net, backbone: Path, device: str = "cpu") -> Distance:
     import torch
 
     layers, taps = _backbone(BACKBONES[net], backbone, device), TAPS[BACKBONES[net]]
-    calibration = torch.load(_packaged("lpips_models", f"{net}.pth"), map_location=device, weights_only=True)
+    calibration = torch.load(
+        _packaged("lpips_models", f"{net}.pth"), map_location=device, weights_only=True
+    )
     channel_weights = [calibration[f"lin{index}.model.1.weight"] for index in range(len(taps))]
     # Mean and standard deviation of ImageNet for values in [-1, 1], rounded as in the authors' code.
-    mean, deviation = _channels((-0.030, -0.088, -0.188), device), _channels((0.458, 0.448, 0.450), device)
+    mean, deviation = (
+        _channels((-0.030, -0.088, -0.188), device),
+        _channels((0.458, 0.448, 0.450), device),
+    )
 
     def features(frame: Tensor) -> Iterator[Tensor]:
         for output in _outputs(layers, (2 * frame - 1 - mean) / deviation, taps):
@@ -72,7 +81,9 @@ def lpips(net: Net, backbone: Path, device: str = "cpu") -> Distance:
     def distance(restored: Tensor, truth: Tensor) -> Tensor:
         # Both frames advance layer by layer, so memory holds the features of only one layer.
         compared = zip(channel_weights, features(restored), features(truth), strict=True)
-        return torch.stack([(weight * (one - other).square()).sum(1).mean() for weight, one, other in compared]).sum()
+        return torch.stack(
+            [(weight * (one - other).square()).sum(1).mean() for weight, one, other in compared]
+        ).sum()
 
     return _on_arrays(distance, device)
 
@@ -97,11 +108,18 @@ def dists(backbone: Path, device: str = "cpu") -> Distance:
 
     network = _backbone("vgg16", backbone, device)
     layers = [_l2_pool if index in POOLS else layer for index, layer in enumerate(network)]
-    calibration = torch.load(_packaged("dists_models", "weights.pt"), map_location=device, weights_only=True)
+    calibration = torch.load(
+        _packaged("dists_models", "weights.pt"), map_location=device, weights_only=True
+    )
     total = calibration["alpha"].sum() + calibration["beta"].sum()
     sizes = [3, 64, 128, 256, 512, 512]
-    alphas, betas = (torch.split(calibration[name].flatten() / total, sizes) for name in ("alpha", "beta"))
-    mean, deviation = _channels((0.485, 0.456, 0.406), device), _channels((0.229, 0.224, 0.225), device)
+    alphas, betas = (
+        torch.split(calibration[name].flatten() / total, sizes) for name in ("alpha", "beta")
+    )
+    mean, deviation = (
+        _channels((0.485, 0.456, 0.406), device),
+        _channels((0.229, 0.224, 0.225), device),
+    )
 
     def features(frame: Tensor) -> Iterator[Tensor]:
         yield frame
@@ -109,7 +127,9 @@ def dists(backbone: Path, device: str = "cpu") -> Distance:
 
     def distance(restored: Tensor, truth: Tensor) -> Tensor:
         value = torch.zeros((), device=device)
-        for alpha, beta, one, other in zip(alphas, betas, features(restored), features(truth), strict=True):
+        for alpha, beta, one, other in zip(
+            alphas, betas, features(restored), features(truth), strict=True
+        ):
             mean_x, mean_y = one.mean((0, 2, 3)), other.mean((0, 2, 3))
             # One minus the similarities of the paper. As the weights sum to 1, the sum of these terms is the distance, and it
             # is exactly 0 for equal frames.
@@ -143,11 +163,16 @@ def inception(path: Path, device: str = "cpu") -> Callable[[np.ndarray], np.ndar
     safe.seek(0)
     with torch.random.fork_rng(devices=[]):
         features = [str(INCEPTION_FEATURES)]
-        network = FeatureExtractorInceptionV3("inception-v3-compat", features, feature_extractor_weights_path=safe).to(device)
+        network = FeatureExtractorInceptionV3(
+            "inception-v3-compat", features, feature_extractor_weights_path=safe
+        ).to(device)
 
     def features_of(frame: np.ndarray) -> np.ndarray:
         pixels = torch.from_numpy(frame).round().to(device, torch.uint8).permute(2, 0, 1)[None]
-        with torch.inference_mode(), torch.backends.cudnn.flags(enabled=True, deterministic=True, allow_tf32=False):
+        with (
+            torch.inference_mode(),
+            torch.backends.cudnn.flags(enabled=True, deterministic=True, allow_tf32=False),
+        ):
             return network(pixels)[0][0].cpu().numpy()
 
     return features_of
@@ -178,7 +203,9 @@ class Moments:
 class Fid:
     """Collects the features of the restored and true frames of a clip for `frechet_distance`."""
 
-    def __init__(self, features: Callable[[np.ndarray], np.ndarray], length: int = INCEPTION_FEATURES) -> None:
+    def __init__(
+        self, features: Callable[[np.ndarray], np.ndarray], length: int = INCEPTION_FEATURES
+    ) -> None:
         self._features = features
         self._restored, self._truth = Moments(length), Moments(length)
 
@@ -207,7 +234,9 @@ def frechet_distance(clips: Sequence[tuple[np.ndarray, np.ndarray]]) -> float:
     Raises:
         VSRError: there are fewer than two frames.
     """
-    (mean_x, root_x), (mean_y, root_y) = (_gaussian(clip[side] for clip in clips) for side in (0, 1))
+    (mean_x, root_x), (mean_y, root_y) = (
+        _gaussian(clip[side] for clip in clips) for side in (0, 1)
+    )
     means = np.square(mean_x - mean_y).sum()
     trace = np.linalg.svd(root_x @ root_y.T, compute_uv=False).sum()
     return max(0.0, float(means + np.square(root_x).sum() + np.square(root_y).sum() - 2 * trace))
@@ -223,7 +252,9 @@ def _gaussian(clips: Iterable[np.ndarray]) -> tuple[np.ndarray, np.ndarray]:
     factor = _triangular(moments.rows) if moments else np.empty((0, 0))
     count = factor[0, 0] ** 2 if len(factor) else 0.0
     if count < 1.5:
-        raise VSRError(f"FID compares sets of frames, but there are only {count:.0f}: score at least 2, better thousands.")
+        raise VSRError(
+            f"FID compares sets of frames, but there are only {count:.0f}: score at least 2, better thousands."
+        )
     return factor[0, 1:] / factor[0, 0], factor[1:, 1:] / math.sqrt(count - 1)
 
 
@@ -241,7 +272,10 @@ def _on_arrays(distance: Callable[[Tensor, Tensor], Tensor], device: str) -> Dis
         return torch.from_numpy(frame).to(device, torch.float32).permute(2, 0, 1)[None] / 255
 
     def frame_distance(restored: np.ndarray, truth: np.ndarray) -> float:
-        with torch.inference_mode(), torch.backends.cudnn.flags(enabled=True, deterministic=True, allow_tf32=False):
+        with (
+            torch.inference_mode(),
+            torch.backends.cudnn.flags(enabled=True, deterministic=True, allow_tf32=False),
+        ):
             return float(distance(tensor(restored), tensor(truth)))
 
     return frame_distance
@@ -261,7 +295,10 @@ def _l2_pool(x: Tensor) -> Tensor:
 
     window = torch.tensor([0.25, 0.5, 0.25], device=x.device)
     kernel = torch.outer(window, window).expand(x.shape[1], 1, 3, 3)
-    return (torch.nn.functional.conv2d(x.square(), kernel, stride=2, padding=1, groups=x.shape[1]) + 1e-12).sqrt()
+    return (
+        torch.nn.functional.conv2d(x.square(), kernel, stride=2, padding=1, groups=x.shape[1])
+        + 1e-12
+    ).sqrt()
 
 
 def _variance(x: Tensor) -> Tensor:
@@ -293,7 +330,11 @@ def _load_weights(path: Path) -> dict[str, Tensor]:
 
     if path.suffix != ".onnx":
         state = torch.load(path, map_location="cpu", weights_only=True)
-        return {name.removeprefix("features."): value for name, value in state.items() if name.startswith("features.")}
+        return {
+            name.removeprefix("features."): value
+            for name, value in state.items()
+            if name.startswith("features.")
+        }
     try:
         import onnx
         from onnx import numpy_helper
@@ -303,8 +344,15 @@ def _load_weights(path: Path) -> dict[str, Tensor]:
             "that torchvision publishes."
         ) from error
     # Names in the ONNX file are core.net.slice<number>.<layer>.<parameter>.
-    found = {tensor.name: tensor for tensor in onnx.load(path).graph.initializer if tensor.name.startswith("core.net.")}
-    return {name.split(".", 3)[3]: torch.from_numpy(numpy_helper.to_array(tensor).copy()) for name, tensor in found.items()}
+    found = {
+        tensor.name: tensor
+        for tensor in onnx.load(path).graph.initializer
+        if tensor.name.startswith("core.net.")
+    }
+    return {
+        name.split(".", 3)[3]: torch.from_numpy(numpy_helper.to_array(tensor).copy())
+        for name, tensor in found.items()
+    }
 
 
 def _packaged(*parts: str) -> Path:

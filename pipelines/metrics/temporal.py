@@ -40,7 +40,9 @@ MODELS: dict[str, Model] = {
 VMAF_MODEL = "vmaf_v0.6.1"
 
 
-def warping_error(frame: np.ndarray, following: np.ndarray, flow: np.ndarray, occluded: np.ndarray) -> float | None:
+def warping_error(
+    frame: np.ndarray, following: np.ndarray, flow: np.ndarray, occluded: np.ndarray
+) -> float | None:
     """E*warp of two neighbouring frames: 1000 times the mean of (frame(p) - following(p + flow(p)))², with values in [0, 1].
 
     The mean is over channels and over the pixels that are visible in both frames. The value of a clip is the mean of its pairs.
@@ -67,7 +69,9 @@ def warping_error(frame: np.ndarray, following: np.ndarray, flow: np.ndarray, oc
     visible = ~occluded
     if not visible.any():
         return None
-    x, motion = (torch.from_numpy(array).permute(2, 0, 1)[None].double() for array in (following, flow))
+    x, motion = (
+        torch.from_numpy(array).permute(2, 0, 1)[None].double() for array in (following, flow)
+    )
     warped = flow_warp(x, motion, padding="border")[0].permute(1, 2, 0).numpy()
     return 1000 * float(np.mean(np.square((frame - warped)[visible] / PEAK)))
 
@@ -124,7 +128,15 @@ class _Flow:
 
 _flow = lru_cache(maxsize=None)(_Flow)
 
-_FARNEBACK = {"pyr_scale": 0.5, "levels": 3, "winsize": 15, "iterations": 3, "poly_n": 5, "poly_sigma": 1.2, "flags": 0}
+_FARNEBACK = {
+    "pyr_scale": 0.5,
+    "levels": 3,
+    "winsize": 15,
+    "iterations": 3,
+    "poly_n": 5,
+    "poly_sigma": 1.2,
+    "flags": 0,
+}
 
 
 def _farneback(frame: np.ndarray, following: np.ndarray) -> np.ndarray:
@@ -166,7 +178,9 @@ class _WarpingError:
 class _Tof:
     """Measures tOF, with the flow of a function."""
 
-    def __init__(self, flow: Callable[[np.ndarray, np.ndarray], np.ndarray], details: dict[str, str]) -> None:
+    def __init__(
+        self, flow: Callable[[np.ndarray, np.ndarray], np.ndarray], details: dict[str, str]
+    ) -> None:
         self._flow = flow
         self._details = details
         self._before: tuple[np.ndarray, np.ndarray] | None = None
@@ -181,7 +195,9 @@ class _Tof:
 
     def finish(self) -> None:
         if not self._values:
-            raise VSRError("tOF needs two neighbouring frames, but the clip has only one frame: leave the metric out.")
+            raise VSRError(
+                "tOF needs two neighbouring frames, but the clip has only one frame: leave the metric out."
+            )
 
     def details(self) -> dict[str, str]:
         """The settings of the flow, and the sha256 of its weights."""
@@ -192,7 +208,9 @@ def _lacks_vmaf() -> str | None:
     try:
         video.check_vmaf()
     except VSRError:  # its message has the path of the binary
-        return "needs an ffmpeg with libvmaf: unset IMAGEIO_FFMPEG_EXE, or set it to one that has it"
+        return (
+            "needs an ffmpeg with libvmaf: unset IMAGEIO_FFMPEG_EXE, or set it to one that has it"
+        )
     return None
 
 
@@ -264,7 +282,10 @@ def _tof_by_model(name: str, device: str) -> Measure:
 
 
 def _tof_by_farneback(device: str) -> Measure:
-    return _Tof(_farneback, {key: str(value) for key, value in {"backend": "farneback", **_FARNEBACK}.items()})
+    return _Tof(
+        _farneback,
+        {key: str(value) for key, value in {"backend": "farneback", **_FARNEBACK}.items()},
+    )
 
 
 METRICS = (

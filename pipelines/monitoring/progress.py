@@ -43,7 +43,11 @@ class TrainingLog:
     """
 
     def __init__(
-        self, iterations: int, say: Callable[[str], None], tracker: Tracker | None = None, batch: int | None = None
+        self,
+        iterations: int,
+        say: Callable[[str], None],
+        tracker: Tracker | None = None,
+        batch: int | None = None,
     ) -> None:
         self._iterations, self._say, self._tracker, self._batch = iterations, say, tracker, batch
         self._interval = max(1, iterations // _POINTS)
@@ -79,7 +83,10 @@ class TrainingLog:
         if step % self._interval == 0 or step == self._iterations:
             means = {name: sum(values) / len(values) for name, values in self._losses.items()}
             self._losses.clear()
-            times = {"steps_per_second": self._steps / self._seconds, "waiting": self._waited / self._since_point}
+            times = {
+                "steps_per_second": self._steps / self._seconds,
+                "waiting": self._waited / self._since_point,
+            }
             if self._batch is not None:
                 times["samples_per_second"] = self._batch * times["steps_per_second"]
             self._since_point = self._waited = 0.0
@@ -100,7 +107,9 @@ class TrainingLog:
                     f"warning: the validation fell from {self._highest:.2f} to {metrics['psnr']:.2f} dB at step {step}, and the training may "
                     "have diverged: lower `rate`."
                 )
-        self._unsent.setdefault(step, {}).update({f"validation/{name}": value for name, value in metrics.items()})
+        self._unsent.setdefault(step, {}).update(
+            {f"validation/{name}": value for name, value in metrics.items()}
+        )
         self._send()
         if self._tracker is not None and images:
             self._tracker.images(step, images)

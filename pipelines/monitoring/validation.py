@@ -61,7 +61,12 @@ def compare(clip: str, lr: Tensor, restored: Tensor, truth: Tensor, shown: bool 
     parts = {"lr": lr, "bicubic": bicubic, "restored": restored, "truth": truth}
     frames = {name: [to_frame(frame) for frame in part] for name, part in parts.items()}
     middle = {name: part[len(part) // 2] for name, part in frames.items()} if shown else {}
-    return Compared(clip, luma_psnr(frames["restored"], frames["truth"]), luma_psnr(frames["bicubic"], frames["truth"]), middle)
+    return Compared(
+        clip,
+        luma_psnr(frames["restored"], frames["truth"]),
+        luma_psnr(frames["bicubic"], frames["truth"]),
+        middle,
+    )
 
 
 def metrics(compared: Iterable[Compared]) -> Metrics:
@@ -83,4 +88,8 @@ def images(compared: Iterable[Compared], step: int) -> Images:
 
 def luma_psnr(restored: list[np.ndarray], truth: list[np.ndarray]) -> float:
     """The mean PSNR on Y over frames (H, W, 3) uint8, in dB."""
-    return float(np.mean([psnr(luma(ours), luma(theirs)) for ours, theirs in zip(restored, truth, strict=True)]))
+    return float(
+        np.mean(
+            [psnr(luma(ours), luma(theirs)) for ours, theirs in zip(restored, truth, strict=True)]
+        )
+    )

@@ -88,7 +88,16 @@ from pipelines.params.methods import (
     Tests,
     Training,
 )
-from pipelines.params.priors import Dis, Felzenszwalb, FlowModel, FramesPrior, MaskModel, Prior, Raft, Sam
+from pipelines.params.priors import (
+    Dis,
+    Felzenszwalb,
+    FlowModel,
+    FramesPrior,
+    MaskModel,
+    Prior,
+    Raft,
+    Sam,
+)
 from pipelines.params.splits import splits
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError, unknown
@@ -128,7 +137,11 @@ class Params(Strict):
     def priors_of(self, kinds: Container[str]) -> dict[str, Prior]:
         """The models that compute any of these kinds of priors, by name."""
         masks, flow = "masks" in kinds, "flow" in kinds or "occlusion" in kinds
-        return {name: model for name, model in self.priors.items() if (masks if isinstance(model, MaskModel) else flow)}
+        return {
+            name: model
+            for name, model in self.priors.items()
+            if (masks if isinstance(model, MaskModel) else flow)
+        }
 
     @property
     def tested(self) -> dict[str, Experiment | Baseline | External]:
@@ -137,7 +150,13 @@ class Params(Strict):
 
     def stage(self, group: str, method: str, *keys: str) -> str:
         """The name of the DVC stage that restores, scores or measures a method: `restore@<method>-<key>-…`."""
-        suffix = "_baseline" if method in self.baselines else "_external" if method in self.externals else ""
+        suffix = (
+            "_baseline"
+            if method in self.baselines
+            else "_external"
+            if method in self.externals
+            else ""
+        )
         return f"{group}{suffix}@{'-'.join((method, *keys))}"
 
 
@@ -154,7 +173,9 @@ def workspace() -> Path:
     """
     root = find().parent
     if checkout.INSTALLED and root == checkout.SHIPPED:
-        raise VSRError(f"{Path.cwd()} is not in a workspace: change to one, or make one with `vsr init DIR`.")
+        raise VSRError(
+            f"{Path.cwd()} is not in a workspace: change to one, or make one with `vsr init DIR`."
+        )
     return root
 
 
@@ -190,19 +211,31 @@ def _check_version(tree: dict[str, object], path: Path) -> None:
     version = tree.pop("version", 1 if FILES.keys() <= tree.keys() else 2)
     version = int(version) if isinstance(version, str) and version.isdecimal() else version
     if version == 1:
-        raise VSRError(f"{path} has the format of an earlier release: run `vsr migrate` there, which keeps all that was trained.")
+        raise VSRError(
+            f"{path} has the format of an earlier release: run `vsr migrate` there, which keeps all that was trained."
+        )
     if not isinstance(version, int) or version < 1:
-        raise VSRError(f"{path.name}: 'version' is {version!r}: set it to {VERSION}, the version of this file's format.")
+        raise VSRError(
+            f"{path.name}: 'version' is {version!r}: set it to {VERSION}, the version of this file's format."
+        )
     if version > VERSION:
-        raise VSRError(f"{path} has version {version} of its format, and this vsr reads up to {VERSION}: upgrade vsr.")
+        raise VSRError(
+            f"{path} has version {version} of its format, and this vsr reads up to {VERSION}: upgrade vsr."
+        )
 
 
 def _check_no_externals(tree: dict[str, Any]) -> None:
     """Check that no external method stands among the networks, whose stages need a profile and a prior."""
     for place in ("baselines", "experiments"):
         for name, chosen in tree[place].items() if isinstance(tree.get(place), dict) else ():
-            if isinstance(chosen, dict) and chosen.get("method") == EXTERNAL and chosen.keys() & {"results", "command"}:
-                raise VSRError(f"params.yaml: {place}.{name} is an external method: move its line under the key `externals`.")
+            if (
+                isinstance(chosen, dict)
+                and chosen.get("method") == EXTERNAL
+                and chosen.keys() & {"results", "command"}
+            ):
+                raise VSRError(
+                    f"params.yaml: {place}.{name} is an external method: move its line under the key `externals`."
+                )
 
 
 def _faults(error: ValidationError, path: Path) -> str:
@@ -210,12 +243,18 @@ def _faults(error: ValidationError, path: Path) -> str:
     schema, said = Params.model_json_schema(), []
     for fault in faults.of_entries(error):
         place = str(fault["loc"][0]) if fault["loc"] else ""
-        name, location = (FILES[place], fault["loc"][1:]) if place in FILES else (Path(path.name), fault["loc"])
-        typed = reading.typed(path.parent / name, location) if fault["type"] == "string_type" else None
+        name, location = (
+            (FILES[place], fault["loc"][1:]) if place in FILES else (Path(path.name), fault["loc"])
+        )
+        typed = (
+            reading.typed(path.parent / name, location) if fault["type"] == "string_type" else None
+        )
         sentence = faults.sentence(fault, schema)
         if typed:
             sentence = f"{typed[0]} in line {typed[1]} is not read as text: put it in quotes, '{typed[0]}'."
-        said.append(f"{name}: {sentence.replace(f'{place}.', '', 1) if place in FILES else sentence}")
+        said.append(
+            f"{name}: {sentence.replace(f'{place}.', '', 1) if place in FILES else sentence}"
+        )
     return "\nerror: ".join(dict.fromkeys(said))
 
 

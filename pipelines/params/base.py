@@ -12,7 +12,9 @@ T = TypeVar("T")
 
 def _check_name(name: str) -> str:
     if not re.fullmatch(r"[a-z0-9][a-z0-9_]*", name):
-        raise ValueError("a name may only have lower-case letters, digits and '_', and must not start with '_'")
+        raise ValueError(
+            "a name may only have lower-case letters, digits and '_', and must not start with '_'"
+        )
     return name
 
 
@@ -35,7 +37,9 @@ Choices = Annotated[list[str], Field(min_length=1), AfterValidator(_check_unique
 
 
 _WORD = r"\w[\w.-]*"
-HUB_NAME = re.compile(rf"(?P<repository>{_WORD}/{_WORD})(?P<subfolder>(?:/{_WORD})*)@(?P<revision>{_WORD})", re.ASCII)
+HUB_NAME = re.compile(
+    rf"(?P<repository>{_WORD}/{_WORD})(?P<subfolder>(?:/{_WORD})*)@(?P<revision>{_WORD})", re.ASCII
+)
 """A pretrained pipeline, or a part of one, on huggingface.co."""
 
 

@@ -37,9 +37,13 @@ class External(Aligned):
     @model_validator(mode="after")
     def _check_kind(self) -> Self:
         if (self.results is None) == (self.command is None):
-            raise ValueError("an external method has either `results` or a `command`: give exactly one")
+            raise ValueError(
+                "an external method has either `results` or a `command`: give exactly one"
+            )
         if self.results is not None and (self.folder or self.input or self.timeout):
-            raise ValueError("`folder`, `input` and `timeout` are only for a `command`: remove them")
+            raise ValueError(
+                "`folder`, `input` and `timeout` are only for a `command`: remove them"
+            )
         if self.command is not None and not any("{output}" in word for word in self.words):
             raise ValueError('its `command` does not say where to write: add "{output}", in quotes')
         return self

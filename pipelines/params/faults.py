@@ -30,7 +30,10 @@ def of_entries(error: ValidationError) -> list[ErrorDetails]:
     faults, seen = sorted(error.errors(), key=_rank), set()
     misspelt = {fault["loc"][:-1] for fault in faults if fault["type"] == "extra_forbidden"}
     for fault in faults:
-        place, same = fault["loc"], (fault["type"], fault["loc"][0], fault["loc"][-1], id(fault["input"]))
+        place, same = (
+            fault["loc"],
+            (fault["type"], fault["loc"][0], fault["loc"][-1], id(fault["input"])),
+        )
         entry = place[:3] if place[:2] == ("tests", "corpora") else place[:2]
         aliased = place[0] in ("methods", "recipes") and same in seen
         seen.add(same)
@@ -56,9 +59,16 @@ def sentence(fault: ErrorDetails, schema: Schema) -> str:
     if fault["type"] == "extra_forbidden":
         above, nodes = _follow(schema, fault["loc"][:-1])
         where = ".".join([*above, str(fault["loc"][-1])])
-        valid = {key for node in nodes for option in _options(schema, node) for key in option.get("properties", {})}
+        valid = {
+            key
+            for node in nodes
+            for option in _options(schema, node)
+            for key in option.get("properties", {})
+        }
         near = difflib.get_close_matches(str(fault["loc"][-1]), valid, n=1, cutoff=0.3)
-        hint = f"did you mean {near[0]!r}?" if near else f"valid keys are {', '.join(sorted(valid))}."
+        hint = (
+            f"did you mean {near[0]!r}?" if near else f"valid keys are {', '.join(sorted(valid))}."
+        )
         return f"unknown key {where!r}: {hint}"
     if fault["type"] == "union_tag_invalid":
         tag = str(fault["ctx"]["discriminator"]).strip("'")
@@ -96,18 +106,30 @@ def _options(schema: Schema, node: Schema) -> list[Schema]:
     if "$ref" in node:
         return _options(schema, schema["$defs"][node["$ref"].rsplit("/", 1)[1]])
     options = node.get("oneOf") or node.get("anyOf")
-    return [found for option in options for found in _options(schema, option)] if options else [node]
+    return (
+        [found for option in options for found in _options(schema, option)] if options else [node]
+    )
 
 
 def _is_member(option: Schema, part: int | str) -> bool:
     """Whether a part of a location names this member of a union, by its type or tag."""
-    return part == option.get("title") or part in [value.get("const") for value in option.get("properties", {}).values()]
+    return part == option.get("title") or part in [
+        value.get("const") for value in option.get("properties", {}).values()
+    ]
 
 
 def _children(option: Schema, part: int | str) -> list[Schema]:
     """The schema at a key of a mapping or an index of a list, if there is one."""
     if isinstance(part, int):
-        return [option["items"]] if "items" in option else option.get("prefixItems", [])[part : part + 1]
+        return (
+            [option["items"]]
+            if "items" in option
+            else option.get("prefixItems", [])[part : part + 1]
+        )
     if part in option.get("properties", {}):
         return [option["properties"][part]]
-    return [option["additionalProperties"]] if isinstance(option.get("additionalProperties"), dict) else []
+    return (
+        [option["additionalProperties"]]
+        if isinstance(option.get("additionalProperties"), dict)
+        else []
+    )

@@ -147,7 +147,16 @@ class NetworkLoss(Weighted):
 
 
 Loss = Annotated[
-    Charbonnier | L1 | Mse | Psnr | Huber | Fft | FrameDifference | Perceptual | Adversarial | NetworkLoss,
+    Charbonnier
+    | L1
+    | Mse
+    | Psnr
+    | Huber
+    | Fft
+    | FrameDifference
+    | Perceptual
+    | Adversarial
+    | NetworkLoss,
     Field(discriminator="kind"),
 ]
 

@@ -193,10 +193,14 @@ class GivenWeights(Strict):
     @model_validator(mode="after")
     def _check_sha256(self) -> Self:
         is_file = self.weights is not None and is_path(self.weights)
-        if getattr(self, "network", None) == PIPELINE:  # `pipelines.weights.pretrained` says what a folder's checksum is
+        if (
+            getattr(self, "network", None) == PIPELINE
+        ):  # `pipelines.weights.pretrained` says what a folder's checksum is
             return self
         if is_file and self.sha256 is None:
-            raise ValueError(f"weights {self.weights!r} are a file: add its `sha256`, which `sha256sum {self.weights}` prints")
+            raise ValueError(
+                f"weights {self.weights!r} are a file: add its `sha256`, which `sha256sum {self.weights}` prints"
+            )
         if not is_file and self.sha256 is not None:
             raise ValueError("`sha256` is only for weights from a file: remove it")
         return self
@@ -247,7 +251,11 @@ class Experiment(MethodProfile):
     def training(self, profile: Profile) -> Training | None:
         """The training of the profile with the seed of this experiment, or None if the profile has no training."""
         training = profile.training
-        return training if training is None or self.seed is None else training.model_copy(update={"seed": self.seed})
+        return (
+            training
+            if training is None or self.seed is None
+            else training.model_copy(update={"seed": self.seed})
+        )
 
 
 class Baseline(MethodProfile, GivenWeights):

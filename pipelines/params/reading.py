@@ -27,7 +27,11 @@ class _Loader(yaml.CSafeLoader):
     """
 
     def construct_integer(self, node: yaml.ScalarNode) -> int:
-        return int(node.value) if re.fullmatch(r"[-+]?\d+", node.value) else self.construct_yaml_int(node)
+        return (
+            int(node.value)
+            if re.fullmatch(r"[-+]?\d+", node.value)
+            else self.construct_yaml_int(node)
+        )
 
 
 _Loader.add_constructor("tag:yaml.org,2002:int", _Loader.construct_integer)
@@ -42,10 +46,14 @@ def read(path: Path) -> dict[str, object]:
     most = _most()
     try:
         if path.stat().st_size > _BYTES_PER_VALUE * most:
-            raise VSRError(f"{path} has more than {_BYTES_PER_VALUE * most:,} bytes: if that is intended, raise {LIMIT}.")
+            raise VSRError(
+                f"{path} has more than {_BYTES_PER_VALUE * most:,} bytes: if that is intended, raise {LIMIT}."
+            )
         tree = copy.deepcopy(_parse(path.read_text(encoding="utf-8"), path, most))
     except FileNotFoundError as error:
-        raise VSRError(f"{path} does not exist: restore it, e.g. from a new workspace that `vsr init DIR` makes.") from error
+        raise VSRError(
+            f"{path} does not exist: restore it, e.g. from a new workspace that `vsr init DIR` makes."
+        ) from error
     except UnicodeDecodeError as error:
         line = error.object[: error.start].count(b"\n") + 1
         encoding = "utf-16" if error.object.startswith((b"\xff\xfe", b"\xfe\xff")) else "latin1"
@@ -53,14 +61,20 @@ def read(path: Path) -> dict[str, object]:
             f"{path} is not UTF-8 at line {line}: save it as UTF-8, e.g. with `iconv -f {encoding} -t utf-8`."
         ) from error
     except RecursionError as error:
-        raise VSRError(f"{path} is nested too deeply, or an alias contains itself: write it out.") from error
+        raise VSRError(
+            f"{path} is nested too deeply, or an alias contains itself: write it out."
+        ) from error
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         where = f" at line {mark.line + 1}, column {mark.column + 1}" if mark else ""
         problem = getattr(error, "problem", None) or error
-        raise VSRError(f"{path} is not valid YAML{where} ({problem}): {_remedy(path) or 'correct that line'}.") from error
+        raise VSRError(
+            f"{path} is not valid YAML{where} ({problem}): {_remedy(path) or 'correct that line'}."
+        ) from error
     if not isinstance(tree, dict):
-        raise VSRError(f"{path} is not a mapping: it needs the same top-level keys as the one that `vsr init` writes.")
+        raise VSRError(
+            f"{path} is not a mapping: it needs the same top-level keys as the one that `vsr init` writes."
+        )
     return tree
 
 
@@ -69,7 +83,9 @@ def _parse(text: str, path: Path, most: int) -> object:
     loader = _Loader(text)
     node = loader.get_single_node()
     if node is not None and _values(node, {}, most) > most:
-        raise VSRError(f"{path} has more than {most:,} values with its aliases written out: if that is intended, raise {LIMIT}.")
+        raise VSRError(
+            f"{path} has more than {most:,} values with its aliases written out: if that is intended, raise {LIMIT}."
+        )
     return None if node is None else loader.construct_document(node)
 
 
@@ -83,9 +99,17 @@ def typed(path: Path, location: Sequence[int | str]) -> tuple[str, int] | None:
         elif isinstance(node, yaml.SequenceNode) and isinstance(part, int):
             node = node.value[part]
         elif isinstance(node, yaml.MappingNode):  # other parts name the member of a union
-            pairs = (pair for pair in node.value if pair[0].value != "<<" and loader.construct_object(pair[0]) == part)
+            pairs = (
+                pair
+                for pair in node.value
+                if pair[0].value != "<<" and loader.construct_object(pair[0]) == part
+            )
             key, node = next(pairs, (key, node))
-    return (node.value, node.start_mark.line + 1) if isinstance(node, yaml.ScalarNode) and node.value else None
+    return (
+        (node.value, node.start_mark.line + 1)
+        if isinstance(node, yaml.ScalarNode) and node.value
+        else None
+    )
 
 
 def _remedy(path: Path) -> str | None:
@@ -105,7 +129,9 @@ def _remedy(path: Path) -> str | None:
 def _most() -> int:
     setting = os.environ.get(LIMIT) or str(MAX_VALUES)
     if not setting.isdecimal():
-        raise VSRError(f"{LIMIT} is {setting!r}: set it to a number of values, such as {2 * MAX_VALUES}.")
+        raise VSRError(
+            f"{LIMIT} is {setting!r}: set it to a number of values, such as {2 * MAX_VALUES}."
+        )
     return int(setting)
 
 
@@ -120,8 +146,14 @@ def _values(node: yaml.Node, counted: dict[int, int], most: int) -> int:
     if id(node) not in counted:
         if isinstance(node, yaml.MappingNode):
             _check_keys(node)
-        children = [child for pair in node.value for child in pair] if isinstance(node, yaml.MappingNode) else node.value
-        counted[id(node)] = min(most + 1, 1 + sum(_values(child, counted, most) for child in children))
+        children = (
+            [child for pair in node.value for child in pair]
+            if isinstance(node, yaml.MappingNode)
+            else node.value
+        )
+        counted[id(node)] = min(
+            most + 1, 1 + sum(_values(child, counted, most) for child in children)
+        )
     return counted[id(node)]
 
 
@@ -129,5 +161,7 @@ def _check_keys(node: yaml.MappingNode) -> None:
     seen = set()
     for key in (key for key, _ in node.value if isinstance(key, yaml.ScalarNode)):
         if key.value in seen:
-            raise yaml.constructor.ConstructorError(None, None, f"the key {key.value!r} appears twice", key.start_mark)
+            raise yaml.constructor.ConstructorError(
+                None, None, f"the key {key.value!r} appears twice", key.start_mark
+            )
         seen.add(key.value)

@@ -66,7 +66,9 @@ def _check_recipes(params: Params, found: list[str]) -> None:
             f"params.yaml: recipes.{name}: {name!r} is reserved for LR clips that come with a corpus: rename the recipe."
         )
     for name in sorted({*params.degradations} & {RENDERED, GIVEN}):
-        raise VSRError(f"params.yaml: degradations: no recipe makes {name!r}: list it only under tests.degradations.")
+        raise VSRError(
+            f"params.yaml: degradations: no recipe makes {name!r}: list it only under tests.degradations."
+        )
     for degradation in params.degradations:
         with _collected(found):
             _known("recipe", degradation, params.recipes, "degradations")
@@ -88,12 +90,18 @@ def _known_degradation(params: Params, corpus: str, degradation: str, user: str)
     source = params.corpora[corpus]
     if degradation == GIVEN:
         if not isinstance(source, Pairs | Unpaired):
-            raise VSRError(f"params.yaml: {user}: the corpus {corpus} has no LR clips of its own: use another degradation.")
+            raise VSRError(
+                f"params.yaml: {user}: the corpus {corpus} has no LR clips of its own: use another degradation."
+            )
         return None
     if degradation != RENDERED:
         return _known("degradation", degradation, params.degradations, user)
-    if not (isinstance(source, Parallax) and source.rendered) and not (isinstance(source, Footage) and source.kind == "gbuffers"):
-        raise VSRError(f"params.yaml: {user}: the corpus {corpus} has no rendered LR clips: use another degradation.")
+    if not (isinstance(source, Parallax) and source.rendered) and not (
+        isinstance(source, Footage) and source.kind == "gbuffers"
+    ):
+        raise VSRError(
+            f"params.yaml: {user}: the corpus {corpus} has no rendered LR clips: use another degradation."
+        )
 
 
 def _network_maps(params: Params) -> dict[str, Mapping[str, object]]:
@@ -109,9 +117,14 @@ def _network_maps(params: Params) -> dict[str, Mapping[str, object]]:
 
 def _check_priors(params: Params, found: list[str]) -> None:
     """Check that priors have valid names and frames, and that none is computed twice."""
-    for reserved, use in ((NO_PRIOR, "methods without a prior"), (RENDERED, "the prior of rendered corpora")):
+    for reserved, use in (
+        (NO_PRIOR, "methods without a prior"),
+        (RENDERED, "the prior of rendered corpora"),
+    ):
         if reserved in params.priors:
-            raise VSRError(f"params.yaml: priors.{reserved}: {reserved!r} is reserved for {use}: rename the prior.")
+            raise VSRError(
+                f"params.yaml: priors.{reserved}: {reserved!r} is reserved for {use}: rename the prior."
+            )
     kinds: dict[str, tuple[Mapping[str, FramesPrior], Any]] = {
         "masks": (params.masks, MaskModel),
         "flows": (params.flows, FlowModel),
@@ -127,7 +140,9 @@ def _check_priors(params: Params, found: list[str]) -> None:
                 if entry.degradation is not None:
                     _known_degradation(params, entry.corpus, entry.degradation, user)
                 if (entry.prior, entry.frames) in places:
-                    raise VSRError(f"params.yaml: {user} and {places[entry.prior, entry.frames]} are the same: remove one.")
+                    raise VSRError(
+                        f"params.yaml: {user} and {places[entry.prior, entry.frames]} are the same: remove one."
+                    )
                 places[entry.prior, entry.frames] = user
 
 
@@ -141,16 +156,24 @@ def _check_networks(params: Params, found: list[str]) -> None:
                     f"params.yaml: {place}.{name}: {SCRATCH!r} is reserved for training from random weights: rename it."
                 )
             if name in places:
-                raise VSRError(f"params.yaml: {name!r} is in both {places[name]} and {place}: rename one.")
+                raise VSRError(
+                    f"params.yaml: {name!r} is in both {places[name]} and {place}: rename one."
+                )
             places[name] = place
 
 
 def _check_methods(params: Params, found: list[str]) -> None:
-    users = {f"{place}.{key}": value for place in ("experiments", "baselines") for key, value in getattr(params, place).items()}
+    users = {
+        f"{place}.{key}": value
+        for place in ("experiments", "baselines")
+        for key, value in getattr(params, place).items()
+    }
     for user, chosen in users.items():
         with _collected(found):
             _known("method", chosen.method, params.methods, user)
-            _known(f"profile of {chosen.method}", chosen.profile, params.methods[chosen.method], user)
+            _known(
+                f"profile of {chosen.method}", chosen.profile, params.methods[chosen.method], user
+            )
             _known("prior", chosen.prior, {NO_PRIOR, RENDERED, *params.priors}, user)
     for key, start in params.starts.items():
         _known("corpus", start.corpus, params.corpora, f"starts.{key}")
@@ -158,7 +181,9 @@ def _check_methods(params: Params, found: list[str]) -> None:
 
 def _check_experiments(params: Params, found: list[str]) -> None:
     """Check that all data exists that experiments are trained on, and that it fits their recipe."""
-    computed = {(entry.prior, entry.frames) for entry in (*params.masks.values(), *params.flows.values())}
+    computed = {
+        (entry.prior, entry.frames) for entry in (*params.masks.values(), *params.flows.values())
+    }
     computed |= {(RENDERED, f"lr/{corpus}/{RENDERED}") for corpus in params.corpora}
     for key in params.experiments:
         with _collected(found):
@@ -169,7 +194,9 @@ def _check_experiment(params: Params, key: str, computed: Container[tuple[str, s
     user, experiment = f"experiments.{key}", params.experiments[key]
     _known("corpus", experiment.corpus, params.corpora, user)
     if isinstance(params.corpora[experiment.corpus], Unpaired):
-        raise VSRError(f"params.yaml: {user}: the corpus {experiment.corpus} has no ground truth: train on another one.")
+        raise VSRError(
+            f"params.yaml: {user}: the corpus {experiment.corpus} has no ground truth: train on another one."
+        )
     if experiment.degradation != IN_STEP:
         _known_degradation(params, experiment.corpus, experiment.degradation, user)
     recipe = f"methods.{experiment.method}.{experiment.profile}.training"
@@ -207,19 +234,26 @@ def _check_latents(params: Params, found: list[str]) -> None:
             _known("experiment", latents.start, params.experiments, f"latents.{key}")
             for name, experiment in params.experiments.items():
                 pair = experiment.corpus, experiment.degradation
-                if (name == latents.start or experiment.start == key) and pair != (latents.corpus, latents.degradation):
+                if (name == latents.start or experiment.start == key) and pair != (
+                    latents.corpus,
+                    latents.degradation,
+                ):
                     raise VSRError(
                         f"params.yaml: latents.{key} are of {latents.corpus}/{latents.degradation}, but experiments.{name} is trained on "
                         f"{'/'.join(pair)}: give both the same corpus and degradation."
                     )
             if latents.degradation == IN_STEP:
-                raise VSRError(f"params.yaml: latents.{key} need stored LR clips: choose another degradation than {IN_STEP}.")
+                raise VSRError(
+                    f"params.yaml: latents.{key} need stored LR clips: choose another degradation than {IN_STEP}."
+                )
 
 
 def _check_starts(params: Params, found: list[str]) -> None:
     """Check that every start is a network, and that starts form no cycle."""
     networks = {name for names in _network_maps(params).values() for name in names}
-    needs: dict[str, tuple[str, ...]] = {key: (latents.start,) for key, latents in params.latents.items()}
+    needs: dict[str, tuple[str, ...]] = {
+        key: (latents.start,) for key, latents in params.latents.items()
+    }
     for key, join in params.joins.items():
         needs[key] = (join.first, join.second)
         for name in needs[key]:
@@ -233,7 +267,9 @@ def _check_starts(params: Params, found: list[str]) -> None:
     def follow(name: str, path: tuple[str, ...]) -> None:
         if name in path:
             cycle = " from ".join([*path[path.index(name) :], name])
-            raise VSRError(f"params.yaml: the starts form a cycle, {cycle}: give one of them another start, e.g. {SCRATCH}.")
+            raise VSRError(
+                f"params.yaml: the starts form a cycle, {cycle}: give one of them another start, e.g. {SCRATCH}."
+            )
         if name not in done:
             for start in needs.get(name, ()):
                 follow(start, (*path, name))
@@ -256,14 +292,19 @@ def _check_tests(params: Params, found: list[str]) -> None:
             for corpus in suite.corpora:
                 _known("tested corpus", corpus, params.tests.corpora, f"suites.{key}")
             for degradation in suite.degradations:
-                _known("tested degradation", degradation, params.tests.degradations, f"suites.{key}")
+                _known(
+                    "tested degradation", degradation, params.tests.degradations, f"suites.{key}"
+                )
 
 
 def _check_externals(params: Params, found: list[str]) -> None:
     """Check that it is clear which pair the results of another tool belong to."""
     for key, external in params.externals.items():
         with _collected(found):
-            for word, tested in (("corpus", params.tests.corpora), ("degradation", params.tests.degradations)):
+            for word, tested in (
+                ("corpus", params.tests.corpora),
+                ("degradation", params.tests.degradations),
+            ):
                 if chosen := getattr(external, word):
                     _known(f"tested {word}", chosen, tested, f"externals.{key}")
                 elif external.results and f"{{{word}}}" not in external.results and len(tested) > 1:

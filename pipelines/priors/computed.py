@@ -26,11 +26,18 @@ def worker(model: Model, device: str) -> masks.Masks | flows.Flows:
     Raises:
         VSRError: the weights of the model cannot be used.
     """
-    return masks.Masks(model, device) if isinstance(model, params.MaskModel) else flows.Flows(model, device)
+    return (
+        masks.Masks(model, device)
+        if isinstance(model, params.MaskModel)
+        else flows.Flows(model, device)
+    )
 
 
 def with_priors(
-    worker: masks.Masks | flows.Flows, names: Sequence[str], frames: Iterable[np.ndarray], size: tuple[int, int]
+    worker: masks.Masks | flows.Flows,
+    names: Sequence[str],
+    frames: Iterable[np.ndarray],
+    size: tuple[int, int],
 ) -> tuple[Iterator[np.ndarray], Mapping[str, Iterator[np.ndarray]]]:
     """Compute the priors of footage while it is read. A network gets the same values as from a store.
 
@@ -46,7 +53,8 @@ def with_priors(
     frames, input_frames = itertools.tee(frames)
     computed = itertools.tee(map(_as_stored, worker.stream(input_frames, size)), len(names))
     return frames, {
-        name: map(partial(kinds.planes, kinds.get(name)), columns) for name, columns in zip(names, computed, strict=True)
+        name: map(partial(kinds.planes, kinds.get(name)), columns)
+        for name, columns in zip(names, computed, strict=True)
     }
 
 
@@ -54,6 +62,8 @@ def _as_stored(frame: Frame) -> Frame:
     """Round the columns as a store does, which keeps flow in fixed steps."""
     steps = flows.SCALES
     return {
-        name: np.rint(array / steps[name]).astype(np.float32) * np.float32(steps[name]) if name in steps else array
+        name: np.rint(array / steps[name]).astype(np.float32) * np.float32(steps[name])
+        if name in steps
+        else array
         for name, array in frame.items()
     }

@@ -136,19 +136,30 @@ def summary(store: Store) -> dict[str, float]:
     for clip in store.clips.values():
         for index in range(clip.frames):
             for direction in directions(index, clip.frames):
-                lengths = np.linalg.norm(store.frame(clip.name, index, f"flow_{direction}"), axis=-1).ravel()
+                lengths = np.linalg.norm(
+                    store.frame(clip.name, index, f"flow_{direction}"), axis=-1
+                ).ravel()
                 counts += np.bincount((lengths / step).astype(np.int64), minlength=len(counts))
                 total += float(lengths.sum(dtype=np.float64))
                 longest = max(longest, float(lengths.max()))
-                occluded_pixels += int(store.frame(clip.name, index, f"occlusion_{direction}").sum())
+                occluded_pixels += int(
+                    store.frame(clip.name, index, f"occlusion_{direction}").sum()
+                )
     pixels = int(counts.sum())
     if not pixels:
         return {"magnitude": 0.0, "magnitude_p95": 0.0, "magnitude_max": 0.0, "occluded": 0.0}
     p95 = min(step * (1 + int(np.searchsorted(counts.cumsum(), 0.95 * pixels))), longest)
-    return {"magnitude": total / pixels, "magnitude_p95": p95, "magnitude_max": longest, "occluded": occluded_pixels / pixels}
+    return {
+        "magnitude": total / pixels,
+        "magnitude_p95": p95,
+        "magnitude_max": longest,
+        "occluded": occluded_pixels / pixels,
+    }
 
 
-def endpoint_error(store: Store, truth: Store, scale: float | tuple[float, float], *, visible: bool = False) -> float:
+def endpoint_error(
+    store: Store, truth: Store, scale: float | tuple[float, float], *, visible: bool = False
+) -> float:
     """The mean endpoint error of flow in pixels, against exact flow.
 
     Args:
@@ -171,7 +182,9 @@ def endpoint_error(store: Store, truth: Store, scale: float | tuple[float, float
             for direction in directions(index, clip.frames):
                 flow = store.frame(clip.name, index, f"flow_{direction}")
                 shape = flow.shape[0], down, flow.shape[1], right
-                exact = _blocks(truth.frame(clip.name, index, f"flow_{direction}"), shape).mean((1, 3))
+                exact = _blocks(truth.frame(clip.name, index, f"flow_{direction}"), shape).mean(
+                    (1, 3)
+                )
                 distance = np.linalg.norm(flow - exact / (right, down), axis=-1)
                 if visible:
                     occlusion = truth.frame(clip.name, index, f"occlusion_{direction}")
@@ -184,7 +197,11 @@ def endpoint_error(store: Store, truth: Store, scale: float | tuple[float, float
 def why_incomparable(store: Store, truth: Store, scale: float | tuple[float, float]) -> str | None:
     """The reason, as a sentence, why flow cannot be compared with exact flow, or None if it can; arguments as of `endpoint_error`."""
     if not all(float(number).is_integer() and number >= 1 for number in _per_axis(scale)):
-        shown = " x ".join(f"{number:g}" for number in _per_axis(scale)) if isinstance(scale, tuple) else f"{scale:g}"
+        shown = (
+            " x ".join(f"{number:g}" for number in _per_axis(scale))
+            if isinstance(scale, tuple)
+            else f"{scale:g}"
+        )
         return f"there is no exact flow at scale {shown}: it is averaged over blocks of whole HR pixels, so use an integer scale."
     down, right = _per_axis(scale)
     shared = _common(store, truth)
@@ -198,7 +215,9 @@ def why_incomparable(store: Store, truth: Store, scale: float | tuple[float, flo
                 "between neighbouring HR frames, so use a recipe without a temporal step."
             )
         hr, lr = exact.attributes, clip.attributes
-        if not (0 <= hr.height - lr.height * down < down and 0 <= hr.width - lr.width * right < right):
+        if not (
+            0 <= hr.height - lr.height * down < down and 0 <= hr.width - lr.width * right < right
+        ):
             return (
                 f"clip {clip.name!r} of {truth.path} is {hr.width}x{hr.height}, which at scale {right:g} does not give "
                 f"{lr.width}x{lr.height}: use the scale of the degradation."
@@ -239,7 +258,9 @@ def _arrays(flow: Tensor, occlusion: Tensor) -> tuple[np.ndarray, np.ndarray]:
     return flow.permute(0, 2, 3, 1).contiguous().cpu().numpy(), occlusion.cpu().numpy()
 
 
-def _frame(forward: tuple[np.ndarray, np.ndarray], backward: tuple[np.ndarray, np.ndarray]) -> Frame:
+def _frame(
+    forward: tuple[np.ndarray, np.ndarray], backward: tuple[np.ndarray, np.ndarray]
+) -> Frame:
     return {
         "flow_forward": forward[0],
         "flow_backward": backward[0],
@@ -252,7 +273,9 @@ def _dis(model: params.Dis) -> Estimator:
     def estimate(frames: Tensor) -> tuple[Tensor, Tensor]:
         height, width = frames.shape[-2:]
         if min(height, width) < 8 or max(height, width) < 12:
-            raise VSRError(f"frames of {width}x{height} are too small for DIS flow: use frames of at least 12x8.")
+            raise VSRError(
+                f"frames of {width}x{height} are too small for DIS flow: use frames of at least 12x8."
+            )
         return dis.search(frames, model.preset)
 
     return estimate

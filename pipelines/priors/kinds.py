@@ -66,9 +66,22 @@ KINDS: dict[str, Kind] = {
     # One channel per segment, 1 inside it and 0 outside, in descending order of area. Unused channels are 0.
     "masks": Kind(("masks",), MASK_CHANNELS, np.bool_, "CHW", finish=mask_planes),
     # Optical flow (dx, dy) in pixels to the next frame, then to the previous one; 0 if there is no such frame.
-    "flow": Kind(("flow_forward", "flow_backward"), FLOW_CHANNELS, vectors=((0, 1), (2, 3)), to_next=(0, 1), to_previous=(2, 3)),
+    "flow": Kind(
+        ("flow_forward", "flow_backward"),
+        FLOW_CHANNELS,
+        vectors=((0, 1), (2, 3)),
+        to_next=(0, 1),
+        to_previous=(2, 3),
+    ),
     # 1 where a pixel is not visible in the next frame, then in the previous one.
-    "occlusion": Kind(("occlusion_forward", "occlusion_backward"), 2, np.bool_, "HW", to_next=(0,), to_previous=(1,)),
+    "occlusion": Kind(
+        ("occlusion_forward", "occlusion_backward"),
+        2,
+        np.bool_,
+        "HW",
+        to_next=(0,),
+        to_previous=(1,),
+    ),
     # Motion vectors in pixels to the previous frame, as renderers write them, but with y down, unlike Blender.
     "motion": Kind(("flow_backward",), 2, vectors=((0, 1),), to_previous=(0, 1)),
     # Distance along the optical axis, in scene units.
@@ -115,16 +128,22 @@ def planes(kind: Kind, frame: Frame, rows: slice = WHOLE, columns: slice = WHOLE
         )
     parts = [_channels_first(frame[column], kind.axes) for column in kind.columns]
     crops = [(_normalise(part) if kind.normalise else part)[:, rows, columns] for part in parts]
-    return kind.finish(crops[0] if len(crops) == 1 else np.concatenate(crops)).astype(kind.dtype, copy=False)
+    return kind.finish(crops[0] if len(crops) == 1 else np.concatenate(crops)).astype(
+        kind.dtype, copy=False
+    )
 
 
-def frame_planes(kind: Kind, store: Store, clip: str, index: int, rows: slice = WHOLE, columns: slice = WHOLE) -> np.ndarray:
+def frame_planes(
+    kind: Kind, store: Store, clip: str, index: int, rows: slice = WHOLE, columns: slice = WHOLE
+) -> np.ndarray:
     """The `planes` of a frame in a store.
 
     Raises:
         VSRError: the store has no such frame or column.
     """
-    return planes(kind, {column: store.frame(clip, index, column) for column in kind.columns}, rows, columns)
+    return planes(
+        kind, {column: store.frame(clip, index, column) for column in kind.columns}, rows, columns
+    )
 
 
 def clip_planes(kind: Kind, store: Store, clip: str) -> Iterator[np.ndarray]:
@@ -132,7 +151,9 @@ def clip_planes(kind: Kind, store: Store, clip: str) -> Iterator[np.ndarray]:
     return (frame_planes(kind, store, clip, index) for index in range(store.clips[clip].frames))
 
 
-def flip(kind: Kind, planes: np.ndarray, *, horizontal: bool, vertical: bool, transpose: bool) -> np.ndarray:
+def flip(
+    kind: Kind, planes: np.ndarray, *, horizontal: bool, vertical: bool, transpose: bool
+) -> np.ndarray:
     """Flip, then transpose planes (..., channels, H, W) with their frames. Image vectors change their direction accordingly."""
     if horizontal:
         planes = np.flip(planes, -1)

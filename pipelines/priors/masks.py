@@ -39,7 +39,9 @@ class Masks:
     def __init__(self, model: Model, device: str) -> None:
         self._model = model
         self._provenance = weights.provenance(model)
-        self._segment: Segmenter = sam.segmenter(model, device) if isinstance(model, params.Sam) else _felzenszwalb(model)
+        self._segment: Segmenter = (
+            sam.segmenter(model, device) if isinstance(model, params.Sam) else _felzenszwalb(model)
+        )
         self._store = lru_cache(maxsize=1)(Store)  # opened once for all its clips
 
     def __call__(self, job: tuple[Path | str, str]) -> Iterator[list[Frame] | ClipAttributes]:
@@ -69,7 +71,9 @@ def largest(masks: np.ndarray, scores: np.ndarray, count: int) -> tuple[np.ndarr
     areas = masks.sum((1, 2))
     # Inverted masks, packed to bytes, sort in that order.
     outside = [np.packbits(~mask).tobytes() for mask in masks]
-    order = sorted(np.flatnonzero(areas), key=lambda index: (-areas[index], outside[index], -scores[index]))[:count]
+    order = sorted(
+        np.flatnonzero(areas), key=lambda index: (-areas[index], outside[index], -scores[index])
+    )[:count]
     return np.ascontiguousarray(masks[order]), scores[order].astype(np.float32)
 
 
@@ -100,7 +104,9 @@ def _felzenszwalb(model: params.Felzenszwalb) -> Segmenter:
     from skimage.segmentation import felzenszwalb
 
     def segment(frame: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
-        labels = felzenszwalb(frame, scale=model.scale, sigma=model.sigma, min_size=model.min_size, channel_axis=-1)
+        labels = felzenszwalb(
+            frame, scale=model.scale, sigma=model.sigma, min_size=model.min_size, channel_axis=-1
+        )
         areas = np.bincount(labels.ravel())
         # A textured frame has many segments, of which only the largest are needed. `largest` decides between ties.
         smallest = np.sort(areas)[::-1][: model.max_masks][-1]

@@ -111,7 +111,9 @@ def mask_pictures(frames: Store, priors: Store) -> dict[str, np.ndarray]:
         covered = masks.any(0).mean() if len(masks) else 0.0
         pictures[clip] = side_by_side(
             titled(resized(frame), f"frame {index}"),
-            titled(resized(masks_overlay(frame, masks)), f"{len(masks)} masks, {covered:.0%} covered"),
+            titled(
+                resized(masks_overlay(frame, masks)), f"{len(masks)} masks, {covered:.0%} covered"
+            ),
         )
     return pictures
 
@@ -128,15 +130,23 @@ def flow_pictures(frames: Store, priors: Store) -> dict[str, np.ndarray]:
     samples = _samples(priors)
     if not samples:
         return {}
-    lengths = [np.linalg.norm(priors.frame(clip, index, "flow_forward"), axis=-1).ravel() for clip, index in samples]
+    lengths = [
+        np.linalg.norm(priors.frame(clip, index, "flow_forward"), axis=-1).ravel()
+        for clip, index in samples
+    ]
     longest = float(np.percentile(np.concatenate(lengths), 99)) or 1.0
     pictures = {}
     for clip, index in samples:
         frame, occlusion = frames.frame(clip, index), priors.frame(clip, index, "occlusion_forward")
         panels = [
             titled(resized(frame), f"frame {index}"),
-            titled(resized(flow_colours(priors.frame(clip, index, "flow_forward"), longest)), f"flow to frame {index + 1}"),
-            titled(resized(occlusion_overlay(frame, occlusion)), f"occluded: {occlusion.mean():.1%}"),
+            titled(
+                resized(flow_colours(priors.frame(clip, index, "flow_forward"), longest)),
+                f"flow to frame {index + 1}",
+            ),
+            titled(
+                resized(occlusion_overlay(frame, occlusion)), f"occluded: {occlusion.mean():.1%}"
+            ),
             titled(colour_wheel(160), f"rim: {longest:.2g} px"),
         ]
         pictures[clip] = side_by_side(*panels)
@@ -153,6 +163,17 @@ def _samples(priors: Store) -> list[tuple[str, int]]:
 def _wheel() -> np.ndarray:
     """The 55 colours of the circle, (55, 3) in [0, 1]. The number of steps between two corners of the RGB hexagon follows the number of
     hues that the eye can distinguish there."""
-    red, yellow, green, cyan, blue, magenta = np.array([[1, 0, 0], [1, 1, 0], [0, 1, 0], [0, 1, 1], [0, 0, 1], [1, 0, 1]], float)
-    segments = [(red, yellow, 15), (yellow, green, 6), (green, cyan, 4), (cyan, blue, 11), (blue, magenta, 13), (magenta, red, 6)]
-    return np.concatenate([a + (b - a) * (np.arange(steps) / steps)[:, None] for a, b, steps in segments])
+    red, yellow, green, cyan, blue, magenta = np.array(
+        [[1, 0, 0], [1, 1, 0], [0, 1, 0], [0, 1, 1], [0, 0, 1], [1, 0, 1]], float
+    )
+    segments = [
+        (red, yellow, 15),
+        (yellow, green, 6),
+        (green, cyan, 4),
+        (cyan, blue, 11),
+        (blue, magenta, 13),
+        (magenta, red, 6),
+    ]
+    return np.concatenate(
+        [a + (b - a) * (np.arange(steps) / steps)[:, None] for a, b, steps in segments]
+    )

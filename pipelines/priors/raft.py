@@ -38,7 +38,9 @@ def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tenso
     network = getattr(optical_flow, model.weights)(weights=None)
     network.load_state_dict(torch.load(path, map_location="cpu", weights_only=True))
     network.eval().to(device)
-    network.corr_block = Correlation(num_levels=network.corr_block.num_levels, radius=network.corr_block.radius)
+    network.corr_block = Correlation(
+        num_levels=network.corr_block.num_levels, radius=network.corr_block.radius
+    )
     layout = torch.channels_last if device == "cpu" else torch.contiguous_format
     network.to(memory_format=layout)
     if device == "cpu":
@@ -74,13 +76,17 @@ def _both_ways(network: optical_flow.RAFT, frames: Tensor, updates: int) -> Tens
         (2 P, 2, H, W): the flow from each frame to the next, then the flows back.
     """
     features, context = network.feature_encoder(frames), network.context_encoder(frames)
-    network.corr_block.build_pyramid(torch.cat([features[:-1], features[1:]]), torch.cat([features[1:], features[:-1]]))
+    network.corr_block.build_pyramid(
+        torch.cat([features[:-1], features[1:]]), torch.cat([features[1:], features[:-1]])
+    )
     context, width = torch.cat([context[:-1], context[1:]]), network.update_block.hidden_state_size
     hidden, context = context[:, :width].tanh(), context[:, width:].relu()
     grid = make_coords_grid(len(hidden), *hidden.shape[-2:]).to(frames.device)
     positions = grid
     for _ in range(updates):
-        hidden, change = network.update_block(hidden, context, network.corr_block.index_pyramid(positions), positions - grid)
+        hidden, change = network.update_block(
+            hidden, context, network.corr_block.index_pyramid(positions), positions - grid
+        )
         positions = positions + change
     mask = None if network.mask_predictor is None else network.mask_predictor(hidden).contiguous()
     flows: Tensor = upsample_flow((positions - grid).contiguous(), mask)

@@ -16,7 +16,9 @@ from pipelines.priors.sam_decoder import Decoder
 from pipelines.support.errors import VSRError
 
 
-def segmenter(model: params.Sam, device: str) -> Callable[[np.ndarray], tuple[np.ndarray, np.ndarray]]:
+def segmenter(
+    model: params.Sam, device: str
+) -> Callable[[np.ndarray], tuple[np.ndarray, np.ndarray]]:
     """A `masks.Segmenter` that works as the authors' generator does without crops.
 
     The network is prompted with a grid of points and predicts one or three masks for each. A mask is kept if its predicted IoU is
@@ -37,27 +39,42 @@ def segmenter(model: params.Sam, device: str) -> Callable[[np.ndarray], tuple[np
     cells = (torch.arange(model.points_per_side) + 0.5) / model.points_per_side
     grid = torch.stack(torch.meshgrid(cells, cells, indexing="xy"), -1).reshape(-1, 1, 2)
 
-    def candidates(decoder: Decoder, points: Tensor, sizes: dict[str, Tensor]) -> tuple[Tensor, Tensor]:
+    def candidates(
+        decoder: Decoder, points: Tensor, sizes: dict[str, Tensor]
+    ) -> tuple[Tensor, Tensor]:
         """The masks (K, H, W) bool of points (P, 1, 2) that pass both thresholds, and their predicted IoU."""
         predict = decoder.three_each if model.masks_per_point > 1 else decoder.one_each
         logits, scores = predict(points[None].to(device), model.pred_iou_threshold)
         if not len(scores):
-            return torch.zeros(0, *sizes["original_sizes"][0].tolist(), dtype=torch.bool), torch.zeros(0)
+            return torch.zeros(
+                0, *sizes["original_sizes"][0].tolist(), dtype=torch.bool
+            ), torch.zeros(0)
         logits = processor.post_process_masks([logits[None]], **sizes, binarize=False)[0][0]
         stable = (logits > 1).sum((1, 2)) / (logits > -1).sum((1, 2)) >= model.stability_threshold
         return (logits[stable] > 0).cpu(), scores[stable.cpu()]
 
     @torch.inference_mode()
     def segment(frame: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
-        inputs = processor(images=torch.tensor(frame).permute(2, 0, 1), input_data_format="channels_first", return_tensors="pt")
+        inputs = processor(
+            images=torch.tensor(frame).permute(2, 0, 1),
+            input_data_format="channels_first",
+            return_tensors="pt",
+        )
         pixels = inputs.pop("pixel_values")
         # SAM pads the frame to a square, SAM 2 stretches it.
-        height, width = inputs["reshaped_input_sizes"][0].tolist() if "reshaped_input_sizes" in inputs else (side, side)
+        height, width = (
+            inputs["reshaped_input_sizes"][0].tolist()
+            if "reshaped_input_sizes" in inputs
+            else (side, side)
+        )
         # With TensorFloat-32 the edges of masks would differ from those computed on a CPU.
         with torch.backends.cudnn.flags(enabled=True, deterministic=True, allow_tf32=False):
             decoder = Decoder(network, pixels.to(device))
             points = (grid * torch.tensor([width, height])).split(model.batch)
-            masks, scores = map(torch.cat, zip(*(candidates(decoder, batch, inputs) for batch in points), strict=True))
+            masks, scores = map(
+                torch.cat,
+                zip(*(candidates(decoder, batch, inputs) for batch in points), strict=True),
+            )
         kept = nms(masks_to_boxes(masks), scores, model.nms_threshold)
         return masks[kept].numpy(), scores[kept].numpy()
 
@@ -88,7 +105,9 @@ def _load(model: params.Sam) -> tuple[Any, Any]:
         network, loaded = kind.from_pretrained(folder, **options)
     except (OSError, ValueError, RuntimeError, SafetensorError) as error:
         reason = " ".join(str(error).split())[:200]
-        raise VSRError(f"the weights in {folder} cannot be read as {kind.__name__} ({reason}): download them again.") from error
+        raise VSRError(
+            f"the weights in {folder} cannot be read as {kind.__name__} ({reason}): download them again."
+        ) from error
     if missing := sorted(loaded["missing_keys"]):
         raise VSRError(
             f"{folder / 'model.safetensors'} lacks {len(missing)} of the parameters of {kind.__name__}, first {missing[0]}: "
@@ -113,7 +132,8 @@ def _for_side(network: Any, model: params.Sam) -> Any:
         vision.image_size, prompts.image_embedding_size = side, side // prompts.patch_size
     else:
         vision.backbone_feature_sizes = [
-            [length * side // prompts.image_size for length in size] for size in vision.backbone_feature_sizes
+            [length * side // prompts.image_size for length in size]
+            for size in vision.backbone_feature_sizes
         ]
     prompts.image_size = side
     resized, state = type(network)(config), network.state_dict()
@@ -121,10 +141,12 @@ def _for_side(network: Any, model: params.Sam) -> Any:
         if wanted.shape == state[name].shape:
             continue
         if wanted.dim() == 4:  # absolute positions, (1, H, W, C)
-            state[name] = F.interpolate(state[name].movedim(3, 1), wanted.shape[1:3], mode="bicubic", antialias=True).movedim(
-                1, 3
-            )
+            state[name] = F.interpolate(
+                state[name].movedim(3, 1), wanted.shape[1:3], mode="bicubic", antialias=True
+            ).movedim(1, 3)
         else:  # relative ones, (2 H - 1, C)
-            state[name] = F.interpolate(state[name].T[None], len(wanted), mode="linear", align_corners=True)[0].T
+            state[name] = F.interpolate(
+                state[name].T[None], len(wanted), mode="linear", align_corners=True
+            )[0].T
     resized.load_state_dict(state)
     return resized

@@ -28,24 +28,44 @@ class Decoder:
     """
 
     def __init__(self, network: SamModel | Sam2Model, pixels: Tensor) -> None:
-        self._network, self._layers, self._embeddings = network, network.mask_decoder, network.get_image_embeddings(pixels)
-        *finer, coarse = self._embeddings if isinstance(self._embeddings, list) else [self._embeddings]
+        self._network, self._layers, self._embeddings = (
+            network,
+            network.mask_decoder,
+            network.get_image_embeddings(pixels),
+        )
+        *finer, coarse = (
+            self._embeddings if isinstance(self._embeddings, list) else [self._embeddings]
+        )
         self._size = height, width = coarse.shape[2:]
-        self._image = coarse[0].flatten(1).T.contiguous() + network.prompt_encoder.no_mask_embed.weight
+        self._image = (
+            coarse[0].flatten(1).T.contiguous() + network.prompt_encoder.no_mask_embed.weight
+        )
         self._positions = network.get_image_wide_positional_embeddings()[0].flatten(1).T
         self._projected: dict[nn.Linear, Tensor] = {}
         # What is added after each upscaling, in the order of `_upscale`. Only SAM 2 has finer features.
-        self._added = [conv.bias.repeat(4) for conv in (self._layers.upscale_conv1, self._layers.upscale_conv2)]
+        self._added = [
+            conv.bias.repeat(4) for conv in (self._layers.upscale_conv1, self._layers.upscale_conv2)
+        ]
         if finer:
             half = finer[1].reshape(-1, height, 2, width, 2).permute(1, 3, 2, 4, 0)
             quarter = finer[0].reshape(-1, height, 2, 2, width, 2, 2).permute(1, 4, 2, 5, 3, 6, 0)
-            self._added = [each.reshape(-1, len(bias)) + bias for each, bias in zip((half, quarter), self._added, strict=True)]
-        self._learnt = [*([self._layers.obj_score_token] if finer else []), self._layers.iou_token, self._layers.mask_tokens]
+            self._added = [
+                each.reshape(-1, len(bias)) + bias
+                for each, bias in zip((half, quarter), self._added, strict=True)
+            ]
+        self._learnt = [
+            *([self._layers.obj_score_token] if finer else []),
+            self._layers.iou_token,
+            self._layers.mask_tokens,
+        ]
 
     def one_each(self, points: Tensor, threshold: float) -> tuple[Tensor, Tensor]:
         """By the network's own forward pass: SAM 2 chooses that mask, and so its IoU, by looking at all of a point's masks."""
         out = self._network(
-            image_embeddings=self._embeddings, input_points=points, input_labels=_labels(points), multimask_output=False
+            image_embeddings=self._embeddings,
+            input_points=points,
+            input_labels=_labels(points),
+            multimask_output=False,
         )
         likely = out.iou_scores > threshold
         return out.pred_masks[likely], out.iou_scores[likely].cpu()
@@ -61,7 +81,9 @@ class Decoder:
         scores = self._layers.iou_prediction_head(tokens[:, first_mask - 1])[:, 1:].cpu()
         likely = scores > threshold
         some = likely.any(1)
-        kept, chosen = (mask.flatten().nonzero()[:, 0].to(points.device) for mask in (some, likely[some]))
+        kept, chosen = (
+            mask.flatten().nonzero()[:, 0].to(points.device) for mask in (some, likely[some])
+        )
         if not len(kept):
             return scores[likely].view(0, 1, 1), scores[likely]
         _, *networks = enumerate(self._layers.output_hypernetworks_mlps, first_mask)
@@ -76,38 +98,64 @@ class Decoder:
         transformer, tokens, image = self._layers.transformer, prompts, self._image
         for layer in transformer.layers:
             placed = tokens if layer.skip_first_layer_pe else tokens + prompts
-            attended = layer.self_attn(query=placed[None], key=placed[None], value=tokens[None])[0][0]
+            attended = layer.self_attn(query=placed[None], key=placed[None], value=tokens[None])[0][
+                0
+            ]
             tokens = layer.layer_norm1(attended if layer.skip_first_layer_pe else tokens + attended)
-            tokens = layer.layer_norm2(tokens + self._from_image(layer.cross_attn_token_to_image, tokens + prompts, image))
+            tokens = layer.layer_norm2(
+                tokens + self._from_image(layer.cross_attn_token_to_image, tokens + prompts, image)
+            )
             tokens = layer.layer_norm3(tokens + layer.mlp(tokens))
             image = layer.layer_norm4(
-                self._from_tokens(layer.cross_attn_image_to_token, tokens + prompts, tokens, image).add_(image)
+                self._from_tokens(
+                    layer.cross_attn_image_to_token, tokens + prompts, tokens, image
+                ).add_(image)
             )
         attended = self._from_image(transformer.final_attn_token_to_image, tokens + prompts, image)
         return transformer.layer_norm_final_attn(tokens + attended), image
 
-    def _from_image(self, attention: SamAttention | Sam2Attention, queries: Tensor, image: Tensor) -> Tensor:
+    def _from_image(
+        self, attention: SamAttention | Sam2Attention, queries: Tensor, image: Tensor
+    ) -> Tensor:
         """Tokens (P, T, C) attend to pixels (N, C) or (P, N, C); gives (P, T, C)."""
-        weights = self._similarities(attention, attention.q_proj(queries), attention.k_proj, image).softmax(3)
+        weights = self._similarities(
+            attention, attention.q_proj(queries), attention.k_proj, image
+        ).softmax(3)
         mixed = (weights.flatten(1, 2) @ image).unflatten(1, weights.shape[1:3])
-        values = torch.einsum("phtc,hdc->pthd", mixed, attention.v_proj.weight.unflatten(0, (weights.shape[1], -1)))
+        values = torch.einsum(
+            "phtc,hdc->pthd", mixed, attention.v_proj.weight.unflatten(0, (weights.shape[1], -1))
+        )
         return _output(attention)(values.flatten(2) + attention.v_proj.bias)
 
-    def _from_tokens(self, attention: SamAttention | Sam2Attention, keys: Tensor, values: Tensor, image: Tensor) -> Tensor:
+    def _from_tokens(
+        self, attention: SamAttention | Sam2Attention, keys: Tensor, values: Tensor, image: Tensor
+    ) -> Tensor:
         """Pixels attend to tokens; gives (P, N, C)."""
-        weights = self._similarities(attention, attention.k_proj(keys), attention.q_proj, image).softmax(2)
+        weights = self._similarities(
+            attention, attention.k_proj(keys), attention.q_proj, image
+        ).softmax(2)
         heads, output = (weights.shape[1], -1), _output(attention)
-        values = torch.einsum("pthd,chd->phtc", attention.v_proj(values).unflatten(2, heads), output.weight.unflatten(1, heads))
+        values = torch.einsum(
+            "pthd,chd->phtc",
+            attention.v_proj(values).unflatten(2, heads),
+            output.weight.unflatten(1, heads),
+        )
         values[:, 0] += output.bias  # the weights of a head add up to 1
         return weights.flatten(1, 2).mT @ values.flatten(1, 2)
 
     def _similarities(
-        self, attention: SamAttention | Sam2Attention, tokens: Tensor, projection: nn.Linear, image: Tensor
+        self,
+        attention: SamAttention | Sam2Attention,
+        tokens: Tensor,
+        projection: nn.Linear,
+        image: Tensor,
     ) -> Tensor:
         """The scaled products (P, heads, T, N) of projected tokens (P, T, D) and `projection(image + positions)`."""
         heads = attention.num_attention_heads, -1
         if projection not in self._projected:
-            self._projected[projection] = projection(self._positions).T.unflatten(0, heads).contiguous()
+            self._projected[projection] = (
+                projection(self._positions).T.unflatten(0, heads).contiguous()
+            )
         tokens = tokens.unflatten(2, heads).transpose(1, 2) * attention.scaling
         of_image = (tokens @ projection.weight.unflatten(0, heads)).flatten(1, 2) @ image.mT
         return (tokens @ self._projected[projection]).add_(of_image.unflatten(1, heads))
@@ -116,10 +164,15 @@ class Decoder:
         """Two transposed convolutions of stride 2, from (P, N, C) to (P, 16 N, C / 8). The four pixels that each makes of one follow one
         another, so they are matrix products."""
         layers, norm = self._layers, self._layers.upscale_layer_norm
-        first, second = (conv.weight.permute(0, 2, 3, 1).flatten(1) for conv in (layers.upscale_conv1, layers.upscale_conv2))
+        first, second = (
+            conv.weight.permute(0, 2, 3, 1).flatten(1)
+            for conv in (layers.upscale_conv1, layers.upscale_conv2)
+        )
         x = (image @ first).add_(self._added[0]).view(len(image), -1, len(second))
         x = layers.activation(F.layer_norm(x, x.shape[2:], norm.weight, norm.bias, norm.eps))
-        return layers.activation((x @ second).add_(self._added[1])).view(len(image), -1, second.shape[1] // 4)
+        return layers.activation((x @ second).add_(self._added[1])).view(
+            len(image), -1, second.shape[1] // 4
+        )
 
 
 def _output(attention: SamAttention | Sam2Attention) -> nn.Linear:

@@ -71,7 +71,9 @@ def adaptation_range(frames: int, limit: int) -> range:
     return range(first, min(frames, first + limit))
 
 
-def pair(network: Network, clip: Tensor, adaptation: Adaptation, drawn: Mapping[str, object] | None) -> tuple[Tensor, Tensor]:
+def pair(
+    network: Network, clip: Tensor, adaptation: Adaptation, drawn: Mapping[str, object] | None
+) -> tuple[Tensor, Tensor]:
     """The training pair for a clip: the clip degraded once more, (1, t, 3, h/s, w/s), and the clip itself as the target, (1, T, 3, h, w).
 
     Args:
@@ -97,13 +99,17 @@ def pair(network: Network, clip: Tensor, adaptation: Adaptation, drawn: Mapping[
             f"the clip's frames are {width}x{height}, and adaptation downscales them by {scale:g}: give frames of at least "
             f"{4 * scale:g}x{4 * scale:g}, or restore them without adaptation."
         )
-    reduction = recipes.spatial_steps(_reduction(adaptation, clip, round(scale), drawn), (height, width))
+    reduction = recipes.spatial_steps(
+        _reduction(adaptation, clip, round(scale), drawn), (height, width)
+    )
     reduced = (recipes.apply(reduction, 255 * clip.double()) / 255).float()[:: network.time_scale]
     height, width = reduction["crop"]
     return reduced[None], clip[None, : network.output_frames(len(reduced)), :, :height, :width]
 
 
-def _reduction(adaptation: Adaptation, clip: Tensor, scale: int, drawn: Mapping[str, Any] | None) -> dict[str, Any]:
+def _reduction(
+    adaptation: Adaptation, clip: Tensor, scale: int, drawn: Mapping[str, Any] | None
+) -> dict[str, Any]:
     """The degradation that reduces a clip once more, as drawn."""
     if adaptation.kernel == "oracle":
         if drawn is None or "steps" not in drawn:

@@ -42,13 +42,22 @@ class Restore:
         adaptation: Adaptation | None = None,
         prompt: str | None = None,
     ) -> None:
-        from pipelines import networks  # here and not in the driver, because importing torch takes seconds
+        from pipelines import (
+            networks,  # here and not in the driver, because importing torch takes seconds
+        )
         from pipelines.restoring.prompting import tell
 
         self._network = networks.load(checkpoint)
         tell(self._network, prompt, "the `prompt` of the corpus")
-        self._lr, self._passes, self._device, self._adaptation = Store(lr), passes, device, adaptation
-        self._priors = {name: Store(prior) for name in self._network.priors} if prior is not None else {}
+        self._lr, self._passes, self._device, self._adaptation = (
+            Store(lr),
+            passes,
+            device,
+            adaptation,
+        )
+        self._priors = (
+            {name: Store(prior) for name in self._network.priors} if prior is not None else {}
+        )
         if len(self._priors) < len(self._network.priors):
             raise VSRError(
                 f"{self._network.name} is guided by {' and '.join(self._network.priors)} of the LR frames, and there are none for "
@@ -74,15 +83,26 @@ class Restore:
                 overlap=self._passes.overlap,
                 mirrored=self._passes.mirrored,
                 device=self._device,
-                priors={name: kinds.clip_planes(kinds.get(name), store, clip) for name, store in self._priors.items()},
+                priors={
+                    name: kinds.clip_planes(kinds.get(name), store, clip)
+                    for name, store in self._priors.items()
+                },
                 size=self._size(clip) if self._network.any_scale else None,
             )
             frames = reported(network, frames, self._passes.mirrored and can_mirror(network))
             first = next(frames)
             yield from batches({"rgb": frame} for frame in chain([first], frames))
         except VSRError as error:
-            raise error if repr(clip) in str(error) else VSRError(f"clip {clip!r}: {error}") from error
-        yield ClipAttributes(source.split, source.fps * self._network.time_scale, first.shape[0], first.shape[1], source.source)
+            raise (
+                error if repr(clip) in str(error) else VSRError(f"clip {clip!r}: {error}")
+            ) from error
+        yield ClipAttributes(
+            source.split,
+            source.fps * self._network.time_scale,
+            first.shape[0],
+            first.shape[1],
+            source.source,
+        )
 
     def _network_for(self, clip: str) -> Network:
         """The network as loaded, or a copy adapted to the clip."""

@@ -45,7 +45,9 @@ def compiler_errors() -> Iterator[None]:
 
 
 def _is_compiler_error(error: Exception) -> bool:
-    compiler = sys.modules.get("torch._dynamo.exc")  # its import takes longer than that of PyTorch, and compiling has done it
+    compiler = sys.modules.get(
+        "torch._dynamo.exc"
+    )  # its import takes longer than that of PyTorch, and compiling has done it
     return compiler is not None and isinstance(error, compiler.TorchDynamoException)
 
 

@@ -25,7 +25,13 @@ SHORT = 4
 """Clip length from which every further frame costs the same: more frames than any network looks back."""
 
 
-def cost(network: Network, height: int, width: int, frames: int = 100, size: tuple[int, int] | None = None) -> dict[str, float]:
+def cost(
+    network: Network,
+    height: int,
+    width: int,
+    frames: int = 100,
+    size: tuple[int, int] | None = None,
+) -> dict[str, float]:
     """Count parameters and operations without computing anything.
 
     This follows the convention of published tables. Convolutions and matrix products count; interpolation, warping and element-wise operations
@@ -59,7 +65,9 @@ def cost(network: Network, height: int, width: int, frames: int = 100, size: tup
     }
 
 
-def _clip_flops(network: Network, frames: int, height: int, width: int, size: tuple[int, int] | None) -> tuple[int, int]:
+def _clip_flops(
+    network: Network, frames: int, height: int, width: int, size: tuple[int, int] | None
+) -> tuple[int, int]:
     """The operations of a clip, and those in deformable convolutions. A multiply-add counts as two.
 
     A network that restores the middle of a window repeats the same work for every frame. In other networks every further `period` of frames
@@ -73,29 +81,45 @@ def _clip_flops(network: Network, frames: int, height: int, width: int, size: tu
     periods = (frames - short) // network.period
     if periods < 2:
         return _count(network, frames, height, width, size)
-    base, longer = (_count(network, count, height, width, size) for count in (short, short + network.period))
-    total, deform = (cost + periods * (more - cost) for cost, more in zip(base, longer, strict=True))
+    base, longer = (
+        _count(network, count, height, width, size) for count in (short, short + network.period)
+    )
+    total, deform = (
+        cost + periods * (more - cost) for cost, more in zip(base, longer, strict=True)
+    )
     return total, deform
 
 
-def _count(network: Network, frames: int, height: int, width: int, size: tuple[int, int] | None = None) -> tuple[int, int]:
+def _count(
+    network: Network, frames: int, height: int, width: int, size: tuple[int, int] | None = None
+) -> tuple[int, int]:
     """`_clip_flops` by running the network on tensors without data."""
     deform = _deform_operator(network)
-    counter = FlopCounterMode(display=False, custom_mapping={deform: _deform_flops} if deform else {})
+    counter = FlopCounterMode(
+        display=False, custom_mapping={deform: _deform_flops} if deform else {}
+    )
     clip = _empty_clip(3, frames, height, width)
-    inputs: dict[str, object] = {name: _empty_clip(kinds.get(name).channels, frames, height, width) for name in network.priors}
+    inputs: dict[str, object] = {
+        name: _empty_clip(kinds.get(name).channels, frames, height, width)
+        for name in network.priors
+    }
     if size is not None:
         inputs["size"] = size
     try:
         with torch.no_grad(), abridged() as rounds, counter, ShapesOnly():
-            counter.flop_registry = {key: partial(_repeated, rounds, formula) for key, formula in counter.flop_registry.items()}
+            counter.flop_registry = {
+                key: partial(_repeated, rounds, formula)
+                for key, formula in counter.flop_registry.items()
+            }
             network(clip, **inputs)
     except ValueError as error:
         raise VSRError(str(error)) from error
     return counter.get_total_flops(), counter.get_flop_counts().get("Global", {}).get(deform, 0)
 
 
-def _repeated(rounds: list[int], formula: Callable[..., int], *args: object, **kwargs: object) -> int:
+def _repeated(
+    rounds: list[int], formula: Callable[..., int], *args: object, **kwargs: object
+) -> int:
     """The count of an operation, times the rounds of the loops that it stands for."""
     return int(math.prod(rounds) * formula(*args, **kwargs))
 
@@ -103,15 +127,21 @@ def _repeated(rounds: list[int], formula: Callable[..., int], *args: object, **k
 class ShapesOnly(TorchDispatchMode):
     """Skips operations that do not count. Without data, PyTorch needs up to 35 ms for each, as it runs their definitions in Python."""
 
-    def __torch_dispatch__(self, operation: Any, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None) -> Any:
-        if not (args and isinstance(args[0], torch.Tensor) and args[0].is_meta):  # has data, which a network may cache
+    def __torch_dispatch__(
+        self, operation: Any, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None
+    ) -> Any:
+        if not (
+            args and isinstance(args[0], torch.Tensor) and args[0].is_meta
+        ):  # has data, which a network may cache
             return operation(*args, **(kwargs or {}))
         match operation:
             case aten.upsample_bilinear2d.default | aten.upsample_bicubic2d.default:
                 return args[0].new_empty(*args[0].shape[:2], *args[1])
             case aten.grid_sampler_2d.default:
                 return args[0].new_empty(*args[0].shape[:2], *args[1].shape[1:3])
-            case aten.clamp.default | aten.gelu.default | aten.leaky_relu.default | aten.relu.default:
+            case (
+                aten.clamp.default | aten.gelu.default | aten.leaky_relu.default | aten.relu.default
+            ):
                 return torch.empty_like(args[0])
             case aten.leaky_relu_.default | aten.relu_.default:
                 return args[0]
@@ -131,6 +161,8 @@ def _empty_clip(channels: int, frames: int, height: int, width: int) -> Tensor:
     return torch.empty(1, frames, channels, height, width, device="meta")
 
 
-def _deform_flops(x: torch.Size, weight: torch.Size, *rest: object, out_shape: torch.Size, **options: object) -> int:
+def _deform_flops(
+    x: torch.Size, weight: torch.Size, *rest: object, out_shape: torch.Size, **options: object
+) -> int:
     """Twice the multiplications of the convolution. Sampling is interpolation and does not count."""
     return 2 * math.prod(out_shape) * math.prod(weight[1:])

@@ -44,7 +44,10 @@ def work(network: Network, frames: int, height: int, width: int) -> Work:
     channels = {name: kinds.get(name).channels for name in network.priors}
     try:
         with torch.no_grad(), abridged() as rounds, _Tally(rounds) as tally, _FusedAttention(tally):
-            priors = {name: torch.empty(1, frames, depth, height, width, device="meta") for name, depth in channels.items()}
+            priors = {
+                name: torch.empty(1, frames, depth, height, width, device="meta")
+                for name, depth in channels.items()
+            }
             network(torch.empty(1, frames, 3, height, width, device="meta"), **priors)
     except ValueError as error:
         raise VSRError(str(error)) from error
@@ -75,21 +78,31 @@ class Allocations(TorchDispatchMode):
     @property
     def peak(self) -> int:
         """The peak bytes of temporary tensors: those that were allocated and freed again."""
-        temporary = {number for number, size in self._changes if size > 0} - {number for number, _ in self._live.values()}
-        return max(accumulate(size for number, size in self._changes if number in temporary), default=0)
+        temporary = {number for number, size in self._changes if size > 0} - {
+            number for number, _ in self._live.values()
+        }
+        return max(
+            accumulate(size for number, size in self._changes if number in temporary), default=0
+        )
 
     @property
     def highest(self) -> int:
         """The peak bytes of all tensors."""
         return max(accumulate(size for _, size in self._changes), default=0)
 
-    def __torch_dispatch__(self, operator: OpOverload, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None) -> Any:
+    def __torch_dispatch__(
+        self, operator: OpOverload, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None
+    ) -> Any:
         kwargs = kwargs or {}
         if args and isinstance(args[0], Tensor) and args[0].is_meta:
             if operator is torch.ops.aten._local_scalar_dense.default:
                 return torch.zeros((), dtype=args[0].dtype, device="cpu").item()
-            if operator is torch.ops.aten._to_copy.default and kwargs.get("device") == torch.device("cpu"):
-                return torch.zeros(args[0].shape, dtype=kwargs.get("dtype") or args[0].dtype, device="cpu")
+            if operator is torch.ops.aten._to_copy.default and kwargs.get("device") == torch.device(
+                "cpu"
+            ):
+                return torch.zeros(
+                    args[0].shape, dtype=kwargs.get("dtype") or args[0].dtype, device="cpu"
+                )
         result = result_of(operator, args, kwargs)
         for tensor in trees.tree_leaves(result):
             if isinstance(tensor, Tensor) and tensor.is_meta:
@@ -97,7 +110,8 @@ class Allocations(TorchDispatchMode):
         return result
 
     def _note(self, storage: torch.UntypedStorage) -> None:
-        # The object of a storage lives as long as any tensor uses it, also one that only autograd holds.
+        # The object of a storage lives as long as any tensor uses it, also one that only autograd
+        # holds.
         if id(storage) not in self._live:
             self._live[id(storage)] = change = next(self._numbers), storage.nbytes()
             self._changes.append(change)
@@ -119,7 +133,9 @@ class _Tally(Allocations):
     def add(self, operations: int) -> None:
         self.operations += operations * math.prod(self._rounds)
 
-    def __torch_dispatch__(self, operation: OpOverload, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None) -> Any:
+    def __torch_dispatch__(
+        self, operation: OpOverload, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None
+    ) -> Any:
         result = result_of(operation, args, kwargs or {})
         if formula := flop_registry.get(operation.overloadpacket):
             self.add(formula(*args, **(kwargs or {}), out_val=result) // 2)
@@ -128,7 +144,10 @@ class _Tally(Allocations):
         if made_from:
             old = {id(tensor.untyped_storage()) for tensor in made_from}
             for tensor in trees.tree_leaves(result):
-                if isinstance(tensor, Tensor) and id(storage := tensor.untyped_storage()) not in old:
+                if (
+                    isinstance(tensor, Tensor)
+                    and id(storage := tensor.untyped_storage()) not in old
+                ):
                     self._note(storage)
         return result
 
@@ -140,9 +159,21 @@ class _FusedAttention(TorchFunctionMode):
         super().__init__()
         self._tally = tally
 
-    def __torch_function__(self, func: Any, types: Any, args: Sequence[Any] = (), kwargs: Mapping[str, Any] | None = None) -> Any:
-        return (self._attend if func is F.scaled_dot_product_attention else func)(*args, **(kwargs or {}))
+    def __torch_function__(
+        self,
+        func: Any,
+        types: Any,
+        args: Sequence[Any] = (),
+        kwargs: Mapping[str, Any] | None = None,
+    ) -> Any:
+        return (self._attend if func is F.scaled_dot_product_attention else func)(
+            *args, **(kwargs or {})
+        )
 
-    def _attend(self, query: Tensor, key: Tensor, value: Tensor, *_: object, **__: object) -> Tensor:
-        self._tally.add(math.prod(query.shape[:-1]) * key.shape[-2] * (query.shape[-1] + value.shape[-1]))
+    def _attend(
+        self, query: Tensor, key: Tensor, value: Tensor, *_: object, **__: object
+    ) -> Tensor:
+        self._tally.add(
+            math.prod(query.shape[:-1]) * key.shape[-2] * (query.shape[-1] + value.shape[-1])
+        )
         return query.new_empty(*query.shape[:-1], value.shape[-1])

@@ -49,4 +49,6 @@ def apple_errors() -> Iterator[None]:
         if "MPS" not in said:
             raise
         reason = said.partition(". ")[0].rstrip(".")
-        raise VSRError(f"Apple's GPU cannot run this network ({reason}): restore with --device cpu.") from error
+        raise VSRError(
+            f"Apple's GPU cannot run this network ({reason}): restore with --device cpu."
+        ) from error

@@ -19,7 +19,11 @@ class Watch:
     """
 
     def __init__(self, threads: int) -> None:
-        self._cores = sorted(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else range(os.cpu_count() or 1)
+        self._cores = (
+            sorted(os.sched_getaffinity(0))
+            if hasattr(os, "sched_getaffinity")
+            else range(os.cpu_count() or 1)
+        )
         self._spare = max(0, len(self._cores) - threads)
         self._began, self._others = time.monotonic(), self._of_others()
 
@@ -30,5 +34,10 @@ class Watch:
 
     def _of_others(self) -> float:
         """Seconds that the cores have been busy with anything but this process, since an arbitrary time."""
-        times = [each for core, each in enumerate(psutil.cpu_times(percpu=True)) if core in self._cores]
-        return sum(each.user + each.nice + each.system + getattr(each, "steal", 0.0) for each in times) - time.process_time()
+        times = [
+            each for core, each in enumerate(psutil.cpu_times(percpu=True)) if core in self._cores
+        ]
+        return (
+            sum(each.user + each.nice + each.system + getattr(each, "steal", 0.0) for each in times)
+            - time.process_time()
+        )

@@ -53,7 +53,9 @@ def of_network(network: Network, job: Job, device: str, speed: Speed = PLAIN) ->
     """
     if not network.frozen or not job.clips:
         return []
-    twin = _without_weights(network.name, network.options, {name: part.source for name, part in network.frozen.items()})
+    twin = _without_weights(
+        network.name, network.options, {name: part.source for name, part in network.frozen.items()}
+    )
     return _sentences(twin, job, device, speed, loaded=_bytes(network) if device == "cpu" else 0)
 
 
@@ -62,7 +64,13 @@ def of_file(checkpoint: Path, job: Job, device: str) -> list[str]:
     with safe_open(files.local(checkpoint), framework="numpy") as file:
         stored = json.loads(file.metadata()[METADATA])
     sources = {name: Source(**source) for name, source in stored.get("frozen", {}).items()}
-    return _sentences(_without_weights(stored["network"], stored["options"], sources), job, device, PLAIN, loaded=0)
+    return _sentences(
+        _without_weights(stored["network"], stored["options"], sources),
+        job,
+        device,
+        PLAIN,
+        loaded=0,
+    )
 
 
 def fetch(network: Network) -> None:
@@ -78,7 +86,9 @@ def fetch(network: Network) -> None:
         raise VSRError(str(error)) from error
 
 
-def _without_weights(name: str, options: Mapping[str, object], sources: Mapping[str, Source | None]) -> Network:
+def _without_weights(
+    name: str, options: Mapping[str, object], sources: Mapping[str, Source | None]
+) -> Network:
     with torch.device("meta"):
         network = networks.create(name, **options).eval()
     for part, source in sources.items():
@@ -90,10 +100,16 @@ def _sentences(network: Network, job: Job, device: str, speed: Speed, loaded: in
     """`loaded` are the bytes of the network's weights that are in the device's memory already."""
     operations, memory = _totals(network, job)
     nothing = torch.empty(0, device="meta")
-    parts = {name: _bytes(part.module(nothing)) for name, part in network.frozen.items() if LAYOUTS[name].classes}
+    parts = {
+        name: _bytes(part.module(nothing))
+        for name, part in network.frozen.items()
+        if LAYOUTS[name].classes
+    }
     weights = _bytes(network) + sum(parts.values())
     free = (torch.cuda.mem_get_info()[0] if device == "cuda" else free_memory()) + loaded
-    advice = ": expect tiles or a failure, or restore fewer frames at a time" * (weights + memory > free)
+    advice = ": expect tiles or a failure, or restore fewer frames at a time" * (
+        weights + memory > free
+    )
     rate = _rate(device, speed)
     frames = sum(count for count, _ in job.clips)
     return [
@@ -115,34 +131,56 @@ def _totals(network: Network, job: Job) -> tuple[float, int]:
     for count, size in job.clips:
         if job.window:
             check_passes(network, job.window, job.overlap)
-        found = windows(range(count), job.window, job.overlap) if job.window else [([0] * count, 0, count)]
+        found = (
+            windows(range(count), job.window, job.overlap)
+            if job.window
+            else [([0] * count, 0, count)]
+        )
         passes[size] += [len(frames) * (2 if job.mirrored else 1) for frames, _, _ in found]
     operations, memory = 0.0, 0
     for (height, width), lengths in passes.items():
         restored = round(network.scale * height), round(network.scale * width)
-        pieces = len(list(tiles((height, width), restored, job.tile, job.tile_overlap))) if job.tile else 1
+        pieces = (
+            len(list(tiles((height, width), restored, job.tile, job.tile_overlap)))
+            if job.tile
+            else 1
+        )
         height, width = (min(side, job.tile or side) for side in (height, width))
         longest = max(1, *lengths)
         counted = work(network, chunk := min(longest, network.chunk), height, width)
-        seen = sum(part.stop - part.start for length in lengths for part, _ in chunks.chunks(length, network.chunk, overlap))
+        seen = sum(
+            part.stop - part.start
+            for length in lengths
+            for part, _ in chunks.chunks(length, network.chunk, overlap)
+        )
         operations += pieces * counted.operations * seen / chunk
-        memory = max(memory, counted.memory + round((longest - chunk) * 3 * 4 * height * width * network.scale**2))
+        memory = max(
+            memory,
+            counted.memory + round((longest - chunk) * 3 * 4 * height * width * network.scale**2),
+        )
     return operations, memory
 
 
 def _downloads(network: Network, sizes: Mapping[str, int]) -> str:
     sources = network.frozen_sources
-    missing = {name: source for name, source in sources.items() if pretrained.needs_download(name, source)}
+    missing = {
+        name: source for name, source in sources.items() if pretrained.needs_download(name, source)
+    }
     if not missing:
         return f"{network.name} downloads nothing: its {_listed(sources)} can be read from disk."
-    named = (f"{source.location} (licence {source.licence or 'not stated'})" for source in missing.values())
+    named = (
+        f"{source.location} (licence {source.licence or 'not stated'})"
+        for source in missing.values()
+    )
     return f"{network.name} downloads about {_size(sum(sizes.get(name, 0) for name in missing))} from huggingface.co: {_listed(named)}."
 
 
 def _rate(device: str, speed: Speed) -> float:
     """Multiply-accumulates per second in a convolution like those of a denoiser. Most other layers are slower."""
     channels = 320
-    x = torch.ones((1, channels, 32, 32) if device == "cpu" else (8, channels, 90, 160), device=device)
+    x = torch.ones(
+        (1, channels, 32, 32) if device == "cpu" else (8, channels, 90, 160), device=device
+    )
     kernel = x.new_ones(channels, channels, 3, 3)
 
     def seconds() -> float:

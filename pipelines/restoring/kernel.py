@@ -40,24 +40,39 @@ def estimated(clip: Tensor, scale: int) -> dict[str, object]:
     Returns:
         `scale` and `steps`, one anisotropic Gaussian with its `sigma_x` and `sigma_y` in HR pixels, `theta` and `kernel`.
     """
-    variances, axes = torch.linalg.eigh(scale**2 * (covariance(clip) + ALIASING * torch.eye(2, dtype=torch.float64)))
+    variances, axes = torch.linalg.eigh(
+        scale**2 * (covariance(clip) + ALIASING * torch.eye(2, dtype=torch.float64))
+    )
     low, high = (sigma * scale / 4 for sigma in SIGMAS)
-    sigma_y, sigma_x = (float(min(max(math.sqrt(max(variance, 0.0)), low), high)) for variance in variances.tolist())
+    sigma_y, sigma_x = (
+        float(min(max(math.sqrt(max(variance, 0.0)), low), high)) for variance in variances.tolist()
+    )
     theta = math.atan2(float(axes[1, 1]), float(axes[0, 1]))
     size = (SIDE - 1) * scale // 8 * 2 + 1
     weights = filtering.block_kernel(size, sigma_x, sigma_y, theta, scale)
-    entry = {"op": "anisotropic", "size": size, "scale": scale, "sigma_x": sigma_x, "sigma_y": sigma_y, "theta": theta}
+    entry = {
+        "op": "anisotropic",
+        "size": size,
+        "scale": scale,
+        "sigma_x": sigma_x,
+        "sigma_y": sigma_y,
+        "theta": theta,
+    }
     return {"scale": [scale, scale], "steps": [{**entry, "kernel": weights.tolist()}]}
 
 
 def covariance(clip: Tensor) -> Tensor:
     """The covariance S in this module's formula, (2, 2) float64 in squared LR pixels, x before y, of a clip (T, 3, h, w) RGB in [0, 1]."""
-    luma = 255 * (clip.double().cpu() * torch.tensor(LUMA, dtype=torch.float64).view(3, 1, 1)).sum(-3)
-    height, width = luma.shape[-2:]
-    window = torch.hann_window(height, periodic=False, dtype=torch.float64)[:, None] * torch.hann_window(
-        width, periodic=False, dtype=torch.float64
+    luma = 255 * (clip.double().cpu() * torch.tensor(LUMA, dtype=torch.float64).view(3, 1, 1)).sum(
+        -3
     )
-    power = torch.fft.fft2((luma - luma.mean((-2, -1), keepdim=True)) * window).abs().square().mean(0)
+    height, width = luma.shape[-2:]
+    window = torch.hann_window(height, periodic=False, dtype=torch.float64)[
+        :, None
+    ] * torch.hann_window(width, periodic=False, dtype=torch.float64)
+    power = (
+        torch.fft.fft2((luma - luma.mean((-2, -1), keepdim=True)) * window).abs().square().mean(0)
+    )
     y = torch.fft.fftfreq(height, dtype=torch.float64)[:, None].expand(height, width)
     x = torch.fft.fftfreq(width, dtype=torch.float64).expand(height, width)
     radius = torch.hypot(x, y)
@@ -66,6 +81,12 @@ def covariance(clip: Tensor) -> Tensor:
     if usable.sum() < 5:  # a clip without detail
         return torch.zeros(2, 2, dtype=torch.float64)
     x, y, radius = x[usable], y[usable], radius[usable]
-    terms = [torch.ones_like(x), -radius.log(), *(-4 * math.pi**2 * part for part in (x * x, y * y, 2 * x * y))]
-    _, _, xx, yy, xy = torch.linalg.lstsq(torch.stack(terms, 1), power[usable].log()[:, None]).solution[:, 0]
+    terms = [
+        torch.ones_like(x),
+        -radius.log(),
+        *(-4 * math.pi**2 * part for part in (x * x, y * y, 2 * x * y)),
+    ]
+    _, _, xx, yy, xy = torch.linalg.lstsq(
+        torch.stack(terms, 1), power[usable].log()[:, None]
+    ).solution[:, 0]
     return torch.stack([torch.stack([xx, xy]), torch.stack([xy, yy])])

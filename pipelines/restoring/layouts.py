@@ -14,7 +14,9 @@ _known: dict[Hashable, list[_Layout | int | None]] = {}
 per call, and a recurrent network repeats the same calls for every frame."""
 
 
-def result_of(operator: OpOverload, args: tuple[object, ...], kwargs: Mapping[str, object]) -> object:
+def result_of(
+    operator: OpOverload, args: tuple[object, ...], kwargs: Mapping[str, object]
+) -> object:
     """The result of an operator, from `_known` if it is there."""
     if operator.is_view or not (args and _is_meta(args[0])):
         return operator(*args, **kwargs)
@@ -24,13 +26,19 @@ def result_of(operator: OpOverload, args: tuple[object, ...], kwargs: Mapping[st
         return made[0] if len(operator._schema.returns) <= 1 else tuple(made)
     result = operator(*args, **kwargs)
     parts = result if isinstance(result, tuple) else (result,)
-    if torch.Tag.inplace_view not in operator.tags and all(_can_remake(part, args, kwargs) for part in parts):
+    if torch.Tag.inplace_view not in operator.tags and all(
+        _can_remake(part, args, kwargs) for part in parts
+    ):
         _known[key] = [_describe(part, args) for part in parts]
     return result
 
 
 def _is_meta(value: object) -> bool:
-    return any(map(_is_meta, value)) if isinstance(value, list | tuple) else isinstance(value, Tensor) and value.is_meta
+    return (
+        any(map(_is_meta, value))
+        if isinstance(value, list | tuple)
+        else isinstance(value, Tensor) and value.is_meta
+    )
 
 
 def _key(value: object) -> Hashable:
@@ -44,13 +52,18 @@ def _can_remake(part: object, args: tuple[object, ...], kwargs: Mapping[str, obj
     if not isinstance(part, Tensor) or not part.is_meta:
         return part is None
     given = [value for value in (*args, *kwargs.values()) if isinstance(value, Tensor)]
-    return any(part is arg for arg in args) or all(part.untyped_storage() is not value.untyped_storage() for value in given)
+    return any(part is arg for arg in args) or all(
+        part.untyped_storage() is not value.untyped_storage() for value in given
+    )
 
 
 def _describe(part: Tensor | None, args: tuple[object, ...]) -> _Layout | int | None:
     if part is None:
         return None
-    return next((place for place, arg in enumerate(args) if arg is part), (tuple(part.shape), part.stride(), part.dtype))
+    return next(
+        (place for place, arg in enumerate(args) if arg is part),
+        (tuple(part.shape), part.stride(), part.dtype),
+    )
 
 
 def _remake(part: _Layout | int | None, args: tuple[object, ...]) -> object:

@@ -9,7 +9,15 @@ import numpy as np
 import torch
 
 from models import Network
-from pipelines.restoring.restore import check_inputs, check_passes, checked, inner_overlap, restore_passes, runner, windows
+from pipelines.restoring.restore import (
+    check_inputs,
+    check_passes,
+    checked,
+    inner_overlap,
+    restore_passes,
+    runner,
+    windows,
+)
 from pipelines.restoring.speed import PLAIN, Speed, accelerate
 from pipelines.restoring.tiles import Size
 from pipelines.support.errors import VSRError
@@ -84,4 +92,6 @@ def live(
     check_inputs(network, {}, size)
     place = torch.device(device)
     run = runner(network)(accelerate(network.eval().to(place), speed), place, speed, mirrored=False)
-    yield from restore_passes(run, windows(checked(frames, {}), passes.window, passes.overlap, at_once=True), size)
+    yield from restore_passes(
+        run, windows(checked(frames, {}), passes.window, passes.overlap, at_once=True), size
+    )

@@ -28,7 +28,15 @@ from pipelines.params import Adaptation, Passes
 from pipelines.priors import kinds
 from pipelines.restoring.adapting import adaptation_range, adapted
 from pipelines.restoring.disturbance import Watch
-from pipelines.restoring.restore import OnlineRunner, Runner, can_mirror, neighbours, restore, runner, uses_other_frames
+from pipelines.restoring.restore import (
+    OnlineRunner,
+    Runner,
+    can_mirror,
+    neighbours,
+    restore,
+    runner,
+    uses_other_frames,
+)
 from pipelines.restoring.speed import PLAIN, accelerate, load_native
 from pipelines.results import Timing
 
@@ -85,10 +93,18 @@ def of_corpus(store: Store, clip: Clip, scale: float, fps: float, count: int) ->
     if fit.has_truth(clip):
         return footage(frames, scale, fps, count)
     height, width = fit.size(clip)
-    return replace(footage(frames, 1, fps, count), size=(round(scale * height), round(scale * width)))
+    return replace(
+        footage(frames, 1, fps, count), size=(round(scale * height), round(scale * width))
+    )
 
 
-def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adaptation: Adaptation | None = None) -> Timing:
+def measure(
+    checkpoint: Path,
+    clip: Footage,
+    passes: Passes,
+    device: str,
+    adaptation: Adaptation | None = None,
+) -> Timing:
     """Measure a network. The process must not have restored anything before, or the peak memory is too low.
 
     Args:
@@ -104,7 +120,10 @@ def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adapta
     gc.collect()
     memory = _Memory(device)
     network = networks.load(checkpoint)
-    whole_pass, adapted_frames = _window(network, clip, passes), network.output_frames(len(clip.frames))
+    whole_pass, adapted_frames = (
+        _window(network, clip, passes),
+        network.output_frames(len(clip.frames)),
+    )
     clip = _shortened(network, clip, passes, device)
     window = _window(network, clip, passes)
     calls = prepare(network, clip, passes, device)
@@ -113,7 +132,9 @@ def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adapta
     first = call_times(calls, device, 1)
     peak = memory.peak()  # the first pass only: later ones reuse memory that the allocator has kept
     frame_times(calls, device, WARM_UP[device] - 1)
-    slow = device == "cpu" and sum(seconds for _, seconds in first) > SECONDS / 2  # beside so much, warming up does not count
+    slow = (
+        device == "cpu" and sum(seconds for _, seconds in first) > SECONDS / 2
+    )  # beside so much, warming up does not count
     rounds = PASSES if len(first) == 1 else math.ceil(max(SAMPLES.values()) / len(first))
     for attempt in range(ATTEMPTS):
         from_disk = throughput(network, clip, passes, device, adaptation)
@@ -122,11 +143,18 @@ def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adapta
         if not disturbed:
             break
         watch = Watch(torch.get_num_threads())
-    learning = _adaptation_time(network, clip.frames[:window], adaptation, device) / adapted_frames if adaptation else 0.0
+    learning = (
+        _adaptation_time(network, clip.frames[:window], adaptation, device) / adapted_frames
+        if adaptation
+        else 0.0
+    )
     times = [seconds / frames + learning for frames, seconds in timed]
     # The network's time is a part of that from disk to disk, so calls that took longer were disturbed.
     per_frame = min(float(np.median(times)), 1 / from_disk)
-    p95, p99 = (float(np.percentile(times, rank)) if len(times) >= least else None for rank, least in SAMPLES.items())
+    p95, p99 = (
+        float(np.percentile(times, rank)) if len(times) >= least else None
+        for rank, least in SAMPLES.items()
+    )
     waited = delay_frames(network, whole_pass)
     return Timing(
         seconds_per_frame=per_frame,
@@ -135,7 +163,8 @@ def measure(checkpoint: Path, clip: Footage, passes: Passes, device: str, adapta
         seconds_max=max(times),
         frames=sum(frames for frames, _ in timed),
         throughput=from_disk,
-        delay=waited / clip.fps + per_frame * (network.output_frames(whole_pass) if network.lookahead is None else 1),
+        delay=waited / clip.fps
+        + per_frame * (network.output_frames(whole_pass) if network.lookahead is None else 1),
         delay_frames=waited,
         fps=clip.fps,
         peak_memory=peak,
@@ -157,7 +186,10 @@ def _shortened(network: Network, clip: Footage, passes: Passes, device: str) -> 
         seconds = sum(seconds for _, seconds in call_times(probe, device, 1))
         if seconds > SECONDS or seconds / least * len(clip.frames) <= SECONDS:
             break
-    return replace(clip, frames=clip.frames[: max(least, int(min(len(clip.frames), SECONDS / seconds * least)))])
+    return replace(
+        clip,
+        frames=clip.frames[: max(least, int(min(len(clip.frames), SECONDS / seconds * least)))],
+    )
 
 
 def memory_per_pixel(network: Network, frames: int, scale: float, device: str) -> float:
@@ -167,7 +199,9 @@ def memory_per_pixel(network: Network, frames: int, scale: float, device: str) -
     """
     # A network that needs no later frame restores each in a pass of its own.
     frames = 1 if network.lookahead == 0 else max(frames, network.min_frames, network.window or 1)
-    clip = Footage([np.zeros((TRIAL, TRIAL, 3), np.uint8)] * frames, 1.0, (round(TRIAL * scale),) * 2)
+    clip = Footage(
+        [np.zeros((TRIAL, TRIAL, 3), np.uint8)] * frames, 1.0, (round(TRIAL * scale),) * 2
+    )
     memory = _Memory(device)
     calls = prepare(network, clip, Passes(window=frames, overlap=0), device)
     memory.reset()
@@ -181,7 +215,9 @@ def delay_frames(network: Network, window: int) -> int:
     return window - 1 if network.lookahead is None else network.lookahead
 
 
-def _adaptation_time(network: Network, frames: Sequence[np.ndarray], adaptation: Adaptation, device: str) -> float:
+def _adaptation_time(
+    network: Network, frames: Sequence[np.ndarray], adaptation: Adaptation, device: str
+) -> float:
     """Seconds of internal learning; the fastest of `PASSES` runs, or of as many as begin within `SECONDS`."""
     found: list[float] = []
     while len(found) < PASSES and sum(found) < SECONDS:
@@ -195,10 +231,20 @@ def _adaptation_time(network: Network, frames: Sequence[np.ndarray], adaptation:
 def _degradation(adaptation: Adaptation, network: Network) -> dict[str, object] | None:
     """The clip's degradation, for networks that are told it (`kernel: oracle`): `footage` reduces bicubically."""
     scale = [network.scale, network.scale]
-    return {"scale": scale, "steps": [{"op": "bicubic", "scale": scale}]} if adaptation.kernel == "oracle" else None
+    return (
+        {"scale": scale, "steps": [{"op": "bicubic", "scale": scale}]}
+        if adaptation.kernel == "oracle"
+        else None
+    )
 
 
-def throughput(network: Network, clip: Footage, passes: Passes, device: str, adaptation: Adaptation | None = None) -> float:
+def throughput(
+    network: Network,
+    clip: Footage,
+    passes: Passes,
+    device: str,
+    adaptation: Adaptation | None = None,
+) -> float:
     """Restored frames per second, from LR frames on disk to restored frames on disk, in the stages' format."""
     height, width = clip.size
     attributes = ClipAttributes("test", clip.fps, *clip.lr)
@@ -214,7 +260,11 @@ def throughput(network: Network, clip: Footage, passes: Passes, device: str, ada
         if adaptation:
             part = adaptation_range(len(clip.frames), passes.window)
             network = adapted(
-                network, list(lr.read("clip", part.start, part.stop)), adaptation, device, _degradation(adaptation, network)
+                network,
+                list(lr.read("clip", part.start, part.stop)),
+                adaptation,
+                device,
+                _degradation(adaptation, network),
             )
         restored = restore(
             network,
@@ -252,10 +302,15 @@ def prepare(network: Network, clip: Footage, passes: Passes, device: str) -> Cal
     run = kind(accelerate(network.eval().to(device), PLAIN), torch.device(device), PLAIN, mirrored)
     size = clip.size if network.any_scale else None
     lr = to_tensor(clip.frames)[None].to(device)
-    priors = {name: torch.from_numpy(np.stack(list(_planes(name, clip))))[None].to(device) for name in network.priors}
+    priors = {
+        name: torch.from_numpy(np.stack(list(_planes(name, clip))))[None].to(device)
+        for name in network.priors
+    }
 
     def restored(frames: slice | list[int]) -> Tensor:
-        return run.forward(lr[:, frames], {name: prior[:, frames] for name, prior in priors.items()}, size)
+        return run.forward(
+            lr[:, frames], {name: prior[:, frames] for name, prior in priors.items()}, size
+        )
 
     def calls() -> Iterator[tuple[int, Callable[[], Tensor]]]:
         if kind is OnlineRunner or not (uses_other_frames(network) or network.window):
@@ -287,11 +342,19 @@ def frame_times(
         limit: seconds after which no further round begins.
         clock: `time.process_time` on a shared processor.
     """
-    return [seconds / frames for frames, seconds in call_times(calls, device, rounds, limit, clock) for _ in range(frames)]
+    return [
+        seconds / frames
+        for frames, seconds in call_times(calls, device, rounds, limit, clock)
+        for _ in range(frames)
+    ]
 
 
 def call_times(
-    calls: Calls, device: str, rounds: int, limit: float = float("inf"), clock: Callable[[], float] = time.perf_counter
+    calls: Calls,
+    device: str,
+    rounds: int,
+    limit: float = float("inf"),
+    clock: Callable[[], float] = time.perf_counter,
 ) -> list[tuple[int, float]]:
     """The number of frames and the seconds of each call; arguments as `frame_times`."""
     times: list[tuple[int, float]] = []
@@ -351,7 +414,11 @@ class _Memory:
             return torch.cuda.max_memory_allocated() - self._before
         highest = _status("VmHWM")
         # Where the peak could not be reset, one that has not grown is older than `reset`.
-        return None if highest is None or highest <= max(self._highest, self._before) else highest - self._before
+        return (
+            None
+            if highest is None or highest <= max(self._highest, self._before)
+            else highest - self._before
+        )
 
     def _now(self) -> int:
         return torch.cuda.memory_allocated() if self._device == "cuda" else _status("VmRSS") or 0
@@ -360,5 +427,9 @@ class _Memory:
 def _status(key: str) -> int | None:
     """A value of Linux's /proc/self/status, in bytes."""
     path = Path("/proc/self/status")
-    found = re.search(rf"^{key}:\s+(\d+) kB", path.read_text(), re.MULTILINE) if path.is_file() else None
+    found = (
+        re.search(rf"^{key}:\s+(\d+) kB", path.read_text(), re.MULTILINE)
+        if path.is_file()
+        else None
+    )
     return 1024 * int(found[1]) if found else None

@@ -16,9 +16,13 @@ def tell(network: Network, prompt: str | None, where: str = "--prompt") -> None:
     if prompt is None:
         return
     if not isinstance(network, Prompted):
-        raise VSRError(f"{network.name} takes no text: omit {where}, or choose a network that does, such as star.")
+        raise VSRError(
+            f"{network.name} takes no text: omit {where}, or choose a network that does, such as star."
+        )
     try:
         prompt.encode()
     except UnicodeEncodeError as error:
-        raise VSRError(f"{where} has bytes that are not UTF-8: write it in that encoding.") from error
+        raise VSRError(
+            f"{where} has bytes that are not UTF-8: write it in that encoding."
+        ) from error
     network.prompt = prompt

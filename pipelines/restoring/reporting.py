@@ -10,7 +10,9 @@ from models import Network
 from pipelines.support import progress
 
 
-def reported(network: Network, frames: Iterator[np.ndarray], mirrored: bool) -> Iterator[np.ndarray]:
+def reported(
+    network: Network, frames: Iterator[np.ndarray], mirrored: bool
+) -> Iterator[np.ndarray]:
     """Yield the restored frames, and call `progress.made` whenever the network has upsampled one.
 
     Only networks that call `Network.on_frame` report. With a head for any scale, the count includes

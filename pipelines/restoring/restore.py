@@ -106,7 +106,9 @@ def restore(
     if kind is OnlineRunner or not uses_other_frames(network):
         window, overlap = 1, 0
     run = kind(accelerate(network.eval().to(device), speed), torch.device(device), speed, mirrored)
-    passes = windows(checked(frames, priors), window, overlap, shortest=network.min_frames if short_end else None)
+    passes = windows(
+        checked(frames, priors), window, overlap, shortest=network.min_frames if short_end else None
+    )
     yield from restore_passes(run, passes, size, tile, tile_overlap, begin)
 
 
@@ -134,10 +136,21 @@ def restore_passes(
                 deep = inputs[0][0].dtype == np.uint16
                 restored = (
                     _to_image(frame, name, deep)
-                    for frame, name in zip(run.restored(inputs, first, last, size), names, strict=True)
+                    for frame, name in zip(
+                        run.restored(inputs, first, last, size), names, strict=True
+                    )
                 )
             else:
-                restored = _tiled(run, inputs, first, last, size or run.default_size(inputs), tile, tile_overlap, names)
+                restored = _tiled(
+                    run,
+                    inputs,
+                    first,
+                    last,
+                    size or run.default_size(inputs),
+                    tile,
+                    tile_overlap,
+                    names,
+                )
             yield from islice(restored, skipped, None)
         done += count
     if not done:
@@ -145,7 +158,11 @@ def restore_passes(
 
 
 def windows(
-    frames: Iterable[Item], window: int, overlap: int, at_once: bool = False, shortest: int | None = None
+    frames: Iterable[Item],
+    window: int,
+    overlap: int,
+    at_once: bool = False,
+    shortest: int | None = None,
 ) -> Iterator[tuple[list[Item], int, int]]:
     """Cut a clip into passes: yields the frames of each, and the range (first, last excluded) of those that it restores.
 
@@ -155,7 +172,9 @@ def windows(
     before the first one that it restores, or as early as it takes to have that many.
     """
     buffer: list[Item] = []
-    base = start = done = 0  # index of the first frame in `buffer`, of the next pass, and of the next frame to restore
+    base = start = done = (
+        0  # index of the first frame in `buffer`, of the next pass, and of the next frame to restore
+    )
     for frame in frames:
         buffer.append(frame)
         if base + len(buffer) == start + window + (not at_once):
@@ -222,10 +241,15 @@ class Runner:
         scale = self.network.time_scale
         return range(scale * first, min(scale * last, self.network.output_frames(len(inputs))))
 
-    def restored(self, inputs: Sequence[Input], first: int, last: int, size: Size | None) -> Iterator[Tensor]:
+    def restored(
+        self, inputs: Sequence[Input], first: int, last: int, size: Size | None
+    ) -> Iterator[Tensor]:
         """Restore the frames `outputs` of a pass, each (3, H, W)."""
         clip = to_tensor([frame for frame, _ in inputs])[None].to(self.device)
-        priors = {name: torch.from_numpy(np.stack([planes[name] for _, planes in inputs]))[None] for name in inputs[0][1]}
+        priors = {
+            name: torch.from_numpy(np.stack([planes[name] for _, planes in inputs]))[None]
+            for name in inputs[0][1]
+        }
         priors = {name: prior.to(self.device) for name, prior in priors.items()}
         if self.network.window is None:
             with self.shared_flow.around(2 * first, 2 * (len(inputs) - last)):
@@ -234,7 +258,11 @@ class Runner:
         else:
             for t in range(first, last):
                 around = neighbours(t, self.network.window, clip.shape[1])
-                yield self.forward(clip[:, around], {name: prior[:, around] for name, prior in priors.items()}, size)[0]
+                yield self.forward(
+                    clip[:, around],
+                    {name: prior[:, around] for name, prior in priors.items()},
+                    size,
+                )[0]
 
     def default_size(self, inputs: Sequence[Input]) -> Size:
         """(H, W) of the restored frames at the network's own scale."""
@@ -248,7 +276,13 @@ class Runner:
 
     # Inference mode must end before a generator yields, or it would leak into the consumer's code.
     @torch.inference_mode()
-    def forward(self, clip: Tensor, priors: Mapping[str, Tensor], size: Size | None, kept: range | None = None) -> Tensor:
+    def forward(
+        self,
+        clip: Tensor,
+        priors: Mapping[str, Tensor],
+        size: Size | None,
+        kept: range | None = None,
+    ) -> Tensor:
         """The network's output in single precision, see `models.Network`.
 
         Args:
@@ -276,7 +310,9 @@ class Runner:
         except ValueError as error:
             raise VSRError(str(error)) from error
         except (RuntimeError, MemoryError) as error:
-            if not isinstance(error, MemoryError | torch.OutOfMemoryError) and not OUT_OF_MEMORY.search(str(error)):
+            if not isinstance(
+                error, MemoryError | torch.OutOfMemoryError
+            ) and not OUT_OF_MEMORY.search(str(error)):
                 raise
             height, width = clip.shape[-2:]
             raise TooLarge(
@@ -306,7 +342,14 @@ def runner(network: Network) -> type[Runner]:
 
 
 def _tiled(
-    run: Runner, inputs: Sequence[Input], first: int, last: int, size: Size, side: int, overlap: int, names: Sequence[str]
+    run: Runner,
+    inputs: Sequence[Input],
+    first: int,
+    last: int,
+    size: Size,
+    side: int,
+    overlap: int,
+    names: Sequence[str],
 ) -> Iterator[np.ndarray]:
     """Restore a pass tile by tile; yields the frames `run.outputs`, (H, W, 3) of the input's type."""
     dtype = inputs[0][0].dtype
@@ -314,7 +357,10 @@ def _tiled(
     for tile in tiles(inputs[0][0].shape[:2], size, side, overlap):
         rows, columns = tile.rows, tile.columns
         part = [
-            (frame[rows.lr, columns.lr], {name: planes[:, rows.lr, columns.lr] for name, planes in priors.items()})
+            (
+                frame[rows.lr, columns.lr],
+                {name: planes[:, rows.lr, columns.lr] for name, planes in priors.items()},
+            )
             for frame, priors in inputs
         ]
         restored = run.restored(part, first, last, tile.size if run.network.any_scale else None)
@@ -324,7 +370,9 @@ def _tiled(
                     f"{run.network.name} restores tiles to {frame.shape[2]}x{frame.shape[1]} instead of {tile.size[1]}x{tile.size[0]}: "
                     "restore whole frames."
                 )
-            image[rows.place, columns.place] = _to_image(frame[:, rows.kept, columns.kept], name, dtype == np.uint16)
+            image[rows.place, columns.place] = _to_image(
+                frame[:, rows.kept, columns.kept], name, dtype == np.uint16
+            )
     yield from images
 
 
@@ -356,7 +404,9 @@ def check_passes(network: Network, window: int, overlap: int) -> None:
         )
 
 
-def check_inputs(network: Network, priors: Mapping[str, Iterable[np.ndarray]], size: Size | None) -> None:
+def check_inputs(
+    network: Network, priors: Mapping[str, Iterable[np.ndarray]], size: Size | None
+) -> None:
     """Check that the network takes these priors and this size.
 
     Raises:
@@ -364,14 +414,18 @@ def check_inputs(network: Network, priors: Mapping[str, Iterable[np.ndarray]], s
     """
     if set(priors) != set(network.priors):
         needed, given = (" and ".join(names) or "no priors" for names in (network.priors, priors))
-        raise VSRError(f"{network.name} needs {needed} but got {given}: give the priors that it needs.")
+        raise VSRError(
+            f"{network.name} needs {needed} but got {given}: give the priors that it needs."
+        )
     if size is not None and not network.any_scale:
         raise VSRError(
             f"{network.name} restores only at scale {network.scale:g}: leave out the size, or choose a network for any scale."
         )
 
 
-def checked(frames: Iterable[np.ndarray], priors: Mapping[str, Iterable[np.ndarray]]) -> Iterator[Input]:
+def checked(
+    frames: Iterable[np.ndarray], priors: Mapping[str, Iterable[np.ndarray]]
+) -> Iterator[Input]:
     """Combine each frame with its priors, and check their types and sizes.
 
     Raises:
@@ -380,10 +434,16 @@ def checked(frames: Iterable[np.ndarray], priors: Mapping[str, Iterable[np.ndarr
     size: tuple[int, ...] | None = None
     for index, (frame, *planes) in enumerate(zip_longest(frames, *priors.values())):
         if frame is None or any(prior is None for prior in planes):
-            shorter, longer = ("the clip ends", "its priors") if frame is None else ("the priors end", "the clip")
-            raise VSRError(f"{shorter} after {index} frames, before {longer}: compute the priors of this clip again.")
+            shorter, longer = (
+                ("the clip ends", "its priors") if frame is None else ("the priors end", "the clip")
+            )
+            raise VSRError(
+                f"{shorter} after {index} frames, before {longer}: compute the priors of this clip again."
+            )
         if frame.dtype not in (np.uint8, np.uint16) or frame.ndim != 3 or frame.shape[2] != 3:
-            raise VSRError(f"LR frame {index} is {frame.dtype} of shape {frame.shape}: give (H, W, 3) RGB, uint8 or uint16.")
+            raise VSRError(
+                f"LR frame {index} is {frame.dtype} of shape {frame.shape}: give (H, W, 3) RGB, uint8 or uint16."
+            )
         size = size or frame.shape
         if frame.shape != size:
             raise VSRError(
@@ -391,7 +451,11 @@ def checked(frames: Iterable[np.ndarray], priors: Mapping[str, Iterable[np.ndarr
                 "all frames must have the same size."
             )
         for prior in planes:
-            if prior.ndim != 3 or prior.shape[1:] != frame.shape[:2] or prior.dtype not in (np.bool_, np.uint8, np.float32):
+            if (
+                prior.ndim != 3
+                or prior.shape[1:] != frame.shape[:2]
+                or prior.dtype not in (np.bool_, np.uint8, np.float32)
+            ):
                 raise VSRError(
                     f"LR frame {index} is {frame.shape[1]}x{frame.shape[0]} but its prior is {prior.dtype} of shape {prior.shape}: "
                     "compute the priors of this clip again."

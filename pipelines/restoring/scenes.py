@@ -64,7 +64,9 @@ class Cuts:
                 near.append(signature(frame))
             if not waiting:
                 return
-            if index > (self.found[-1] if self.found else 0) and _begins_scene(list(near), len(near) - len(waiting)):
+            if index > (self.found[-1] if self.found else 0) and _begins_scene(
+                list(near), len(near) - len(waiting)
+            ):
                 self.found.append(index)
             yield waiting.popleft()
 
@@ -108,10 +110,15 @@ def restore_scenes(
         starts: the first frame of every scene but the first. It may grow while the frames are read, as `Cuts.found` does.
     """
     scale, needed = network.time_scale, network.min_frames
-    clip, clip_priors = _Scenes(frames, starts), {name: _Scenes(prior, starts) for name, prior in priors.items()}
+    clip, clip_priors = (
+        _Scenes(frames, starts),
+        {name: _Scenes(prior, starts) for name, prior in priors.items()},
+    )
     for number in count():
         scene: Iterable[np.ndarray] = clip.scene(number)
-        scene_priors: dict[str, Iterable[np.ndarray]] = {name: prior.scene(number) for name, prior in clip_priors.items()}
+        scene_priors: dict[str, Iterable[np.ndarray]] = {
+            name: prior.scene(number) for name, prior in clip_priors.items()
+        }
         if number < len(starts) and scale * starts[number] <= begin:
             for part in (scene, *scene_priors.values()):
                 deque(part, maxlen=0)  # skip it
@@ -120,7 +127,10 @@ def restore_scenes(
         heads = {name: list(islice(prior, needed)) for name, prior in scene_priors.items()}
         extended = len(head) < needed and bool(starts)  # a whole clip that is too short is an error
         if extended:
-            scene, scene_priors = _extended(head, needed), {name: _extended(prior, needed) for name, prior in heads.items()}
+            scene, scene_priors = (
+                _extended(head, needed),
+                {name: _extended(prior, needed) for name, prior in heads.items()},
+            )
         else:
             scene = chain(head, scene)
             scene_priors = {name: chain(heads[name], prior) for name, prior in scene_priors.items()}

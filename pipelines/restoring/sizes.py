@@ -33,7 +33,11 @@ class Sizes:
         """Frames (H, W, C), uint8 or uint16, at the size to write: by MATLAB's bicubic, which is antialiased when it downscales."""
         for frame in frames:
             same = self.made == self.written
-            yield frame if same else to_frame(imresize_to(to_tensor(frame), self.written), frame.dtype == np.uint16)
+            yield (
+                frame
+                if same
+                else to_frame(imresize_to(to_tensor(frame), self.written), frame.dtype == np.uint16)
+            )
 
 
 @dataclass(frozen=True)
@@ -66,19 +70,31 @@ class Wanted:
         own = (round(network.scale * lr[0]), round(network.scale * lr[1]))
         exact = self._exact()
         written = exact or self._scaled(lr, multiples) or own
-        direct = network.any_scale and self != Wanted() and (exact is not None or written[0] >= lr[0])
+        direct = (
+            network.any_scale and self != Wanted() and (exact is not None or written[0] >= lr[0])
+        )
         made = written if direct else own
         for size in (written, made):
-            limits.OUTPUT_PIXELS.check(size[0] * size[1], f"frames of {_text(lr)} would become {_text(size)}")
+            limits.OUTPUT_PIXELS.check(
+                size[0] * size[1], f"frames of {_text(lr)} would become {_text(size)}"
+            )
         notes = []
         if made != written:
-            notes.append(f"{network.name} restores {_text(lr)} to {_text(made)}, which is then resized to {_text(written)}")
+            notes.append(
+                f"{network.name} restores {_text(lr)} to {_text(made)}, which is then resized to {_text(written)}"
+            )
         if not exact and (free := self._scaled(lr, (1, 1))) and free != written:
-            notes.append(f"frames of {_text(free)} become {_text(written)}, as the codec needs even sides")
+            notes.append(
+                f"frames of {_text(free)} become {_text(written)}, as the codec needs even sides"
+            )
         if exact and abs(exact[0] * lr[1] / (exact[1] * lr[0]) - 1) > 0.02:
-            notes.append(f"the aspect ratio changes, from {lr[1]} wide and {lr[0]} high to {exact[1]} wide and {exact[0]} high")
+            notes.append(
+                f"the aspect ratio changes, from {lr[1]} wide and {lr[0]} high to {exact[1]} wide and {exact[0]} high"
+            )
             if self.size and (exact[0] - exact[1]) * (lr[0] - lr[1]) < 0:
-                notes[-1] += f"; --size has the height first, so you may mean --size {exact[1]}x{exact[0]}"
+                notes[-1] += (
+                    f"; --size has the height first, so you may mean --size {exact[1]}x{exact[0]}"
+                )
         return Sizes(made, written, written if direct else None, tuple(notes))
 
     def _exact(self) -> Size | None:
@@ -86,14 +102,21 @@ class Wanted:
             return (self.height, self.width) if self.height and self.width else None
         found = re.fullmatch(r"0*([1-9]\d{0,8})[xX×]0*([1-9]\d{0,8})", self.size, re.ASCII)
         if not found:
-            raise VSRError(f"--size is {self.size!r}: give height x width in pixels, e.g. 1080x1920, or only --height.")
+            raise VSRError(
+                f"--size is {self.size!r}: give height x width in pixels, e.g. 1080x1920, or only --height."
+            )
         return int(found[1]), int(found[2])
 
     def _scaled(self, lr: Size, multiples: Size) -> Size | None:
-        factor = self.height / lr[0] if self.height else self.width / lr[1] if self.width else self.scale
+        factor = (
+            self.height / lr[0] if self.height else self.width / lr[1] if self.width else self.scale
+        )
         if factor is None:
             return None
-        height, width = (step * max(1, round(min(factor * side, 2**40) / step)) for side, step in zip(lr, multiples, strict=True))
+        height, width = (
+            step * max(1, round(min(factor * side, 2**40) / step))
+            for side, step in zip(lr, multiples, strict=True)
+        )
         return self.height or height, self.width or width
 
 

@@ -79,7 +79,9 @@ def load_native() -> None:
         for size in winograd.TILE:
             winograd.convolve(x, x.expand(-1, -1, size, size))
         for size, border in (1, False), (1, True), (3, False):
-            sampling.sample(x, torch.zeros(1, 2 * size**2, 1, 1), size=size, border=border, flow=size == 1)
+            sampling.sample(
+                x, torch.zeros(1, 2 * size**2, 1, 1), size=size, border=border, flow=size == 1
+            )
         phases.warp(torch.zeros(1, phases.SIDE**2, 1, 1), x[:, :2])
         one = torch.zeros(1, 1, 1)
         filtering.filter_candidates(one, one[0], one, one, one[0].long(), [[0]])
@@ -117,7 +119,11 @@ def check_precision(precision: str, device: torch.device | str) -> None:
         VSRError: it is "tf32", and the device is no CUDA GPU of compute capability 8.0 or higher.
     """
     place = torch.device(device)
-    if precision != "tf32" or place.type == "cuda" and torch.cuda.get_device_capability(place) >= (8, 0):
+    if (
+        precision != "tf32"
+        or place.type == "cuda"
+        and torch.cuda.get_device_capability(place) >= (8, 0)
+    ):
         return
     name = torch.cuda.get_device_name(place) if place.type == "cuda" else place.type
     raise VSRError(
@@ -155,14 +161,24 @@ def running(speed: Speed, device: torch.device | str) -> Iterator[None]:
     Raises:
         VSRError: this machine cannot compile the network, or the device lacks the precision or an operator.
     """
-    autocast = torch.autocast(torch.device(device).type, torch.bfloat16, enabled=speed.precision == "bfloat16")
-    with apple_errors(), compiler_errors(), without_tf32(), tensor_float(speed.precision, device), autocast:
+    autocast = torch.autocast(
+        torch.device(device).type, torch.bfloat16, enabled=speed.precision == "bfloat16"
+    )
+    with (
+        apple_errors(),
+        compiler_errors(),
+        without_tf32(),
+        tensor_float(speed.precision, device),
+        autocast,
+    ):
         yield
 
 
 def replayed(step: Step) -> Step:
     """Compile a step for CUDA graphs, which launch all of its kernels at once instead of one by one."""
-    options: dict[str, Any] = {"recompile_limit": RECOMPILE_LIMIT}  # missing in the types of torch.compile
+    options: dict[str, Any] = {
+        "recompile_limit": RECOMPILE_LIMIT
+    }  # missing in the types of torch.compile
     compiled = torch.compile(step, mode="reduce-overhead", dynamic=False, **options)
 
     def run(*inputs: Tensor | State | None, **priors: Tensor) -> tuple[Tensor, State]:

@@ -75,7 +75,11 @@ def extents(length: int, restored: int, side: int, overlap: int) -> list[Extent]
     # Tiles can only start and end where borders of LR pixels and of restored pixels coincide.
     step = math.lcm(MULTIPLE, length // math.gcd(length, restored))
     if side % step:
-        advice = f"use a multiple of {step}" if step < length else "restore whole frames, or choose an integer scale"
+        advice = (
+            f"use a multiple of {step}"
+            if step < length
+            else "restore whole frames, or choose an integer scale"
+        )
         raise VSRError(
             f"{length} pixels restored to {restored} cannot be cut into tiles of {side}, whose borders would lie inside restored pixels: "
             f"{advice}."
@@ -91,6 +95,13 @@ def extents(length: int, restored: int, side: int, overlap: int) -> list[Extent]
     # Neighbouring tiles meet in the middle of their overlap.
     borders = [0, *((end + begin) // 2 for (_, end), (begin, _) in pairwise(places)), restored]
     return [
-        Extent(slice(start, start + side), end - begin, slice(first - begin, last - begin), slice(first, last))
-        for start, (begin, end), (first, last) in zip(starts, places, pairwise(borders), strict=True)
+        Extent(
+            slice(start, start + side),
+            end - begin,
+            slice(first - begin, last - begin),
+            slice(first, last),
+        )
+        for start, (begin, end), (first, last) in zip(
+            starts, places, pairwise(borders), strict=True
+        )
     ]

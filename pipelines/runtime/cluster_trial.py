@@ -34,7 +34,16 @@ from pipelines.training.batches.crops import Batch, to_device
 from pipelines.training.learners import Learner
 from pipelines.training.loop import mean_over_ranks
 
-_LIBRARIES = ("torch", "torchvision", "numpy", "pyarrow", "opencv-python-headless", "av", "imageio-ffmpeg", "pydantic")
+_LIBRARIES = (
+    "torch",
+    "torchvision",
+    "numpy",
+    "pyarrow",
+    "opencv-python-headless",
+    "av",
+    "imageio-ffmpeg",
+    "pydantic",
+)
 """Those whose versions change results. Ray checks its own and Python's when a node joins."""
 _NODE_SECONDS = 180
 _FRAMES, _SIDE = 2, 16
@@ -70,7 +79,11 @@ def try_cluster() -> Iterator[Check]:
                 yield check
             if healthy and (address := dvc_remote.trial_address(params.ROOT)):
                 yield _remote_check(nodes, address)
-            yield _training(on_gpus) if healthy else Check("training", False, "not tried: fix the nodes first")
+            yield (
+                _training(on_gpus)
+                if healthy
+                else Check("training", False, "not tried: fix the nodes first")
+            )
     except VSRError as error:
         yield Check("cluster", False, str(error))
 
@@ -78,13 +91,17 @@ def try_cluster() -> Iterator[Check]:
 def _network() -> models.Network:
     """A small BasicVSR++, which has flow, warping and deformable convolutions."""
     torch.manual_seed(0)
-    return models.create("basicvsr_plusplus", channels=8, blocks=1, outer_blocks=1, groups=2, upsample_channels=8)
+    return models.create(
+        "basicvsr_plusplus", channels=8, blocks=1, outer_blocks=1, groups=2, upsample_channels=8
+    )
 
 
 def _restored(device: str) -> np.ndarray:
     """A fixed clip as restored on a device, (T, H, W, 3) in 8-bit levels."""
     frames = np.random.default_rng(0).integers(0, 256, (_FRAMES, _SIDE, _SIDE, 3), dtype=np.uint8)
-    return np.stack(list(restore(_network(), frames, window=_FRAMES, overlap=0, device=device))).astype(int)
+    return np.stack(
+        list(restore(_network(), frames, window=_FRAMES, overlap=0, device=device))
+    ).astype(int)
 
 
 def _versions() -> dict[str, str]:
@@ -101,13 +118,19 @@ def _versions() -> dict[str, str]:
 def _examine_node() -> tuple[str, dict[str, str], np.ndarray]:
     """The name of this node's device, its versions and its restored clip."""
     device = gpus.device_here() if ray.get_gpu_ids() else "cpu"
-    return torch.cuda.get_device_name() if device == "cuda" else "CPU", _versions(), _restored(device)
+    return (
+        torch.cuda.get_device_name() if device == "cuda" else "CPU",
+        _versions(),
+        _restored(device),
+    )
 
 
 def _start_on(node: Mapping[str, Any], on_gpus: bool) -> ray.ObjectRef:
     examine = ray.remote(num_cpus=0, max_calls=1, max_retries=0)(_examine_node)
     place = NodeAffinitySchedulingStrategy(node["NodeID"], soft=False)
-    return examine.options(num_gpus=int(on_gpus and "GPU" in node["Resources"]), scheduling_strategy=place).remote()
+    return examine.options(
+        num_gpus=int(on_gpus and "GPU" in node["Resources"]), scheduling_strategy=place
+    ).remote()
 
 
 def _node_check(node: Mapping[str, Any], call: ray.ObjectRef, expected: np.ndarray) -> Check:
@@ -115,19 +138,29 @@ def _node_check(node: Mapping[str, Any], call: ray.ObjectRef, expected: np.ndarr
     try:
         device, versions, restored = ray.get(call, timeout=_NODE_SECONDS)
     except GetTimeoutError:
-        return Check(name, False, f"no answer within {_NODE_SECONDS} s: if other work has its GPUs, try again when it has ended")
+        return Check(
+            name,
+            False,
+            f"no answer within {_NODE_SECONDS} s: if other work has its GPUs, try again when it has ended",
+        )
     except RayError as error:
         cause = error.cause if isinstance(error, RayTaskError) else error
         return Check(name, False, str(cause).strip().rpartition("\n")[2] or type(cause).__name__)
     others = [
-        f"{library} is {versions[library]} instead of {own}" for library, own in _versions().items() if versions[library] != own
+        f"{library} is {versions[library]} instead of {own}"
+        for library, own in _versions().items()
+        if versions[library] != own
     ]
     if others:
         return Check(name, False, f"{', '.join(others)}: install the same versions on all nodes")
     levels = int(np.abs(restored - expected).max())
-    resources = f"{node['Resources'].get('CPU', 0):g} cores, {node['Resources'].get('GPU', 0):g} GPUs"
+    resources = (
+        f"{node['Resources'].get('CPU', 0):g} cores, {node['Resources'].get('GPU', 0):g} GPUs"
+    )
     return Check(
-        name, levels <= 1, f"{resources}, the same versions; frames of its {device} differ by at most {levels} of 255 levels"
+        name,
+        levels <= 1,
+        f"{resources}, the same versions; frames of its {device} differ by at most {levels} of 255 levels",
     )
 
 
@@ -136,10 +169,22 @@ def _remote_check(nodes: Sequence[Mapping[str, Any]], address: str) -> Check:
     ask = ray.remote(num_cpus=0)(dvc_remote.fault)
     places = (NodeAffinitySchedulingStrategy(node["NodeID"], soft=False) for node in nodes)
     try:
-        faults = ray.get([ask.options(scheduling_strategy=place).remote(address) for place in places], timeout=_NODE_SECONDS)
+        faults = ray.get(
+            [ask.options(scheduling_strategy=place).remote(address) for place in places],
+            timeout=_NODE_SECONDS,
+        )
     except RayError as error:
-        return Check("DVC remote", False, f"a node did not answer ({type(error).__name__}): try again", needed=False)
-    failed = [f"{node['NodeManagerHostname']} ({fault})" for node, fault in zip(nodes, faults, strict=True) if fault]
+        return Check(
+            "DVC remote",
+            False,
+            f"a node did not answer ({type(error).__name__}): try again",
+            needed=False,
+        )
+    failed = [
+        f"{node['NodeManagerHostname']} ({fault})"
+        for node, fault in zip(nodes, faults, strict=True)
+        if fault
+    ]
     if failed:
         found = f"not reached from {', '.join(failed)}, where all files would come from this node: check the network and the keys"
         return Check("DVC remote", False, found, needed=False)
@@ -151,20 +196,38 @@ def _training(on_gpus: bool) -> Check:
     count = max(1, min(most, gpus.wanted() or most))
     workers = trainer.Workers(count, 1, on_gpus, positive_integer("VSR_TRAIN_SHARDED") is not None)
     if workers.room() < count:  # Ray would wait for more nodes
-        return Check("training", False, f"the cluster has cores for {workers.room()} of {count} workers: give each one")
+        return Check(
+            "training",
+            False,
+            f"the cluster has cores for {workers.room()} of {count} workers: give each one",
+        )
     said: list[str] = []
     schedule = _SCHEDULE.model_copy(update={"batch": count})
     # Ray would print a long warning about the worker that is killed on purpose.
     with tempfile.TemporaryDirectory(prefix="vsr-doctor") as folder, redirect_stdout(io.StringIO()):
         try:
-            trainer.run(_Trial, schedule, name="trial", storage=Path(folder), workers=workers, say=said.append, copies=False)
+            trainer.run(
+                _Trial,
+                schedule,
+                name="trial",
+                storage=Path(folder),
+                workers=workers,
+                say=said.append,
+                copies=False,
+            )
         except VSRError as error:
             return Check("training", False, str(error))
     failures = [line for line in said if line.startswith("a training worker failed")]
     if len(failures) != 1:
-        return Check("training", False, f"one worker was killed, but the training said: {'; '.join(failures) or 'nothing'}")
+        return Check(
+            "training",
+            False,
+            f"one worker was killed, but the training said: {'; '.join(failures) or 'nothing'}",
+        )
     processes = f"{count} worker{'s' * (count > 1)} on {'GPUs' if on_gpus else 'CPUs'}"
-    return Check("training", True, f"{processes} exchanged a sum, trained, and resumed after a kill")
+    return Check(
+        "training", True, f"{processes} exchanged a sum, trained, and resumed after a kill"
+    )
 
 
 class _Trial:
@@ -179,9 +242,20 @@ class _Trial:
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device) -> Batch:
         side = round(self._network.scale * _SIDE)
-        hr = np.stack([np.random.default_rng([step, index]).random((_FRAMES, 3, side, side), np.float32) for index in indices])
+        hr = np.stack(
+            [
+                np.random.default_rng([step, index]).random((_FRAMES, 3, side, side), np.float32)
+                for index in indices
+            ]
+        )
         stride = side // _SIDE
-        return to_device({"hr": torch.from_numpy(hr), "lr": torch.from_numpy(hr[..., ::stride, ::stride].copy())}, device)
+        return to_device(
+            {
+                "hr": torch.from_numpy(hr),
+                "lr": torch.from_numpy(hr[..., ::stride, ::stride].copy()),
+            },
+            device,
+        )
 
     def loss(self, learner: str, batch: Batch) -> dict[str, Tensor]:
         rank, world = distributed.get_rank(), distributed.get_world_size()

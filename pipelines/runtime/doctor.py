@@ -30,7 +30,9 @@ def examine() -> Iterator[Check]:
     """Run all checks and yield each result as soon as it is known."""
     python = ".".join(map(str, sys.version_info[:3]))
     supported = (3, 11) <= sys.version_info[:2] <= (3, 13)
-    yield Check("python", supported, python + ("" if supported else ", but 3.11, 3.12 or 3.13 is required"))
+    yield Check(
+        "python", supported, python + ("" if supported else ", but 3.11, 3.12 or 3.13 is required")
+    )
     git = shutil.which("git")
     yield Check("git", bool(git), git or "not installed, but DVC needs it: install git")
     yield _run("checkout", _checkout)
@@ -41,9 +43,16 @@ def examine() -> Iterator[Check]:
     yield _run("MLflow", _mlflow)
     yield _run("Ray", _ray)
     yield _weights()
-    free, memory = shutil.disk_usage(params.find().parent).free / 2**30, psutil.virtual_memory().total / 2**30
-    yield Check("disk", free > 5, f"{free:.0f} GiB free" + ("" if free > 5 else ", but the demo needs 5"))
-    yield Check("memory", memory > 7, f"{memory:.0f} GiB" + ("" if memory > 7 else ", but the demo needs 8"))
+    free, memory = (
+        shutil.disk_usage(params.find().parent).free / 2**30,
+        psutil.virtual_memory().total / 2**30,
+    )
+    yield Check(
+        "disk", free > 5, f"{free:.0f} GiB free" + ("" if free > 5 else ", but the demo needs 5")
+    )
+    yield Check(
+        "memory", memory > 7, f"{memory:.0f} GiB" + ("" if memory > 7 else ", but the demo needs 8")
+    )
 
 
 def next_step() -> str:
@@ -71,7 +80,9 @@ def _torch() -> Check:
     except metadata.PackageNotFoundError as error:
         return Check("torch", False, f"{error.name} is not installed: run `make setup`")
     except (ImportError, RuntimeError) as error:
-        return Check("torch", False, f"{found} are not compatible ({error}): install them with `make setup`")
+        return Check(
+            "torch", False, f"{found} are not compatible ({error}): install them with `make setup`"
+        )
     return Check("torch", True, found)
 
 
@@ -81,14 +92,24 @@ def _gpu() -> Check:
     except (ImportError, OSError) as error:
         return Check("GPU", False, f"torch cannot be imported ({error})", needed=False)
     if fault := cuda.fault():
-        return Check("GPU", False, fault, needed=os.environ.get("VSR_GPUS", "0") != "0")  # otherwise the CPU is used
+        return Check(
+            "GPU", False, fault, needed=os.environ.get("VSR_GPUS", "0") != "0"
+        )  # otherwise the CPU is used
     if torch.cuda.is_available():
-        return Check("GPU", True, ", ".join(map(torch.cuda.get_device_name, range(torch.cuda.device_count()))), needed=False)
+        return Check(
+            "GPU",
+            True,
+            ", ".join(map(torch.cuda.get_device_name, range(torch.cuda.device_count()))),
+            needed=False,
+        )
     if torch.backends.mps.is_available():
         return Check("GPU", True, "Apple's, for `vsr restore`; stages run on the CPU", needed=False)
     if driver := cuda.driver_version():
         return Check(
-            "GPU", False, f"the driver {driver} lists one, but torch finds none: check CUDA_VISIBLE_DEVICES", needed=False
+            "GPU",
+            False,
+            f"the driver {driver} lists one, but torch finds none: check CUDA_VISIBLE_DEVICES",
+            needed=False,
         )
     return Check("GPU", False, "none, so everything runs on the CPU", needed=False)
 
@@ -117,11 +138,17 @@ def _encoders() -> str:
 def _mlflow() -> str:
     from pipelines.runtime import tracking
 
-    if checkout.INSTALLED and not checkout.workspace_here() and not os.environ.get("MLFLOW_TRACKING_URI"):
+    if (
+        checkout.INSTALLED
+        and not checkout.workspace_here()
+        and not os.environ.get("MLFLOW_TRACKING_URI")
+    ):
         return "every workspace has its own database"
     tracking.preflight()
     return (
-        "the server answers" if os.environ.get("MLFLOW_TRACKING_URI", "").startswith("http") else "mlflow.db beside params.yaml"
+        "the server answers"
+        if os.environ.get("MLFLOW_TRACKING_URI", "").startswith("http")
+        else "mlflow.db beside params.yaml"
     )
 
 
@@ -138,10 +165,16 @@ def _ray() -> str:
 def _weights() -> Check:
     folder = os.environ.get("VSR_WEIGHTS")
     if not folder:
-        return Check("weights", False, "VSR_WEIGHTS is not set, so published weights are downloaded", needed=False)
+        return Check(
+            "weights",
+            False,
+            "VSR_WEIGHTS is not set, so published weights are downloaded",
+            needed=False,
+        )
     there = os.path.isdir(folder)
     return Check(
         "weights",
         there,
-        f"VSR_WEIGHTS={folder}" + ("" if there else " is not a folder: set it to an existing folder, or unset it"),
+        f"VSR_WEIGHTS={folder}"
+        + ("" if there else " is not a folder: set it to an existing folder, or unset it"),
     )

@@ -39,7 +39,16 @@ def main(package: Path) -> int:
     for option, value in {"cache.dir": str(home / "cache"), **job["remote"]}.items():
         _call(root, *dvc, "config", "--local", option, value)
     status = _run(
-        root, sys.executable, "-P", "-m", "pipelines.cli", "repro", "--pull", "--jobs", str(job["jobs"]), *job["targets"]
+        root,
+        sys.executable,
+        "-P",
+        "-m",
+        "pipelines.cli",
+        "repro",
+        "--pull",
+        "--jobs",
+        str(job["jobs"]),
+        *job["targets"],
     )
     if (root / "dvc.lock").is_file():
         print("uploading finished results to the DVC remote", flush=True)
@@ -67,10 +76,24 @@ def _check_out(package: Path, root: Path, commit: str) -> None:
     partial = root.with_name(f".{root.name}.partial")
     _call(package, "rm", "-rf", str(partial))
     partial.parent.mkdir(parents=True, exist_ok=True)
-    _call(package, "git", "clone", "--quiet", "--no-checkout", str(package / "commit.bundle"), str(partial))
+    _call(
+        package,
+        "git",
+        "clone",
+        "--quiet",
+        "--no-checkout",
+        str(package / "commit.bundle"),
+        str(partial),
+    )
     _call(partial, "git", "checkout", "--quiet", "--detach", commit)
     if (package / "changes.diff").is_file():
-        _call(partial, "git", "apply", "--whitespace=nowarn", str((package / "changes.diff").resolve()))
+        _call(
+            partial,
+            "git",
+            "apply",
+            "--whitespace=nowarn",
+            str((package / "changes.diff").resolve()),
+        )
     if (package / CODE).is_file():
         with zipfile.ZipFile(package / CODE) as archive:
             archive.extractall(partial / _UNPACKED)

@@ -36,7 +36,9 @@ class Place:
 
 
 @contextmanager
-def placed(seconds: float | None, work: Path | None = None, network: bool = False) -> Iterator[Place]:
+def placed(
+    seconds: float | None, work: Path | None = None, network: bool = False
+) -> Iterator[Place]:
     """Choose the place of a stage's workers, and connect to Ray during the block if they run there. A cluster of the user's and a GPU get
     all work, however small.
 

@@ -50,7 +50,13 @@ FORWARDED = (
     "MLFLOW_TRACKING_URI",
 )
 """Environment variables that are sent with a job."""
-SECRETS = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "MLFLOW_TRACKING_PASSWORD", "MLFLOW_TRACKING_TOKEN")
+SECRETS = (
+    "AWS_ACCESS_KEY_ID",
+    "AWS_SECRET_ACCESS_KEY",
+    "AWS_SESSION_TOKEN",
+    "MLFLOW_TRACKING_PASSWORD",
+    "MLFLOW_TRACKING_TOKEN",
+)
 """Environment variables that are not sent; the cluster must have its own."""
 REMOTE_OPTIONS = ("url", "endpointurl", "region")
 """Options of the DVC remote that are sent with a job."""
@@ -93,13 +99,17 @@ class Submission:
     def key(self) -> str:
         """Identity of the work; it does not depend on the number of parallel stages or workers."""
         code = [(name, hashlib.sha256(content).hexdigest()) for name, content in self.code.items()]
-        identity = json.dumps([self.commit, self.edited, self.targets, dict(self.remote), *code], sort_keys=True)
+        identity = json.dumps(
+            [self.commit, self.edited, self.targets, dict(self.remote), *code], sort_keys=True
+        )
         return f"{self.commit[:8]}-{hashlib.sha256(identity.encode()).hexdigest()[:8]}"
 
     def description(self) -> str:
         """The work in a few words."""
         what = ", ".join(self.targets) or "the whole pipeline"
-        return f"{what} of commit {self.commit[:8]}" + (f" with uncommitted edits {self.edited}" if self.edited else "")
+        return f"{what} of commit {self.commit[:8]}" + (
+            f" with uncommitted edits {self.edited}" if self.edited else ""
+        )
 
 
 @dataclass(frozen=True)
@@ -113,7 +123,9 @@ class JobInfo:
     message: str
 
 
-def submission(root: Path, targets: Sequence[str], jobs: int, environment: Mapping[str, str] = os.environ) -> Submission:
+def submission(
+    root: Path, targets: Sequence[str], jobs: int, environment: Mapping[str, str] = os.environ
+) -> Submission:
     """The submission for the current state of a repository.
 
     Raises:
@@ -128,7 +140,18 @@ def submission(root: Path, targets: Sequence[str], jobs: int, environment: Mappi
     commit = _git(root, "rev-parse", "HEAD").decode().strip()
     diff, own, files = _edits(root)
     edited = hashlib.sha256(own).hexdigest()[:8] if own else ""
-    return Submission(root, commit, diff, files, edited, tuple(targets), jobs, _remote(root), variables, _installed_code(root))
+    return Submission(
+        root,
+        commit,
+        diff,
+        files,
+        edited,
+        tuple(targets),
+        jobs,
+        _remote(root),
+        variables,
+        _installed_code(root),
+    )
 
 
 def _installed_code(root: Path) -> dict[str, bytes]:
@@ -136,9 +159,16 @@ def _installed_code(root: Path) -> dict[str, bytes]:
     if not checkout.runs_installed_code(root):
         return {}
     files = sorted(
-        file for package in PACKAGES for file in (checkout.CODE / package).rglob("*") if "__pycache__" not in file.parts
+        file
+        for package in PACKAGES
+        for file in (checkout.CODE / package).rglob("*")
+        if "__pycache__" not in file.parts
     )
-    return {file.relative_to(checkout.CODE).as_posix(): file.read_bytes() for file in files if file.is_file()}
+    return {
+        file.relative_to(checkout.CODE).as_posix(): file.read_bytes()
+        for file in files
+        if file.is_file()
+    }
 
 
 def not_forwarded(environment: Mapping[str, str] = os.environ) -> list[str]:
@@ -201,7 +231,9 @@ def attach_or_start(client: JobSubmissionClient, wanted: Submission) -> tuple[st
         return name, True
 
 
-def follow(client: JobSubmissionClient, name: str, root: Path, say: Callable[[str], None] = print) -> tuple[str, Path | None]:
+def follow(
+    client: JobSubmissionClient, name: str, root: Path, say: Callable[[str], None] = print
+) -> tuple[str, Path | None]:
     """Pass the lines of a job's log to `say` until the job has ended, and save its dvc.lock, see `save_lock`.
 
     Returns:
@@ -231,7 +263,9 @@ def follow(client: JobSubmissionClient, name: str, root: Path, say: Callable[[st
         asyncio.run(tail())
         info = client.get_job_info(name)
         if info.status not in _FINAL_STATES:
-            raise VSRError(f"the log of {name} ended before the job did: run the same command again to follow it.")
+            raise VSRError(
+                f"the log of {name} ended before the job did: run the same command again to follow it."
+            )
         if info.status == "FAILED" and not locks and info.message:
             say(str(info.message).strip().splitlines()[-1])
     before = str((info.metadata or {}).get("lock", ""))
@@ -246,7 +280,9 @@ def stop(client: JobSubmissionClient, name: str) -> None:
     """
     with _translate_errors(str(client.get_address())):
         client.stop_job(name)
-        while client.get_job_status(name) not in _FINAL_STATES:  # the next submission would follow it
+        while (
+            client.get_job_status(name) not in _FINAL_STATES
+        ):  # the next submission would follow it
             time.sleep(0.5)
 
 
@@ -303,7 +339,8 @@ def _attempts(client: JobSubmissionClient, key: str) -> dict[int, JobDetails]:
     return {
         int(str(one.submission_id).removeprefix(start)): one
         for one in client.list_jobs()
-        if str(one.submission_id).startswith(start) and str(one.submission_id).removeprefix(start).isdigit()
+        if str(one.submission_id).startswith(start)
+        and str(one.submission_id).removeprefix(start).isdigit()
     }
 
 
@@ -319,8 +356,15 @@ def _packed(wanted: Submission) -> Iterator[Path]:
             with zipfile.ZipFile(package / job.CODE, "w", zipfile.ZIP_DEFLATED) as archive:
                 for name, content in wanted.code.items():
                     archive.writestr(name, content)
-        spec: dict[str, object] = {"key": wanted.key, "commit": wanted.commit, "targets": wanted.targets, "jobs": wanted.jobs}
-        (package / "job.json").write_text(json.dumps({**spec, "remote": dict(wanted.remote)}, indent=1))
+        spec: dict[str, object] = {
+            "key": wanted.key,
+            "commit": wanted.commit,
+            "targets": wanted.targets,
+            "jobs": wanted.jobs,
+        }
+        (package / "job.json").write_text(
+            json.dumps({**spec, "remote": dict(wanted.remote)}, indent=1)
+        )
         shutil.copyfile(job.__file__, package / "job.py")
         yield package
 
@@ -333,8 +377,14 @@ def _edits(root: Path) -> tuple[bytes, bytes, tuple[str, ...]]:
         _git(root, "add", "--update", **index)
         _git(root, "add", "--", *(name for name in NEW_FILES if (root / name).exists()), **index)
         diff = ("diff", "--cached", "--binary", "--no-color", "--no-ext-diff", "HEAD", "--", ".")
-        names = _git(root, "diff", "--cached", "--name-only", "-z", "HEAD", **index).decode(errors="replace")
-        return _git(root, *diff, **index), _git(root, *diff, ":(exclude)dvc.lock", **index), tuple(names.split("\0")[:-1])
+        names = _git(root, "diff", "--cached", "--name-only", "-z", "HEAD", **index).decode(
+            errors="replace"
+        )
+        return (
+            _git(root, *diff, **index),
+            _git(root, *diff, ":(exclude)dvc.lock", **index),
+            tuple(names.split("\0")[:-1]),
+        )
 
 
 def _remote(root: Path) -> dict[str, str]:
@@ -343,7 +393,9 @@ def _remote(root: Path) -> dict[str, str]:
     Raises:
         VSRError: there is no default remote, or its address contains a password.
     """
-    options = dict(line.split("=", 1) for line in _dvc(root, "config", "--list").splitlines() if "=" in line)
+    options = dict(
+        line.split("=", 1) for line in _dvc(root, "config", "--list").splitlines() if "=" in line
+    )
     name = options.get("core.remote")
     url = options.get(f"remote.{name}.url")
     if name is None or url is None:
@@ -361,19 +413,29 @@ def _remote(root: Path) -> dict[str, str]:
 
 def _git(root: Path, *words: str, **environment: str) -> bytes:
     try:
-        done = subprocess.run(["git", *words], cwd=root, capture_output=True, env={**os.environ, **environment})
+        done = subprocess.run(
+            ["git", *words], cwd=root, capture_output=True, env={**os.environ, **environment}
+        )
     except FileNotFoundError as error:
-        raise VSRError("git is not installed, but `vsr submit` sends a commit: install git.") from error
+        raise VSRError(
+            "git is not installed, but `vsr submit` sends a commit: install git."
+        ) from error
     if done.returncode:
         reason = done.stderr.decode(errors="replace").strip().partition("\n")[0]
-        raise VSRError(f"`git {words[0]}` failed in {root} ({reason}): run `vsr submit` in a workspace with at least one commit.")
+        raise VSRError(
+            f"`git {words[0]}` failed in {root} ({reason}): run `vsr submit` in a workspace with at least one commit."
+        )
     return done.stdout
 
 
 def _dvc(root: Path, *words: str) -> str:
-    done = subprocess.run([sys.executable, "-m", "dvc", *words], cwd=root, capture_output=True, text=True)
+    done = subprocess.run(
+        [sys.executable, "-m", "dvc", *words], cwd=root, capture_output=True, text=True
+    )
     if done.returncode:
-        raise VSRError(f"`dvc {' '.join(words)}` failed in {root}: {done.stderr.replace('ERROR: ', '').strip()}")
+        raise VSRError(
+            f"`dvc {' '.join(words)}` failed in {root}: {done.stderr.replace('ERROR: ', '').strip()}"
+        )
     return done.stdout
 
 
@@ -388,16 +450,26 @@ def _translate_errors(address: str) -> Iterator[None]:
         yield
     except AuthenticationError as error:
         raise VSRError(_rejected_token(address)) from error
-    except (ConnectionError, requests.RequestException, aiohttp.ClientError, RuntimeError, ValueError) as error:
+    except (
+        ConnectionError,
+        requests.RequestException,
+        aiohttp.ClientError,
+        RuntimeError,
+        ValueError,
+    ) as error:
         reason = " ".join(str(error).split())
-        if re.search(r"status code (?!40[13])", reason):  # an answer, with the traceback of the server
+        if re.search(
+            r"status code (?!40[13])", reason
+        ):  # an answer, with the traceback of the server
             last = [line.strip() for line in str(error).splitlines() if line.strip(" .")][-1]
             remedy = (
                 "remove large files from the commit"
                 if "maximum size" in last
                 else "see the log of the dashboard on its head node"
             )
-            raise VSRError(f"the cluster at {address} rejects the request ({last[:300]}): {remedy}.") from error
+            raise VSRError(
+                f"the cluster at {address} rejects the request ({last[:300]}): {remedy}."
+            ) from error
         if "401" in reason or "403" in reason or "nauthenticated" in reason:
             raise VSRError(_rejected_token(address)) from error
         raise VSRError(

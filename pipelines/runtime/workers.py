@@ -75,7 +75,9 @@ def run_here(
     def results(clip: str) -> Iterator[Result]:
         try:
             yield from begun[clip].result() if begun else worker()(jobs[clip])
-        except Exception as error:  # whereas an `OSError` of the sink, such as a full disk, ends the stage
+        except (
+            Exception
+        ) as error:  # whereas an `OSError` of the sink, such as a full disk, ends the stage
             raise VSRError(reason(error, traceback.format_exc())) from error
 
     frames = sum(lengths[clip] for clip in jobs) if lengths else None
@@ -83,7 +85,10 @@ def run_here(
         if ahead and share > 1:
             threads = ThreadPoolExecutor(share)
             stack.callback(threads.shutdown, cancel_futures=True)
-            begun |= {clip: threads.submit(lambda job: list(factory()(job)), job) for clip, job in jobs.items()}
+            begun |= {
+                clip: threads.submit(lambda job: list(factory()(job)), job)
+                for clip, job in jobs.items()
+            }
         for clip in jobs:
             count, received = ClipCount(progress, (lengths or {}).get(clip)), 0
             try:
@@ -143,7 +148,11 @@ def _one_thread() -> Iterator[None]:
             from threadpoolctl import threadpool_limits
 
             stack.enter_context(threadpool_limits(1, "blas"))
-        stack.enter_context(patch.dict(os.environ, OMP_NUM_THREADS="1", MKL_NUM_THREADS="1", OPENBLAS_NUM_THREADS="1"))
+        stack.enter_context(
+            patch.dict(
+                os.environ, OMP_NUM_THREADS="1", MKL_NUM_THREADS="1", OPENBLAS_NUM_THREADS="1"
+            )
+        )
         yield
 
 

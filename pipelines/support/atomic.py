@@ -67,7 +67,9 @@ def atomic_folder(path: Path, made_from: str | None = None) -> Iterator[Path]:
     try:
         yield building
     except BaseException as error:
-        failed = isinstance(error, Exception) and not isinstance(error, OSError)  # unlike an interruption or a full disk
+        failed = isinstance(error, Exception) and not isinstance(
+            error, OSError
+        )  # unlike an interruption or a full disk
         if made_from is None or failed or all(file == record for file in building.iterdir()):
             shutil.rmtree(building, ignore_errors=True)
         raise

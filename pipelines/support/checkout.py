@@ -33,7 +33,11 @@ def workspace_here() -> Path | None:
         if not ((folder / "params.yaml").is_file() and graph.is_file()):
             continue
         stages = graph.read_bytes()
-        if b"-m stages." in stages or b"cmd:" not in stages or (folder / "recipes" / "degradations.yaml").is_file():
+        if (
+            b"-m stages." in stages
+            or b"cmd:" not in stages
+            or (folder / "recipes" / "degradations.yaml").is_file()
+        ):
             return folder
     return None
 
@@ -56,7 +60,14 @@ def check() -> None:
         VSRError: it is, so the code of one checkout would run on the files of the other.
     """
     here = Path.cwd()
-    there = next((folder for folder in (here, *here.parents) if _is_checkout(folder) or runs_installed_code(folder)), CODE)
+    there = next(
+        (
+            folder
+            for folder in (here, *here.parents)
+            if _is_checkout(folder) or runs_installed_code(folder)
+        ),
+        CODE,
+    )
     if there != CODE and not runs_installed_code(there):
         raise VSRError(
             f"this `vsr` runs the code of {CODE}, but the working directory is in another checkout, {there}: "

@@ -80,10 +80,16 @@ def limit_memory() -> None:
     status = Path("/proc/self/status")
     if not status.exists():
         return
-    allocated = next(int(line.split()[1]) * 1024 for line in status.read_text().splitlines() if line.startswith("VmData:"))
+    allocated = next(
+        int(line.split()[1]) * 1024
+        for line in status.read_text().splitlines()
+        if line.startswith("VmData:")
+    )
     _, hard = resource.getrlimit(resource.RLIMIT_DATA)
     most = allocated + free_memory()
-    resource.setrlimit(resource.RLIMIT_DATA, (most if hard == resource.RLIM_INFINITY else min(most, hard), hard))
+    resource.setrlimit(
+        resource.RLIMIT_DATA, (most if hard == resource.RLIM_INFINITY else min(most, hard), hard)
+    )
 
 
 def usable_cores() -> int:
@@ -97,4 +103,6 @@ def all_threads() -> int:
 
     chosen = os.environ.get("OMP_NUM_THREADS", "")
     usable = usable_cores()
-    return int(chosen) if chosen.isdigit() else min(psutil.cpu_count(logical=False) or usable, usable)
+    return (
+        int(chosen) if chosen.isdigit() else min(psutil.cpu_count(logical=False) or usable, usable)
+    )

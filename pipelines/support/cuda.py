@@ -29,7 +29,10 @@ def fault() -> str | None:
 
     if torch.cuda.is_available():
         gpus = range(torch.cuda.device_count())
-        built = [divmod(int(number), 10) for number in re.findall(r"sm_(\d+)", " ".join(torch.cuda.get_arch_list()))]
+        built = [
+            divmod(int(number), 10)
+            for number in re.findall(r"sm_(\d+)", " ".join(torch.cuda.get_arch_list()))
+        ]
         for index in gpus:
             if built and (capability := torch.cuda.get_device_capability(index)) < min(built):
                 has, needs = (".".join(map(str, each)) for each in (capability, min(built)))
@@ -69,7 +72,9 @@ def driver_version() -> str | None:
     """The version of NVIDIA's driver, e.g. `580.65.06`; None if there is no driver with a GPU."""
     try:
         command = ["nvidia-smi", "--query-gpu=driver_version", "--format=csv,noheader"]
-        listed = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout
+        listed = subprocess.run(
+            command, capture_output=True, text=True, timeout=60, check=True
+        ).stdout
     except (OSError, subprocess.SubprocessError):
         return None
     found = re.match(r"\d+\.[\d.]+", listed)

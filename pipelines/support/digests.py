@@ -51,8 +51,12 @@ def remembered(memory: Path) -> Iterator[Callable[[Path], str]]:
     if new:
         with suppress(OSError):
             memory.parent.mkdir(parents=True, exist_ok=True)
-            partial = memory.with_name(f".{memory.name}.{os.getpid()}")  # several processes may write at once
-            partial.write_text(json.dumps({key: value for key, value in known.items() if os.path.exists(key)}))
+            partial = memory.with_name(
+                f".{memory.name}.{os.getpid()}"
+            )  # several processes may write at once
+            partial.write_text(
+                json.dumps({key: value for key, value in known.items() if os.path.exists(key)})
+            )
             partial.replace(memory)
 
 
@@ -61,5 +65,13 @@ def files_below(folder: Path) -> Iterator[Path]:
     seen = set()
     for place, folders, names in os.walk(folder, followlinks=True):
         seen.add(os.path.realpath(place))
-        folders[:] = sorted(name for name in folders if name[0] != "." and os.path.realpath(Path(place, name)) not in seen)
-        yield from (path for name in sorted(names) if name[0] != "." and (path := Path(place, name)).is_file())
+        folders[:] = sorted(
+            name
+            for name in folders
+            if name[0] != "." and os.path.realpath(Path(place, name)) not in seen
+        )
+        yield from (
+            path
+            for name in sorted(names)
+            if name[0] != "." and (path := Path(place, name)).is_file()
+        )

@@ -50,7 +50,11 @@ def fetch(url: str, file: Path) -> None:
     """
     import requests
 
-    if os.environ.get(OFFLINE) == "1" and urlsplit(url).hostname not in ("127.0.0.1", "localhost", "::1"):
+    if os.environ.get(OFFLINE) == "1" and urlsplit(url).hostname not in (
+        "127.0.0.1",
+        "localhost",
+        "::1",
+    ):
         raise Unreachable(f"{OFFLINE} is set")
     file.touch()
     with requests.Session() as session:
@@ -65,7 +69,9 @@ def fetch(url: str, file: Path) -> None:
 
 def format_size(count: float) -> str:
     """Bytes as `25 MB` or `34.3 GB`."""
-    return f"{count / 1e9:.1f} GB" if count >= 1e9 else f"{count / 1e6:.{1 if count < 1e7 else 0}f} MB"
+    return (
+        f"{count / 1e9:.1f} GB" if count >= 1e9 else f"{count / 1e6:.{1 if count < 1e7 else 0}f} MB"
+    )
 
 
 def check_room(folder: Path, count: int, what: str) -> None:
@@ -86,7 +92,9 @@ def _attempt(session: requests.Session, url: str, file: Path, confirm: bool) -> 
     headers = {"Accept-Encoding": "identity"} | ({"Range": f"bytes={there}-"} if there else {})
     with session.get(url, headers=headers, stream=True, timeout=_TIMEOUT) as response:
         covered = response.headers.get("Content-Range", "")
-        if response.status_code == 416 and there:  # nothing is left, or the file on the server is shorter
+        if (
+            response.status_code == 416 and there
+        ):  # nothing is left, or the file on the server is shorter
             if covered != f"bytes */{there}":
                 file.write_bytes(b"")
                 _attempt(session, url, file, confirm)
@@ -103,11 +111,17 @@ def _attempt(session: requests.Session, url: str, file: Path, confirm: bool) -> 
             page = _Page(b"".join([first, *itertools.islice(chunks, _PAGE // _CHUNK)]))
             if confirm and (confirmed := page.confirmation(response.url)):
                 return _attempt(session, confirmed, file, confirm=False)
-            raise Unreachable(f"the answer is a web page{page.title and f' with the title {page.title!r}'}, not a file")
+            raise Unreachable(
+                f"the answer is a web page{page.title and f' with the title {page.title!r}'}, not a file"
+            )
         length = response.headers.get("Content-Length", "")
         total = start + int(length) if length.isdecimal() else None
         check_room(file.parent, (total or 0) - there, url)
-        size = f" ({format_size(total)}{f', from {format_size(start)} on' if start else ''})" if total else ""
+        size = (
+            f" ({format_size(total)}{f', from {format_size(start)} on' if start else ''})"
+            if total
+            else ""
+        )
         print(f"downloading {url}{size}", file=sys.stderr, flush=True)
         with file.open("ab" if start else "wb") as out:
             out.writelines(_shown(itertools.chain([first], chunks), start, total))
@@ -116,7 +130,13 @@ def _attempt(session: requests.Session, url: str, file: Path, confirm: bool) -> 
 def _shown(chunks: Iterable[bytes], done: int, total: int | None) -> Iterator[bytes]:
     """Yield the chunks, with a bar on a terminal and otherwise a line now and then."""
     from rich.console import Console
-    from rich.progress import BarColumn, DownloadColumn, Progress, TimeRemainingColumn, TransferSpeedColumn
+    from rich.progress import (
+        BarColumn,
+        DownloadColumn,
+        Progress,
+        TimeRemainingColumn,
+        TransferSpeedColumn,
+    )
 
     columns = BarColumn(), DownloadColumn(), TransferSpeedColumn(), TimeRemainingColumn()
     terminal, said = sys.stderr.isatty(), time.monotonic()
@@ -128,14 +148,20 @@ def _shown(chunks: Iterable[bytes], done: int, total: int | None) -> Iterator[by
             bar.update(task, completed=done)
             if not terminal and time.monotonic() - said > _INTERVAL:
                 said = time.monotonic()
-                print(f"  {format_size(done)}{f' of {format_size(total)}' if total else ''}", file=sys.stderr, flush=True)
+                print(
+                    f"  {format_size(done)}{f' of {format_size(total)}' if total else ''}",
+                    file=sys.stderr,
+                    flush=True,
+                )
 
 
 def _reason(error: requests.RequestException) -> str:
     if error.response is not None:
         return f"HTTP {error.response.status_code}"
     cause: BaseException = error
-    while cause.__context__ is not None:  # the first error, e.g. of the socket, has the clearest message
+    while (
+        cause.__context__ is not None
+    ):  # the first error, e.g. of the socket, has the clearest message
         cause = cause.__context__
     return str(cause) or type(cause).__name__
 
@@ -166,5 +192,11 @@ class _Page(HTMLParser):
         """The address that the form leads to, if that is on the host of the page at `url` or on one of Google's."""
         action = urljoin(url, self._action)
         there = urlsplit(action)
-        trusted = there[:2] == urlsplit(url)[:2] or (there.scheme == "https" and there.netloc.endswith(".google.com"))
-        return f"{action}{'&' if there.query else '?'}{urlencode(self._fields)}" if self._action and trusted else None
+        trusted = there[:2] == urlsplit(url)[:2] or (
+            there.scheme == "https" and there.netloc.endswith(".google.com")
+        )
+        return (
+            f"{action}{'&' if there.query else '?'}{urlencode(self._fields)}"
+            if self._action and trusted
+            else None
+        )

@@ -22,7 +22,9 @@ def unknown(kind: str, name: str, known: Iterable[str]) -> VSRError:
     """The error for a misspelt name, with the closest valid one and a list of the others."""
     names = sorted(known)
     near = difflib.get_close_matches(name, names, n=5, cutoff=0.5)
-    near.sort(key=lambda other: sorted(other) != sorted(name))  # first those with the same letters in another order
+    near.sort(
+        key=lambda other: sorted(other) != sorted(name)
+    )  # first those with the same letters in another order
     hint = f"did you mean {near[0]!r}?" if near else "no known name is similar."
     listed = (
         names
@@ -45,14 +47,20 @@ def check_version(what: str, where: object, found: object, known: int) -> None:
         VSRError: it is newer.
     """
     if found is not None and found not in range(1, known + 1):
-        raise VSRError(f"the {what} {where} has format version {found!r}, and this vsr reads up to version {known}: upgrade vsr.")
+        raise VSRError(
+            f"the {what} {where} has format version {found!r}, and this vsr reads up to version {known}: upgrade vsr."
+        )
 
 
 def mistake(error: Exception, traceback: str) -> str:
     """An error in the code in one line, with the last line of its traceback outside of installed packages, if there is one:
     `IndexError: tuple index out of range (models/x.py, line 7)`."""
     said = f"{type(error).__name__}: {' '.join(str(error).split())}"
-    lines = [line for line in re.findall(r'File "([^"]+)", line (\d+)', traceback) if "site-packages" not in line[0]]
+    lines = [
+        line
+        for line in re.findall(r'File "([^"]+)", line (\d+)', traceback)
+        if "site-packages" not in line[0]
+    ]
     if not lines:
         return said
     file, number = lines[-1]

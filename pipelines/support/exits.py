@@ -18,7 +18,15 @@ from types import TracebackType
 from pipelines.support.errors import VSRError
 
 _DISK_FULL = {errno.ENOSPC, errno.EDQUOT}
-_UNUSABLE_PATH = {errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOTDIR, errno.EISDIR, errno.ENAMETOOLONG, errno.ELOOP}
+_UNUSABLE_PATH = {
+    errno.EACCES,
+    errno.EPERM,
+    errno.EROFS,
+    errno.ENOTDIR,
+    errno.EISDIR,
+    errno.ENAMETOOLONG,
+    errno.ELOOP,
+}
 _TOO_MANY_FILES = {errno.EMFILE, errno.ENFILE}
 _SIGNAL_STATUSES = {128 + number for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
 _INTERRUPTED = "interrupted: finished work is kept; run the same command again to resume."
@@ -58,7 +66,9 @@ def translate_errors() -> Iterator[None]:
             raise SystemExit(f"error: {message}") from error
 
 
-def _excepthook(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
+def _excepthook(
+    kind: type[BaseException], error: BaseException, trace: TracebackType | None
+) -> None:
     """A `sys.excepthook` that applies `translate_errors` to exceptions raised while modules are imported."""
     try:
         with translate_errors():
@@ -100,8 +110,14 @@ def _message(error: OSError) -> str | None:
         )
     home = os.path.expanduser("~")
     if where and (error.errno in _UNUSABLE_PATH or (error.errno == errno.ENOENT and where == home)):
-        at_home = home in (where, os.path.dirname(where)) or (home != os.sep and where.startswith(home + os.sep))
-        mend = f"set HOME, which is {home}, to a folder that you own" if at_home else "check its path and permissions"
+        at_home = home in (where, os.path.dirname(where)) or (
+            home != os.sep and where.startswith(home + os.sep)
+        )
+        mend = (
+            f"set HOME, which is {home}, to a folder that you own"
+            if at_home
+            else "check its path and permissions"
+        )
         return f"{where} cannot be used ({error.strerror}): {mend}, and run the command again to resume."
     return None
 
@@ -128,8 +144,15 @@ def _interrupted_by_signals() -> Iterator[None]:
     def ignore(number: int, frame: object) -> None:
         pass
 
-    before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT)}
-    handlers = {number: end for number in (signal.SIGTERM, signal.SIGHUP) if before[number] == signal.SIG_DFL}
+    before = {
+        number: signal.getsignal(number)
+        for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT)
+    }
+    handlers = {
+        number: end
+        for number in (signal.SIGTERM, signal.SIGHUP)
+        if before[number] == signal.SIG_DFL
+    }
     if before[signal.SIGINT] == signal.SIG_IGN:
         handlers[signal.SIGINT] = ignore
     if threading.current_thread() is not threading.main_thread():

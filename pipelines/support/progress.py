@@ -37,19 +37,32 @@ class Progress:
         self._start = time.monotonic()
         self._ended = Event()
         # A label may contain a file name with brackets, which rich would read as markup.
-        columns = (TextColumn("{task.description}", markup=False), BarColumn(), TextColumn("{task.fields[counts]}"))
+        columns = (
+            TextColumn("{task.description}", markup=False),
+            BarColumn(),
+            TextColumn("{task.fields[counts]}"),
+        )
         tail = (TimeElapsedColumn(), TextColumn("{task.fields[left]}"))
-        self._bar = Bar(*columns, *tail, console=Console(file=sys.stderr)) if sys.stderr.isatty() else None
+        self._bar = (
+            Bar(*columns, *tail, console=Console(file=sys.stderr)) if sys.stderr.isatty() else None
+        )
 
     def __enter__(self) -> Progress:
         if self._bar:
             self._bar.start()
-            self._task = self._bar.add_task(self._label, total=self._total or self._clips, counts=self._counts(), left="")
+            self._task = self._bar.add_task(
+                self._label, total=self._total or self._clips, counts=self._counts(), left=""
+            )
         else:
             Thread(target=self._print_regularly, daemon=True).start()
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
         self._ended.set()
         if self._bar:
             self._bar.stop()
@@ -87,7 +100,9 @@ class Progress:
     def _update(self) -> None:
         if self._bar:
             completed = self._frames if self._total else self._done
-            self._bar.update(self._task, completed=completed, counts=self._counts(), left=self._left())
+            self._bar.update(
+                self._task, completed=completed, counts=self._counts(), left=self._left()
+            )
 
     def _counts(self) -> str:
         of_all = f"/{self._total}" if self._total else ""
@@ -133,4 +148,8 @@ def listening(listener: Callable[[int], None]) -> Iterator[None]:
 def format_clock(seconds: float) -> str:
     """A duration such as `0:09` or `1:02:03`."""
     minutes, rest = divmod(round(seconds), 60)
-    return f"{minutes}:{rest:02d}" if minutes < 60 else f"{minutes // 60}:{minutes % 60:02d}:{rest:02d}"
+    return (
+        f"{minutes}:{rest:02d}"
+        if minutes < 60
+        else f"{minutes // 60}:{minutes % 60:02d}:{rest:02d}"
+    )

@@ -95,7 +95,9 @@ class AutoencodingTask:
 
     def validate(self, network: nn.Module, view: Clip, device: torch.device) -> Decoded:
         side = validation.SIDE
-        frame = to_tensor(Window.middle(view, 1, side, cast(Autoencoder, network).reduction).read(self._hr))
+        frame = to_tensor(
+            Window.middle(view, 1, side, cast(Autoencoder, network).reduction).read(self._hr)
+        )
         decoded = to_frame(network(frame.to(device))[0])
         truth = to_frame(frame[0])
         return Decoded(view.name, validation.luma_psnr([decoded], [truth]), truth, decoded)
@@ -108,11 +110,15 @@ class AutoencodingTask:
         return {"psnr": float(np.mean([one.psnr for one in found]))}, images
 
 
-def autoencoding_task(options: Mapping[str, object], schedule: Schedule, hr: Path) -> AutoencodingTask:
+def autoencoding_task(
+    options: Mapping[str, object], schedule: Schedule, hr: Path
+) -> AutoencodingTask:
     """Build the task from params.yaml. The schedule's seed determines the initial weights.
 
     Raises:
         VSRError: as `AutoencodingTask`, or diffusers is not installed.
     """
     torch.manual_seed(schedule.seed)
-    return AutoencodingTask(cast(Autoencoder, networks.create(AUTOENCODER, **options)), schedule, Store(hr))
+    return AutoencodingTask(
+        cast(Autoencoder, networks.create(AUTOENCODER, **options)), schedule, Store(hr)
+    )

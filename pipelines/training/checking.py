@@ -30,7 +30,9 @@ def check(loaded: Params, name: str) -> None:
             objective.backbones(training.losses)
         if network.priors and experiment.prior == NO_PRIOR:
             needed = " and ".join(sorted(network.priors))
-            raise VSRError(f"{experiment.method} takes {needed}: set `prior` to a model that computes it.")
+            raise VSRError(
+                f"{experiment.method} takes {needed}: set `prior` to a model that computes it."
+            )
     except VSRError as error:
         raise VSRError(f"params.yaml: experiments.{name}: {error}") from error
 
@@ -38,9 +40,13 @@ def check(loaded: Params, name: str) -> None:
 def _check_splits(loaded: Params, corpus: str, training: Training) -> None:
     there = splits(loaded.corpora[corpus])
     if "train" not in there:
-        raise VSRError(f"the corpus {corpus} has no clips to train on: set its `split` to train, or choose another corpus.")
+        raise VSRError(
+            f"the corpus {corpus} has no clips to train on: set its `split` to train, or choose another corpus."
+        )
     if there == {"train"} and not training.selects:  # such a recipe holds out training clips
-        raise VSRError(f"the corpus {corpus} has no clip to validate on: hold one out, as in `splits: {{NAME: validation}}`.")
+        raise VSRError(
+            f"the corpus {corpus} has no clip to validate on: hold one out, as in `splits: {{NAME: validation}}`."
+        )
 
 
 def check_discriminator(network: Network, training: Training) -> None:

@@ -21,7 +21,16 @@ from pipelines.clips.store import Clip, Store
 from pipelines.monitoring import Images, Metrics
 from pipelines.params import Schedule
 from pipelines.support.errors import VSRError
-from pipelines.training.batches.crops import CPU, FLOW_SCALE, Batch, FlowCrops, flow_clips, flow_pair, reduce, to_device
+from pipelines.training.batches.crops import (
+    CPU,
+    FLOW_SCALE,
+    Batch,
+    FlowCrops,
+    flow_clips,
+    flow_pair,
+    reduce,
+    to_device,
+)
 from pipelines.training.initial import initialise_flow_network
 from pipelines.training.learners import Learner
 from pipelines.training.loop import mean_over_ranks
@@ -49,13 +58,17 @@ class FlowTask:
 
     def __init__(self, network: nn.Module, schedule: Schedule, hr: Store, truth: Store) -> None:
         if schedule.clip_length != 2:
-            raise VSRError(f"flow is between 2 frames: set `clip_length` to 2 instead of {schedule.clip_length}.")
+            raise VSRError(
+                f"flow is between 2 frames: set `clip_length` to 2 instead of {schedule.clip_length}."
+            )
         self.network = network
         self.learners = [Learner("flow", network, schedule)]
         self.frozen: dict[str, str] = {}
         self._crops = FlowCrops(hr, truth, split="train", crop=schedule.crop, seed=schedule.seed)
         self._hr, self._truth, self._samples = hr, truth, schedule.batch
-        self._mean_weight = lru_cache(maxsize=8)(self._mean_weight_of)  # the same for all micro-batches of a step
+        self._mean_weight = lru_cache(maxsize=8)(
+            self._mean_weight_of
+        )  # the same for all micro-batches of a step
         self.notes = self._crops.clip_set.notes
         self.views = flow_clips(hr, truth, "validation")
 
@@ -81,9 +94,17 @@ class FlowTask:
     def validate(self, network: nn.Module, view: Clip, device: torch.device) -> Metrics:
         """`epe`, the mean endpoint error of visible pixels over some pairs of frames, in pixels of frames reduced by `FLOW_SCALE`, and
         `epe_zero`, that of zero flow."""
-        firsts = np.linspace(0, view.frames - 2, min(_VALIDATION_PAIRS, view.frames - 1)).astype(int)
-        pairs = [self._reduced_pair(view.name, int(first), forward) for first in firsts for forward in (True, False)]
-        ref, supp, flow, visible = (torch.stack(parts).to(device) for parts in zip(*pairs, strict=True))
+        firsts = np.linspace(0, view.frames - 2, min(_VALIDATION_PAIRS, view.frames - 1)).astype(
+            int
+        )
+        pairs = [
+            self._reduced_pair(view.name, int(first), forward)
+            for first in firsts
+            for forward in (True, False)
+        ]
+        ref, supp, flow, visible = (
+            torch.stack(parts).to(device) for parts in zip(*pairs, strict=True)
+        )
         return {
             "epe": endpoint_error(network(ref, supp), flow, visible).item(),
             "epe_zero": endpoint_error(torch.zeros_like(flow), flow, visible).item(),
@@ -104,7 +125,9 @@ def _weights(visible: Tensor) -> Tensor:
     return HIDDEN_WEIGHT + (1 - HIDDEN_WEIGHT) * visible
 
 
-def flow_task(network: str, options: Mapping[str, object], schedule: Schedule, hr: Path, truth: Path) -> FlowTask:
+def flow_task(
+    network: str, options: Mapping[str, object], schedule: Schedule, hr: Path, truth: Path
+) -> FlowTask:
     """Build the task from params.yaml. The schedule's seed determines the initial weights.
 
     Raises:

@@ -50,12 +50,22 @@ def initialise_near_base(network: Network) -> None:
     blocks = [block for block in network.modules() if isinstance(block, OwnInitialisation)]
     kept = {id(layer) for block in blocks if block.keeps_layers for layer in block.modules()}
     for layer in network.modules():
-        if isinstance(layer, nn.Conv2d | nn.Conv3d) and layer is not last and id(layer) not in kept and _learns(layer):
+        if (
+            isinstance(layer, nn.Conv2d | nn.Conv3d)
+            and layer is not last
+            and id(layer) not in kept
+            and _learns(layer)
+        ):
             _he(layer, LEAK)
     for block in blocks:
         block.initialise_near_base()
     chain = next(
-        (layer for layer in network.modules() if isinstance(layer, nn.Sequential) and layer[-1] is last), nn.Sequential()
+        (
+            layer
+            for layer in network.modules()
+            if isinstance(layer, nn.Sequential) and layer[-1] is last
+        ),
+        nn.Sequential(),
     )
     for layer in list(chain)[1:-1]:
         if isinstance(layer, nn.Linear):

@@ -43,11 +43,15 @@ class Learner:
         groups: its parameters, each in one group; by default all in one. Parameters in no group are never updated.
     """
 
-    def __init__(self, name: str, network: nn.Module, learning: Learning, groups: list[Group] | None = None) -> None:
+    def __init__(
+        self, name: str, network: nn.Module, learning: Learning, groups: list[Group] | None = None
+    ) -> None:
         self.name, self.network, self.learning = name, network, learning
         self.groups = [Group(list(network.parameters()))] if groups is None else groups
         self._parameters = [parameter for group in self.groups for parameter in group.parameters]
-        self._deform_convs = [module for module in network.modules() if isinstance(module, GuidedDeformConv)]
+        self._deform_convs = [
+            module for module in network.modules() if isinstance(module, GuidedDeformConv)
+        ]
 
     def begin(self, schedule: Schedule, device: torch.device, sharded: bool = False) -> None:
         """Create the optimiser and the moving average, with the network on `device`.
@@ -67,14 +71,18 @@ class Learner:
             how["fused"] = True
         groups = [{"params": group.parameters} for group in self.groups]
         if sharded:
-            from torch.distributed.optim import ZeroRedundancyOptimizer  # imported here because it takes a second
+            from torch.distributed.optim import (
+                ZeroRedundancyOptimizer,  # imported here because it takes a second
+            )
 
             self._optimiser = ZeroRedundancyOptimizer(groups, kind, **how)
         else:
             self._optimiser = kind(groups, **how)
         self._sharded = sharded
         self._scaler = torch.amp.GradScaler(device.type, enabled=schedule.precision == "float16")
-        self._average = None if self.learning.ema is None else copy.deepcopy(self.network).requires_grad_(False)
+        self._average = (
+            None if self.learning.ema is None else copy.deepcopy(self.network).requires_grad_(False)
+        )
         self._iterations = schedule.iterations
         self._accumulated: list[tuple[float, dict[str, Tensor]]] = []
 
@@ -119,17 +127,26 @@ class Learner:
         self.accumulate(terms, weight)
         parts, self._accumulated = self._accumulated, []
         whole = sum(share for share, _ in parts)
-        terms = {name: torch.stack([part[name] * (share / whole) for share, part in parts]).sum() for name in terms}
+        terms = {
+            name: torch.stack([part[name] * (share / whole) for share, part in parts]).sum()
+            for name in terms
+        }
         loss = _total(terms)
         for group, options in zip(self.groups, self._optimiser.param_groups, strict=True):
             options["lr"] = rate(self.learning, self._iterations, step, group.factor)
         self._scaler.unscale_(self._optimiser)
-        norm = nn.utils.clip_grad_norm_(self._parameters, self.learning.clip_gradients or float("inf"))
+        norm = nn.utils.clip_grad_norm_(
+            self._parameters, self.learning.clip_gradients or float("inf")
+        )
         self._check(loss, norm, step)
         self._scaler.step(self._optimiser)
         self._scaler.update()
         self._update_average()
-        metrics = {"loss": loss.item(), "rate": rate(self.learning, self._iterations, step), "gradient": norm.item()}
+        metrics = {
+            "loss": loss.item(),
+            "rate": rate(self.learning, self._iterations, step),
+            "gradient": norm.item(),
+        }
         if len(terms) > 1:
             metrics |= {f"loss/{name}": term.item() for name, term in terms.items()}
         offsets = [conv.mean_offset for conv in self._deform_convs if conv.mean_offset is not None]
@@ -161,14 +178,20 @@ class Learner:
             ("precision", self._scaler.is_enabled(), state["scaler"] is not None),
         ):
             if expected != found:
-                raise VSRError(f"the training state and the recipe disagree on `{key}`: remove the state to start over.")
+                raise VSRError(
+                    f"the training state and the recipe disagree on `{key}`: remove the state to start over."
+                )
         try:
             self.network.load_state_dict(state["network"])
-            self._optimiser.load_state_dict({**state["optimiser"], "state": self._laid_out(state["optimiser"]["state"])})
+            self._optimiser.load_state_dict(
+                {**state["optimiser"], "state": self._laid_out(state["optimiser"]["state"])}
+            )
             if self._average is not None:
                 self._average.load_state_dict(state["average"])
         except (LookupError, RuntimeError, ValueError) as error:
-            raise VSRError("the training state belongs to another network: remove it to start over.") from error
+            raise VSRError(
+                "the training state belongs to another network: remove it to start over."
+            ) from error
         if self._scaler.is_enabled():
             self._scaler.load_state_dict(state["scaler"])
         if self._sharded:
@@ -183,10 +206,15 @@ class Learner:
         from a GPU has another layout than one from a CPU."""
 
         def like(parameter: Tensor, value: Tensor) -> Tensor:
-            return torch.empty_like(parameter, device=value.device).copy_(value) if value.dim() else value
+            return (
+                torch.empty_like(parameter, device=value.device).copy_(value)
+                if value.dim()
+                else value
+            )
 
         return {
-            index: {name: like(self._parameters[index], value) for name, value in own.items()} for index, own in moments.items()
+            index: {name: like(self._parameters[index], value) for name, value in own.items()}
+            for index, own in moments.items()
         }
 
     def _check(self, loss: Tensor, norm: Tensor, step: int) -> None:
@@ -205,6 +233,8 @@ class Learner:
         """Update the exponential moving average of the parameters, and copy the buffers."""
         if self._average is None or self.learning.ema is None:
             return
-        get_ema_multi_avg_fn(self.learning.ema)(list(self._average.parameters()), list(self.network.parameters()), None)
+        get_ema_multi_avg_fn(self.learning.ema)(
+            list(self._average.parameters()), list(self.network.parameters()), None
+        )
         for target, source in zip(self._average.buffers(), self.network.buffers(), strict=True):
             target.copy_(source)

@@ -139,9 +139,15 @@ def fit(
     for learner in task.learners:
         learner.begin(schedule, device, sharded)
     recipe = schedule if isinstance(schedule, Training) and schedule.selects else None
-    selection = Selection(task.learners[0].final, bool(recipe and recipe.keep == "best"), recipe.patience if recipe else None)
+    selection = Selection(
+        task.learners[0].final,
+        bool(recipe and recipe.keep == "best"),
+        recipe.patience if recipe else None,
+    )
     start = _restore(task, selection, resume) if resume is not None else 0
-    validation_group = distributed.new_group(backend="gloo", timeout=_VALIDATION_TIMEOUT) if world > 1 else None
+    validation_group = (
+        distributed.new_group(backend="gloo", timeout=_VALIDATION_TIMEOUT) if world > 1 else None
+    )
 
     def summary(step: int) -> tuple[Metrics, Images]:
         results = _validate(task, rank, world, device, validation_group)
@@ -164,13 +170,25 @@ def fit(
         stack.enter_context(tensor_float(schedule.precision, device))
         if resume is None:
             validate(0)
-        feeder = stack.enter_context(Feeder(lambda step, part: task.batch(step, part, device), steps, parts, device))
+        feeder = stack.enter_context(
+            Feeder(lambda step, part: task.batch(step, part, device), steps, parts, device)
+        )
         for step in steps:
-            _seed(int(np.random.SeedSequence([schedule.seed % 2**64, step, rank]).generate_state(1)[0]), device)
+            _seed(
+                int(
+                    np.random.SeedSequence([schedule.seed % 2**64, step, rank]).generate_state(1)[0]
+                ),
+                device,
+            )
             began = time.monotonic()
             metrics = updates.run(step, feeder.next_step())
             if on_log is not None:
-                on_log(step + 1, metrics | {"waiting": feeder.waited / (time.monotonic() - began)} | _memory(device))
+                on_log(
+                    step + 1,
+                    metrics
+                    | {"waiting": feeder.waited / (time.monotonic() - began)}
+                    | _memory(device),
+                )
             regular = (step + 1) % schedule.validate_every == 0 or step + 1 == schedule.iterations
             if regular:
                 validate(step + 1)
@@ -208,7 +226,9 @@ class _Updates:
         sizes: the number of samples in each micro-batch of this rank.
     """
 
-    def __init__(self, task: Task, schedule: Schedule, device: torch.device, world: int, sizes: Sequence[int]) -> None:
+    def __init__(
+        self, task: Task, schedule: Schedule, device: torch.device, world: int, sizes: Sequence[int]
+    ) -> None:
         self._task, self._world, self._largest = task, world, max(sizes)
         # Losses are means over a micro-batch, and DistributedDataParallel averages the gradients of the ranks.
         self._weights = [size * world / schedule.batch for size in sizes]
@@ -229,7 +249,10 @@ class _Updates:
             batches = list(batches) if len(learners) > 1 else batches
             for learner in learners:
                 prefix = "" if learner is learners[0] else f"{learner.name}/"
-                metrics |= {prefix + name: value for name, value in self._update(learner, step, iter(batches)).items()}
+                metrics |= {
+                    prefix + name: value
+                    for name, value in self._update(learner, step, iter(batches)).items()
+                }
         except RuntimeError as error:
             if is_out_of_memory(error):
                 raise TooLarge(self._largest) from error
@@ -246,7 +269,10 @@ class _Updates:
         *earlier, last = self._weights
         for weight in earlier:
             # Ranks exchange gradients once, after their last micro-batch, so they may have different numbers of them.
-            with loss.no_sync() if isinstance(loss, DistributedDataParallel) else nullcontext(), self._same_buffers():
+            with (
+                loss.no_sync() if isinstance(loss, DistributedDataParallel) else nullcontext(),
+                self._same_buffers(),
+            ):
                 learner.accumulate(self._terms(loss, next(batches)), weight)
         return learner.update(self._terms(loss, next(batches)), step, last)
 
@@ -258,7 +284,11 @@ class _Updates:
     def _same_buffers(self) -> Iterator[None]:
         """Undo what the block does to buffers. A spectral norm refines its estimate in every pass, and each micro-batch has to see the
         one that the whole batch would."""
-        before = [(buffer, buffer.clone()) for learner in self._task.learners for buffer in learner.network.buffers()]
+        before = [
+            (buffer, buffer.clone())
+            for learner in self._task.learners
+            for buffer in learner.network.buffers()
+        ]
         yield
         for buffer, value in before:
             buffer.copy_(value)
@@ -290,7 +320,9 @@ def _seed(seed: int, device: torch.device) -> None:
 
 
 @torch.no_grad()
-def _validate(task: Task, rank: int, world: int, device: torch.device, group: distributed.ProcessGroup | None) -> list[object]:
+def _validate(
+    task: Task, rank: int, world: int, device: torch.device, group: distributed.ProcessGroup | None
+) -> list[object]:
     """The results of `validate` for all views, which the ranks share."""
     network = task.learners[0].final
     network.eval()
@@ -314,9 +346,16 @@ def mean_over_ranks(value: Tensor) -> Tensor:
 
 def _state(task: Task, selection: Selection, step: int) -> State:
     learners = {learner.name: learner.state() for learner in task.learners}
-    state = {"step": step, "frozen": dict(task.frozen), "learners": learners, "selection": selection.state()}
+    state = {
+        "step": step,
+        "frozen": dict(task.frozen),
+        "learners": learners,
+        "selection": selection.state(),
+    }
     network = task.learners[0].network
-    if isinstance(network, Network) and hasattr(network, "options"):  # those that `models.create` made
+    if isinstance(network, Network) and hasattr(
+        network, "options"
+    ):  # those that `models.create` made
         state[checkpoints.METADATA] = checkpoints.identify(network)
     return state
 

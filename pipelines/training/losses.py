@@ -15,7 +15,9 @@ from pipelines.support.errors import VSRError, unknown
 Form = Literal["vanilla", "lsgan", "hinge"]
 
 
-def charbonnier(restored: Tensor, truth: Tensor, reduction: Literal["mean", "sum"] = "mean", eps: float = 1e-12) -> Tensor:
+def charbonnier(
+    restored: Tensor, truth: Tensor, reduction: Literal["mean", "sum"] = "mean", eps: float = 1e-12
+) -> Tensor:
     """Charbonnier loss: mean or sum of sqrt(difference² + eps), a smooth absolute difference. Both tensors have the same shape.
 
     Lai et al., "Deep Laplacian Pyramid Networks", CVPR 2017, with BasicVSR's eps (CVPR 2021, Sec. 4). EDVR uses the sum.
@@ -42,7 +44,9 @@ def fft(restored: Tensor, truth: Tensor) -> Tensor:
 
     Cho et al., "Rethinking Coarse-to-Fine Approach in Single Image Deblurring", ICCV 2021, Eq. 9.
     """
-    difference = torch.view_as_real(torch.fft.rfft2(restored.float()) - torch.fft.rfft2(truth.float()))
+    difference = torch.view_as_real(
+        torch.fft.rfft2(restored.float()) - torch.fft.rfft2(truth.float())
+    )
     return difference.abs().mean()
 
 
@@ -55,7 +59,9 @@ def frame_difference(restored: Tensor, truth: Tensor, squared: bool = False) -> 
     return (F.mse_loss if squared else F.l1_loss)(restored.diff(dim=1), truth.diff(dim=1))
 
 
-def endpoint_error(flow: Tensor, truth: Tensor, weight: Tensor | None = None, eps: float = 1e-6) -> Tensor:
+def endpoint_error(
+    flow: Tensor, truth: Tensor, weight: Tensor | None = None, eps: float = 1e-6
+) -> Tensor:
     """Endpoint error: the mean Euclidean distance between two flows, in pixels.
 
     Args:
@@ -88,7 +94,9 @@ class Perceptual:
         VSRError: there is no such layer, or the file belongs to another network.
     """
 
-    def __init__(self, network: Literal["vgg16", "vgg19"], file: Path | None, layers: Mapping[str, float]) -> None:
+    def __init__(
+        self, network: Literal["vgg16", "vgg19"], file: Path | None, layers: Mapping[str, float]
+    ) -> None:
         from torchvision import models  # takes seconds, and no other loss needs it
 
         with torch.device("meta"):  # the parameters are replaced below: allocate none and draw none
@@ -108,7 +116,9 @@ class Perceptual:
         with torch.no_grad():
             target = self._features(truth)
         layers = zip(self._weights.values(), self._features(restored), target, strict=True)
-        return torch.stack([weight * F.l1_loss(ours.float(), theirs.float()) for weight, ours, theirs in layers]).sum()
+        return torch.stack(
+            [weight * F.l1_loss(ours.float(), theirs.float()) for weight, ours, theirs in layers]
+        ).sum()
 
     def _features(self, frames: Tensor) -> list[Tensor]:
         """The features (N, C, h, w) of each chosen layer."""
@@ -127,10 +137,17 @@ def _load(features: torch.nn.Sequential, network: str, file: Path) -> None:
     try:
         state = torch.load(file, map_location="cpu", weights_only=True)
         features.load_state_dict(
-            {key.removeprefix("features."): value for key, value in state.items() if key.startswith("features.")}, assign=True
+            {
+                key.removeprefix("features."): value
+                for key, value in state.items()
+                if key.startswith("features.")
+            },
+            assign=True,
         )
     except Exception as error:  # each kind of damage raises a different exception in torch
-        raise VSRError(f"{file} does not hold the parameters of {network}: remove it to download it again.") from error
+        raise VSRError(
+            f"{file} does not hold the parameters of {network}: remove it to download it again."
+        ) from error
 
 
 def convolutions(features: torch.nn.Sequential) -> dict[str, int]:
@@ -168,9 +185,16 @@ def discriminate(form: Form, restored: Tensor, truth: Tensor) -> dict[str, Tenso
     """
     if form == "hinge":
         return {"real": F.relu(1 - truth).mean(), "restored": F.relu(1 + restored).mean()}
-    return {"real": _against_label(form, truth, 1.0), "restored": _against_label(form, restored, 0.0)}
+    return {
+        "real": _against_label(form, truth, 1.0),
+        "restored": _against_label(form, restored, 0.0),
+    }
 
 
 def _against_label(form: Form, logits: Tensor, label: float) -> Tensor:
     labels = torch.full_like(logits, label)
-    return F.mse_loss(logits, labels) if form == "lsgan" else F.binary_cross_entropy_with_logits(logits, labels)
+    return (
+        F.mse_loss(logits, labels)
+        if form == "lsgan"
+        else F.binary_cross_entropy_with_logits(logits, labels)
+    )

@@ -76,7 +76,9 @@ def estimate(method: str, options: Mapping[str, object], training: Training) -> 
         allocations.reset_peak()
         _step(task)
         gc.collect()
-        return Memory(allocations.kept + sum(map(_optimiser_and_average, task.learners)), allocations.peak)
+        return Memory(
+            allocations.kept + sum(map(_optimiser_and_average, task.learners)), allocations.peak
+        )
 
 
 def _step(task: Restoration) -> None:
@@ -93,7 +95,9 @@ def _optimiser_and_average(learner: Learner) -> int:
     """Bytes of Adam's two moments and of the moving average."""
     parameters = list(learner.network.parameters())
     averaged = [] if learner.learning.ema is None else [*parameters, *learner.network.buffers()]
-    return sum(2 * each.nbytes for each in parameters if each.grad is not None) + sum(each.nbytes for each in averaged)
+    return sum(2 * each.nbytes for each in parameters if each.grad is not None) + sum(
+        each.nbytes for each in averaged
+    )
 
 
 def _keep_frozen_parts(network: Network) -> None:
@@ -111,7 +115,9 @@ def _keep_frozen_parts(network: Network) -> None:
 
     for part in network.frozen.values():
         part.module = once(part.module)  # type: ignore[assignment,method-assign]
-        if isinstance(network, TwoStages):  # the steps of its decoder do without the denoiser, but a validation loads it
+        if isinstance(
+            network, TwoStages
+        ):  # the steps of its decoder do without the denoiser, but a validation loads it
             part.module(torch.empty(0, device=META))
 
 
@@ -119,10 +125,21 @@ def _attention(plain: Callable[..., Tensor]) -> Callable[..., Tensor]:
     """Attention as CUDA computes it in float32, which keeps no matrix of scores where the shapes allow that. The meta device would."""
 
     def attend(
-        query: Tensor, key: Tensor, value: Tensor, attn_mask: Tensor | None = None, *rest: object, **options: object
+        query: Tensor,
+        key: Tensor,
+        value: Tensor,
+        attn_mask: Tensor | None = None,
+        *rest: object,
+        **options: object,
     ) -> Tensor:
         parts = query, key, value
-        fused = all(x.dim() == 4 and x.shape[:2] == query.shape[:2] and x.shape[-1] % 4 == 0 and x.stride(-1) == 1 for x in parts)
+        fused = all(
+            x.dim() == 4
+            and x.shape[:2] == query.shape[:2]
+            and x.shape[-1] % 4 == 0
+            and x.stride(-1) == 1
+            for x in parts
+        )
         if not (query.is_meta and fused and attn_mask is None):
             return plain(*parts, attn_mask, *rest, **options)
         return torch.ops.aten._scaled_dot_product_efficient_attention(*parts, None, True)[0]
@@ -142,11 +159,15 @@ class _Shapes:
             # Heads compute less where the sides of LR and HR have a common divisor, which they have at few drawn scales.
             self.scale, side = None, round(crop * training.scales.high) - 1
         else:
-            self.scale = scale_of(training.degradation)[0] if training.degradation else network.scale
+            self.scale = (
+                scale_of(training.degradation)[0] if training.degradation else network.scale
+            )
             side = math.ceil(crop * self.scale - 1e-9)
         made = network.time_scale * (frames - 1) + 1
         self._shapes = {"lr": (frames, 3, crop, crop), "hr": (made, 3, side, side)}
-        self._shapes |= {name: (frames, kinds.get(name).channels, crop, crop) for name in network.priors}
+        self._shapes |= {
+            name: (frames, kinds.get(name).channels, crop, crop) for name in network.priors
+        }
         if training.sharpened:
             self._shapes[SHARPENED] = self._shapes["hr"]
         if training.degradation and self.time_scale > 1:
@@ -157,13 +178,18 @@ class _Shapes:
         self._meta = training.meta is not None
         if self._meta:
             inner = crop * crop // side
-            self._shapes |= {"inner": (frames, 3, inner, inner), "inner_lr": (-(-frames // self.time_scale), 3, inner, inner)}
+            self._shapes |= {
+                "inner": (frames, 3, inner, inner),
+                "inner_lr": (-(-frames // self.time_scale), 3, inner, inner),
+            }
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device) -> Batch:
         """One sample."""
         sample = {name: torch.empty(shape, device=device) for name, shape in self._shapes.items()}
         if self._meta:
-            return {f"0.{name}": value for name, value in sample.items()} | {"0.inner_first": torch.tensor([0])}
+            return {f"0.{name}": value for name, value in sample.items()} | {
+                "0.inner_first": torch.tensor([0])
+            }
         return {name: value[None] for name, value in sample.items()}
 
     def middle(self, view: View, device: torch.device) -> Batch:
@@ -175,11 +201,19 @@ class _Restoration(Restoration):
 
     def __init__(self, network: Network, training: Training) -> None:
         others = [loss for loss in training.losses if not isinstance(loss, params.Perceptual)]
-        super().__init__(network, training.model_copy(update={"losses": others, "compile": False}), _Shapes(network, training))
+        super().__init__(
+            network,
+            training.model_copy(update={"losses": others, "compile": False}),
+            _Shapes(network, training),
+        )
         for place, loss in enumerate(training.losses):
             if isinstance(loss, params.Perceptual):
                 compare = losses.Perceptual(loss.weights, None, loss.layers)
-                self._terms.append(objective.Term(f"perceptual{place}", loss.weight, loss.of or objective.RESTORED, compare))
+                self._terms.append(
+                    objective.Term(
+                        f"perceptual{place}", loss.weight, loss.of or objective.RESTORED, compare
+                    )
+                )
 
 
 class _MetaTransfer(_Restoration, MetaTransfer):

@@ -56,17 +56,23 @@ class MetaTransfer(Restoration):
         """The loss terms of one task (1, ...) with the weights adapted to its LR clip."""
         learn = Learn(self.network)
         outputs = functional_call(learn, self.adapted(learn, task), (task["lr"],))
-        return self.terms({name: output.float() for name, output in outputs.items()}, task, task["hr"])
+        return self.terms(
+            {name: output.float() for name, output in outputs.items()}, task, task["hr"]
+        )
 
     def adapted(self, learn: Learn, task: Batch) -> Weights:
         """The weights after the inner loop (Eqs. 5, 6)."""
         meta = self.training.meta
         assert meta is not None
-        weights: Weights = {name: weight for name, weight in learn.named_parameters() if weight.requires_grad}
+        weights: Weights = {
+            name: weight for name, weight in learn.named_parameters() if weight.requires_grad
+        }
         with full_precision(task["lr"].device):
             for _ in range(meta.steps):
                 loss = inner_loss(functional_call(learn, weights, (task["inner_lr"],)), task)
-                gradients = torch.autograd.grad(loss, list(weights.values()), create_graph=meta.order == 2, allow_unused=True)
+                gradients = torch.autograd.grad(
+                    loss, list(weights.values()), create_graph=meta.order == 2, allow_unused=True
+                )
                 weights = {
                     name: weight if gradient is None else weight - meta.rate * gradient
                     for (name, weight), gradient in zip(weights.items(), gradients, strict=True)
@@ -91,5 +97,9 @@ def inner_loss(outputs: dict[str, Tensor], task: Batch) -> Tensor:
     before frames were dropped."""
     first, count = int(task["inner_first"]), outputs[RESTORED].shape[1]
     targets = {RESTORED: task["lr"], "between": task["inner"]}
-    losses = [F.l1_loss(outputs[name], clip[:, first : first + count]) for name, clip in targets.items() if name in outputs]
+    losses = [
+        F.l1_loss(outputs[name], clip[:, first : first + count])
+        for name, clip in targets.items()
+        if name in outputs
+    ]
     return torch.stack(losses).sum()

@@ -72,10 +72,20 @@ def terms(chosen: Iterable[params.Loss], network: Network) -> list[Term]:
                 "frame_difference compares neighbouring frames and the network restores a single one: remove it from `losses`."
             )
         of = loss.of or RESTORED
-        name = loss.kind if of == RESTORED else of if isinstance(loss, params.NetworkLoss) else f"{loss.kind}_{of}"
+        name = (
+            loss.kind
+            if of == RESTORED
+            else of
+            if isinstance(loss, params.NetworkLoss)
+            else f"{loss.kind}_{of}"
+        )
         if any(term.name == name for term in found):
             raise VSRError(f"`losses` has {name} twice: remove one of them.")
-        found.append(Term(name, loss.weight, of, _function(loss), getattr(loss, "reduction", "mean") == "sum"))
+        found.append(
+            Term(
+                name, loss.weight, of, _function(loss), getattr(loss, "reduction", "mean") == "sum"
+            )
+        )
     return found
 
 

@@ -35,7 +35,9 @@ def recompute(network: nn.Module) -> None:
 def _heavy(module: nn.Module) -> Iterator[nn.Module]:
     """The outermost modules whose activations take the most memory."""
     chain = (
-        isinstance(module, nn.Sequential) and len(module) > 0 and all(isinstance(block, ResidualBlockNoBN) for block in module)
+        isinstance(module, nn.Sequential)
+        and len(module) > 0
+        and all(isinstance(block, ResidualBlockNoBN) for block in module)
     )
     if chain or isinstance(module, _KINDS):
         yield module

@@ -73,49 +73,73 @@ class Restoration:
         if learner == DISCRIMINATOR:
             assert self._adversarial is not None
             real = self._target(batch["hr"])
-            return discriminate(self._adversarial.form, self._logits(batch[RESTORED]), self._logits(real))
+            return discriminate(
+                self._adversarial.form, self._logits(batch[RESTORED]), self._logits(real)
+            )
         truth = batch.get(SHARPENED, batch["hr"])
         inputs = {name: batch[name] for name in self.network.priors} | self._size(truth)
         if self.network.needs_truth:
             inputs["truth"] = truth
         if LATENTS in batch:
             inputs[LATENTS] = batch[LATENTS]
-        outputs = {name: output.float() for name, output in self.network.learn(batch["lr"], **inputs).items()}
+        outputs = {
+            name: output.float()
+            for name, output in self.network.learn(batch["lr"], **inputs).items()
+        }
         found = self.terms(outputs, batch, truth)
         if self._adversarial:
             restored = outputs[RESTORED]
             batch[RESTORED] = restored.detach()
-            found["adversarial"] = self._adversarial.weight * deceive(self._adversarial.form, self._logits(restored))
+            found["adversarial"] = self._adversarial.weight * deceive(
+                self._adversarial.form, self._logits(restored)
+            )
         return found
 
     def terms(self, outputs: dict[str, Tensor], batch: Batch, truth: Tensor) -> dict[str, Tensor]:
         """The loss terms of the outputs of `Network.learn`. The target of an output is the tensor of the same name in the batch if
         there is one, else `truth`."""
         targets = {name: batch[name] for name in outputs if name in batch}
-        found = {term.name: term.value(outputs, targets.get(term.of, truth), self._target(truth)) for term in self._terms}
+        found = {
+            term.name: term.value(outputs, targets.get(term.of, truth), self._target(truth))
+            for term in self._terms
+        }
         for term in self._terms:
             if term.summed:  # over the global batch, so the mean over its parts has to be scaled up
                 found[term.name] = found[term.name] * (self.training.batch / len(truth))
         return found
 
-    def validate(self, network: nn.Module, view: View, device: torch.device) -> tuple[float, validation.Compared]:
+    def validate(
+        self, network: nn.Module, view: View, device: torch.device
+    ) -> tuple[float, validation.Compared]:
         """The scale, and the comparison of restored frames with HR: all frames of the crop, or its middle frame if the network
         restores windows."""
         clip = self._source.middle(view, device)
         if self.network.window is not None:
             first = (len(clip["lr"]) - self.network.window) // 2
-            clip = {name: frames[first : first + self.network.window] for name, frames in clip.items()}
+            clip = {
+                name: frames[first : first + self.network.window] for name, frames in clip.items()
+            }
         lr, hr = clip["lr"], clip["hr"]
         # Frozen parts are loaded in the precision of the recipe. A second copy in float32 might not fit.
         dtype = AUTOCAST.get(self.training.precision) if self.network.frozen else None
         with torch.autocast(device.type, dtype) if dtype else nullcontext():
-            restored = self.restored(network, lr, {name: clip[name] for name in self.network.priors}, **self._size(hr))
+            restored = self.restored(
+                network, lr, {name: clip[name] for name in self.network.priors}, **self._size(hr)
+            )
         restored = restored.float() if dtype else restored
-        middle = slice(None) if self.network.window is None else slice(len(lr) // 2, len(lr) // 2 + 1)
-        shown = interpolate_frames(lr[None], "linear")[0] if self.network.time_scale > 1 else lr[middle]
-        return view.scale, validation.compare(view.clip.name, shown, restored, hr[middle], shown=view.shown)
+        middle = (
+            slice(None) if self.network.window is None else slice(len(lr) // 2, len(lr) // 2 + 1)
+        )
+        shown = (
+            interpolate_frames(lr[None], "linear")[0] if self.network.time_scale > 1 else lr[middle]
+        )
+        return view.scale, validation.compare(
+            view.clip.name, shown, restored, hr[middle], shown=view.shown
+        )
 
-    def summary(self, found: list[tuple[float, validation.Compared]], step: int) -> tuple[Metrics, Images]:
+    def summary(
+        self, found: list[tuple[float, validation.Compared]], step: int
+    ) -> tuple[Metrics, Images]:
         """`psnr`, the mean PSNR on Y over all clips, and `gain`, its difference from bicubic interpolation.
 
         If the scale changes from step to step, both are means over the validated scales, and `psnr_x2`, … are the values at each
@@ -125,12 +149,17 @@ class Restoration:
         for scale, compared in found:
             by_scale.setdefault(scale, []).append(compared)
         means = {scale: validation.metrics(compared) for scale, compared in by_scale.items()}
-        metrics = {name: float(np.mean([mean[name] for mean in means.values()])) for name in ("psnr", "gain")}
+        metrics = {
+            name: float(np.mean([mean[name] for mean in means.values()]))
+            for name in ("psnr", "gain")
+        }
         if self._source.scale is None:
             metrics |= {f"psnr_x{scale:g}": mean["psnr"] for scale, mean in means.items()}
         return metrics, validation.images(by_scale[max(by_scale)], step)
 
-    def restored(self, network: nn.Module, lr: Tensor, priors: Mapping[str, Tensor], **size: Any) -> Tensor:
+    def restored(
+        self, network: nn.Module, lr: Tensor, priors: Mapping[str, Tensor], **size: Any
+    ) -> Tensor:
         """Restore a clip (T, 3, h, w) the way the network is trained.
 
         Args:
@@ -176,11 +205,19 @@ def _check(network: Network, training: Training, source: Source) -> None:
             f"the network takes windows of {network.window} frames: set `clip_length` to {network.window} instead of {length}."
         )
     if network.window is not None and training.mirror:
-        raise VSRError("the network takes windows, which cannot be mirrored in time: set `mirror` to false.")
+        raise VSRError(
+            "the network takes windows, which cannot be mirrored in time: set `mirror` to false."
+        )
     if length * (2 if training.mirror else 1) < network.min_frames:
-        raise VSRError(f"the network needs at least {network.min_frames} frames: raise `clip_length` from {length}.")
+        raise VSRError(
+            f"the network needs at least {network.min_frames} frames: raise `clip_length` from {length}."
+        )
     if not network.any_scale and source.scale != network.scale:
-        found = "a different scale in every step" if source.scale is None else f"the scale {source.scale:g}"
+        found = (
+            "a different scale in every step"
+            if source.scale is None
+            else f"the scale {source.scale:g}"
+        )
         raise VSRError(
             f"the network has the scale {network.scale:g} and the LR clips have {found}: train it on clips of its scale, or correct `scale` in "
             "its class."
@@ -201,7 +238,9 @@ def _check(network: Network, training: Training, source: Source) -> None:
         )
 
 
-def _long_enough(network: Network, training: Training, views: list[View]) -> tuple[list[View], list[str]]:
+def _long_enough(
+    network: Network, training: Training, views: list[View]
+) -> tuple[list[View], list[str]]:
     """The views whose clips have enough frames for the network, and a note that names the others.
 
     Raises:
@@ -212,7 +251,11 @@ def _long_enough(network: Network, training: Training, views: list[View]) -> tup
         raise VSRError(
             f"the network needs at least {needed} frames: raise `frames` of `validate_on` from {training.validated_frames}."
         )
-    faults = {view.clip.name: f"has {view.clip.frames} frames" for view in views if view.clip.frames < needed}
+    faults = {
+        view.clip.name: f"has {view.clip.frames} frames"
+        for view in views
+        if view.clip.frames < needed
+    }
     usable = [view for view in views if view.clip.name not in faults]
     short = f"{listed(faults)}, and the network needs at least {needed}"
     if faults and not usable:

@@ -101,7 +101,11 @@ def write(folder: Path, network: Network, record: Record) -> Record:
     import models
 
     of_network: Record = {"network": network.name, "priors": list(network.priors)}
-    of_network |= {"scale": network.scale, "time_scale": network.time_scale, "any_scale": network.any_scale}
+    of_network |= {
+        "scale": network.scale,
+        "time_scale": network.time_scale,
+        "any_scale": network.any_scale,
+    }
     if sources := {name: asdict(source) for name, source in network.frozen_sources.items()}:
         of_network["pretrained"] = sources
     with atomic_folder(folder) as building:
@@ -121,7 +125,9 @@ def read(folder: Path) -> Record:
     try:
         record = json.loads(files.local(folder / RECORD).read_text())
     except (OSError, ValueError) as error:
-        raise VSRError(f"{folder} holds no trained network ({error}): run its stage, or `dvc pull {folder}`.") from error
+        raise VSRError(
+            f"{folder} holds no trained network ({error}): run its stage, or `dvc pull {folder}`."
+        ) from error
     return cast(Record, _current(record, folder / RECORD))
 
 
@@ -141,7 +147,9 @@ def _current(record: dict[str, Any], path: Path) -> dict[str, Any]:
     }
     if "masks_model" in record:
         model = record["masks_model"]
-        fixed = {"masks_per_point": 3} if "points_per_side" in model else {}  # SAM had no such option
+        fixed = (
+            {"masks_per_point": 3} if "points_per_side" in model else {}
+        )  # SAM had no such option
         filled["prior"] = {"kind": "masks", "name": record["masks"], "model": {**model, **fixed}}
     return {**record, **filled}
 
@@ -167,4 +175,7 @@ def origins(folder: Path) -> list[Origin]:
     record = read(folder)
     alone: Record = {**record, "file": WEIGHTS}
     found = record.get("parts", [alone])
-    return [Origin(part["name"], part["notes"][0], folder / part["file"], tuple(part.get("random", ()))) for part in found]
+    return [
+        Origin(part["name"], part["notes"][0], folder / part["file"], tuple(part.get("random", ())))
+        for part in found
+    ]

@@ -21,7 +21,10 @@ def rate(learning: Learning, iterations: int, step: int, factor: float = 1.0) ->
     begin = 0
     for period in learning.periods or ():
         if step < begin + period.iterations:
-            return warm * (final + period.weight * (cosine(step - begin, period.iterations, highest, final) - final))
+            return warm * (
+                final
+                + period.weight * (cosine(step - begin, period.iterations, highest, final) - final)
+            )
         begin += period.iterations
     return warm * cosine(step, iterations, highest, final)
 

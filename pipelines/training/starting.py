@@ -45,7 +45,9 @@ def begin_with(network: Network, folder: Path) -> Beginning:
     notes: list[str] = []
     copied: set[str] = set()
     scopes: dict[str, nn.Module] = {}
-    random: dict[str, str] = {}  # copied parts that began at random, with the trained network where they did
+    random: dict[
+        str, str
+    ] = {}  # copied parts that began at random, with the trained network where they did
     offered: dict[str, Frozen] = {}
     fresh: list[str] = []  # parameters of an output layer for another scale
     for origin in saved_network.origins(folder):
@@ -61,21 +63,39 @@ def begin_with(network: Network, folder: Path) -> Beginning:
                 )
             notes.append(f"begins with {origin.name} ({origin.note})")
             continue
-        part = next((name for name, child in network.named_children() if isinstance(source, type(child))), None)
+        part = next(
+            (name for name, child in network.named_children() if isinstance(source, type(child))),
+            None,
+        )
         prefix, scope = ("", network) if part is None else (f"{part}.", network.get_submodule(part))
         scopes[prefix] = scope
         ours, theirs = _by_module(scope), _by_module(source)
-        shared = [module for module in theirs if theirs[module].keys() & ours.get(module, {}).keys()]
+        shared = [
+            module for module in theirs if theirs[module].keys() & ours.get(module, {}).keys()
+        ]
         if not shared:
-            raise VSRError(f"{network.name} can use no module of {origin.name} ({source.name}): choose another start.")
-        if source.scale != network.scale and not part and (rescaled := _output_layer(network, source)):
+            raise VSRError(
+                f"{network.name} can use no module of {origin.name} ({source.name}): choose another start."
+            )
+        if (
+            source.scale != network.scale
+            and not part
+            and (rescaled := _output_layer(network, source))
+        ):
             fresh += rescaled
-            notes.append(f"its last layer is new, for the scale {network.scale:g} instead of {source.scale:g}")
+            notes.append(
+                f"its last layer is new, for the scale {network.scale:g} instead of {source.scale:g}"
+            )
             for name in rescaled:
                 module = name.partition(".")[0]
                 theirs[module][name] = ours[module][name]
         for module in shared:
-            _copy(theirs[module], ours[module], f"{network.name} cannot start from {origin.name} ({source.name})", prefix)
+            _copy(
+                theirs[module],
+                ours[module],
+                f"{network.name} cannot start from {origin.name} ({source.name})",
+                prefix,
+            )
         copied |= {prefix + module for module in shared}
         for name in [part] if part else shared:
             random.pop(name, None)
@@ -100,16 +120,24 @@ def begin_with(network: Network, folder: Path) -> Beginning:
         notes.append(f"new: {', '.join(new)}")
     notes += [f"the {part} of {origin} began at random" for part, origin in random.items()]
     notes += [f"its {part} begins at random" for part in untouched]
-    missing = [key for key, _ in network.named_parameters() if not any(f"{key}.".startswith(f"{module}.") for module in copied)]
+    missing = [
+        key
+        for key, _ in network.named_parameters()
+        if not any(f"{key}.".startswith(f"{module}.") for module in copied)
+    ]
     return Beginning("; ".join(notes), (*random, *untouched), (*missing, *fresh))
 
 
 def _output_layer(network: Network, source: Network) -> list[str]:
     """The names of the parameters of a network's layer `last` that have another shape in `source`."""
     last, theirs = getattr(network, "last", None), source.state_dict()
-    own = {id(parameter) for parameter in last.parameters()} if isinstance(last, nn.Module) else set()
+    own = (
+        {id(parameter) for parameter in last.parameters()} if isinstance(last, nn.Module) else set()
+    )
     return [
-        name for name, value in network.named_parameters() if id(value) in own and theirs.get(name, value).shape != value.shape
+        name
+        for name, value in network.named_parameters()
+        if id(value) in own and theirs.get(name, value).shape != value.shape
     ]
 
 
@@ -135,7 +163,9 @@ def _copy(source: State, target: State, failure: str, prefix: str) -> None:
     for name in {**target, **source}:
         if name not in source or name not in target:
             where = "the former" if name in target else "the latter"
-            raise VSRError(f"{failure}: only {where} has {prefix}{name}; choose an initial checkpoint with the same options.")
+            raise VSRError(
+                f"{failure}: only {where} has {prefix}{name}; choose an initial checkpoint with the same options."
+            )
         if source[name].shape != target[name].shape:
             shapes = " and ".join(str(tuple(state[name].shape)) for state in (target, source))
             raise VSRError(

@@ -57,7 +57,10 @@ def _write(path: Path, write: Callable[[BinaryIO], object]) -> None:
         if path.exists():
             os.replace(path, _previous(path))
         os.replace(partial, path)
-    except (OSError, RuntimeError) as error:  # closing the file fails too, and torch raises that error instead
+    except (
+        OSError,
+        RuntimeError,
+    ) as error:  # closing the file fails too, and torch raises that error instead
         partial.unlink(missing_ok=True)
         cause = error if isinstance(error, OSError) else error.__context__
         if not isinstance(cause, OSError):
@@ -86,7 +89,9 @@ def newest(path: Path, say: Callable[[str], None]) -> State | None:
         if not previous.is_file():
             raise
         state = load(previous)
-        say(f"resuming from the previous state, of step {state['step']}: {str(error).partition(': remove')[0]}")
+        say(
+            f"resuming from the previous state, of step {state['step']}: {str(error).partition(': remove')[0]}"
+        )
         return state
     return _current(stored, path)
 
@@ -110,7 +115,9 @@ def _current(stored: dict[str, Any], path: Path) -> State:
     if "optimiser" not in stored:
         return stored
     # Version 1 had a single learner: SPyNet, or a network that restores.
-    name = "flow" if any(key.startswith("basic_module.") for key in stored["network"]) else "restorer"
+    name = (
+        "flow" if any(key.startswith("basic_module.") for key in stored["network"]) else "restorer"
+    )
     learner = {key: stored[key] for key in ("network", "optimiser", "average")}
     return {"step": stored["step"], "frozen": {}, "learners": {name: {**learner, "scaler": None}}}
 

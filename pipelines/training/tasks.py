@@ -43,18 +43,24 @@ def restoration_task(
     """
     given, created = priors or {}, initial_network(network, options, training, start)
     if set(given) != set(created.priors):
-        needed, found = (" and ".join(sorted(names)) or "no priors" for names in (created.priors, given))
+        needed, found = (
+            " and ".join(sorted(names)) or "no priors" for names in (created.priors, given)
+        )
         raise VSRError(f"the network takes {needed} and got {found}: train it with {needed}.")
     stores = {name: Store(given[name]) for name in created.priors}
     if start is not None and lr is not None and LATENTS in saved_network.read(start):
         return Restoration(
-            created, training, WithLatents(training, Store(hr), Store(lr), stores, Store(start / LATENTS), created)
+            created,
+            training,
+            WithLatents(training, Store(hr), Store(lr), stores, Store(start / LATENTS), created),
         )
     task = MetaTransfer if training.meta else Restoration
     return task(created, training, source(training, Store(hr), Store(lr) if lr else None, stores))
 
 
-def initial_network(network: str, options: Mapping[str, object], training: Training, start: Path | None) -> Network:
+def initial_network(
+    network: str, options: Mapping[str, object], training: Training, start: Path | None
+) -> Network:
     """The network of an experiment with its weights before the first step.
 
     Args:
@@ -72,5 +78,7 @@ def initial_network(network: str, options: Mapping[str, object], training: Train
     if start is not None:
         begin_with(created, start)
     if lacking := [name for name, part in created.frozen.items() if part.source is None]:
-        raise VSRError(f"{network} needs a pretrained {' and '.join(lacking)}: start from a `pipeline` with such parts.")
+        raise VSRError(
+            f"{network} needs a pretrained {' and '.join(lacking)}: start from a `pipeline` with such parts."
+        )
     return created

@@ -7,7 +7,17 @@ neither, they are downloaded from the publisher to the cache. A file is used onl
 from __future__ import annotations
 
 from pipelines.params.base import is_path
-from pipelines.weights.files import Missing, checkpoint, describe, digest, how_to_get, identify, local, record, resolve
+from pipelines.weights.files import (
+    Missing,
+    checkpoint,
+    describe,
+    digest,
+    how_to_get,
+    identify,
+    local,
+    record,
+    resolve,
+)
 from pipelines.weights.priors import provenance
 from pipelines.weights.registry import REGISTRY, Weights, find, published
 

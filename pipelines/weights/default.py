@@ -30,4 +30,6 @@ def choose() -> tuple[str, str]:
             name,
             f"No --weights: using {name}{instead}, {reason}. `vsr weights` lists others, and `vsr tune` trains one for your clip.",
         )
-    raise VSRError(f"no network is chosen by --weights or --method, and the default is missing: {next(iter(missing.values()))}")
+    raise VSRError(
+        f"no network is chosen by --weights or --method, and the default is missing: {next(iter(missing.values()))}"
+    )

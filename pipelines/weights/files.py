@@ -54,7 +54,10 @@ def resolve(name: str) -> Path:
             except Unreachable as error:
                 raise _not_found(name, file, error) from error
             except WrongChecksum as error:
-                raise Missing(str(error), f"needs {weights.address(file)}, whose download has a wrong checksum") from error
+                raise Missing(
+                    str(error),
+                    f"needs {weights.address(file)}, whose download has a wrong checksum",
+                ) from error
     found = _find(cache, name, weights)
     assert found is not None
     return found
@@ -120,7 +123,15 @@ def _renamed(weights: Weights) -> Path | None:
         return None
     wanted = (*weights.files.values(), *weights.ports.values())
     with digests.remembered(downloading.cache() / "digests.json") as sha256:
-        return next((path for folder in folders()[:-1] for path in _candidates(folder) if sha256(path).startswith(wanted)), None)
+        return next(
+            (
+                path
+                for folder in folders()[:-1]
+                for path in _candidates(folder)
+                if sha256(path).startswith(wanted)
+            ),
+            None,
+        )
 
 
 def _candidates(folder: Path) -> Iterator[Path]:
@@ -147,7 +158,11 @@ def describe(name: str, path: Path | None = None) -> str:
         name = identify(name, path)
         if digest(path) == COPIES.get(name):
             return f"{name} from a repacked copy, which has not been compared with the publisher's file"
-    return f"parameters of the file {Path(name).name}" if is_path(name) else f"pretrained weights {name}"
+    return (
+        f"parameters of the file {Path(name).name}"
+        if is_path(name)
+        else f"pretrained weights {name}"
+    )
 
 
 def record(name: str, path: Path) -> dict[str, str]:
@@ -175,7 +190,9 @@ def _model_folder(name: str) -> Path:
             f"weights {name!r}: {folder} {fault}: use a folder with config.json and model.safetensors, "
             f"or the name of published weights such as {next(key for key, known in REGISTRY.items() if known.folder)!r}."
         )
-    absent = [file for file in ("config.json", "model.safetensors") if not (folder / file).is_file()]
+    absent = [
+        file for file in ("config.json", "model.safetensors") if not (folder / file).is_file()
+    ]
     if not absent:
         return folder
     if pickled := sorted(path.name for path in folder.iterdir() if path.suffix in _PICKLED):
@@ -198,7 +215,9 @@ def folders() -> list[Path]:
     named = [Path(name) for name in os.environ.get(VARIABLE, "").split(os.pathsep) if name]
     for folder in named:
         if not files.is_remote() and not folder.is_dir():
-            raise VSRError(f"{VARIABLE}={folder} is not a folder: set it to a folder of weights, or unset it.")
+            raise VSRError(
+                f"{VARIABLE}={folder} is not a folder: set it to a folder of weights, or unset it."
+            )
     return [*named, downloading.cache()]
 
 

@@ -44,7 +44,9 @@ class _Place:
             Missing: the hub does not answer, or refuses.
         """
         target = self.folder / name
-        partial, absent = (target.with_name(f".{target.name}.{state}") for state in ("partial", "absent"))
+        partial, absent = (
+            target.with_name(f".{target.name}.{state}") for state in ("partial", "absent")
+        )
         if self.url is None or target.is_file() or absent.exists():
             return self.local(name).is_file()
         with _alone(target.parent):  # the workers of a node download once
@@ -56,7 +58,9 @@ class _Place:
                     if not partial.exists() or not partial.stat().st_size:
                         partial.unlink(missing_ok=True)
                     if str(error) != "HTTP 404":
-                        raise self.missing(f"{self.url + name} cannot be downloaded ({error})") from error
+                        raise self.missing(
+                            f"{self.url + name} cannot be downloaded ({error})"
+                        ) from error
                     # So that later runs need no connection. A repository of which nothing was had may only be misspelt, or away.
                     if any(file.name[0] != "." for file in self.folder.rglob("*.json")):
                         absent.touch()
@@ -85,10 +89,17 @@ def _place(location: str) -> _Place:
     named = HUB_NAME.fullmatch(location)
     if named is None:
         return _Place(location, params.ROOT / Path(location).expanduser())
-    repository, subfolder, revision = named["repository"], named["subfolder"].lstrip("/"), named["revision"]
+    repository, subfolder, revision = (
+        named["repository"],
+        named["subfolder"].lstrip("/"),
+        named["revision"],
+    )
     *given, cache = folders()
     for folder in (each / repository / subfolder for each in given):
-        if any(files.local(folder / name).is_file() for name in {INDEX, *(layout.config for layout in LAYOUTS.values())}):
+        if any(
+            files.local(folder / name).is_file()
+            for name in {INDEX, *(layout.config for layout in LAYOUTS.values())}
+        ):
             return _Place(location, folder)
     hub = os.environ.get("HF_ENDPOINT", "https://huggingface.co").rstrip("/")
     url = f"{hub}/{repository}/resolve/{revision}/{subfolder}{'/' * bool(subfolder)}"
@@ -115,10 +126,15 @@ def _locations(location: str) -> dict[str, str]:
     alone = place.has("config.json")
     if not alone and place.has(INDEX):
         listed = _config(place.local(INDEX))
-        return {part: _within(location, part) for part in LAYOUTS if isinstance(entry := listed.get(part), list) and all(entry)}
+        return {
+            part: _within(location, part)
+            for part in LAYOUTS
+            if isinstance(entry := listed.get(part), list) and all(entry)
+        }
     for part, layout in LAYOUTS.items():
         if place.has(layout.config) and (
-            not layout.classes or frozen.class_of(_config(place.local(layout.config))) in layout.classes
+            not layout.classes
+            or frozen.class_of(_config(place.local(layout.config))) in layout.classes
         ):
             return {part: location}
     if place.url and not alone:
@@ -136,11 +152,15 @@ def of_start(start: params.Start) -> dict[str, Source]:
         VSRError: as `resolve`, or the start has no `weights` or not their checksum.
     """
     if start.weights is None:
-        raise VSRError("a pipeline is not trained here: replace `training` by `weights: owner/name@revision`, or by a folder.")
+        raise VSRError(
+            "a pipeline is not trained here: replace `training` by `weights: owner/name@revision`, or by a folder."
+        )
     sources = resolve(start.weights, start.options.get("parts"))
     actual = checksum(sources)
     if start.sha256 is None and not HUB_NAME.fullmatch(start.weights):
-        raise VSRError(f"weights {start.weights!r} are a folder: add `sha256: '{actual[:16]}'`, the checksum of its parts.")
+        raise VSRError(
+            f"weights {start.weights!r} are a folder: add `sha256: '{actual[:16]}'`, the checksum of its parts."
+        )
     if not actual.startswith(start.sha256 or ""):
         raise VSRError(
             f"the checksum of {start.weights} is {actual[:16]}, but params.yaml has {start.sha256}: update params.yaml to use these files, "
@@ -167,7 +187,9 @@ def resolve(location: str, parts: Collection[str] | None = None) -> dict[str, So
     """
     found = _locations(location)
     if lacking := sorted(set(parts or ()) - found.keys()):
-        raise VSRError(f"{location} has no {lacking[0]}, only {', '.join(found)}: remove it from `parts`.")
+        raise VSRError(
+            f"{location} has no {lacking[0]}, only {', '.join(found)}: remove it from `parts`."
+        )
     licence = _licence(location)
     return {
         part: Source(where, _digest(_files(part, _place(where))), licence)
@@ -210,8 +232,14 @@ def _files(part: str, place: _Place, whole: bool = True) -> list[Path]:
     if not place.has(layout.config):
         if place.url:
             raise place.missing(f"{place.url + layout.config} does not exist")
-        raise VSRError(f"{place.folder} has no {layout.config}: put the {part} there, in the layout of diffusers.")
-    names = next((names for names in layout.contents if all(map(place.has, names))), None) if whole else ()
+        raise VSRError(
+            f"{place.folder} has no {layout.config}: put the {part} there, in the layout of diffusers."
+        )
+    names = (
+        next((names for names in layout.contents if all(map(place.has, names))), None)
+        if whole
+        else ()
+    )
     if names is None:
         raise VSRError(
             f"the {part} {place.location} has no {' and no '.join(layout.contents[0])}: save it again with `save_pretrained`, in one "
@@ -221,7 +249,9 @@ def _files(part: str, place: _Place, whole: bool = True) -> list[Path]:
 
 
 def _digest(found: list[Path]) -> str:
-    with digests.remembered(downloading.cache() / "digests.json") as sha256:  # every worker asks, and a UNet has 3.5 GB
+    with digests.remembered(
+        downloading.cache() / "digests.json"
+    ) as sha256:  # every worker asks, and a UNet has 3.5 GB
         return sha256(found[0])
 
 
@@ -233,8 +263,14 @@ def _licence(location: str) -> str:
     if not named and (place.folder.parent / INDEX).is_file():
         cards += place.folder.parent.glob(CARD)
     for card in cards:
-        header = re.match(r"---\n(.*?)\n---", card.read_text(encoding="utf-8-sig", errors="replace"), re.DOTALL)
-        fields = dict(re.findall(r"^(license(?:_name)?): *(\S.*?) *$", header[1], re.MULTILINE)) if header else {}
+        header = re.match(
+            r"---\n(.*?)\n---", card.read_text(encoding="utf-8-sig", errors="replace"), re.DOTALL
+        )
+        fields = (
+            dict(re.findall(r"^(license(?:_name)?): *(\S.*?) *$", header[1], re.MULTILINE))
+            if header
+            else {}
+        )
         if fields:
             return fields.get("license_name") or fields["license"]
     return "not stated"

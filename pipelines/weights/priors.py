@@ -14,7 +14,9 @@ _TYPES = {"sam": ("sam",), "sam2": ("sam2", "sam2_video")}
 """The model types of transformers that each backend can load. SAM 2 is published as a video model."""
 
 
-def provenance(model: params.Sam | params.Felzenszwalb | params.Raft | params.Dis) -> dict[str, object]:
+def provenance(
+    model: params.Sam | params.Felzenszwalb | params.Raft | params.Dis,
+) -> dict[str, object]:
     """The settings of the model that computes a prior, and the sha256 of its weights if it has any.
 
     A local folder is identified by its content, not by its path: `weights` is `local`, and `model_type` comes from its `config.json`.

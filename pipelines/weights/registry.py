@@ -37,7 +37,9 @@ class Weights:
     @property
     def shipped(self) -> bool:
         """Whether the file comes with the package; `url` is then its folder there."""
-        return self.url == "models/shipped/"  # `models.common.weights.SHIPPED`, whose import takes that of torch
+        return (
+            self.url == "models/shipped/"
+        )  # `models.common.weights.SHIPPED`, whose import takes that of torch
 
     def address(self, file: str) -> str:
         """The address of one of the files."""
@@ -48,12 +50,19 @@ _TORCHVISION = "https://download.pytorch.org/models/"
 
 
 def _torchvision(file: str, sha256: str, **ports: str) -> Weights:
-    return Weights(_TORCHVISION, {file: sha256}, "BSD-3-Clause", ports={f"{k}.pth": v for k, v in ports.items()})
+    return Weights(
+        _TORCHVISION,
+        {file: sha256},
+        "BSD-3-Clause",
+        ports={f"{k}.pth": v for k, v in ports.items()},
+    )
 
 
 def _sam(model: str, revision: str, sha256: str, config: str) -> Weights:
     url = f"https://huggingface.co/facebook/{model}/resolve/{revision}/"
-    return Weights(url, {"config.json": config, "model.safetensors": sha256}, "Apache-2.0", folder=True)
+    return Weights(
+        url, {"config.json": config, "model.safetensors": sha256}, "Apache-2.0", folder=True
+    )
 
 
 REGISTRY: dict[str, Weights] = {
@@ -65,7 +74,8 @@ REGISTRY: dict[str, Weights] = {
         raft_small_torchvision="944a08988a60eaf765f9f653378d382d63669acafb6613d083ed95875668856c",
     ),
     "raft_large": _torchvision(
-        "raft_large_C_T_SKHT_V2-ff5fadd5.pth", "ff5fadd56d26b40647388883af1547351ea17868b765c05b27231e72dd16a322"
+        "raft_large_C_T_SKHT_V2-ff5fadd5.pth",
+        "ff5fadd56d26b40647388883af1547351ea17868b765c05b27231e72dd16a322",
     ),
     "sam_vit_b": _sam(
         "sam-vit-base",
@@ -113,28 +123,43 @@ REGISTRY: dict[str, Weights] = {
     # copy that the tests use.
     "niqe": Weights(
         "https://raw.githubusercontent.com/XPixelGroup/BasicSR/master/basicsr/metrics/",
-        {"niqe_pris_params.npz": "2a7c182a68c9e7f1b2e2e5ec723279d6f65d912b6fcaf37eb2bf03d7367c4296"},
+        {
+            "niqe_pris_params.npz": "2a7c182a68c9e7f1b2e2e5ec723279d6f65d912b6fcaf37eb2bf03d7367c4296"
+        },
         "Apache-2.0",
     ),
     # Backbones of LPIPS, DISTS and FID, trained on ImageNet. The port is the complete LPIPS with SqueezeNet as an ONNX file.
     "squeezenet1_1": Weights(
         _TORCHVISION,
-        {"squeezenet1_1-b8a52dc0.pth": "b8a52dc049b60e4b6ab68ad0df457362afab8b6304b2febdc1650a5dab4d7e7b"},
+        {
+            "squeezenet1_1-b8a52dc0.pth": "b8a52dc049b60e4b6ab68ad0df457362afab8b6304b2febdc1650a5dab4d7e7b"
+        },
         "BSD-3-Clause",
-        ports={"lpips_squeeze.onnx": "1402626680d5b69a793e647edda2c32f04e192f5cf1e7837bec8bde14187a261"},
+        ports={
+            "lpips_squeeze.onnx": "1402626680d5b69a793e647edda2c32f04e192f5cf1e7837bec8bde14187a261"
+        },
     ),
-    "alexnet": _torchvision("alexnet-owt-7be5be79.pth", "7be5be791159472b1fbf3c69796f7cb30dca7ad8466c2df70058c37116cdee02"),
+    "alexnet": _torchvision(
+        "alexnet-owt-7be5be79.pth",
+        "7be5be791159472b1fbf3c69796f7cb30dca7ad8466c2df70058c37116cdee02",
+    ),
     # The publisher only gives the first 8 digits of its sha256.
     "vgg19": _torchvision("vgg19-dcbb9e9d.pth", "dcbb9e9d"),
-    "vgg16": _torchvision("vgg16-397923af.pth", "397923af8e79cdbb6a7127f12361acd7a2f83e06b05044ddf496e83de57a5bf0"),
+    "vgg16": _torchvision(
+        "vgg16-397923af.pth", "397923af8e79cdbb6a7127f12361acd7a2f83e06b05044ddf496e83de57a5bf0"
+    ),
     "inception_v3_fid": Weights(
         "https://github.com/toshas/torch-fidelity/releases/download/v0.2.0/",
-        {"weights-inception-2015-12-05-6726825d.pth": "6726825d0af5f729cebd5821db510b11b1cfad8faad88a03f1befd49fb9129b2"},
+        {
+            "weights-inception-2015-12-05-6726825d.pth": "6726825d0af5f729cebd5821db510b11b1cfad8faad88a03f1befd49fb9129b2"
+        },
         "Apache-2.0",
     ),
 }
 
-COPIES = {"realesr_animevideo_v3": "4e1e09ba96d08bd4b8455e8897c3242a3501e3766f359941ea894122e158a932"}
+COPIES = {
+    "realesr_animevideo_v3": "4e1e09ba96d08bd4b8455e8897c3242a3501e3766f359941ea894122e158a932"
+}
 """The sha256 of repacked copies of a network's file, which are used if they are present. Their tensors have not been compared with the
 publisher's, and results say so."""
 
@@ -146,18 +171,27 @@ def published(name: str) -> Weights | None:
     import models
     from models.common import registry
 
-    network = max((network for network in models.names() if name.startswith(f"{network}_")), key=len, default=None)
+    network = max(
+        (network for network in models.names() if name.startswith(f"{network}_")),
+        key=len,
+        default=None,
+    )
     found = registry.weights(network).get(name) if network else None
     if found is None:
         return None
-    facts = {key: getattr(found, key) for key in ("trained_on", "differs", "options", "source", "reported")}
+    facts = {
+        key: getattr(found, key)
+        for key in ("trained_on", "differs", "options", "source", "reported")
+    }
     facts["ports"] = {found.file: COPIES[name]} if name in COPIES else {}
     return Weights(found.url, {found.file: found.sha256}, found.licence, network=network, **facts)
 
 
 def recognise(sha256: str) -> str | None:
     """The name of the pretrained network whose file has this sha256, or None. Imports all networks."""
-    return next((name for name, known in network_weights().items() if sha256.startswith(known.sha256)), None)
+    return next(
+        (name for name, known in network_weights().items() if sha256.startswith(known.sha256)), None
+    )
 
 
 def find(name: str) -> Weights:
@@ -178,4 +212,8 @@ def network_weights() -> dict[str, Published]:
     import models
     from models.common import registry
 
-    return {name: known for network in models.names() for name, known in registry.weights(network).items()}
+    return {
+        name: known
+        for network in models.names()
+        for name, known in registry.weights(network).items()
+    }

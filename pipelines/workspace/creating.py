@@ -14,7 +14,15 @@ from pipelines.support.errors import VSRError
 from pipelines.workspace import studies, templates
 
 _IGNORES = (Path(".gitignore"), Path(".dvcignore"))
-_RESERVED = ("dvc.yaml", "params.yaml", "dvc.lock", "recipes/methods.yaml", "recipes/degradations.yaml", "results", "report")
+_RESERVED = (
+    "dvc.yaml",
+    "params.yaml",
+    "dvc.lock",
+    "recipes/methods.yaml",
+    "recipes/degradations.yaml",
+    "results",
+    "report",
+)
 """What a new workspace would overwrite."""
 
 
@@ -43,11 +51,15 @@ def create(root: Path, params: str, replaced: Mapping[Path, str] | None = None) 
         )
     texts = {**templates.files(root), **(replaced or {}), Path("params.yaml"): params}
     with ExitStack() as undo:
-        for path in dict.fromkeys(place for file in (*texts, Path(".git")) for place in _from_top(root / file)):
+        for path in dict.fromkeys(
+            place for file in (*texts, Path(".git")) for place in _from_top(root / file)
+        ):
             if not path.exists():
                 undo.callback(_remove, path)
         root.mkdir(parents=True, exist_ok=True)
-        new = {file for file in texts if not (root / file).exists()}  # before `dvc init` writes some of them
+        new = {
+            file for file in texts if not (root / file).exists()
+        }  # before `dvc init` writes some of them
         _repositories(root)
         for file, text in texts.items():
             (root / file).parent.mkdir(exist_ok=True)
@@ -64,13 +76,27 @@ def commit(root: Path) -> None:
     Raises:
         VSRError: git fails.
     """
-    if not subprocess.run(["git", "rev-parse", "--verify", "--quiet", "HEAD"], cwd=root, capture_output=True).returncode:
+    if not subprocess.run(
+        ["git", "rev-parse", "--verify", "--quiet", "HEAD"], cwd=root, capture_output=True
+    ).returncode:
         return
-    named = not subprocess.run(["git", "var", "GIT_COMMITTER_IDENT"], cwd=root, capture_output=True).returncode
+    named = not subprocess.run(
+        ["git", "var", "GIT_COMMITTER_IDENT"], cwd=root, capture_output=True
+    ).returncode
     identity = () if named else ("-c", "user.name=vsr", "-c", "user.email=vsr@localhost")
     files = [*map(str, templates.files(root)), "params.yaml", ".dvc/.gitignore"]
     _run(root, "git", "add", "--force", "--", *files)
-    _run(root, "git", *identity, "commit", "--quiet", "--message", "Make a vsr workspace", "--", *files)
+    _run(
+        root,
+        "git",
+        *identity,
+        "commit",
+        "--quiet",
+        "--message",
+        "Make a vsr workspace",
+        "--",
+        *files,
+    )
 
 
 def ensure_repository(root: Path) -> None:
@@ -88,7 +114,10 @@ def add_lines(path: Path, text: str) -> None:
     """Append the lines of a text that a file lacks."""
     there = path.read_bytes().splitlines()
     with path.open("ab") as file:
-        file.write(b"".join(b"\n" + line for line in text.encode().splitlines() if line not in there) + b"\n")
+        file.write(
+            b"".join(b"\n" + line for line in text.encode().splitlines() if line not in there)
+            + b"\n"
+        )
 
 
 def _repositories(root: Path) -> None:
@@ -101,7 +130,13 @@ def _repositories(root: Path) -> None:
 
 def _run(root: Path, *command: str) -> None:
     try:
-        done = subprocess.run(command, cwd=root, capture_output=True, text=True, env={**os.environ, "DVC_NO_ANALYTICS": "1"})
+        done = subprocess.run(
+            command,
+            cwd=root,
+            capture_output=True,
+            text=True,
+            env={**os.environ, "DVC_NO_ANALYTICS": "1"},
+        )
     except FileNotFoundError as error:
         raise VSRError("git is not installed, but DVC needs it: install git.") from error
     if done.returncode:

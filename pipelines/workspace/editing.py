@@ -48,7 +48,9 @@ def with_entry(text: str, keys: Keys, entry: str) -> str:
     else:  # `{}`, whose comment stays in its column
         start, end = node.start_mark.index, node.end_mark.index
         rest = text[end : _line_end(text, end)]
-        head = text[:start] + " " * (end - start) + rest if rest.strip() else text[:start].rstrip(" ")
+        head = (
+            text[:start] + " " * (end - start) + rest if rest.strip() else text[:start].rstrip(" ")
+        )
         edited = _below(head + text[end + len(rest) :], len(head), key.start_mark.column + 2, entry)
     return _checked(text, edited, keys, new)
 
@@ -71,7 +73,12 @@ def with_items(text: str, keys: Keys, items: Sequence[str]) -> str:
         edited = f"{text[:end]}, {flow(new)[1:-1]}{text[end:]}"
     else:
         column = text.rindex("-", 0, node.value[0].start_mark.index)
-        edited = _below(text, _end(text, node), column - text.rfind("\n", 0, column) - 1, yaml.safe_dump(new).rstrip())
+        edited = _below(
+            text,
+            _end(text, node),
+            column - text.rfind("\n", 0, column) - 1,
+            yaml.safe_dump(new).rstrip(),
+        )
     return _checked(text, edited, keys, new)
 
 
@@ -101,12 +108,21 @@ def with_values(text: str, values: Mapping[str, Any]) -> str:
 def entry_of(text: str, keys: Keys) -> str:
     """The lines of an entry of a block mapping, with its comments and without indentation."""
     key, node = _at(text, keys)
-    return textwrap.dedent(text[key.start_mark.index - key.start_mark.column : _line_end(text, _end(text, node))])
+    return textwrap.dedent(
+        text[key.start_mark.index - key.start_mark.column : _line_end(text, _end(text, node))]
+    )
 
 
 def flow(value: object) -> str:
     """A list or mapping as YAML on one line."""
-    return yaml.dump(value, Dumper=_Dumper, default_flow_style=True, sort_keys=False, width=math.inf, allow_unicode=True).strip()
+    return yaml.dump(
+        value,
+        Dumper=_Dumper,
+        default_flow_style=True,
+        sort_keys=False,
+        width=math.inf,
+        allow_unicode=True,
+    ).strip()
 
 
 def check(root: Path, texts: Mapping[Path, str]) -> params.Params:
@@ -114,7 +130,9 @@ def check(root: Path, texts: Mapping[Path, str]) -> params.Params:
     with tempfile.TemporaryDirectory(prefix="vsr-params-") as folder:
         for file in (Path("params.yaml"), *params.FILES.values()):
             Path(folder, file).parent.mkdir(exist_ok=True)
-            Path(folder, file).write_text(texts.get(file) or (root / file).read_text(encoding="utf-8"), encoding="utf-8")
+            Path(folder, file).write_text(
+                texts.get(file) or (root / file).read_text(encoding="utf-8"), encoding="utf-8"
+            )
         return params.load(Path(folder, "params.yaml"))
 
 
@@ -133,7 +151,11 @@ def write(root: Path, texts: Mapping[Path, str]) -> None:
     building = {file: temporary_path(root / file, ".new") for file in texts}
     try:
         for file, text in texts.items():
-            building[file].write_text(text, encoding="utf-8", newline="\r\n" if b"\r\n" in (root / file).read_bytes() else "\n")
+            building[file].write_text(
+                text,
+                encoding="utf-8",
+                newline="\r\n" if b"\r\n" in (root / file).read_bytes() else "\n",
+            )
         for file, temporary in building.items():
             os.replace(temporary, root / file)
     finally:
@@ -176,7 +198,9 @@ class _Revision:
     def __init__(self, text: str) -> None:
         self._text = text
         self._replacements: list[tuple[int, int, str]] = []
-        self._anchored: dict[yaml.Node, Any] = {}  # the new values of the anchors that are still in the text
+        self._anchored: dict[
+            yaml.Node, Any
+        ] = {}  # the new values of the anchors that are still in the text
 
     def text(self) -> str:
         """The text with all replacements."""
@@ -220,13 +244,17 @@ class _Revision:
         for source in _merged(node):
             if source.tag == "alias" and not isinstance(self._anchored.get(source.target), dict):
                 return False
-            merged = (self._anchored[source.target] if source.tag == "alias" else _content(source)) | merged
+            merged = (
+                self._anchored[source.target] if source.tag == "alias" else _content(source)
+            ) | merged
         own = {_content(key): (key, value) for key, value in node.value if key.tag != _MERGE}
         removed = [pair for name, pair in own.items() if name not in new]
         added = {name: value for name, value in _differing(new, merged).items() if name not in own}
         if merged.keys() - new.keys() or (added and not node.value):
             return False
-        if removed and (node.flow_style or not new or any(self._indentation(key).strip() for key, _ in removed)):
+        if removed and (
+            node.flow_style or not new or any(self._indentation(key).strip() for key, _ in removed)
+        ):
             return False
         for key, value in node.value:
             if key.tag == _MERGE:
@@ -237,7 +265,9 @@ class _Revision:
                 self.change(value, new[_content(key)])
             else:
                 start = key.start_mark.index - key.start_mark.column
-                self._replacements.append((max(start - 1, 0), _line_end(self._text, _end(self._text, value)), ""))
+                self._replacements.append(
+                    (max(start - 1, 0), _line_end(self._text, _end(self._text, value)), "")
+                )
         if added:
             self._append(node, added)
         return True
@@ -249,7 +279,9 @@ class _Revision:
         else:
             end = _line_end(self._text, end)
             indentation = " " * mapping.value[0][0].start_mark.column
-            new = "".join(f"\n{indentation}{flow({name: value})[1:-1]}" for name, value in entries.items())
+            new = "".join(
+                f"\n{indentation}{flow({name: value})[1:-1]}" for name, value in entries.items()
+            )
         self._replacements.append((end, end, new))
 
     def _replace(self, node: Any, new: str) -> None:
@@ -271,8 +303,14 @@ def _content(node: Any) -> Any:
     if isinstance(node, yaml.SequenceNode):
         return [_content(item) for item in node.value]
     if isinstance(node, yaml.MappingNode):
-        merged = {key: value for source in reversed(_merged(node)) for key, value in _content(source).items()}
-        return merged | {_content(key): _content(value) for key, value in node.value if key.tag != _MERGE}
+        merged = {
+            key: value
+            for source in reversed(_merged(node))
+            for key, value in _content(source).items()
+        }
+        return merged | {
+            _content(key): _content(value) for key, value in node.value if key.tag != _MERGE
+        }
     if node.style is None and _NUMBER.fullmatch(node.value):
         return int(node.value) if _INTEGER.fullmatch(node.value) else float(node.value)
     return yaml.constructor.SafeConstructor().construct_object(node)
@@ -280,7 +318,9 @@ def _content(node: Any) -> Any:
 
 def _merged(mapping: Any) -> list[Any]:
     """The nodes that a mapping merges by `<<`. The first one that has a key decides its value."""
-    return [source for key, value in mapping.value if key.tag == _MERGE for source in _sources(value)]
+    return [
+        source for key, value in mapping.value if key.tag == _MERGE for source in _sources(value)
+    ]
 
 
 def _sources(merged: Any) -> list[Any]:
@@ -297,14 +337,20 @@ def _same(first: Any, second: Any) -> bool:
 
 
 def _differing(new: dict[Any, Any], old: dict[Any, Any]) -> dict[Any, Any]:
-    return {key: value for key, value in new.items() if key not in old or not _same(value, old[key])}
+    return {
+        key: value for key, value in new.items() if key not in old or not _same(value, old[key])
+    }
 
 
 def _at(text: str, keys: Keys) -> tuple[Any, Any]:
     """The nodes of the last key and of its value."""
     key, node = None, yaml.compose(text, _Composer)
     for name in keys:
-        found = [pair for pair in node.value if pair[0].value == name] if isinstance(node, yaml.MappingNode) else []
+        found = (
+            [pair for pair in node.value if pair[0].value == name]
+            if isinstance(node, yaml.MappingNode)
+            else []
+        )
         if not found:
             raise _not_editable(keys)
         key, node = found[0]
@@ -343,7 +389,9 @@ def _checked(text: str, edited: str, keys: Keys, new: Any) -> str:
     """The edited text, if the value at `keys` is the old one with `new` added."""
     wanted = _value(_parse(text), keys)
     try:
-        if _value(_parse(edited), keys) == ({**(wanted or {}), **new} if isinstance(new, dict) else [*wanted, *new]):
+        if _value(_parse(edited), keys) == (
+            {**(wanted or {}), **new} if isinstance(new, dict) else [*wanted, *new]
+        ):
             return edited
     except yaml.YAMLError:
         pass

@@ -22,7 +22,20 @@ SYSTEMS = "systems"
 """The study that is the shipped params.yaml."""
 
 _MAPS = (
-    *((name,) for name in ("corpora", "priors", "masks", "flows", "starts", "joins", "latents", "experiments", "baselines")),
+    *(
+        (name,)
+        for name in (
+            "corpora",
+            "priors",
+            "masks",
+            "flows",
+            "starts",
+            "joins",
+            "latents",
+            "experiments",
+            "baselines",
+        )
+    ),
     ("tests", "corpora"),
     ("suites",),
 )
@@ -45,7 +58,9 @@ class Study:
     @property
     def embedded(self) -> bool:
         """Whether it needs no footage."""
-        return all(corpus["kind"] in ("parallax", "collage") for corpus in self.tree["corpora"].values())
+        return all(
+            corpus["kind"] in ("parallax", "collage") for corpus in self.tree["corpora"].values()
+        )
 
     @property
     def names(self) -> set[str]:
@@ -69,14 +84,23 @@ def shipped() -> dict[str, Study]:
         SYSTEMS: checkout.SHIPPED / "params.yaml"
     }
     texts = {name: file.read_text(encoding="utf-8") for name, file in sorted(files.items())}
-    return {name: Study(name, text, yaml.load(text, yaml.CSafeLoader)) for name, text in texts.items()}
+    return {
+        name: Study(name, text, yaml.load(text, yaml.CSafeLoader)) for name, text in texts.items()
+    }
 
 
 def providing(names: Iterable[str], suites: Iterable[str] = ()) -> list[str]:
     """Few and small studies on the embedded corpus that together define these methods, degradations or other entries, and these suites.
     Names that none of them defines are left out."""
-    small = sorted((study for study in shipped().values() if study.embedded), key=lambda study: len(study.names))
-    chosen = [study for suite in suites for study in [each for each in small if suite in each.tree["suites"]][:1]]
+    small = sorted(
+        (study for study in shipped().values() if study.embedded),
+        key=lambda study: len(study.names),
+    )
+    chosen = [
+        study
+        for suite in suites
+        for study in [each for each in small if suite in each.tree["suites"]][:1]
+    ]
     for name in names:
         if not any(name in study.names for study in chosen):
             chosen += [study for study in small if name in study.names][:1]
@@ -98,7 +122,9 @@ def merge(text: str, names: Iterable[str]) -> Merged:
             there = _at(tree, keys).get(name)
             if there is None:
                 merged.text = _with_key(merged.text, keys[0])
-                merged.text = editing.with_entry(merged.text, keys, editing.entry_of(study.text, (*keys, name)))
+                merged.text = editing.with_entry(
+                    merged.text, keys, editing.entry_of(study.text, (*keys, name))
+                )
                 merged.added.append(".".join((*keys, name)))
             elif keys == ("suites",):
                 for key in _OF_SUITES:
@@ -137,7 +163,9 @@ def _entries(study: Study) -> Iterator[tuple[tuple[str, ...], str, Any]]:
     return ((keys, name, entry) for keys in _MAPS for name, entry in _at(study.tree, keys).items())
 
 
-def _extend(merged: Merged, keys: tuple[str, ...], there: Collection[str], wanted: Iterable[str]) -> None:
+def _extend(
+    merged: Merged, keys: tuple[str, ...], there: Collection[str], wanted: Iterable[str]
+) -> None:
     if new := [name for name in wanted if name not in there]:
         merged.text = editing.with_items(merged.text, keys, new)
         merged.added += [".".join((*keys, name)) for name in new]

@@ -7,17 +7,20 @@ from pathlib import Path
 from pipelines import params
 from pipelines.support import checkout
 
-_CODE_IN_CHECKOUT = "    deps:\n      - models\n      - networks\n      - pipelines\n      - stages\n"
-_CODE_INSTALLED = (
-    "    always_changed: true # the installed package lies outside the workspace; unchanged fingerprints make nothing stale\n"
+_CODE_IN_CHECKOUT = (
+    "    deps:\n      - models\n      - networks\n      - pipelines\n      - stages\n"
 )
+_CODE_INSTALLED = "    always_changed: true # the installed package lies outside the workspace; unchanged fingerprints make nothing stale\n"
 
 _GITIGNORE = "/.venv/\n/.vsr/\n/data/\n/results/\n/report/\n/mlflow.db*\n/mlruns/\n__pycache__/\n.*.partial\n"
 
 
 def files(root: Path) -> dict[Path, str]:
     """The texts of the files of a workspace at `root`, by their paths within it."""
-    plots = [path.relative_to(checkout.SHIPPED) for path in sorted((checkout.SHIPPED / ".dvc" / "plots").glob("*.json"))]
+    plots = [
+        path.relative_to(checkout.SHIPPED)
+        for path in sorted((checkout.SHIPPED / ".dvc" / "plots").glob("*.json"))
+    ]
     copied = [
         *map(Path, ("dvc.yaml", ".dvcignore", ".dvc/config")),
         checkout.NETWORKS / "README.md",
@@ -28,4 +31,7 @@ def files(root: Path) -> dict[Path, str]:
     if checkout.python(root) == checkout.PLAIN:
         return texts | {Path(".gitignore"): (root / ".gitignore").read_text(encoding="utf-8")}
     graph = texts[Path("dvc.yaml")].replace(f"{checkout.PLAIN} stages.", f"{checkout.SAFE} stages.")
-    return texts | {Path("dvc.yaml"): graph.replace(_CODE_IN_CHECKOUT, _CODE_INSTALLED), Path(".gitignore"): _GITIGNORE}
+    return texts | {
+        Path("dvc.yaml"): graph.replace(_CODE_IN_CHECKOUT, _CODE_INSTALLED),
+        Path(".gitignore"): _GITIGNORE,
+    }

@@ -22,26 +22,45 @@ def run(arguments: Namespace) -> None:
     stage, loaded = begin(params.load().stage("measure", name, corpus))
     external = params.entry("external method", loaded.externals, name)
     split = params.entry("tested corpus", loaded.tests.corpora, corpus).split
-    timing = _timed(name, external, corpus, split, stage) if external.command and external.corpus in (None, corpus) else None
+    timing = (
+        _timed(name, external, corpus, split, stage)
+        if external.command and external.corpus in (None, corpus)
+        else None
+    )
     verify(stage)
     results.write_measured(ROOT / "results" / name / corpus / MEASURED, None, timing)
     if timing:
-        print(f"measure {name} {corpus}: {timing.seconds_per_frame:.3g} s per frame ({timing.place})")
+        print(
+            f"measure {name} {corpus}: {timing.seconds_per_frame:.3g} s per frame ({timing.place})"
+        )
         from pipelines.runtime.tracking import tracked  # MLflow takes seconds to import
 
-        tracked.measurement(stage, {"name": name, "method": params.EXTERNAL, "params": {}}, corpus, None, timing, loaded)
+        tracked.measurement(
+            stage,
+            {"name": name, "method": params.EXTERNAL, "params": {}},
+            corpus,
+            None,
+            timing,
+            loaded,
+        )
     end(stage)
 
 
 def _timed(name: str, external: params.External, corpus: str, split: str, stage: Stage) -> Timing:
     """One run of the command, from its start to its end. Nothing of a clip is restored before the tool has all of it."""
-    from pipelines.restoring.measure import FRAMES, hardware, of_corpus  # importing torch takes seconds
+    from pipelines.restoring.measure import (  # importing torch takes seconds
+        FRAMES,
+        hardware,
+        of_corpus,
+    )
 
     store = Store(data("hr", corpus))
     first = store.split(split)[0]
     clip = of_corpus(store, first, SCALE, first.attributes.fps, FRAMES["cpu"])
     log = shared.log(name, corpus, MEASURED)
-    made, seconds = shared.tool(name, external).restore(clip.frames, clip.fps, clip.size, stage.work / "tool", log)
+    made, seconds = shared.tool(name, external).restore(
+        clip.frames, clip.fps, clip.size, stage.work / "tool", log
+    )
     return Timing(
         seconds_per_frame=seconds / made.count,
         seconds_p95=None,

@@ -46,7 +46,12 @@ def run(arguments: Namespace) -> None:
     else:
         _check_offsets(name, external, loaded, hr)
         if external.results:
-            folder = Results(inputs.results_folder(external, corpus, degradation, ROOT), external, clips, lr.clips)
+            folder = Results(
+                inputs.results_folder(external, corpus, degradation, ROOT),
+                external,
+                clips,
+                lr.clips,
+            )
             guesses = folder.notes
             made: Made = folder.made
         else:
@@ -72,14 +77,18 @@ def run(arguments: Namespace) -> None:
     )
     verify(stage)
     names = [] if reason else [clip.name for clip in clips]
-    assemble(work, names, data("restored", name, corpus, degradation), about.model_dump(mode="json"))
+    assemble(
+        work, names, data("restored", name, corpus, degradation), about.model_dump(mode="json")
+    )
     end(stage)
 
 
 def _not_applicable(external: params.External, corpus: str, degradation: str) -> str | None:
     if not external.applies_to(corpus, degradation):
         return f"it is tested only on {' · '.join(filter(None, (external.corpus, external.degradation)))}"
-    of_each_pair = external.results and any(key in external.results for key in ("{corpus}", "{degradation}"))
+    of_each_pair = external.results and any(
+        key in external.results for key in ("{corpus}", "{degradation}")
+    )
     if of_each_pair and not inputs.results_folder(external, corpus, degradation, ROOT).exists():
         return "it has no results on this pair"
     return None
@@ -92,19 +101,29 @@ def _check_offsets(name: str, external: params.External, loaded: params.Params, 
             raise unknown(f"clip in the offsets of externals.{name}", clip, hr.clips)
 
 
-def _by_command(name: str, external: params.External, lr: Store, pair: tuple[str, str], scratch: Path) -> Made:
+def _by_command(
+    name: str, external: params.External, lr: Store, pair: tuple[str, str], scratch: Path
+) -> Made:
     tool = shared.tool(name, external)
 
     def made(clip: Clip) -> tuple[Footage, str]:
         log = shared.log(name, *pair, clip.name)
-        restored, _ = tool.restore(lr.frames(clip.name), clip.attributes.fps, _size(clip), scratch, log)
+        restored, _ = tool.restore(
+            lr.frames(clip.name), clip.attributes.fps, _size(clip), scratch, log
+        )
         return restored, f"what {name} made of {clip.name}"
 
     return made
 
 
 def _take(
-    name: str, external: params.External, clips: Sequence[Clip], made: Made, hr: Store, work: Path, label: str
+    name: str,
+    external: params.External,
+    clips: Sequence[Clip],
+    made: Made,
+    hr: Store,
+    work: Path,
+    label: str,
 ) -> list[Clip]:
     """Write the clips that are not finished yet to the work folder; returns all restored clips.
 
@@ -125,7 +144,15 @@ def _take(
     return [done for clip in clips if (done := finished(work, clip.name))]
 
 
-def _write(name: str, external: params.External, lr: Clip, made: Made, hr: Store, work: Path, progress: Progress) -> None:
+def _write(
+    name: str,
+    external: params.External,
+    lr: Clip,
+    made: Made,
+    hr: Store,
+    work: Path,
+    progress: Progress,
+) -> None:
     """Store the part of a tool's result that is scored, with all that is to be said about it."""
     restored, what = made(lr)
     how = fitting.fit(name, external, restored, what, len(fit.spanned(lr)), _size(lr), lr.name)
@@ -137,7 +164,12 @@ def _write(name: str, external: params.External, lr: Clip, made: Made, hr: Store
         for index, frame in enumerate(progress.counted(fitting.fitted(restored, how)), how.first):
             writer.append({"rgb": frame})
             if search:
-                search.add(frame, hr.frame(lr.name, fit.spanned(lr)[index])[top:, left:][: how.scored[0], : how.scored[1]])
+                search.add(
+                    frame,
+                    hr.frame(lr.name, fit.spanned(lr)[index])[top:, left:][
+                        : how.scored[0], : how.scored[1]
+                    ],
+                )
         parameters = {
             "fit": asdict(how),
             fit.PART: how.part,
@@ -151,12 +183,18 @@ def _write(name: str, external: params.External, lr: Clip, made: Made, hr: Store
         writer.finish(ClipAttributes(source.split, rate, *how.scored, source.source, parameters))
 
 
-def _warnings(name: str, external: params.External, taken: Sequence[Clip], guesses: Sequence[str]) -> list[str]:
+def _warnings(
+    name: str, external: params.External, taken: Sequence[Clip], guesses: Sequence[str]
+) -> list[str]:
     """A sentence for everything that `vsr score` would say about the results, and for a lossy codec."""
     clips_of: dict[str, list[str]] = {}
     for clip in taken:
         parameters = clip.attributes.parameters
-        lossy = [f"it is {results.LOSSY} ({parameters['lossy']}), and scored with that loss"] if parameters["lossy"] else []
+        lossy = (
+            [f"it is {results.LOSSY} ({parameters['lossy']}), and scored with that loss"]
+            if parameters["lossy"]
+            else []
+        )
         for note in (*parameters["guesses"], *lossy):
             clips_of.setdefault(note, []).append(clip.name)
     return [
@@ -170,10 +208,19 @@ def _notes(external: params.External, taken: Sequence[Clip]) -> tuple[list[str],
     """The `notes` and the `caveats` of the result."""
     parameters = [clip.attributes.parameters for clip in taken]
     fits = [
-        fitting.Fit(**{key: tuple(value) if isinstance(value, list) else value for key, value in one["fit"].items()})  # type: ignore[arg-type]
+        fitting.Fit(
+            **{
+                key: tuple(value) if isinstance(value, list) else value
+                for key, value in one["fit"].items()
+            }
+        )  # type: ignore[arg-type]
         for one in parameters
     ]
-    origin = f"the command {Path(external.words[0]).name}" if external.command else "results of another tool"
+    origin = (
+        f"the command {Path(external.words[0]).name}"
+        if external.command
+        else "results of another tool"
+    )
     codecs = ", ".join(sorted({one["lossy"] for one in parameters if one["lossy"]}))
     lossy = [f"{results.LOSSY} ({codecs})"] if codecs else []
     misaligned = misalignment.notes(taken, "results")
@@ -188,4 +235,10 @@ def _size(lr: Clip) -> fit.Size:
 
 
 if __name__ == "__main__":
-    main(run, "method", "corpus", "degradation", about="Take the results of an external method on a test pair.")
+    main(
+        run,
+        "method",
+        "corpus",
+        "degradation",
+        about="Take the results of an external method on a test pair.",
+    )

@@ -14,7 +14,16 @@ from pipelines.runtime.shortcuts.fork_server import ADDRESS, forked_python
 from pipelines.support.atomic import file_name
 from stages.common import ROOT
 
-_OURS = ("PYTHONPATH", "PYTHONHOME", "VIRTUAL_ENV", "RAY_ADDRESS", "DVC_ROOT", "DVC_STAGE", ADDRESS, JOINABLE)
+_OURS = (
+    "PYTHONPATH",
+    "PYTHONHOME",
+    "VIRTUAL_ENV",
+    "RAY_ADDRESS",
+    "DVC_ROOT",
+    "DVC_STAGE",
+    ADDRESS,
+    JOINABLE,
+)
 """Variables that would tie another tool to the interpreter or the cluster of this stage."""
 
 
@@ -22,7 +31,9 @@ def tool(name: str, external: External) -> Tool:
     """The command of an external method, in the user's environment."""
     environment = {key: value for key, value in os.environ.items() if key not in _OURS}
     if forked := forked_python():
-        environment["PATH"] = os.pathsep.join(folder for folder in os.get_exec_path() if Path(folder) != forked.parent)
+        environment["PATH"] = os.pathsep.join(
+            folder for folder in os.get_exec_path() if Path(folder) != forked.parent
+        )
     return Tool(name, external, inputs.working_folder(external, ROOT), environment)
 
 
@@ -33,4 +44,6 @@ def log(name: str, *keys: str) -> Path:
 
 def run_key(name: str, external: External) -> str:
     """What stands for the run key of a training in the results of an external method."""
-    return hashlib.sha256(f"{name} {external.model_dump_json(exclude_none=True)}".encode()).hexdigest()[:16]
+    return hashlib.sha256(
+        f"{name} {external.model_dump_json(exclude_none=True)}".encode()
+    ).hexdigest()[:16]

@@ -45,7 +45,10 @@ def tiny(profile, options, **training):
         "losses": losses,
         "precision": "float32",
     }
-    return {"options": {**profile.get("options", {}), **options}, "training": {**profile["training"], **short, **training}}
+    return {
+        "options": {**profile.get("options", {}), **options},
+        "training": {**profile["training"], **short, **training},
+    }
 
 
 @pytest.fixture(scope="module")
@@ -58,7 +61,12 @@ def project(tmp_path_factory):
 
     def pipeline(name):
         sha256 = pretrained.checksum(pretrained.resolve(str(given / name)))
-        return {"network": "pipeline", "corpus": "parallax", "weights": str(given / name), "sha256": sha256}
+        return {
+            "network": "pipeline",
+            "corpus": "parallax",
+            "weights": str(given / name),
+            "sha256": sha256,
+        }
 
     def edit(tree):
         sdatc, star = tree["methods"]["sdatc"], tree["methods"]["star"]
@@ -67,30 +75,65 @@ def project(tmp_path_factory):
             "denoiser": tiny(sdatc["denoiser"], SDATC_OPTIONS, iterations=STEPS),
             "published": tiny(sdatc["published"], SDATC_OPTIONS),
         }
-        tree["methods"]["star"] = {"published": tiny(star["published"], tiny_star.OPTIONS, degradation=None)}
+        tree["methods"]["star"] = {
+            "published": tiny(star["published"], tiny_star.OPTIONS, degradation=None)
+        }
         tree["corpora"]["parallax"] |= {"prompt": "a wall", "rendered": None}
         tree["degradations"] = tree["tests"]["degradations"] = ["bitrate_x4"]
         tree["flows"] = {"flow": {"prior": "motion", "frames": "lr/parallax/bitrate_x4"}}
-        denoiser = {"weights": str(given / "denoiser.pt"), "sha256": digests.sha256(given / "denoiser.pt")}
+        denoiser = {
+            "weights": str(given / "denoiser.pt"),
+            "sha256": digests.sha256(given / "denoiser.pt"),
+        }
         tree["starts"] = {"sd": pipeline("sd"), "svd": pipeline("svd")}
-        tree["starts"]["released"] = {"network": "star", "options": tiny_star.OPTIONS, "corpus": "parallax", **denoiser}
+        tree["starts"]["released"] = {
+            "network": "star",
+            "options": tiny_star.OPTIONS,
+            "corpus": "parallax",
+            **denoiser,
+        }
         tree["joins"] = {"whole": {"first": "svd", "second": "released"}}
         tree["latents"] = {"sampled": {"start": "denoiser", **PAIR}}
         tree["baselines"] = {}
         tree["experiments"] = {
-            "denoiser": {"method": "sdatc", "profile": "denoiser", **PAIR, "prior": "motion", "start": "sd"},
-            "decoder": {"method": "sdatc", "profile": "published", **PAIR, "prior": "motion", "start": "sampled"},
-            "star": {"method": "star", "profile": "published", **PAIR, "prior": "none", "start": "whole"},
+            "denoiser": {
+                "method": "sdatc",
+                "profile": "denoiser",
+                **PAIR,
+                "prior": "motion",
+                "start": "sd",
+            },
+            "decoder": {
+                "method": "sdatc",
+                "profile": "published",
+                **PAIR,
+                "prior": "motion",
+                "start": "sampled",
+            },
+            "star": {
+                "method": "star",
+                "profile": "published",
+                **PAIR,
+                "prior": "none",
+                "start": "whole",
+            },
         }
 
     project = clone(tmp_path_factory.mktemp("project"), edit)
     scores = [f"score@{name}-parallax-bitrate_x4" for name in ("decoder", "star")]
     project.environment |= forking.variables()
     with patch.dict(os.environ, forking.variables()):
-        preload(["diffusers.models.autoencoders.autoencoder_kl", "diffusers.models.unets.unet_2d_condition"])
+        preload(
+            [
+                "diffusers.models.autoencoders.autoencoder_kl",
+                "diffusers.models.unets.unet_2d_condition",
+            ]
+        )
     with one_cluster(project):
         project.run("dvc", "repro", "check", "start@sd", "guide@denoiser")
-        process = project.start("dvc", "repro", "--single-item", "train@denoiser", RAY_ADDRESS="")  # a cluster that ends with it
+        process = project.start(
+            "dvc", "repro", "--single-item", "train@denoiser", RAY_ADDRESS=""
+        )  # a cluster that ends with it
         wait_for(lambda: bool(list((project.root / ".vsr/work").glob("*/last.pt"))), process)
         stage_process(process, "stages.train").send_signal(signal.SIGKILL)
         process.communicate(timeout=120)
@@ -101,7 +144,9 @@ def project(tmp_path_factory):
 
 def trained(project, name):
     folder = project.root / "data/trained" / name
-    return json.loads((folder / "model.json").read_text()), safetensors.torch.load_file(folder / "model.safetensors")
+    return json.loads((folder / "model.json").read_text()), safetensors.torch.load_file(
+        folder / "model.safetensors"
+    )
 
 
 def changed(project, before, after):
@@ -112,7 +157,12 @@ def changed(project, before, after):
 def test_a_killed_training_resumes_from_a_checkpoint_without_frozen_parts(project):
     assert re.search(rf"resuming at step \d+/{STEPS}", project.output), project.output
     names = project.checkpoint["learners"]["restorer"]["network"]
-    assert {name.partition(".")[0] for name in names} == {"prompt", "dcm", "control", "unet_prompts"}
+    assert {name.partition(".")[0] for name in names} == {
+        "prompt",
+        "dcm",
+        "control",
+        "unet_prompts",
+    }
     assert project.checkpoint["frozen"].keys() == {"unet", "vae"}
 
 
@@ -138,16 +188,30 @@ def test_each_training_changes_only_its_modules(project):
 def test_both_are_restored_and_scored(project):
     for name in ("decoder", "star"):
         (cell,) = [cell for cell in results.load(project.root / "results") if cell.method == name]
-        (clip,) = Store(project.root / "data/restored" / name / "parallax/bitrate_x4").clips.values()
-        assert cell.applicable and (clip.frames, clip.attributes.height, clip.attributes.width) == (4, 64, 96)
+        (clip,) = Store(
+            project.root / "data/restored" / name / "parallax/bitrate_x4"
+        ).clips.values()
+        assert cell.applicable and (clip.frames, clip.attributes.height, clip.attributes.width) == (
+            4,
+            64,
+            96,
+        )
 
 
 def test_crops_of_stored_latents_lie_where_their_frames_do(project):
     data = project.root / "data"
     hr, lr, flow = (
-        Store(data / path) for path in ("hr/parallax", "lr/parallax/bitrate_x4", "priors/motion/lr/parallax/bitrate_x4")
+        Store(data / path)
+        for path in (
+            "hr/parallax",
+            "lr/parallax/bitrate_x4",
+            "priors/motion/lr/parallax/bitrate_x4",
+        )
     )
-    latents, network = Store(data / "trained/sampled" / LATENTS), networks.load(data / "trained/decoder/model.safetensors")
+    latents, network = (
+        Store(data / "trained/sampled" / LATENTS),
+        networks.load(data / "trained/decoder/model.safetensors"),
+    )
     assert list(latents.clips) == [clip.name for clip in lr.split("train")]
     training = params.load(project.root / "params.yaml").methods["sdatc"]["published"].training
     batch = WithLatents(training, hr, lr, {"flow": flow}, latents, network).batch(0, range(6))

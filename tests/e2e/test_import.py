@@ -54,8 +54,18 @@ MODULES = {
 
 
 def run(python, program, folder, **variables):
-    environment = {key: value for key, value in os.environ.items() if not key.startswith(("PYTHON", "OMP_W", "GOMP", "THP"))}
-    done = subprocess.run([python, "-c", program], cwd=folder, env=environment | variables, capture_output=True, text=True)
+    environment = {
+        key: value
+        for key, value in os.environ.items()
+        if not key.startswith(("PYTHON", "OMP_W", "GOMP", "THP"))
+    }
+    done = subprocess.run(
+        [python, "-c", program],
+        cwd=folder,
+        env=environment | variables,
+        capture_output=True,
+        text=True,
+    )
     assert done.returncode == 0, done.stderr
     return json.loads(done.stdout)
 
@@ -75,7 +85,11 @@ def from_git(tmp_path_factory):
         if (ROOT / name).is_file():
             (folder / "origin" / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / name, folder / "origin" / name)
-    for words in (["init"], ["add", "."], ["-c", "user.name=a", "-c", "user.email=a@localhost", "commit", "-m", "all"]):
+    for words in (
+        ["init"],
+        ["add", "."],
+        ["-c", "user.name=a", "-c", "user.email=a@localhost", "commit", "-m", "all"],
+    ):
         subprocess.run(["git", *words], cwd=folder / "origin", check=True, capture_output=True)
     return install(f"git+{(folder / 'origin').as_uri()}", folder / "env")
 
@@ -86,7 +100,11 @@ def from_git(tmp_path_factory):
     [
         ("from_wheel", "models, vsr", ALL),
         ("from_wheel", "vsr, models", ("models",)),
-        ("from_wheel", "models, vsr", ("pipelines",)),  # `models` is ours, and must not be loaded twice
+        (
+            "from_wheel",
+            "models, vsr",
+            ("pipelines",),
+        ),  # `models` is ours, and must not be loaded twice
         ("from_git", "models, vsr", ("models",)),
         ("from_git", "vsr, models", ALL),
     ],

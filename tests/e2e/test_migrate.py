@@ -18,7 +18,15 @@ from pipelines.clips.store import Store
 from pipelines.runtime import migration, tracking
 from pipelines.runtime.dvc import lineage
 from pipelines.runtime.dvc.stage_graph import StageGraph
-from pipelines.runtime.migration import documents, lockfile, params1, params2, plan, recorded, relocking
+from pipelines.runtime.migration import (
+    documents,
+    lockfile,
+    params1,
+    params2,
+    plan,
+    recorded,
+    relocking,
+)
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.training import state
@@ -36,7 +44,9 @@ def _environment(tmp_path, monkeypatch):
 
 
 def unpack(release: str, folder: Path) -> Path:
-    with tarfile.open(Path(__file__).parents[1] / "released" / "workspaces" / f"{release}.tar.xz") as archive:
+    with tarfile.open(
+        Path(__file__).parents[1] / "released" / "workspaces" / f"{release}.tar.xz"
+    ) as archive:
         archive.extractall(folder / release, filter="data")
     return folder / release
 
@@ -80,7 +90,9 @@ def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path)
     edit(root / PARAMS, "preset: medium", "preset: fast")
     before, stages = contents(root), set(lockfile.read(root))
     (work,) = (root / ".vsr" / "work").iterdir()
-    run = tracking.Run.find_or_create(name="interrupted", run_key=work.name, params={}, tags={}, inputs=[])
+    run = tracking.Run.find_or_create(
+        name="interrupted", run_key=work.name, params={}, tags={}, inputs=[]
+    )
 
     assert "dvc.yaml: rewritten" in migrate(root, dry=True)
     assert contents(root) == before
@@ -92,8 +104,14 @@ def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path)
         assert stages | {"start@my_flow", "upload"} <= graph.needs.keys()
     for file in (PARAMS, Path("dvc.yaml"), Path("dvc.lock")):
         assert (root / ".vsr/before-migration/1" / file).read_bytes() == before[file]
-    assert all((root / file).read_bytes() == old for file, old in before.items() if file.parts[0] in ("data", "results"))
-    assert documents.comments((root / PARAMS).read_text()) == documents.comments(before[PARAMS].decode())
+    assert all(
+        (root / file).read_bytes() == old
+        for file, old in before.items()
+        if file.parts[0] in ("data", "results")
+    )
+    assert documents.comments((root / PARAMS).read_text()) == documents.comments(
+        before[PARAMS].decode()
+    )
     assert (root / "networks/own.py").read_bytes() == before[Path("models/own.py")]
 
     stage = lineage.stage("train@interrupted", root)
@@ -109,14 +127,23 @@ def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path)
 def test_third_release_retrains_nothing_and_resumes(tmp_path):
     root = unpack("ec9a12a", tmp_path)
     before, (work,) = contents(root), (root / ".vsr" / "work").iterdir()
-    tracking.Run.find_or_create(name="interrupted", run_key=work.name, params={}, tags={}, inputs=[])
-    with pytest.raises(VSRError, match="dvc.lock was written by an earlier release: run `vsr migrate`"):
+    tracking.Run.find_or_create(
+        name="interrupted", run_key=work.name, params={}, tags={}, inputs=[]
+    )
+    with pytest.raises(
+        VSRError, match="dvc.lock was written by an earlier release: run `vsr migrate`"
+    ):
         lockfile.check_migrated(root)
 
     said = migrate(root)
-    assert "No finished training is outdated" in said and "train@interrupted: the interrupted training will resume" in said
+    assert (
+        "No finished training is outdated" in said
+        and "train@interrupted: the interrupted training will resume" in said
+    )
     assert not changed(root) and "train@mine" in lockfile.read(root)
-    assert (root / "data/trained/mine/model.safetensors").read_bytes() == before[Path("data/trained/mine/model.safetensors")]
+    assert (root / "data/trained/mine/model.safetensors").read_bytes() == before[
+        Path("data/trained/mine/model.safetensors")
+    ]
     last = lineage.stage("train@interrupted", root).work / "last.pt"
     assert not work.exists() and state.load(last)["step"]
     with pytest.raises(VSRError, match="does not name its network: resume"):
@@ -160,13 +187,21 @@ def test_first_release_is_continued_after_an_interruption_and_trains_nothing(tmp
     assert "No finished training is outdated" in migrate(root)
 
     assert changed(root) == set()
-    assert {"train@mine", "train@mine_guided", "join@both", "masks@tiny_bi_x4", "ingest@tiny"} <= lockfile.read(root).keys()
+    assert {
+        "train@mine",
+        "train@mine_guided",
+        "join@both",
+        "masks@tiny_bi_x4",
+        "ingest@tiny",
+    } <= lockfile.read(root).keys()
     assert (root / ".vsr/before-migration/1/params.yaml").read_text() == old
     assert params.load(root / PARAMS).suites["my_table"].title == "Edited meanwhile"
     assert contents(root / "data/priors/felzenszwalb/lr/tiny/bi_x4") == masks
     assert not Store(root / "data/lr/tiny/rendered").clips
     methods = (root / "recipes/methods.yaml").read_text()
-    assert "<<: *short" in methods and any("iterations: 2" in line and "# enough for me" in line for line in methods.splitlines())
+    assert "<<: *short" in methods and any(
+        "iterations: 2" in line and "# enough for me" in line for line in methods.splitlines()
+    )
 
 
 def test_edited_training_of_the_first_release_is_not_kept(tmp_path):
@@ -188,11 +223,17 @@ def test_what_git_pull_removed_is_added_back(release, tmp_path):
         was, now = own.experiments[name], loaded.experiments[name]
         assert now.model_copy(update={"profile": was.profile}) == was
         assert loaded.methods[now.method][now.profile] == own.methods[was.method][was.profile]
-    assert (loaded.corpora["tiny"], loaded.tests.corpora["tiny"]) == (own.corpora["tiny"], own.tests.corpora["tiny"])
+    assert (loaded.corpora["tiny"], loaded.tests.corpora["tiny"]) == (
+        own.corpora["tiny"],
+        own.tests.corpora["tiny"],
+    )
     assert any({*suite.methods} == {"bicubic", "mine"} for suite in loaded.suites.values())
     assert "interrupted" not in loaded.experiments
     assert shipped.experiments.items() <= loaded.experiments.items()
-    assert all(profiles.items() <= loaded.methods[name].items() for name, profiles in shipped.methods.items())
+    assert all(
+        profiles.items() <= loaded.methods[name].items()
+        for name, profiles in shipped.methods.items()
+    )
 
 
 @pytest.mark.slow
@@ -213,31 +254,56 @@ def test_shipped_params_of_the_first_release_keep_their_meaning_and_comments(tmp
     (root / PARAMS).write_text(text)
     old, loaded = yaml.safe_load(text), planned(root)
     files = plan.make(root).files
-    assert all(comment in "".join(files[str(file)] for file in FILES) for comment in documents.comments(text))
+    assert all(
+        comment in "".join(files[str(file)] for file in FILES)
+        for comment in documents.comments(text)
+    )
     assert list(loaded.experiments) == [*old["experiments"], *old["guided"], *old["any_scale"]]
-    assert loaded.priors[loaded.experiments["seem_edvr_bi"].prior].model_dump() == old["masks"]["parallax_bi_x4"]["model"]
+    assert (
+        loaded.priors[loaded.experiments["seem_edvr_bi"].prior].model_dump()
+        == old["masks"]["parallax_bi_x4"]["model"]
+    )
     assert loaded.tests.corpora["parallax"].passes == params.Passes(window=100, overlap=10)
     for method, profiles in old["methods"].items():
         for name, profile in profiles.items():
             new, training = loaded.methods[method][name], dict(profile.get("training", {}))
             assert new.options.get("clip_cell") is (False if method.endswith("_lte") else None)
             if training:
-                assert [loss.reduction for loss in new.training.losses] == [training.pop("reduction")]
-                assert new.training.scales == (params.Range(**training.pop("scales")) if "scales" in training else None)
+                assert [loss.reduction for loss in new.training.losses] == [
+                    training.pop("reduction")
+                ]
+                assert new.training.scales == (
+                    params.Range(**training.pop("scales")) if "scales" in training else None
+                )
                 values = new.training.model_dump()
-                assert values["groups"] == training.pop("parts", []) and {key: values[key] for key in training} == training
+                assert (
+                    values["groups"] == training.pop("parts", [])
+                    and {key: values[key] for key in training} == training
+                )
     for name in ("square", "spatial_filter"):
-        options = {**loaded.methods["basicvsr_plusplus_dcgu"][name].options, "channels": 16, "blocks": 1, "groups": 2}
-        assert options["range_filter"] == "none" and networks.create("basicvsr_plusplus_dcgu", **options).any_scale
+        options = {
+            **loaded.methods["basicvsr_plusplus_dcgu"][name].options,
+            "channels": 16,
+            "blocks": 1,
+            "groups": 2,
+        }
+        assert (
+            options["range_filter"] == "none"
+            and networks.create("basicvsr_plusplus_dcgu", **options).any_scale
+        )
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("anchor", ["shared", "id001"])
 def test_methods_that_share_their_profiles_get_their_own_shipped_ones(anchor):
     shipped = (params.ROOT / params.FILES["methods"]).read_text()
-    text = documents.with_shipped(f"edvr_m: &{anchor}\n  tiny: {{}}\nseem_edvr: *{anchor}\n", shipped)
+    text = documents.with_shipped(
+        f"edvr_m: &{anchor}\n  tiny: {{}}\nseem_edvr: *{anchor}\n", shipped
+    )
     wanted = yaml.safe_load(shipped)
-    assert yaml.safe_load(text) == wanted | {name: wanted[name] | {"tiny": {}} for name in ("edvr_m", "seem_edvr")}
+    assert yaml.safe_load(text) == wanted | {
+        name: wanted[name] | {"tiny": {}} for name in ("edvr_m", "seem_edvr")
+    }
 
 
 @pytest.mark.slow
@@ -249,14 +315,23 @@ def test_shipped_params_of_the_second_release_keep_every_key(tmp_path):
     for key, value in params2.convert_values(old).items():
         if key not in params.FILES:
             assert loaded[key] == value
-    assert all(profiles.items() <= loaded["methods"][name].items() for name, profiles in old["methods"].items())
+    assert all(
+        profiles.items() <= loaded["methods"][name].items()
+        for name, profiles in old["methods"].items()
+    )
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "file", "old", "new", "message"),
     [
-        (FIRST, "params.yaml", "masks: tiny_bi_x4, start", "masks: other, start", "not valid in version 1"),
+        (
+            FIRST,
+            "params.yaml",
+            "masks: tiny_bi_x4, start",
+            "masks: other, start",
+            "not valid in version 1",
+        ),
         (SECOND, "params.yaml", "corpora:  ", "version: 4\ncorpora:  ", "upgrade vsr"),
         (SECOND, "params.yaml", "profile: short", "profile: shrot", "did you mean 'short'"),
         (SECOND, "dvc.lock", "stages:\n", "stages: [\n", "is damaged"),
@@ -268,7 +343,9 @@ def test_invalid_files_change_nothing(release, file, old, new, message, tmp_path
     before = contents(root)
     with pytest.raises(VSRError, match=message):
         migrate(root)
-    assert {file: data for file, data in contents(root).items() if file.name != "command.lock"} == before
+    assert {
+        file: data for file, data in contents(root).items() if file.name != "command.lock"
+    } == before
 
 
 @pytest.mark.slow
@@ -277,6 +354,8 @@ def test_command_runs_in_an_old_clone(tmp_path):
     (root / "pipelines/clips").mkdir(parents=True)
     (root / "pipelines/clips/store.py").touch()
     command = [sys.executable, "-P", "-m", "pipelines.cli", "migrate", "--dry"]
-    done = subprocess.run(command, cwd=root / "data", env=os.environ, capture_output=True, text=True)
+    done = subprocess.run(
+        command, cwd=root / "data", env=os.environ, capture_output=True, text=True
+    )
     assert "recipes/methods.yaml: new" in done.stdout, done.stderr
     assert params1.is_version_1(yaml.safe_load((root / PARAMS).read_text()))

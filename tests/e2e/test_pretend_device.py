@@ -27,7 +27,9 @@ DIFFUSION = ("sdatc", "sdatc_mini", "star_mini")
 
 
 def _call(name: str, *arguments: Any) -> Any:
-    return getattr(importlib.import_module("tests.support.devices.on_pretend_device"), name)(*arguments)
+    return getattr(importlib.import_module("tests.support.devices.on_pretend_device"), name)(
+        *arguments
+    )
 
 
 @pytest.fixture(scope="module")
@@ -42,18 +44,32 @@ def recipes() -> dict[tuple[str, str], params.Training]:
     """For every network, the first profile with each set of losses."""
     found: dict[tuple[str, ...], tuple[tuple[str, str], params.Training]] = {}
     for name, profiles in params.load().methods.items():
-        small = {key: profile for key, profile in profiles.items() if key.startswith("small") and profile.training}
+        small = {
+            key: profile
+            for key, profile in profiles.items()
+            if key.startswith("small") and profile.training
+        }
         for key, profile in (small or profiles).items():
             if name in TINY and profile.training:
-                terms = [f"{loss.kind} {getattr(loss, 'of', None)}" for loss in profile.training.losses]
+                terms = [
+                    f"{loss.kind} {getattr(loss, 'of', None)}" for loss in profile.training.losses
+                ]
                 found.setdefault((name, *terms), ((name, key), profile.training))
     return dict(found.values())
 
 
 def test_no_network_is_left_out() -> None:
-    restoring = {name for name in models.names() if network_class(name).restores and (params.ROOT / f"models/{name}.py").exists()}
+    restoring = {
+        name
+        for name in models.names()
+        if network_class(name).restores and (params.ROOT / f"models/{name}.py").exists()
+    }
     assert restoring == {*TINY, "image", "star"}
-    assert TINY.keys() - {name for name, _ in recipes()} == {"bicubic", "cascade", "resized"}  # which have no training
+    assert TINY.keys() - {name for name, _ in recipes()} == {
+        "bicubic",
+        "cascade",
+        "resized",
+    }  # which have no training
 
 
 @pytest.mark.parametrize(("name", "profile"), [case(*pair) for pair in recipes()])
@@ -61,7 +77,9 @@ def test_a_network_trains_and_resumes(call: Call, name: str, profile: str) -> No
     recipe = recipes()[name, profile]
     syncs, difference = call("train", name, profile)
     assert difference == 0
-    assert syncs <= STEP_SYNCS + len(recipe.losses) + (STEP_SYNCS + 2 if recipe.adversarial else 0) + (name in DIFFUSION)
+    assert syncs <= STEP_SYNCS + len(recipe.losses) + (
+        STEP_SYNCS + 2 if recipe.adversarial else 0
+    ) + (name in DIFFUSION)
 
 
 @pytest.mark.parametrize("name", ["image", "star"])
@@ -73,7 +91,9 @@ def test_a_pretrained_network_trains_and_resumes(call: Call, name: str, tmp_path
 @each([*TINY, "image"])
 def test_a_network_restores_what_it_does_on_the_cpu(call: Call, name: str) -> None:
     syncs, levels = call("restore_clip", name)
-    assert levels <= 1 and syncs <= FRAME_SYNCS + (name == "realbasicvsr")  # it decides on the host whether to clean again
+    assert levels <= 1 and syncs <= FRAME_SYNCS + (
+        name == "realbasicvsr"
+    )  # it decides on the host whether to clean again
 
 
 @each([*TINY, "image"])
@@ -84,7 +104,9 @@ def test_a_network_restores_on_apples_gpu(call: Call, name: str) -> None:
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("apple", [False, True])
 @pytest.mark.parametrize("name", ["sdatc", "star"])
-def test_frozen_parts_follow_the_frames_to_the_device(call: Call, name: str, apple: bool, tmp_path: Path) -> None:
+def test_frozen_parts_follow_the_frames_to_the_device(
+    call: Call, name: str, apple: bool, tmp_path: Path
+) -> None:
     syncs, levels = call(*["on_apple"] * apple, "restore_pretrained", name, tmp_path)
     assert levels <= 1 and syncs <= FRAME_SYNCS + 1  # STAR embeds its prompts once
 
@@ -103,7 +125,8 @@ def test_priors_on_apples_gpu(call: Call, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("mistake", "message"), [("double", "float64"), ("border", "Border"), ("pooling", "divisible"), ("operator", "frexp")]
+    ("mistake", "message"),
+    [("double", "float64"), ("border", "Border"), ("pooling", "divisible"), ("operator", "frexp")],
 )
 def test_apples_gpu_refuses_what_others_take(call: Call, mistake: str, message: str) -> None:
     assert call("plant", mistake) == call("plant", "none")
@@ -122,13 +145,20 @@ def test_apples_gpu_refuses_what_others_take(call: Call, mistake: str, message: 
         ("autoencoder", ["uint8"]),
     ],
 )
-def test_a_batch_travels_in_8_bits_and_nothing_waits_for_it(call: Call, kind: str, types: list[str], tmp_path: Path) -> None:
+def test_a_batch_travels_in_8_bits_and_nothing_waits_for_it(
+    call: Call, kind: str, types: list[str], tmp_path: Path
+) -> None:
     syncs, uploads, same = call("feed", kind, tmp_path)
     assert syncs == 0 and same and uploads == {(name, True) for name in types}
 
 
-@pytest.mark.parametrize(("safeguard", "message"), [("wait_event", "without waiting"), ("record_stream", "record_stream")])
-def test_a_batch_from_another_stream_needs_both_safeguards(call: Call, safeguard: str, message: str) -> None:
+@pytest.mark.parametrize(
+    ("safeguard", "message"),
+    [("wait_event", "without waiting"), ("record_stream", "record_stream")],
+)
+def test_a_batch_from_another_stream_needs_both_safeguards(
+    call: Call, safeguard: str, message: str
+) -> None:
     with pytest.raises(RuntimeError, match=message):
         call("train_without", safeguard)
 
@@ -145,7 +175,9 @@ def test_clips_from_stores_reach_the_device(call: Call, kind: str, tmp_path: Pat
 
 def test_a_sharded_training_resumes(call: Call) -> None:
     assert call("resume_sharded", True) < 1e-5
-    with pytest.raises(RuntimeError, match="_fused_adam_.* got tensors of both the device and the CPU"):
+    with pytest.raises(
+        RuntimeError, match="_fused_adam_.* got tensors of both the device and the CPU"
+    ):
         call("resume_sharded", False)
 
 

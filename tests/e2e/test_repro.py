@@ -22,7 +22,11 @@ from tests.support.tiny_workspace import tiny
 
 pytestmark = pytest.mark.timeout(1200)  # the first test waits for the whole graph
 
-DEGRADE, TRAIN, SCORE = "degrade@parallax-bi_x4", "train@seem", "score_baseline@bicubic-parallax-bi_x4"
+DEGRADE, TRAIN, SCORE = (
+    "degrade@parallax-bi_x4",
+    "train@seem",
+    "score_baseline@bicubic-parallax-bi_x4",
+)
 DEGRADATIONS, PROFILES = (str(FILES[name]) for name in ("recipes", "methods"))
 
 
@@ -37,7 +41,9 @@ ALONE = {"RAY_ADDRESS": "", "VSR_WORKERS": "1"}
 @pytest.fixture(scope="module")
 def project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
     project = clone(tmp_path_factory.mktemp("clone"), tiny)
-    project.environment["VSR_TRAIN_CPUS"] = "1"  # as beside another stage; the order of summation depends on it
+    project.environment["VSR_TRAIN_CPUS"] = (
+        "1"  # as beside another stage; the order of summation depends on it
+    )
     project.run("vsr", "repro", "--jobs", "2")
     with one_cluster(project):
         yield project
@@ -49,7 +55,9 @@ METHODS = ("seem", "dcgu", "bicubic")
 def test_all_stages_leave_their_results(project: Project) -> None:
     page = (project.root / "report/index.html").read_text()
     for method in METHODS:
-        metrics = json.loads((project.root / "results" / method / "parallax/bi_x4/metrics.json").read_text())
+        metrics = json.loads(
+            (project.root / "results" / method / "parallax/bi_x4/metrics.json").read_text()
+        )
         assert metrics["applicable"] and metrics["protocols"]["y"]["frames"] == 6, method
         assert len(list((project.root / "results" / method).rglob("clip.mp4"))) == 1
         assert f'<tr data-method="{method}">' in page
@@ -58,24 +66,37 @@ def test_all_stages_leave_their_results(project: Project) -> None:
         ["spynet_parallax", "seem", "dcgu"],
         ["motion bi_x4", "segments bi_x4"],
     )
-    assert {name for name, _ in project.runs()} == {*networks, *evaluated, *METHODS, *priors, "report"}
+    assert {name for name, _ in project.runs()} == {
+        *networks,
+        *evaluated,
+        *METHODS,
+        *priors,
+        "report",
+    }
     cells = results.load(project.root / "results")
     assert [cell.method for cell in cells] == sorted(METHODS)
     for cell in cells:
         assert cell.cost and cell.timing and cell.lr == cell.cost.lr == cell.timing.lr == (16, 24)
-        assert (cell.device, cell.scoring_device) == ("cpu" if cell.method == "bicubic" else cell.timing.device, "cpu")
+        assert (cell.device, cell.scoring_device) == (
+            "cpu" if cell.method == "bicubic" else cell.timing.device,
+            "cpu",
+        )
         assert cell.training_device == (None if cell.method == "bicubic" else cell.timing.device)
     assert not list((project.root / ".vsr" / "work").iterdir())
 
 
 def test_networks_record_their_start_and_prior(project: Project) -> None:
     joined, guided, free = (
-        json.loads((project.root / "data/trained" / name / "model.json").read_text()) for name in ("both", "seem", "dcgu")
+        json.loads((project.root / "data/trained" / name / "model.json").read_text())
+        for name in ("both", "seem", "dcgu")
     )
     assert [part["name"] for part in joined["parts"]] == ["spynet_parallax", "dcgu"]
     assert any("spynet_parallax" in note and "dcgu" in note for note in guided["notes"])
     assert guided["prior"]["model"]["backend"] == "felzenszwalb"
-    assert free["trained_on"] == "parallax/any scale (1 to 4)" and "its spynet begins at random" in free["notes"]
+    assert (
+        free["trained_on"] == "parallax/any scale (1 to 4)"
+        and "its spynet begins at random" in free["notes"]
+    )
     assert not any("begins with" in note for note in free["notes"])
 
 
@@ -112,8 +133,12 @@ def edit_during(project: Project, stage: str, edits: Callable[[], None], *comman
     """Run a stage and edit its inputs as soon as it has computed its run key. The stage must fail; returns its output."""
     before = (project.root / "dvc.lock").read_bytes()
     folders = {path.name for path in (project.root / ".vsr/work").iterdir()}
-    process = project.start(*(command or ("dvc", "repro", "--force", "--no-run-cache", "--single-item", stage)))
-    wait_for(lambda: {path.name for path in (project.root / ".vsr/work").iterdir()} != folders, process)
+    process = project.start(
+        *(command or ("dvc", "repro", "--force", "--no-run-cache", "--single-item", stage))
+    )
+    wait_for(
+        lambda: {path.name for path in (project.root / ".vsr/work").iterdir()} != folders, process
+    )
     edits()
     output, _ = process.communicate(timeout=240)
     assert process.returncode, output
@@ -142,7 +167,10 @@ def test_edits_during_a_degradation_are_refused(project: Project) -> None:
         undo.append(add_file(root / "data/hr/parallax"))
 
     output = edit_during(project, DEGRADE, edits)
-    assert f"{DEGRADE} was edited while it ran" in output and f"undo the edit and `dvc repro {DEGRADE}` resumes" in output
+    assert (
+        f"{DEGRADE} was edited while it ran" in output
+        and f"undo the edit and `dvc repro {DEGRADE}` resumes" in output
+    )
     for edited in (
         f"{DEGRADATIONS}: bi_x4 was [{{'op': 'bicubic', 'scale': 4}}] and now is [{{'op': 'bicubic', 'scale': 3}}]",
         "models/common/resize.py changed",
@@ -165,7 +193,11 @@ def test_a_checkout_of_another_commit_is_refused(project: Project) -> None:
     project.run("git", "checkout", "--quiet", "-b", "other")
     project.run("git", *IDENTITY, "commit", "--quiet", "--all", "--message", "other")
     project.run("git", "checkout", "--quiet", "-")
-    output = edit_during(project, DEGRADE, lambda: None if project.run("git", "checkout", "--quiet", "other") else None)
+    output = edit_during(
+        project,
+        DEGRADE,
+        lambda: None if project.run("git", "checkout", "--quiet", "other") else None,
+    )
     assert "bi_x4 was" in output and "models/common/resize.py changed" in output
     assert not (root / "data/lr/parallax/bi_x4").exists()
     project.run("git", "checkout", "--quiet", "-")
@@ -206,7 +238,9 @@ def test_edits_during_a_scoring_side_by_side_with_others_are_refused(project: Pr
         return json.loads((out / "metrics.json").read_text())["protocols"]["y"]["metrics"]["psnr"]
 
     before, params = psnr(), (root / "params.yaml").read_bytes()
-    project.change(lambda params: params["tests"]["corpora"]["parallax"].update(metrics=["psnr"]))  # stale
+    project.change(
+        lambda params: params["tests"]["corpora"]["parallax"].update(metrics=["psnr"])
+    )  # stale
 
     def edits() -> None:
         undo.append(replace_text(root / "params.yaml", "window: 8", "window: 7"))
@@ -241,7 +275,9 @@ def test_stale_is_what_an_edit_can_change(project: Project) -> None:
     assert stale() == {"train@seem", "train@dcgu"}
     undo()
     undone = [
-        replace_text(project.root / "models/backbones/recurrent.py", '"""', '# A comment.\n"""Edited: '),
+        replace_text(
+            project.root / "models/backbones/recurrent.py", '"""', '# A comment.\n"""Edited: '
+        ),
         add_code(project.root / "pipelines/support/progress.py"),
     ]
     assert stages_run(project.run("dvc", "repro")) == {"code"}
@@ -253,40 +289,73 @@ def test_stale_is_what_an_edit_can_change(project: Project) -> None:
 @pytest.mark.long
 def test_a_stage_whose_fingerprint_is_outdated_is_refused(project: Project) -> None:
     """The short form is in test_orchestration.py."""
-    undo = replace_text(project.root / "models/bicubic.py", "import math\n", "import math\n\nimport models.backbones.cleaning\n")
-    output = project.run("dvc", "repro", "--force", "--no-run-cache", "--single-item", "adopt@bicubic", status=255)
-    assert "models/bicubic.py and " in output and "changed after the stage `code` ran: run `dvc repro` without" in output
+    undo = replace_text(
+        project.root / "models/bicubic.py",
+        "import math\n",
+        "import math\n\nimport models.backbones.cleaning\n",
+    )
+    output = project.run(
+        "dvc", "repro", "--force", "--no-run-cache", "--single-item", "adopt@bicubic", status=255
+    )
+    assert (
+        "models/bicubic.py and " in output
+        and "changed after the stage `code` ran: run `dvc repro` without" in output
+    )
     assert stages_run(project.run("dvc", "repro", "adopt@bicubic")) == {"code", "adopt@bicubic"}
-    assert "models/backbones/cleaning.py" in json.loads((project.root / "data/code/networks/bicubic.json").read_text())
+    assert "models/backbones/cleaning.py" in json.loads(
+        (project.root / "data/code/networks/bicubic.json").read_text()
+    )
     undo()
-    assert "bicubic" in project.run("vsr", "sources") and "up to date" in project.run("vsr", "sources")
+    assert "bicubic" in project.run("vsr", "sources") and "up to date" in project.run(
+        "vsr", "sources"
+    )
     project.run("dvc", "repro", "adopt@bicubic")
 
 
 @pytest.mark.long
-def test_a_metric_without_weights_and_a_clip_that_fails_are_named(project: Project, tmp_path: Path) -> None:
-    stage, path = "score_baseline@bicubic-parallax-bi_x4", project.root / "results/bicubic/parallax/bi_x4/metrics.json"
+def test_a_metric_without_weights_and_a_clip_that_fails_are_named(
+    project: Project, tmp_path: Path
+) -> None:
+    stage, path = (
+        "score_baseline@bicubic-parallax-bi_x4",
+        project.root / "results/bicubic/parallax/bi_x4/metrics.json",
+    )
     params, plain = (project.root / "params.yaml").read_bytes(), json.loads(path.read_text())
 
     def measure(*metrics: str) -> None:
-        project.change(lambda params: params["tests"]["corpora"]["parallax"].update(metrics=list(metrics)))
+        project.change(
+            lambda params: params["tests"]["corpora"]["parallax"].update(metrics=list(metrics))
+        )
 
     measure("psnr", "niqe")
-    shown = project.run("dvc", "repro", "--single-item", stage, status=255, XDG_CACHE_HOME=str(tmp_path))
+    shown = project.run(
+        "dvc", "repro", "--single-item", stage, status=255, XDG_CACHE_HOME=str(tmp_path)
+    )
     assert "niqe needs the weights 'niqe': put niqe_pris_params.npz from https://" in shown
     assert "Traceback" not in shown and not path.exists()
     measure("psnr", "tof_farneback")
     changed = json.loads(project.run("dvc", "status", "--json"))
-    assert {name.partition("@")[0] for name in changed} == {"check", "score", "score_baseline", "report"}
+    assert {name.partition("@")[0] for name in changed} == {
+        "check",
+        "score",
+        "score_baseline",
+        "report",
+    }
     assert stages_run(project.run("dvc", "repro", stage)) == {stage}  # nothing is restored
     found = json.loads(path.read_text())["protocols"]
     (clip,) = found["y"]["clips"]
     assert found["y"]["metrics"]["psnr"] == plain["protocols"]["y"]["metrics"]["psnr"]
-    assert set(found["y"]["metrics"]) == set(found["y"]["clips"][clip]["metrics"]) == {"psnr", "tof_farneback"}
+    assert (
+        set(found["y"]["metrics"])
+        == set(found["y"]["clips"][clip]["metrics"])
+        == {"psnr", "tof_farneback"}
+    )
     assert set(found["rgb"]["metrics"]) == {"psnr"}  # the others do not depend on the protocol
     measure("psnr", "ms_ssim")
     project.run("dvc", "repro", "--single-item", stage)
-    assert f"ms_ssim (y) leaves out 6 of 6 frames: clip '{clip}' frame 0" in " ".join(json.loads(path.read_text())["notes"])
+    assert f"ms_ssim (y) leaves out 6 of 6 frames: clip '{clip}' frame 0" in " ".join(
+        json.loads(path.read_text())["notes"]
+    )
     measure("ms_ssim")
     shown = project.run("dvc", "repro", "--single-item", stage, status=255)
     assert f"clip '{clip}' frame 0 is 96x64, too small for protocol 'y' with ms_ssim" in shown
@@ -302,7 +371,9 @@ def test_outputs_name_no_machine(project: Project) -> None:
             if path.is_file():
                 content = path.read_bytes()
                 assert str(project.root).encode() not in content, path
-                assert os.uname().nodename.encode() not in content or len(os.uname().nodename) < 6, path
+                assert (
+                    os.uname().nodename.encode() not in content or len(os.uname().nodename) < 6
+                ), path
 
 
 @pytest.mark.long
@@ -316,9 +387,14 @@ def test_data_bytes_do_not_depend_on_the_workers(project: Project) -> None:
 
 @pytest.mark.slow
 def test_a_new_degradation_line_runs_only_its_stages(project: Project) -> None:
-    project.change(lambda params: params["degradations"].append("realworld_x4"))  # everything is random in it
+    project.change(
+        lambda params: params["degradations"].append("realworld_x4")
+    )  # everything is random in it
     assert stages_run(project.run("dvc", "repro")) == {"degrade@parallax-realworld_x4"}
-    assert Store(project.root / "data/lr/parallax/realworld_x4").split("test")[0].attributes.width == 24
+    assert (
+        Store(project.root / "data/lr/parallax/realworld_x4").split("test")[0].attributes.width
+        == 24
+    )
 
 
 MANY = 6
@@ -329,7 +405,12 @@ def _ingest_many(project: Project) -> None:
 
     def add(params: dict[str, Any]) -> None:
         params["degradations"] = ["bi_x4", "realworld_x4"]
-        params["corpora"]["many"] = {**params["corpora"]["parallax"], "clips": {"test": MANY}, "height": 128, "width": 192}
+        params["corpora"]["many"] = {
+            **params["corpora"]["parallax"],
+            "clips": {"test": MANY},
+            "height": 128,
+            "width": 192,
+        }
 
     project.change(add)
     project.run("dvc", "repro", "ingest@many")
@@ -360,12 +441,16 @@ def _killed_and_resumed(project: Project, name: str, finished: str, out: str) ->
 @pytest.mark.long
 def test_a_killed_degrade_stage_goes_on_and_ends_with_the_same_bytes(project: Project) -> None:
     _ingest_many(project)
-    _killed_and_resumed(project, "degrade@many-realworld_x4", "*/lr/*.json", "data/lr/many/realworld_x4")
+    _killed_and_resumed(
+        project, "degrade@many-realworld_x4", "*/lr/*.json", "data/lr/many/realworld_x4"
+    )
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("stage", ["restore", "score"])
-def test_a_killed_test_of_a_pair_goes_on_and_ends_with_the_same_bytes(project: Project, stage: str) -> None:
+def test_a_killed_test_of_a_pair_goes_on_and_ends_with_the_same_bytes(
+    project: Project, stage: str
+) -> None:
     """The short forms are in test_pool.py, and in test_saved_results.py for what scoring keeps of a clip."""
     _ingest_many(project)
     before = (project.root / "params.yaml").read_bytes()
@@ -374,7 +459,11 @@ def test_a_killed_test_of_a_pair_goes_on_and_ends_with_the_same_bytes(project: P
         params["tests"]["corpora"]["many"] = params["tests"]["corpora"]["parallax"]
 
     project.change(add)
-    pair, finished, out = "bicubic-many-bi_x4", "*/restored/*.json", "data/restored/bicubic/many/bi_x4"
+    pair, finished, out = (
+        "bicubic-many-bi_x4",
+        "*/restored/*.json",
+        "data/restored/bicubic/many/bi_x4",
+    )
     try:
         project.run("dvc", "repro", "--single-item", "degrade@many-bi_x4", "guide_baseline@bicubic")
         if stage == "score":
@@ -398,12 +487,18 @@ def test_a_killed_training_goes_on_in_the_same_mlflow_run(project: Project) -> N
     name = "train@longer"
     project.change(longer)
     project.run("dvc", "repro", "--single-item", "guide@longer")
-    process = project.start("dvc", "repro", "--single-item", name, RAY_ADDRESS="")  # a cluster that ends with it
+    process = project.start(
+        "dvc", "repro", "--single-item", name, RAY_ADDRESS=""
+    )  # a cluster that ends with it
     wait_for(lambda: bool(list((project.root / ".vsr/work").glob("*/last.pt"))), process)
     stage_process(process, "stages.train").send_signal(signal.SIGKILL)
     process.communicate(timeout=120)
     assert process.returncode != 0
-    project.change(lambda params: params["methods"]["seem_basicvsr"]["longer"]["training"].update(validate_every=10))
+    project.change(
+        lambda params: params["methods"]["seem_basicvsr"]["longer"]["training"].update(
+            validate_every=10
+        )
+    )
     output = project.run("dvc", "repro", "--single-item", name)
     resumed = re.search(r"resuming at step (\d+)/30", output)
     assert resumed and int(resumed[1]) >= 5, output
@@ -412,8 +507,15 @@ def test_a_killed_training_goes_on_in_the_same_mlflow_run(project: Project) -> N
     assert ("longer", record["run_key"]) in project.runs()
     # `validate_every` changes no weight, so a finished training is not repeated for it either.
     before = project.locked()[name]
-    project.change(lambda params: params["methods"]["seem_basicvsr"]["longer"]["training"].update(validate_every=15))
-    assert "kept the trained network" in project.run("dvc", "repro", "--single-item", name) and project.locked()[name] == before
+    project.change(
+        lambda params: params["methods"]["seem_basicvsr"]["longer"]["training"].update(
+            validate_every=15
+        )
+    )
+    assert (
+        "kept the trained network" in project.run("dvc", "repro", "--single-item", name)
+        and project.locked()[name] == before
+    )
 
 
 @pytest.mark.slow
@@ -434,8 +536,21 @@ def test_bad_params_end_the_stage_with_one_sentence(
     before = choices.shipped(project.root)
     project.change(edit)
     try:
-        output = project.run(sys.executable, "-m", "stages.degrade", "--corpus", "parallax", "--degradation", "bi_x4", status=1)
-        assert sentence in output and "Traceback" not in output and len(output.strip().splitlines()) == 1
+        output = project.run(
+            sys.executable,
+            "-m",
+            "stages.degrade",
+            "--corpus",
+            "parallax",
+            "--degradation",
+            "bi_x4",
+            status=1,
+        )
+        assert (
+            sentence in output
+            and "Traceback" not in output
+            and len(output.strip().splitlines()) == 1
+        )
     finally:
         choices.put(project.root, before)
 
@@ -447,7 +562,8 @@ def test_experiments_are_checked_before_any_stage_runs(project: Project) -> None
     try:
         output = project.run("vsr", "repro", "train@seem", status=1)
         assert (
-            "error: params.yaml: experiments.seem: seem_basicvsr takes masks: set `prior`" in output and "started" not in output
+            "error: params.yaml: experiments.seem: seem_basicvsr takes masks: set `prior`" in output
+            and "started" not in output
         )
     finally:
         choices.put(project.root, before)
@@ -467,6 +583,10 @@ def test_a_method_by_its_name_is_tested_and_reported(project: Project) -> None:
     """The short form is in test_orchestration.py."""
     project.change(longer)
     output = project.run("vsr", "repro", "--jobs", "2", "longer")
-    assert "[score@longer-parallax-bi_x4] done" in output and "[measure@longer-parallax] done" in output and "@many" not in output
+    assert (
+        "[score@longer-parallax-bi_x4] done" in output
+        and "[measure@longer-parallax] done" in output
+        and "@many" not in output
+    )
     shown = (project.root / "report/results.csv").read_text()
     assert "longer" in shown and "bicubic,parallax,bi_x4" in shown

@@ -71,8 +71,15 @@ def installed(tmp_path_factory):
     """The environment variables of a new environment with the wheel."""
     folder = tmp_path_factory.mktemp("installed")
     python = install(wheel(folder), folder / "env")
-    variables = {key: value for key, value in Project(folder).environment.items() if not key.startswith("PYTHON")}
-    return variables | {"PATH": f"{python.parent}{os.pathsep}{variables['PATH']}", "VSR_TRAIN_CPUS": "1"}
+    variables = {
+        key: value
+        for key, value in Project(folder).environment.items()
+        if not key.startswith("PYTHON")
+    }
+    return variables | {
+        "PATH": f"{python.parent}{os.pathsep}{variables['PATH']}",
+        "VSR_TRAIN_CPUS": "1",
+    }
 
 
 def at(folder, installed):
@@ -87,7 +94,9 @@ def workspace(installed, tmp_path_factory):
     root = tmp_path_factory.mktemp("home") / "my study"
     for package in ("models", "stages", "pipelines"):
         (root / package).mkdir(parents=True)
-        (root / package / "__init__.py").write_text("raise SystemExit('the folder of the user was imported')")
+        (root / package / "__init__.py").write_text(
+            "raise SystemExit('the folder of the user was imported')"
+        )
     (root / ".gitignore").write_text("mine")
     for name in ("a", "b"):
         film(root / "clips" / f"{name}.mp4", count=4, size="96x64")
@@ -106,12 +115,19 @@ def stages_run(output):
 
 
 def test_own_network_on_own_clips_is_reported(workspace):
-    assert str(ROOT) not in workspace.run("python", "-P", "-c", "import models; print(models.__file__)")
+    assert str(ROOT) not in workspace.run(
+        "python", "-P", "-c", "import models; print(models.__file__)"
+    )
     found = json.loads((workspace.root / "results/mine_bi/own/bi_x4/metrics.json").read_text())
-    assert found["protocols"]["y"]["metrics"]["psnr"] > 15 and "mine_bi" in (workspace.root / "report/index.html").read_text()
+    assert (
+        found["protocols"]["y"]["metrics"]["psnr"] > 15
+        and "mine_bi" in (workspace.root / "report/index.html").read_text()
+    )
     assert "mine_bi" in {name for name, _ in workspace.runs()}
     assert (workspace.root / ".gitignore").read_text().startswith("mine\n/.venv/")
-    assert "clips/a.mp4" not in workspace.run("git", "ls-files") and "dvc.yaml" in workspace.run("git", "ls-files")
+    assert "clips/a.mp4" not in workspace.run("git", "ls-files") and "dvc.yaml" in workspace.run(
+        "git", "ls-files"
+    )
 
 
 @pytest.mark.long
@@ -139,7 +155,9 @@ def test_the_same_bytes_without_shortcuts(workspace):
 def test_weights_that_cannot_be_had_are_named_first(workspace, tmp_path):
     text = PARAMS.replace("metrics: [psnr]", "metrics: [psnr, niqe]")
     text = editing.with_entry(
-        text, ["baselines"], "lost: {method: safmn, profile: published, prior: none, weights: ./lost.pth, sha256: abcdef01}"
+        text,
+        ["baselines"],
+        "lost: {method: safmn, profile: published, prior: none, weights: ./lost.pth, sha256: abcdef01}",
     )
     (workspace.root / "params.yaml").write_text(text)
     try:
@@ -147,7 +165,10 @@ def test_weights_that_cannot_be_had_are_named_first(workspace, tmp_path):
     finally:
         (workspace.root / "params.yaml").write_text(PARAMS)
     assert stages_run(output) == {"code", "check"}
-    assert "baselines.lost: weights './lost.pth': the file" in output and "niqe needs the weights 'niqe': put " in output
+    assert (
+        "baselines.lost: weights './lost.pth': the file" in output
+        and "niqe needs the weights 'niqe': put " in output
+    )
 
 
 def test_a_job_has_the_code_and_the_networks(workspace, tmp_path):
@@ -169,15 +190,20 @@ def test_footage_needs_no_workspace(installed, tmp_path):
     film(tmp_path / "in.mp4", count=2, size="96x64")
     outside.run("vsr", "degrade", "in.mp4", "lr", "--recipe", "bi_x4")
     assert len(list((tmp_path / "lr").glob("*.png"))) == 2
-    assert "is not in a workspace: change to one, or make one with `vsr init DIR`" in outside.run("vsr", "repro", status=1)
+    assert "is not in a workspace: change to one, or make one with `vsr init DIR`" in outside.run(
+        "vsr", "repro", status=1
+    )
     assert (
-        outside.run("vsr", "--version") == f"vsr {tomllib.loads((ROOT / 'pyproject.toml').read_text())['project']['version']}\n"
+        outside.run("vsr", "--version")
+        == f"vsr {tomllib.loads((ROOT / 'pyproject.toml').read_text())['project']['version']}\n"
     )
 
 
 def test_init_overwrites_nothing_and_leaves_nothing(vsr, tmp_path, monkeypatch):
     (tmp_path / "params.yaml").write_text("mine")
-    assert "already has params.yaml, which a workspace would overwrite" in error(vsr("init", tmp_path))
+    assert "already has params.yaml, which a workspace would overwrite" in error(
+        vsr("init", tmp_path)
+    )
     assert "did you mean 'seem'?" in error(vsr("init", tmp_path / "new", "--study", "seen"))
     monkeypatch.setenv("PATH", "")
     assert "git is not installed" in error(vsr("init", tmp_path / "new/deep"))

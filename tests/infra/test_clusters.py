@@ -19,7 +19,9 @@ from pipelines.params import ROOT
 from pipelines.runtime.submit import FORWARDED
 
 INFRA = ROOT / "infra"
-LOCKED = dict(line.split("==") for line in (ROOT / "constraints.txt").read_text().splitlines() if "==" in line)
+LOCKED = dict(
+    line.split("==") for line in (ROOT / "constraints.txt").read_text().splitlines() if "==" in line
+)
 FILLED = {
     "AWS_DEFAULT_REGION": "us-west-2",
     "VSR_IMAGE": "registry/vsr:1",
@@ -34,7 +36,11 @@ def leaves(tree: Any) -> list[str]:
     """All keys and values of a tree, as text."""
     if isinstance(tree, dict):
         return [text for key, value in tree.items() for text in (str(key), *leaves(value))]
-    return [text for value in tree for text in leaves(value)] if isinstance(tree, list) else [str(tree)]
+    return (
+        [text for value in tree for text in leaves(value)]
+        if isinstance(tree, list)
+        else [str(tree)]
+    )
 
 
 # ---------------------------------------------------------------- ray up
@@ -62,20 +68,34 @@ def test_ray_accepts_the_aws_cluster(aws: dict[str, Any]) -> None:
 def test_the_head_is_on_demand_and_workers_with_gpus_are_spot(aws: dict[str, Any]) -> None:
     head, gpu = (aws["available_node_types"][name] for name in ("head", "gpu"))
     assert "InstanceMarketOptions" not in head["node_config"] and "GPU" not in head["resources"]
-    assert gpu["node_config"]["InstanceMarketOptions"] == {"MarketType": "spot"} and gpu["resources"]["GPU"] == 1
+    assert (
+        gpu["node_config"]["InstanceMarketOptions"] == {"MarketType": "spot"}
+        and gpu["resources"]["GPU"] == 1
+    )
     assert gpu["max_workers"] == aws["max_workers"] and gpu["min_workers"] > 0
 
 
 def test_no_port_of_the_aws_cluster_is_open_to_the_internet(aws: dict[str, Any]) -> None:
     """Without a security group in the file, `ray up` opens SSH to everyone."""
-    assert "0.0.0.0" not in str(aws) and aws["provider"]["use_internal_ips"] is True and "security_group" not in aws["provider"]
+    assert (
+        "0.0.0.0" not in str(aws)
+        and aws["provider"]["use_internal_ips"] is True
+        and "security_group" not in aws["provider"]
+    )
     for node in aws["available_node_types"].values():
         assert node["node_config"]["SecurityGroupIds"] == ["sg-1"]
         assert node["node_config"]["MetadataOptions"]["HttpTokens"] == "required"
-    assert aws["auth"]["ssh_proxy_use_node_id"] and "ssm start-session" in aws["auth"]["ssh_proxy_command"]
+    assert (
+        aws["auth"]["ssh_proxy_use_node_id"]
+        and "ssm start-session" in aws["auth"]["ssh_proxy_command"]
+    )
     assert "--dashboard-host=127.0.0.1" in str(aws["head_start_ray_commands"])
-    opened = re.findall(r"authorize-security-group-ingress(.*)", (INFRA / "aws" / "README.md").read_text())
-    assert opened and all("--source-group $VSR_SECURITY_GROUP" in rule and "cidr" not in rule for rule in opened)
+    opened = re.findall(
+        r"authorize-security-group-ingress(.*)", (INFRA / "aws" / "README.md").read_text()
+    )
+    assert opened and all(
+        "--source-group $VSR_SECURITY_GROUP" in rule and "cidr" not in rule for rule in opened
+    )
 
 
 def test_the_aws_cluster_requires_the_token(aws: dict[str, Any]) -> None:
@@ -114,7 +134,13 @@ REQUIRED = {  # what the CRDs of ray.io/v1 require, and what they know, by KubeR
                 "backoffLimit",
                 "shutdownAfterJobFinishes",
             ),
-            *("ttlSecondsAfterFinished", "activeDeadlineSeconds", "metadata", "submitterPodTemplate", "entrypointNumCpus"),
+            *(
+                "ttlSecondsAfterFinished",
+                "activeDeadlineSeconds",
+                "metadata",
+                "submitterPodTemplate",
+                "entrypointNumCpus",
+            ),
         },
     ),
 }
@@ -145,22 +171,35 @@ def test_kuberay_accepts_the_cluster() -> None:
         pod = group["template"]["spec"]
         (container,) = pod["containers"]
         assert {"name", "image", "resources"} <= set(container)
-        assert {mount["name"] for mount in container["volumeMounts"]} == {volume["name"] for volume in pod["volumes"]}
+        assert {mount["name"] for mount in container["volumeMounts"]} == {
+            volume["name"] for volume in pod["volumes"]
+        }
         assert container["resources"]["requests"] == container["resources"]["limits"]
         assert pod["securityContext"]["runAsNonRoot"] is True
     assert spec["rayVersion"] == LOCKED["ray"]
-    assert found["PersistentVolumeClaim"]["spec"]["accessModes"] == ["ReadWriteOnce"]  # no worker mounts it
-    workers = [volume for group in spec["workerGroupSpecs"] for volume in group["template"]["spec"]["volumes"]]
+    assert found["PersistentVolumeClaim"]["spec"]["accessModes"] == [
+        "ReadWriteOnce"
+    ]  # no worker mounts it
+    workers = [
+        volume
+        for group in spec["workerGroupSpecs"]
+        for volume in group["template"]["spec"]["volumes"]
+    ]
     assert not [volume for volume in workers if "persistentVolumeClaim" in volume]
 
 
 def test_the_kubernetes_cluster_is_not_exposed() -> None:
     found = documents("cluster.yaml")
     spec = found["RayCluster"]["spec"]
-    assert spec["authOptions"] == {"mode": "token"} and spec["headGroupSpec"]["serviceType"] == "ClusterIP"
+    assert (
+        spec["authOptions"] == {"mode": "token"}
+        and spec["headGroupSpec"]["serviceType"] == "ClusterIP"
+    )
     assert not {"Ingress", "Service"} & set(found) and "enableIngress" not in spec["headGroupSpec"]
     policy = found["NetworkPolicy"]["spec"]
-    assert policy["policyTypes"] == ["Ingress"] and policy["podSelector"]["matchLabels"] == {"ray.io/cluster": "vsr"}
+    assert policy["policyTypes"] == ["Ingress"] and policy["podSelector"]["matchLabels"] == {
+        "ray.io/cluster": "vsr"
+    }
     for rule in policy["ingress"]:
         assert all(source["podSelector"]["matchLabels"] for source in rule["from"])
     for group in (spec["headGroupSpec"], *spec["workerGroupSpecs"]):
@@ -173,8 +212,16 @@ def test_kuberay_accepts_the_job() -> None:
     (job,) = documents("job.yaml").values()
     assert (job["apiVersion"], job["kind"]) == ("ray.io/v1", "RayJob")
     check("job", job["spec"])
-    assert job["spec"]["clusterSelector"] == {"ray.io/cluster": "vsr"} and "rayClusterSpec" not in job["spec"]
-    assert job["spec"]["submissionMode"] in ("K8sJobMode", "HTTPMode", "InteractiveMode", "SidecarMode")
+    assert (
+        job["spec"]["clusterSelector"] == {"ray.io/cluster": "vsr"}
+        and "rayClusterSpec" not in job["spec"]
+    )
+    assert job["spec"]["submissionMode"] in (
+        "K8sJobMode",
+        "HTTPMode",
+        "InteractiveMode",
+        "SidecarMode",
+    )
     assert yaml.safe_load(job["spec"]["runtimeEnvYAML"])["env_vars"]
 
 
@@ -184,10 +231,15 @@ def test_kuberay_accepts_the_job() -> None:
 def test_the_image_has_the_versions_that_are_tested() -> None:
     text = (INFRA / "image" / "Dockerfile").read_text()
     assert f"FROM python:{sys.version_info[0]}.{sys.version_info[1]}-slim" in text
-    assert "--constraint /tmp/constraints.txt --requirement /tmp/requirements.txt" in text and "RAY_AUTH_MODE=token" in text
+    assert (
+        "--constraint /tmp/constraints.txt --requirement /tmp/requirements.txt" in text
+        and "RAY_AUTH_MODE=token" in text
+    )
     copied = re.search(r"^COPY (.+) /tmp/$", text, re.MULTILINE)
     ignored = (INFRA / "image" / "Dockerfile.dockerignore").read_text().splitlines()
-    assert copied and {f"!{name}" for name in copied[1].split()} | {"*"} == {line for line in ignored if not line.startswith("#")}
+    assert copied and {f"!{name}" for name in copied[1].split()} | {"*"} == {
+        line for line in ignored if not line.startswith("#")
+    }
     assert "\nUSER ray\n" in text
 
 
@@ -195,16 +247,25 @@ def test_the_image_has_the_extras_and_a_compiler() -> None:
     text = (INFRA / "image" / "Dockerfile").read_text()
     ((extras, program),) = re.findall(r'ARG EXTRAS="(.+)"\nRUN python -c "(.+)" \$EXTRAS ', text)
     command = [sys.executable, "-c", program.replace("/tmp/", ""), *extras.split()]
-    listed = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout.splitlines()
-    assert {"torch", "ray", "diffusers", "spandrel", "lmdb"} <= {re.split(r"[=>\[]", line)[0] for line in listed}
+    listed = subprocess.run(
+        command, cwd=ROOT, capture_output=True, text=True, check=True
+    ).stdout.splitlines()
+    assert {"torch", "ray", "diffusers", "spandrel", "lmdb"} <= {
+        re.split(r"[=>\[]", line)[0] for line in listed
+    }
     assert " g++ " in text
 
 
-def test_the_clusters_ask_for_all_their_gpus_and_pass_them_to_containers(aws: dict[str, Any]) -> None:
+def test_the_clusters_ask_for_all_their_gpus_and_pass_them_to_containers(
+    aws: dict[str, Any],
+) -> None:
     assert f"--env VSR_GPUS={aws['max_workers']}" in aws["docker"]["head_run_options"]
     assert "--env NVIDIA_VISIBLE_DEVICES=all" in aws["docker"]["worker_run_options"]
     spec = documents("cluster.yaml")["RayCluster"]["spec"]
-    (head,), (workers,) = spec["headGroupSpec"]["template"]["spec"]["containers"], spec["workerGroupSpecs"]
+    (head,), (workers,) = (
+        spec["headGroupSpec"]["template"]["spec"]["containers"],
+        spec["workerGroupSpecs"],
+    )
     assert head["env"] == [{"name": "VSR_GPUS", "value": str(workers["maxReplicas"])}]
 
 
@@ -217,4 +278,7 @@ def test_the_index_links_every_folder_and_names_the_forwarded_variables() -> Non
 def test_no_secret_is_in_a_file_of_infra() -> None:
     for path in INFRA.rglob("*"):
         if path.is_file():
-            assert not re.search(r"(AKIA[0-9A-Z]{16}|SECRET_ACCESS_KEY=[A-Za-z0-9/+]{8,}|PRIVATE KEY)", path.read_text()), path
+            assert not re.search(
+                r"(AKIA[0-9A-Z]{16}|SECRET_ACCESS_KEY=[A-Za-z0-9/+]{8,}|PRIVATE KEY)",
+                path.read_text(),
+            ), path

@@ -44,7 +44,9 @@ def substituted(text: str, environment: Mapping[str, str]) -> str:
 
 
 def compose(**environment: str) -> dict[str, Any]:
-    return yaml.safe_load(substituted((FOLDER / "compose.yaml").read_text(), environment))["services"]
+    return yaml.safe_load(substituted((FOLDER / "compose.yaml").read_text(), environment))[
+        "services"
+    ]
 
 
 def flags(command: list[str]) -> dict[str, str]:
@@ -57,7 +59,9 @@ FILLED = {"POSTGRES_PASSWORD": "p", "MLFLOW_BUCKET": "b"}
 
 def test_the_server_is_reached_from_this_machine_only_unless_told_otherwise() -> None:
     assert compose(**FILLED)["mlflow"]["ports"] == ["127.0.0.1:5000:5000"]
-    assert compose(**FILLED, MLFLOW_BIND="0.0.0.0", MLFLOW_PORT="80")["mlflow"]["ports"] == ["0.0.0.0:80:5000"]
+    assert compose(**FILLED, MLFLOW_BIND="0.0.0.0", MLFLOW_PORT="80")["mlflow"]["ports"] == [
+        "0.0.0.0:80:5000"
+    ]
     assert "ports" not in compose(**FILLED)["postgres"]
 
 
@@ -87,13 +91,17 @@ def test_images_have_the_versions_that_are_tested() -> None:
     assert re.fullmatch(r"postgres:\d+\.\d+", compose(**FILLED)["postgres"]["image"])
     dockerfile = (FOLDER / "Dockerfile").read_text()
     (installed,) = re.findall(r"pip install .*--constraint /tmp/constraints.txt (.*)", dockerfile)
-    locked = {line.split("==")[0].lower() for line in (ROOT / "constraints.txt").read_text().splitlines()}
+    locked = {
+        line.split("==")[0].lower() for line in (ROOT / "constraints.txt").read_text().splitlines()
+    }
     assert set(installed.split()) <= locked
     assert f"python:{sys.version_info[0]}.{sys.version_info[1]}-slim" in dockerfile
 
 
 def _postgres() -> Path:
-    found = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb")) or [Path(shutil.which("initdb") or "")]
+    found = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb")) or [
+        Path(shutil.which("initdb") or "")
+    ]
     if not (found[-1].parent / "pg_ctl").is_file():
         pytest.skip("needs PostgreSQL's server: apt-get install postgresql")
     return found[-1].parent
@@ -131,9 +139,22 @@ def postgres() -> Iterator[tuple[str, str]]:
         os.chown(folder / "password", account["user"], account["group"])
     data = folder / "data"
     try:
-        run("initdb", f"--pgdata={data}", "--username=mlflow", "--auth=scram-sha-256", "--pwfile=password")
+        run(
+            "initdb",
+            f"--pgdata={data}",
+            "--username=mlflow",
+            "--auth=scram-sha-256",
+            "--pwfile=password",
+        )
         options = f"-p {port} -k {folder} -c listen_addresses=127.0.0.1 -c fsync=off"
-        run("pg_ctl", f"--pgdata={data}", "--wait", f"--log={folder / 'log'}", f"--options={options}", "start")
+        run(
+            "pg_ctl",
+            f"--pgdata={data}",
+            "--wait",
+            f"--log={folder / 'log'}",
+            f"--options={options}",
+            "start",
+        )
         try:
             run("createdb", "--host=127.0.0.1", f"--port={port}", "--username=mlflow", "mlflow")
             yield f"127.0.0.1:{port}", password
@@ -171,9 +192,17 @@ def server(postgres: tuple[str, str], s3: Any, tmp_path: Path) -> Iterator[tuple
         "--backend-store-uri": chosen["--backend-store-uri"].replace("postgres:5432", database),
     }
     assert set(changed) <= set(chosen) and database in changed["--backend-store-uri"]
-    command = [sys.executable, "-m", "mlflow", "server", *(f"{flag}={value}" for flag, value in {**chosen, **changed}.items())]
+    command = [
+        sys.executable,
+        "-m",
+        "mlflow",
+        "server",
+        *(f"{flag}={value}" for flag, value in {**chosen, **changed}.items()),
+    ]
     with (tmp_path / "log").open("w") as log:
-        process = subprocess.Popen(command, cwd=tmp_path, env=environment, stdout=log, stderr=log, start_new_session=True)
+        process = subprocess.Popen(
+            command, cwd=tmp_path, env=environment, stdout=log, stderr=log, start_new_session=True
+        )
         try:
             address = f"http://127.0.0.1:{port}"
             wait_for_mlflow(process, address, tmp_path / "log")
@@ -193,30 +222,50 @@ def test_the_server_of_the_compose_file(
     for name in [name for name in os.environ if name.startswith("AWS_")]:
         monkeypatch.delenv(name)  # a client has no keys
     tracking.preflight()
-    run = tracking.Run.find_or_create(name="a run", run_key="key", params={"rate": 1}, tags={}, inputs=[])
+    run = tracking.Run.find_or_create(
+        name="a run", run_key="key", params={"rate": 1}, tags={}, inputs=[]
+    )
     run.metrics(1, {"psnr": 31.0})
     (tmp_path / "clips.csv").write_text("clip,psnr\ncity,31.0\n")
     run.artifact(tmp_path / "clips.csv")
-    tracking.register_model(run, "a", "data/trained/a/model.safetensors", "0" * 64, registered="vsr")
+    tracking.register_model(
+        run, "a", "data/trained/a/model.safetensors", "0" * 64, registered="vsr"
+    )
     assert tracking.set_alias("vsr", "best-suite", run)
     assert list(tracking.find_runs("vsr/methods", "tags.`vsr.run_key` = 'key'")) == [run]
 
     scheme, _, place = destination.partition("://")
     assert scheme == "s3" and place == "bucket/artifacts"
-    (stored,) = (item["Key"] for item in s3.list_objects_v2(Bucket="bucket")["Contents"] if item["Key"].endswith("clips.csv"))
+    (stored,) = (
+        item["Key"]
+        for item in s3.list_objects_v2(Bucket="bucket")["Contents"]
+        if item["Key"].endswith("clips.csv")
+    )
     assert stored.startswith("artifacts/")
     assert s3.get_object(Bucket="bucket", Key=stored)["Body"].read() == b"clip,psnr\ncity,31.0\n"
 
     def asked(host: str, origin: str | None = None) -> int:
         headers = {"Host": host} | ({"Origin": origin} if origin else {})
         found = requests.post(
-            f"{address}/api/2.0/mlflow/experiments/search", json={"max_results": 5}, headers=headers, timeout=30
+            f"{address}/api/2.0/mlflow/experiments/search",
+            json={"max_results": 5},
+            headers=headers,
+            timeout=30,
         )
         if found.status_code == 200:
-            assert [each["name"] for each in json.loads(found.text)["experiments"]][0] == "vsr/methods"
+            assert [each["name"] for each in json.loads(found.text)["experiments"]][
+                0
+            ] == "vsr/methods"
         return found.status_code
 
-    for host in ("mlflow:5000", "localhost", "localhost:5000", "127.0.0.1:5000", NAME, f"{NAME}:5000"):
+    for host in (
+        "mlflow:5000",
+        "localhost",
+        "localhost:5000",
+        "127.0.0.1:5000",
+        NAME,
+        f"{NAME}:5000",
+    ):
         assert asked(host) == 200, host
     for host in ("elsewhere.example.org", "mlflow.example.org:5000", f"{NAME}.example.org"):
         assert asked(host) == 403, host

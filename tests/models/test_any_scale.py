@@ -37,7 +37,9 @@ def small(name: str, seed: int = 0, **options: object) -> Network:
     torch.manual_seed(seed)
     more = {"outer_blocks": 1, "groups": 2} if "plusplus" in name else {}
     network = models.create(name, **{"channels": 4, "blocks": 1, "hidden": 6, **more, **options})
-    for parameter in network.parameters():  # livelier than a fresh network: its flows and offsets are not near zero
+    for parameter in (
+        network.parameters()
+    ):  # livelier than a fresh network: its flows and offsets are not near zero
         parameter.data.add_(torch.randn_like(parameter) * 0.03)
     return network.eval()
 
@@ -85,11 +87,14 @@ def test_neighbours_are_exact(lengths: Size) -> None:
             pixel = min(max(before + side, 0), low - 1)
             assert found.pixel[i, side] == pixel
             assert found.distance[i, side].item() == pytest.approx(float(centre - pixel), abs=1e-12)
-            assert found.weight[i, side].item() == pytest.approx(float(1 - abs(centre - before - side)), abs=1e-12)
+            assert found.weight[i, side].item() == pytest.approx(
+                float(1 - abs(centre - before - side)), abs=1e-12
+            )
 
 
 @pytest.mark.parametrize(
-    ("low", "high", "phases", "step"), [(180, 720, 4, 1), (288, 720, 5, 2), (64, 224, 7, 2), (205, 718, 718, 205)]
+    ("low", "high", "phases", "step"),
+    [(180, 720, 4, 1), (288, 720, 5, 2), (64, 224, 7, 2), (205, 718, 718, 205)],
 )
 def test_phases_of_known_scales(low: int, high: int, phases: int, step: int) -> None:
     assert (len(axis(low, high).offsets), axis(low, high).step) == (phases, step)
@@ -105,7 +110,9 @@ def test_impossible_axes() -> None:
 
 
 def perceive(x: np.ndarray, state: State, name: str) -> np.ndarray:
-    layers = sorted(int(key.split(".")[-2]) for key in state if key.startswith(name) and key.endswith("weight"))
+    layers = sorted(
+        int(key.split(".")[-2]) for key in state if key.startswith(name) and key.endswith("weight")
+    )
     for layer in layers:
         x = state[f"{name}.layers.{layer}.weight"] @ x + state[f"{name}.layers.{layer}.bias"]
         x = np.maximum(x, 0) if layer != layers[-1] else x
@@ -152,7 +159,9 @@ def ensemble(features: np.ndarray, size: Size, predict) -> np.ndarray:  # type: 
             continue
         areas[0], areas[3] = areas[3], areas[0]
         areas[1], areas[2] = areas[2], areas[1]
-        out[(slice(None), *place)] = sum(a / sum(areas) * p for a, p in zip(areas, predicted, strict=True))
+        out[(slice(None), *place)] = sum(
+            a / sum(areas) * p for a, p in zip(areas, predicted, strict=True)
+        )
     return out
 
 
@@ -166,10 +175,17 @@ def plain_liif(features: np.ndarray, state: State, size: Size) -> np.ndarray:
 def plain_lte(features: np.ndarray, state: State, size: Size) -> np.ndarray:
     def predict(pixel: list[int], relative: np.ndarray, cell: np.ndarray) -> np.ndarray:
         seen = around(features, *pixel)
-        coef, freq = (state[f"{name}.weight"].reshape(-1, len(seen)) @ seen + state[f"{name}.bias"] for name in ("coef", "freq"))
-        cell = cell * np.maximum(2 / cell / 4, 1)  # 2 / cell is the scale, of which 4 is the largest trained at
+        coef, freq = (
+            state[f"{name}.weight"].reshape(-1, len(seen)) @ seen + state[f"{name}.bias"]
+            for name in ("coef", "freq")
+        )
+        cell = cell * np.maximum(
+            2 / cell / 4, 1
+        )  # 2 / cell is the scale, of which 4 is the largest trained at
         waves = freq.reshape(-1, 2) @ relative + state["phase.weight"] @ cell
-        return perceive(coef * np.concatenate([np.cos(np.pi * waves), np.sin(np.pi * waves)]), state, "imnet")
+        return perceive(
+            coef * np.concatenate([np.cos(np.pi * waves), np.sin(np.pi * waves)]), state, "imnet"
+        )
 
     return ensemble(features, size, predict)
 
@@ -194,7 +210,11 @@ def test_heads_are_the_plain_ones(kind: str, size: Size) -> None:
 
 
 @settings(deadline=None, max_examples=15)
-@given(LENGTHS.filter(lambda x: x[1] <= 24), LENGTHS.filter(lambda x: x[1] <= 24), st.sampled_from([4, 600]))
+@given(
+    LENGTHS.filter(lambda x: x[1] <= 24),
+    LENGTHS.filter(lambda x: x[1] <= 24),
+    st.sampled_from([4, 600]),
+)
 def test_filters_per_phase_are_those_per_pixel(down: Size, along: Size, hidden: int) -> None:
     """A large hidden layer favours one filter per sub-pixel offset, a small one the sum over hidden units."""
     features = torch.randn(1, 2, down[0], along[0], dtype=torch.float64)
@@ -202,7 +222,9 @@ def test_filters_per_phase_are_those_per_pixel(down: Size, along: Size, hidden: 
     state = {key: value.numpy() for key, value in head.state_dict().items()}
     with torch.no_grad():
         found = head(features, (down[1], along[1]))[0].numpy()
-    np.testing.assert_allclose(found, plain_metasr(features[0].numpy(), state, (down[1], along[1])), atol=1e-8)
+    np.testing.assert_allclose(
+        found, plain_metasr(features[0].numpy(), state, (down[1], along[1])), atol=1e-8
+    )
 
 
 def test_both_orders_of_metasrs_sums_are_taken(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -222,7 +244,9 @@ def test_features_moved_by_a_pixel_move_the_output_by_the_scale(kind: str, scale
         still = head(features, (8 * scale, 9 * scale))
         moved = head(features.roll((1, 2), (2, 3)), (8 * scale, 9 * scale))
     inside = (..., slice(2 * scale, -3 * scale), slice(2 * scale, -4 * scale))
-    assert torch.allclose(moved.roll((-scale, -2 * scale), (2, 3))[inside], still[inside], atol=1e-10)
+    assert torch.allclose(
+        moved.roll((-scale, -2 * scale), (2, 3))[inside], still[inside], atol=1e-10
+    )
 
 
 @pytest.mark.parametrize("kind", ["liif", "lte"])
@@ -232,13 +256,18 @@ def test_at_its_own_size_every_pixel_asks_itself(kind: str) -> None:
         together = head(features, (5, 6))
         # With every other pixel taken away, the ensemble of a lone pixel is that pixel.
         codes = [code.flatten(2).transpose(1, 2) for code in head.codes(features)]  # type: ignore[operator]
-        none, cell = torch.zeros(30, 1, dtype=torch.float64), torch.full((2,), 2.0, dtype=torch.float64)
+        none, cell = (
+            torch.zeros(30, 1, dtype=torch.float64),
+            torch.full((2,), 2.0, dtype=torch.float64),
+        )
         alone = head.predict(tuple(codes), none, none, cell)  # type: ignore[operator]
     assert torch.allclose(together.flatten(2).transpose(1, 2), alone, atol=1e-12)
 
 
 @pytest.mark.parametrize("kind", HEADS)
-def test_queries_do_not_depend_on_how_many_are_asked_at_once(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_queries_do_not_depend_on_how_many_are_asked_at_once(
+    kind: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     head, features = new_head(kind), torch.randn(2, 3, 7, 8, dtype=torch.float64)
     with torch.no_grad():
         whole = head(features, (17, 19))
@@ -250,8 +279,13 @@ def test_queries_do_not_depend_on_how_many_are_asked_at_once(kind: str, monkeypa
 @pytest.mark.parametrize("kind", HEADS)
 @pytest.mark.parametrize("size", [(6, 8), (7, 11)])
 def test_gradients_of_heads_by_differences(kind: str, size: Size) -> None:
-    head, features = new_head(kind, 2, 4), torch.randn(1, 2, 3, 4, dtype=torch.float64, requires_grad=True)
-    assert torch.autograd.gradcheck(lambda x, *_: head(x, size), (features, *head.parameters()), fast_mode=True)
+    head, features = (
+        new_head(kind, 2, 4),
+        torch.randn(1, 2, 3, 4, dtype=torch.float64, requires_grad=True),
+    )
+    assert torch.autograd.gradcheck(
+        lambda x, *_: head(x, size), (features, *head.parameters()), fast_mode=True
+    )
 
 
 @pytest.mark.parametrize("kind", HEADS)
@@ -270,7 +304,9 @@ def test_positions_stay_in_single_precision_under_autocast() -> None:
     head = LTE(4, 8)
     with torch.no_grad():
         head.freq.weight.zero_()
-        head.freq.bias.fill_(64)  # with positions in bfloat16, waves this short would be off by a quarter
+        head.freq.bias.fill_(
+            64
+        )  # with positions in bfloat16, waves this short would be off by a quarter
         features = torch.randn(1, 4, 6, 40)
         exact = head(features, (13, 160))
         with torch.autocast("cpu", dtype=torch.bfloat16):
@@ -297,7 +333,12 @@ def test_parameter_counts(name: str, parameters: int) -> None:
     with torch.device("meta"):
         network = models.create(name)
     assert sum(parameter.numel() for parameter in network.parameters()) == parameters
-    assert (network.scale, network.any_scale, network.window, network.min_frames) == (4, True, None, 1)
+    assert (network.scale, network.any_scale, network.window, network.min_frames) == (
+        4,
+        True,
+        None,
+        1,
+    )
 
 
 @pytest.mark.parametrize(
@@ -342,7 +383,9 @@ def test_clips_of_a_batch_do_not_see_each_other_and_one_frame_is_enough(name: st
         for size in ((24, 28), (31, 45)):
             together = network(clips, size=size)
             for index in range(3):
-                assert torch.allclose(together[index], network(clips[index : index + 1], size=size)[0], atol=1e-5)
+                assert torch.allclose(
+                    together[index], network(clips[index : index + 1], size=size)[0], atol=1e-5
+                )
         assert network(clips[:, :1]).shape == (3, 1, 3, 48, 56)
 
 
@@ -362,7 +405,9 @@ def test_without_its_last_layer_a_network_enlarges(name: str, base: str) -> None
     network, clip = small(name, base=base), torch.rand(2, 2, 3, 8, 9)
     for parameter in network.last.parameters():  # type: ignore[union-attr]
         parameter.data.zero_()
-    bilinear = torch.nn.functional.interpolate(clip.flatten(0, 1), size=(20, 25), mode="bilinear").unflatten(0, (2, 2))
+    bilinear = torch.nn.functional.interpolate(
+        clip.flatten(0, 1), size=(20, 25), mode="bilinear"
+    ).unflatten(0, (2, 2))
     with torch.no_grad():
         expected = bilinear if base == "bilinear" else imresize_to(clip, (20, 25))
         assert torch.allclose(network(clip, size=(20, 25)), expected, atol=1e-6)
@@ -382,7 +427,10 @@ def test_restoring_under_autocast(name: str) -> None:
 def test_networks_come_back_from_their_file(tmp_path) -> None:  # type: ignore[no-untyped-def]
     network = small("basicvsr_lte")
     models.save(network, tmp_path / "model.safetensors")
-    loaded, clip = models.load(tmp_path / "model.safetensors", expect="basicvsr_lte"), torch.rand(1, 1, 3, 8, 8)
+    loaded, clip = (
+        models.load(tmp_path / "model.safetensors", expect="basicvsr_lte"),
+        torch.rand(1, 1, 3, 8, 8),
+    )
     assert torch.equal(loaded(clip, size=(13, 17)), network(clip, size=(13, 17)))
 
 
@@ -424,8 +472,13 @@ def matlab_axis(line: np.ndarray, length: int) -> np.ndarray:
         centre = (i + Fraction(1, 2)) / scale - Fraction(1, 2)
         taps = range(math.floor(centre - 2 / stretch), math.ceil(centre + 2 / stretch) + 1)
         weights = [cubic((centre - tap) * stretch) for tap in taps]
-        mirrored = [tap % (2 * size) if tap % (2 * size) < size else 2 * size - 1 - tap % (2 * size) for tap in taps]
-        result.append(sum(float(w / sum(weights)) * line[at] for w, at in zip(weights, mirrored, strict=True)))
+        mirrored = [
+            tap % (2 * size) if tap % (2 * size) < size else 2 * size - 1 - tap % (2 * size)
+            for tap in taps
+        ]
+        result.append(
+            sum(float(w / sum(weights)) * line[at] for w, at in zip(weights, mirrored, strict=True))
+        )
     return np.array(result)
 
 
@@ -434,7 +487,9 @@ def matlab_axis(line: np.ndarray, length: int) -> np.ndarray:
 @given(st.integers(1, 15), st.integers(1, 15), st.integers(1, 24), st.integers(1, 24))
 def test_resizing_to_a_size_is_matlabs(height: int, width: int, rows: int, columns: int) -> None:
     image = np.random.default_rng(height).random((height, width))
-    expected = np.apply_along_axis(matlab_axis, 1, np.apply_along_axis(matlab_axis, 0, image, rows), columns)
+    expected = np.apply_along_axis(
+        matlab_axis, 1, np.apply_along_axis(matlab_axis, 0, image, rows), columns
+    )
     found = imresize_to(torch.from_numpy(image), (rows, columns))
     assert found.shape == (rows, columns)
     np.testing.assert_allclose(found.numpy(), expected, atol=1e-12)

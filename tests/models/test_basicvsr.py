@@ -18,7 +18,16 @@ import models
 from models.common import registry
 from models.common.resize import imresize
 from models.common.warp import flow_warp
-from tests.references.plain_layers import State, as_arrays, convolve, leaky, plain_trunk, shuffle, stretch, warp
+from tests.references.plain_layers import (
+    State,
+    as_arrays,
+    convolve,
+    leaky,
+    plain_trunk,
+    shuffle,
+    stretch,
+    warp,
+)
 from tests.support.networks.small_basicvsr import small
 
 torch.set_num_threads(1)  # tiny tensors; more threads only wait for each other
@@ -58,13 +67,19 @@ def plain_basicvsr(clip: np.ndarray, state: State, blocks: int) -> np.ndarray:
     for t in range(last, -1, -1):
         feature = np.zeros((channels, *clip.shape[2:]))
         if t < last:
-            feature = warp(following[t + 1], plain_flow(clip[t], clip[t + 1], state, "spynet."), border=False)
-        following[t] = plain_trunk(np.concatenate([clip[t], feature]), state, "backward_trunk", blocks)
+            feature = warp(
+                following[t + 1], plain_flow(clip[t], clip[t + 1], state, "spynet."), border=False
+            )
+        following[t] = plain_trunk(
+            np.concatenate([clip[t], feature]), state, "backward_trunk", blocks
+        )
     out = []
     feature = np.zeros((channels, *clip.shape[2:]))
     for t in range(last + 1):
         if t > 0:
-            feature = warp(feature, plain_flow(clip[t], clip[t - 1], state, "spynet."), border=False)
+            feature = warp(
+                feature, plain_flow(clip[t], clip[t - 1], state, "spynet."), border=False
+            )
         feature = plain_trunk(np.concatenate([clip[t], feature]), state, "forward_trunk", blocks)
         x = leaky(convolve(np.concatenate([following[t], feature]), state, "fusion"))
         x = leaky(shuffle(convolve(x, state, "upconv1")))
@@ -112,21 +127,31 @@ def test_spynet_stays_in_single_precision_under_autocast() -> None:
 def test_warp_by_whole_pixels_shifts(dx: int, dy: int, padding: str) -> None:
     x = torch.rand(2, 3, 9, 12, dtype=torch.float64)
     flow = torch.tensor([dx, dy], dtype=torch.float64).view(1, 2, 1, 1).expand(2, 2, 9, 12)
-    padded = torch.nn.functional.pad(x, (4, 4, 4, 4), mode="replicate" if padding == "border" else "constant")
+    padded = torch.nn.functional.pad(
+        x, (4, 4, 4, 4), mode="replicate" if padding == "border" else "constant"
+    )
     expected = padded[:, :, 4 + dy : 13 + dy, 4 + dx : 16 + dx]
     assert torch.allclose(flow_warp(x, flow, padding), expected, atol=1e-10)
 
 
 @pytest.mark.parametrize("padding", ["zeros", "border"])
 def test_warp_by_parts_of_pixels(padding: str) -> None:
-    x, flow = torch.rand(3, 7, 8, dtype=torch.float64), torch.randn(2, 7, 8, dtype=torch.float64) * 3
+    x, flow = (
+        torch.rand(3, 7, 8, dtype=torch.float64),
+        torch.randn(2, 7, 8, dtype=torch.float64) * 3,
+    )
     expected = warp(x.numpy(), flow.numpy(), border=padding == "border")
-    np.testing.assert_allclose(flow_warp(x[None], flow[None], padding)[0].numpy(), expected, atol=1e-10)
+    np.testing.assert_allclose(
+        flow_warp(x[None], flow[None], padding)[0].numpy(), expected, atol=1e-10
+    )
 
 
 def test_warp_keeps_the_type_and_the_precision_of_positions() -> None:
     x = torch.arange(4096.0).repeat(1, 1, 2, 1)
-    moved = flow_warp(x.bfloat16(), torch.ones(1, 2, 2, 4096).bfloat16() * torch.tensor([1.0, 0.0]).view(1, 2, 1, 1).bfloat16())
+    moved = flow_warp(
+        x.bfloat16(),
+        torch.ones(1, 2, 2, 4096).bfloat16() * torch.tensor([1.0, 0.0]).view(1, 2, 1, 1).bfloat16(),
+    )
     assert moved.dtype == torch.bfloat16
     assert torch.equal(moved[..., 0, :-1], x.bfloat16()[..., 0, 1:])
 
@@ -141,7 +166,9 @@ def test_basicvsr_is_the_plain_one(frames: int) -> None:
     clip = torch.rand(1, frames, 3, 7, 10, dtype=torch.float64)
     with torch.no_grad():
         restored = network(clip)[0].numpy()
-    np.testing.assert_allclose(restored, plain_basicvsr(clip[0].numpy(), as_arrays(network), 2), atol=1e-9)
+    np.testing.assert_allclose(
+        restored, plain_basicvsr(clip[0].numpy(), as_arrays(network), 2), atol=1e-9
+    )
 
 
 @pytest.mark.parametrize(("base", "scale"), [("bilinear", 4), ("bicubic", 4)])
@@ -150,9 +177,13 @@ def test_basicvsr_adds_to_the_enlarged_frame(base: str, scale: int) -> None:
     network.conv_last.weight.data.zero_()
     network.conv_last.bias.data.zero_()
     clip = torch.rand(2, 2, 3, 8, 9)
-    plain = torch.nn.functional.interpolate(clip.flatten(0, 1), scale_factor=scale, mode="bilinear").view(2, 2, 3, 32, 36)
+    plain = torch.nn.functional.interpolate(
+        clip.flatten(0, 1), scale_factor=scale, mode="bilinear"
+    ).view(2, 2, 3, 32, 36)
     with torch.no_grad():
-        assert torch.allclose(network(clip), plain if base == "bilinear" else imresize(clip, scale), atol=1e-6)
+        assert torch.allclose(
+            network(clip), plain if base == "bilinear" else imresize(clip, scale), atol=1e-6
+        )
 
 
 def test_clips_of_a_batch_do_not_see_each_other() -> None:
@@ -170,7 +201,9 @@ def test_flows_of_a_mirrored_clip_mirror() -> None:
     assert torch.allclose(to_previous, to_next.flip(1), atol=1e-6)
 
 
-def test_flows_do_not_depend_on_how_many_pairs_are_computed_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_flows_do_not_depend_on_how_many_pairs_are_computed_at_once(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     network, clip = small(), torch.rand(2, 4, 3, 16, 16)
     with torch.no_grad():
         whole = network.flows(clip)
@@ -205,7 +238,12 @@ def test_residual_blocks_start_near_the_identity() -> None:
 
 @pytest.mark.parametrize(
     ("options", "parameters"),
-    [({}, 6_291_311), ({"blocks": 20}, 4_814_191), ({"blocks": 3}, 2_303_087), ({"channels": 32, "blocks": 5}, 1_797_199)],
+    [
+        ({}, 6_291_311),
+        ({"blocks": 20}, 4_814_191),
+        ({"blocks": 3}, 2_303_087),
+        ({"channels": 32, "blocks": 5}, 1_797_199),
+    ],
 )
 def test_published_parameter_counts(options: dict[str, int], parameters: int) -> None:
     with torch.device("meta"):
@@ -252,7 +290,9 @@ def test_create_fills_in_the_published_options() -> None:
 def test_a_network_stands_in_the_file_of_its_name() -> None:
     for path in Path(models.__file__).parent.glob("*.py"):
         importlib.import_module("models" if path.stem == "__init__" else f"models.{path.stem}")
-    assert {name: f"models.{name}" for name in models.names()} == {n: k.__module__ for n, k in registry._IMPORTED.items()}
+    assert {name: f"models.{name}" for name in models.names()} == {
+        n: k.__module__ for n, k in registry._IMPORTED.items()
+    }
 
 
 @pytest.mark.slow
@@ -260,18 +300,30 @@ def test_a_network_is_imported_when_it_is_asked_for(tmp_path: Path) -> None:
     """Loading a checkpoint imports only its network: our files name it, and for published files the expected network is tried
     first."""
     models.save(models.create("spynet"), tmp_path / "ours.safetensors")
-    torch.save({"params": models.create("edvr_m", channels=8, groups=2).state_dict()}, tmp_path / "theirs.pth")
+    torch.save(
+        {"params": models.create("edvr_m", channels=8, groups=2).state_dict()},
+        tmp_path / "theirs.pth",
+    )
     steps = {
         "models.names()": set(),
         "models.create('bicubic')": {"bicubic"},
         f"models.load({str(tmp_path / 'ours.safetensors')!r})": {"bicubic", "spynet"},
-        f"models.load({str(tmp_path / 'theirs.pth')!r}, expect='edvr_m')": {"bicubic", "spynet", "edvr_m"},
-        f"models.load({str(tmp_path / 'theirs.pth')!r})": {name for name in models.names() if name <= "edvr_m"} | {"spynet"},
+        f"models.load({str(tmp_path / 'theirs.pth')!r}, expect='edvr_m')": {
+            "bicubic",
+            "spynet",
+            "edvr_m",
+        },
+        f"models.load({str(tmp_path / 'theirs.pth')!r})": {
+            name for name in models.names() if name <= "edvr_m"
+        }
+        | {"spynet"},
     }
     imported = "print(*(name for name in models.names() if f'models.{name}' in sys.modules))"
     code = "\n".join(["import models, sys", *(f"{step}\n{imported}" for step in steps)])
     root = Path(models.__file__).parents[1]
-    found = subprocess.run([sys.executable, "-c", code], cwd=root, capture_output=True, text=True, check=True).stdout
+    found = subprocess.run(
+        [sys.executable, "-c", code], cwd=root, capture_output=True, text=True, check=True
+    ).stdout
     assert [set(line.split()) for line in found.split("\n")[:-1]] == list(steps.values())
 
 

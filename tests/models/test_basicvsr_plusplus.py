@@ -14,7 +14,14 @@ import models
 from models import Network
 from models.common.deform import SecondOrderDeformAlignment
 from pipelines.restoring.cost import _count, cost
-from tests.references.plain_edvr import Flow, check_motion, flow_of, plain_deform, plain_upsample, sigmoid
+from tests.references.plain_edvr import (
+    Flow,
+    check_motion,
+    flow_of,
+    plain_deform,
+    plain_upsample,
+    sigmoid,
+)
 from tests.references.plain_layers import State, as_arrays, convolve, leaky, plain_trunk, warp
 from tests.support.checkpoint_files import in_mmagic, same
 from tests.support.networks.lively import liven
@@ -36,7 +43,11 @@ def small(**options: object) -> Network:
 
 
 def plain_alignment(
-    before: list[np.ndarray], condition: list[np.ndarray], flows: list[np.ndarray], state: State, name: str
+    before: list[np.ndarray],
+    condition: list[np.ndarray],
+    flows: list[np.ndarray],
+    state: State,
+    name: str,
 ) -> np.ndarray:
     x = np.concatenate([*condition, *flows])
     for layer in (0, 2, 4):
@@ -48,10 +59,18 @@ def plain_alignment(
         flow = flows[0] if sample < samples // 2 else flows[1]
         offset[2 * sample] += flow[1]
         offset[2 * sample + 1] += flow[0]
-    return plain_deform(np.concatenate(before), offset, sigmoid(mask), state[f"{name}.weight"], state[f"{name}.bias"])
+    return plain_deform(
+        np.concatenate(before),
+        offset,
+        sigmoid(mask),
+        state[f"{name}.weight"],
+        state[f"{name}.bias"],
+    )
 
 
-def plain_basicvsr_plusplus(clip: np.ndarray, state: State, flow_between: Flow, blocks: int, outer: int) -> np.ndarray:
+def plain_basicvsr_plusplus(
+    clip: np.ndarray, state: State, flow_between: Flow, blocks: int, outer: int
+) -> np.ndarray:
     frames = len(clip)
     spatial = [plain_trunk(frame, state, "feat_extract", outer) for frame in clip]
     flow = {
@@ -76,7 +95,9 @@ def plain_basicvsr_plusplus(clip: np.ndarray, state: State, flow_between: Flow, 
                     warped[1] = warp(found[far], flow2, border=False)
                 condition = [warped[0], spatial[t], warped[1]]
                 before = [found[near], found.get(far, nothing)]
-                aligned = plain_alignment(before, condition, [flow1, flow2], state, f"deform_align.{branch}")
+                aligned = plain_alignment(
+                    before, condition, [flow1, flow2], state, f"deform_align.{branch}"
+                )
             seen = np.concatenate([spatial[t], *(other[t] for other in branches.values()), aligned])
             found[t] = aligned + plain_trunk(seen, state, f"backbone.{branch}", blocks)
         branches[branch] = found
@@ -95,7 +116,10 @@ def test_alignment_starts_as_half_a_convolution_of_what_the_flow_shows() -> None
     torch.manual_seed(0)
     layer = SecondOrderDeformAlignment(4, 4)
     before, condition = torch.randn(1, 8, 12, 14), torch.randn(1, 12, 12, 14)
-    flow1, flow2 = (torch.tensor(flow).view(1, 2, 1, 1).expand(1, 2, 12, 14) for flow in ([2.0, -1.0], [-3.0, 2.0]))
+    flow1, flow2 = (
+        torch.tensor(flow).view(1, 2, 1, 1).expand(1, 2, 12, 14)
+        for flow in ([2.0, -1.0], [-3.0, 2.0])
+    )
     with torch.no_grad():
         aligned = layer(before, condition, flow1, flow2)
     padded = F.pad(before, (4, 4, 4, 4))
@@ -114,7 +138,9 @@ def test_samples_stay_within_reach_of_the_flow() -> None:
     with torch.no_grad():
         aligned = layer(before, torch.zeros(1, 6, 40, 40), flow1, flow2)
     # Weights are one; ten down and to the right of where the flow leads.
-    seen = {(int(i), int(j)): round(float(aligned[0, 0, i, j]), 3) for i, j in aligned[0, 0].nonzero()}
+    seen = {
+        (int(i), int(j)): round(float(aligned[0, 0, i, j]), 3) for i, j in aligned[0, 0].nonzero()
+    }
     first = {(15 + i, 10 + j) for i in (-1, 0, 1) for j in (-1, 0, 1)}
     second = {(i, j + 4) for i, j in first}
     assert set(seen) == first | second and set(seen.values()) == {2.0}
@@ -126,10 +152,16 @@ def test_gradients_of_alignment() -> None:
     liven(layer)
     shapes = ((1, 4, 3, 4), (1, 6, 3, 4), (1, 2, 3, 4), (1, 2, 3, 4))
     inputs = tuple(torch.randn(shape, dtype=torch.float64, requires_grad=True) for shape in shapes)
-    parameters = {name: value for name, value in layer.named_parameters() if name in ("weight", "bias", "conv_offset.6.weight")}
+    parameters = {
+        name: value
+        for name, value in layer.named_parameters()
+        if name in ("weight", "bias", "conv_offset.6.weight")
+    }
 
     def run(*values: Tensor) -> Tensor:
-        return torch.func.functional_call(layer, dict(zip(parameters, values[4:], strict=True)), values[:4])
+        return torch.func.functional_call(
+            layer, dict(zip(parameters, values[4:], strict=True)), values[:4]
+        )
 
     assert torch.autograd.gradcheck(run, (*inputs, *parameters.values()), fast_mode=True)
 
@@ -141,7 +173,9 @@ def test_gradients_of_alignment() -> None:
     ("frames", "options", "height", "width"),
     [(1, {}, 5, 3), (2, {}, 7, 6), (4, {"groups": 2, "blocks": 1}, 6, 9)],
 )
-def test_basicvsr_plusplus_is_the_plain_one(frames: int, options: dict[str, int], height: int, width: int) -> None:
+def test_basicvsr_plusplus_is_the_plain_one(
+    frames: int, options: dict[str, int], height: int, width: int
+) -> None:
     network = small(**options).double()
     clip = torch.rand(1, frames, 3, height, width, dtype=torch.float64)
     with torch.no_grad():
@@ -165,8 +199,12 @@ def test_branches_mirror_each_other() -> None:
     mine, its = forward.backbone["forward_1"], forward.backbone["backward_1"].state_dict()
     weight = its.pop("main.0.weight")
     mine.load_state_dict({**its, "main.0.weight": mine.main[0].weight})
-    mine.main[0].weight.data.copy_(torch.cat([weight[:, :4], torch.zeros_like(weight[:, :4]), weight[:, 4:]], dim=1))
-    forward.deform_align["forward_1"].load_state_dict(forward.deform_align["backward_1"].state_dict())
+    mine.main[0].weight.data.copy_(
+        torch.cat([weight[:, :4], torch.zeros_like(weight[:, :4]), weight[:, 4:]], dim=1)
+    )
+    forward.deform_align["forward_1"].load_state_dict(
+        forward.deform_align["backward_1"].state_dict()
+    )
     with torch.no_grad():
         expected = backward(clip)
         assert not torch.allclose(backward(clip.flip(1)).flip(1), expected)
@@ -198,7 +236,9 @@ def test_what_is_moved_is_restored_moved(motion: tuple[int, int], axis: int) -> 
         parameter.data.zero_()
     network.spynet.basic_module[-1].basic_module[-1].bias.data.copy_(torch.tensor(motion))
     for layer in network.deform_align.values():
-        layer.max_residual = 1.0  # what is further than ten pixels from the flow would need larger frames
+        layer.max_residual = (
+            1.0  # what is further than ten pixels from the flow would need larger frames
+        )
     check_motion(network, axis, pixels=3, reach=108)
 
 
@@ -207,7 +247,10 @@ def test_moving_frames_are_aligned_to_one() -> None:
     torch.manual_seed(0)
     layer = SecondOrderDeformAlignment(3, 2)
     still = torch.rand(1, 3, 20, 20)
-    previous, earlier = still.roll((1, 2), (2, 3)), still.roll((2, 4), (2, 3))  # what moves up and to the left
+    previous, earlier = (
+        still.roll((1, 2), (2, 3)),
+        still.roll((2, 4), (2, 3)),
+    )  # what moves up and to the left
     flow = torch.tensor([2.0, 1.0]).view(1, 2, 1, 1).expand(1, 2, 20, 20)
     none = torch.zeros_like(flow)
     with torch.no_grad():
@@ -225,7 +268,9 @@ def test_clips_of_a_batch_do_not_see_each_other() -> None:
             assert torch.allclose(together[index], network(clips[index : index + 1])[0], atol=1e-5)
 
 
-def test_features_do_not_depend_on_how_many_frames_are_seen_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_features_do_not_depend_on_how_many_frames_are_seen_at_once(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     network, clip = small(), torch.rand(2, 3, 3, 8, 8)
     with torch.no_grad():
         whole = network(clip)
@@ -244,13 +289,20 @@ def test_every_frame_reaches_every_other_and_every_parameter_learns() -> None:
 def test_first_weights() -> None:
     network = models.create("basicvsr_plusplus", **TINY)
     for layer in network.deform_align.values():
-        assert not layer.conv_offset[6].weight.any() and not layer.conv_offset[6].bias.any() and layer.conv_offset[4].weight.any()
+        assert (
+            not layer.conv_offset[6].weight.any()
+            and not layer.conv_offset[6].bias.any()
+            and layer.conv_offset[4].weight.any()
+        )
 
 
 @pytest.mark.parametrize(
     ("options", "message"),
     [
-        ({"groups": 1}, "1 deformable groups cannot be split between two frames: give an even number"),
+        (
+            {"groups": 1},
+            "1 deformable groups cannot be split between two frames: give an even number",
+        ),
         ({"groups": 6}, "6 deformable groups do not divide 8 channels"),
         ({"outer_blocks": 0}, "'outer_blocks' of basicvsr_plusplus is 0"),
     ],
@@ -276,7 +328,10 @@ def test_published_counts() -> None:
         "reconstruction": 553_664,
     }
     for part, parameters in parts.items():
-        assert sum(parameter.numel() for parameter in getattr(network, part).parameters()) == parameters
+        assert (
+            sum(parameter.numel() for parameter in getattr(network, part).parameters())
+            == parameters
+        )
 
 
 @pytest.mark.slow
@@ -294,11 +349,20 @@ def test_cost_of_long_clips_is_that_of_counting_every_frame() -> None:
 def test_published_names(tmp_path: Path) -> None:
     network = small()
     state = network.state_dict()
-    assert "deform_align.forward_2.conv_offset.6.bias" in state and "backbone.backward_2.main.2.1.conv2.weight" in state
+    assert (
+        "deform_align.forward_2.conv_offset.6.bias" in state
+        and "backbone.backward_2.main.2.1.conv2.weight" in state
+    )
     torch.save({"params": state}, tmp_path / "basicsr.pth")
     renamed = {f"generator.{in_mmagic(key)}": value for key, value in state.items()}
-    assert "generator.upsample1.upsample_conv.weight" in renamed and "generator.reconstruction.main.0.weight" in renamed
-    torch.save({"state_dict": {**renamed, "generator.step_counter": torch.zeros(1)}}, tmp_path / "mmagic.pth")
+    assert (
+        "generator.upsample1.upsample_conv.weight" in renamed
+        and "generator.reconstruction.main.0.weight" in renamed
+    )
+    torch.save(
+        {"state_dict": {**renamed, "generator.step_counter": torch.zeros(1)}},
+        tmp_path / "mmagic.pth",
+    )
     models.save(network, tmp_path / "ours.safetensors")
     clip = torch.rand(1, 3, 3, 8, 9)
     for file in ("basicsr.pth", "mmagic.pth", "ours.safetensors"):
@@ -311,13 +375,16 @@ def test_published_names(tmp_path: Path) -> None:
 def test_checkpoints_that_do_not_fit(tmp_path: Path) -> None:
     state = small().state_dict()
     torch.save({"params": state}, tmp_path / "net.pth")
-    with pytest.raises(ValueError, match="looks like a checkpoint of basicvsr_plusplus, not of iconvsr: it lacks"):
+    with pytest.raises(
+        ValueError, match="looks like a checkpoint of basicvsr_plusplus, not of iconvsr: it lacks"
+    ):
         models.load(tmp_path / "net.pth", expect="iconvsr")
     # Made without a GPU, BasicSR's network has no alignment.
     unaligned = {key: value for key, value in state.items() if not key.startswith("deform_align")}
     torch.save({"params": unaligned}, tmp_path / "unaligned.pth")
     with pytest.raises(
-        ValueError, match="looks like a checkpoint of basicvsr_plusplus; compared with basicvsr_plusplus, it lacks"
+        ValueError,
+        match="looks like a checkpoint of basicvsr_plusplus; compared with basicvsr_plusplus, it lacks",
     ):
         models.load(tmp_path / "unaligned.pth")
 

@@ -37,7 +37,9 @@ def small(**options: object) -> Network:
 
 
 def twice(x: np.ndarray, like: np.ndarray) -> np.ndarray:
-    return stretch(x, 2 * x.shape[1], 2 * x.shape[2], corners=False)[:, : like.shape[1], : like.shape[2]]
+    return stretch(x, 2 * x.shape[1], 2 * x.shape[2], corners=False)[
+        :, : like.shape[1], : like.shape[2]
+    ]
 
 
 def plain_encoder(frame: np.ndarray, state: State, levels: int) -> list[np.ndarray]:
@@ -50,12 +52,21 @@ def plain_encoder(frame: np.ndarray, state: State, levels: int) -> list[np.ndarr
             x = leaky(convolve(x, state, f"enc.blocks.{level}.{layer}"))
         found.append(x)
     for level in range(levels - 2, -1, -1):
-        found[level] = leaky(convolve(found[level] + twice(found[level + 1], found[level]), state, f"enc.merges.{level}"))
+        found[level] = leaky(
+            convolve(
+                found[level] + twice(found[level + 1], found[level]), state, f"enc.merges.{level}"
+            )
+        )
     return found
 
 
 def plain_fetch(
-    now: np.ndarray, before: np.ndarray, values: np.ndarray, moves: np.ndarray, state: State, name: str
+    now: np.ndarray,
+    before: np.ndarray,
+    values: np.ndarray,
+    moves: np.ndarray,
+    state: State,
+    name: str,
 ) -> np.ndarray:
     places = [
         moves[2 * sample : 2 * sample + 2] + np.array(INITIAL_OFFSETS[sample], float)[:, None, None]
@@ -65,9 +76,13 @@ def plain_fetch(
     if f"{name}.q.weight" not in state:
         return value[0]
     query, key = convolve(now, state, f"{name}.q"), convolve(before, state, f"{name}.k")
-    fit = np.exp([(query * warp(key, place, border=True)).sum(0) / len(query) ** 0.5 for place in places])
+    fit = np.exp(
+        [(query * warp(key, place, border=True)).sum(0) / len(query) ** 0.5 for place in places]
+    )
     weights = fit / fit.sum(0)
-    return sum((weight * one for weight, one in zip(weights, value, strict=True)), np.zeros_like(value[0]))
+    return sum(
+        (weight * one for weight, one in zip(weights, value, strict=True)), np.zeros_like(value[0])
+    )
 
 
 def plain_imdb(x: np.ndarray, state: State, name: str) -> np.ndarray:
@@ -78,7 +93,9 @@ def plain_imdb(x: np.ndarray, state: State, name: str) -> np.ndarray:
         found = np.where(found > 0, found, 0.05 * found)
         kept.append(found[:quarter])
         rest = found[quarter:]
-    return x + convolve(np.concatenate([*kept, convolve(rest, state, f"{name}.c4")]), state, f"{name}.c5")
+    return x + convolve(
+        np.concatenate([*kept, convolve(rest, state, f"{name}.c4")]), state, f"{name}.c5"
+    )
 
 
 def plain_dap(clip: np.ndarray, state: State, network: Network) -> np.ndarray:
@@ -117,17 +134,23 @@ def plain_dap(clip: np.ndarray, state: State, network: Network) -> np.ndarray:
 @pytest.mark.parametrize("row", WITHOUT)
 def test_it_is_the_plain_one(row: str) -> None:
     network = small(**WITHOUT[row])
-    clip = torch.rand(1, 3, 3, 7, 6, dtype=torch.float64, generator=torch.Generator().manual_seed(1))
+    clip = torch.rand(
+        1, 3, 3, 7, 6, dtype=torch.float64, generator=torch.Generator().manual_seed(1)
+    )
     with torch.no_grad():
         restored = network(clip)[0].numpy()
-    np.testing.assert_allclose(restored, plain_dap(clip[0].numpy(), as_arrays(network), network), atol=1e-9)
+    np.testing.assert_allclose(
+        restored, plain_dap(clip[0].numpy(), as_arrays(network), network), atol=1e-9
+    )
 
 
 # ---------------------------------------------------------------- the paper's counts and rows
 
 
 @pytest.mark.parametrize(("name", "gmacs", "within", "parameters"), [("dap_128", 164.8, 0.02, 3_536_176), ("dap_64", 57.5, 0.01, 1_687_392)])  # fmt: skip
-def test_operations_are_those_published(name: str, gmacs: float, within: float, parameters: int) -> None:
+def test_operations_are_those_published(
+    name: str, gmacs: float, within: float, parameters: int
+) -> None:
     """At 180x320, with the features of the previous frame kept. 164.8 is from the paper; the others are counted by hand for the
     same design."""
     with torch.device("meta"):
@@ -148,7 +171,9 @@ def test_every_switch_changes_what_is_restored(row: str) -> None:
     """With the same values for all shared parameters."""
     whole, part = small(), small(**WITHOUT[row])
     state = whole.state_dict()
-    part.load_state_dict({key: state[key][: len(value)] for key, value in part.state_dict().items()})
+    part.load_state_dict(
+        {key: state[key][: len(value)] for key, value in part.state_dict().items()}
+    )
     assert sum(p.numel() for p in part.parameters()) < sum(p.numel() for p in whole.parameters())
     clip = torch.rand(1, 3, 3, 16, 16, dtype=torch.float64)
     with torch.no_grad():

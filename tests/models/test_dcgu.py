@@ -59,12 +59,19 @@ def small(seed: int = 0, **options: Any) -> DCGU:
     return head.double().eval()
 
 
-def clip_of(height: int, width: int, frames: int = 3, count: int = 1, seed: int = 1) -> tuple[list[Tensor], Tensor]:
+def clip_of(
+    height: int, width: int, frames: int = 3, count: int = 1, seed: int = 1
+) -> tuple[list[Tensor], Tensor]:
     """Features that change a little from frame to frame, and random flow."""
     generator = torch.Generator().manual_seed(seed)
     first = torch.randn(count, 5, height, width, generator=generator, dtype=torch.float64)
-    features = [first + 0.3 * torch.randn(first.shape, generator=generator, dtype=torch.float64) for _ in range(frames)]
-    return features, torch.randn(count, frames - 1, 2, height, width, generator=generator, dtype=torch.float64)
+    features = [
+        first + 0.3 * torch.randn(first.shape, generator=generator, dtype=torch.float64)
+        for _ in range(frames)
+    ]
+    return features, torch.randn(
+        count, frames - 1, 2, height, width, generator=generator, dtype=torch.float64
+    )
 
 
 def show_features(head: DCGU) -> None:
@@ -112,10 +119,14 @@ def check_plain(options: dict[str, Any], height: int, width: int, size: tuple[in
 
 
 @pytest.mark.parametrize(
-    "options", [{}, {"neighbours": 25}, *SWITCHES, DEFORMABLE, {**DEFORMABLE, "range_filter": "none"}], ids=str
+    "options",
+    [{}, {"neighbours": 25}, *SWITCHES, DEFORMABLE, {**DEFORMABLE, "range_filter": "none"}],
+    ids=str,
 )
 @pytest.mark.parametrize("size", [(24, 28), (30, 35), (43, 51)])
-def test_what_is_the_same_everywhere_stays_so(options: dict[str, Any], size: tuple[int, int]) -> None:
+def test_what_is_the_same_everywhere_stays_so(
+    options: dict[str, Any], size: tuple[int, int]
+) -> None:
     """Constant features give an output that repeats with every LR pixel, whatever is matched or gated: there is no visible grid
     of patches."""
     training = size == (24, 28)
@@ -126,24 +137,33 @@ def test_what_is_the_same_everywhere_stays_so(options: dict[str, Any], size: tup
     with torch.set_grad_enabled(training):
         restored = run(head, clip, torch.zeros(1, 2, 2, height, width), size)[:, -1].detach()
     (down, along), scale = (axis(height, size[0]), axis(width, size[1])), restored.abs().max()
-    inner = [slice(4 * length // old, -4 * length // old) for length, old in zip(size, (height, width), strict=True)]
+    inner = [
+        slice(4 * length // old, -4 * length // old)
+        for length, old in zip(size, (height, width), strict=True)
+    ]
     rows, columns = (list(range(length))[part] for length, part in zip(size, inner, strict=True))
     seen: dict[tuple[int, ...], Tensor] = {}
     for i in rows:
         for j in columns:
             # The layer that makes colours sees the phases of the points beside it.
             key = tuple(int(x) for x in (*down.phase[i - 1 : i + 2], *along.phase[j - 1 : j + 2]))
-            assert (restored[0, :, i, j] - seen.setdefault(key, restored[0, :, i, j])).abs().max() < 1e-5 * scale
+            assert (
+                restored[0, :, i, j] - seen.setdefault(key, restored[0, :, i, j])
+            ).abs().max() < 1e-5 * scale
 
 
 def test_thresholds_leave_points_out() -> None:
     """In the comparisons above, some candidates pass the gate and some do not."""
     head, shares = small(), []
     assert head.threshold is not None
-    head.threshold.register_forward_hook(lambda module, given, made: shares.append((given[0], made.sigmoid())))
+    head.threshold.register_forward_hook(
+        lambda module, given, made: shares.append((given[0], made.sigmoid()))
+    )
     with torch.no_grad():
         run(head, *clip_of(6, 6), (15, 15))
-    counted = torch.cat([(given > made * given.amax(-1, keepdim=True)).sum(-1).flatten() for given, made in shares])
+    counted = torch.cat(
+        [(given > made * given.amax(-1, keepdim=True)).sum(-1).flatten() for given, made in shares]
+    )
     assert len(set(counted.tolist())) > 3
 
 
@@ -160,7 +180,10 @@ def test_one_result_however_it_is_computed(
     with torch.no_grad():
         expected = run(head, features, flows, size)
         assert torch.equal(run(head, features, flows, size), expected)
-        alone = [run(head, [x[clip : clip + 1] for x in features], flows[clip : clip + 1], size) for clip in range(2)]
+        alone = [
+            run(head, [x[clip : clip + 1] for x in features], flows[clip : clip + 1], size)
+            for clip in range(2)
+        ]
     assert torch.allclose(torch.cat(alone), expected, atol=1e-12)
     assert torch.allclose(run(head, features, flows, size), expected, atol=1e-12)
     for points in (7 if options else 1, 50, 150):
@@ -178,7 +201,11 @@ def test_every_switch_matters() -> None:
         head = small(**options)
         # The same parameters wherever there are such.
         state = head.state_dict()
-        state |= {key: value for key, value in small().state_dict().items() if key in state and state[key].shape == value.shape}
+        state |= {
+            key: value
+            for key, value in small().state_dict().items()
+            if key in state and state[key].shape == value.shape
+        }
         head.load_state_dict(state)
         with torch.no_grad():
             results.append(run(head, features, flows, (15, 15)))
@@ -193,7 +220,9 @@ def test_training_restores_what_evaluation_does() -> None:
         expected = run(head, features, flows, (9, 10))
         assert torch.equal(run(head.train(), features, flows, (9, 10)), expected)
     # With a gradient, some processors round the last bits differently.
-    torch.testing.assert_close(run(head, features, flows, (9, 10)).detach(), expected, rtol=1e-13, atol=1e-13)
+    torch.testing.assert_close(
+        run(head, features, flows, (9, 10)).detach(), expected, rtol=1e-13, atol=1e-13
+    )
 
 
 def test_the_gate_is_hard_with_a_gradient_as_wide_as_the_threshold() -> None:
@@ -205,7 +234,9 @@ def test_the_gate_is_hard_with_a_gradient_as_wide_as_the_threshold() -> None:
         to_similarity, to_threshold = torch.autograd.grad(gate.sum(), [similarity, at])
         expected = threshold / (similarity.detach() + threshold) ** 2
         assert torch.allclose(to_similarity, expected)
-        assert torch.allclose(to_threshold, -(similarity.detach() / (similarity.detach() + threshold) ** 2).sum())
+        assert torch.allclose(
+            to_threshold, -(similarity.detach() / (similarity.detach() + threshold) ** 2).sum()
+        )
 
 
 def test_filters_know_which_side_a_point_lies_on() -> None:
@@ -216,8 +247,12 @@ def test_filters_know_which_side_a_point_lies_on() -> None:
     features[0].abs_()
     with torch.no_grad():
         interpolated = run(head, features, flows, (12, 18))[:, 0]
-    inner = torch.nn.functional.interpolate(features[0], size=(12, 18), mode="bilinear", align_corners=False)[:, :3, 1:-1, 1:-1]
-    assert torch.allclose(interpolated[..., 1:-1, 1:-1], inner)  # at the borders, features are reflected
+    inner = torch.nn.functional.interpolate(
+        features[0], size=(12, 18), mode="bilinear", align_corners=False
+    )[:, :3, 1:-1, 1:-1]
+    assert torch.allclose(
+        interpolated[..., 1:-1, 1:-1], inner
+    )  # at the borders, features are reflected
     padded = torch.nn.functional.pad(features[0], (1, 1, 1, 1), mode="reflect")
     for down, along in ((0, 0), (-1, 0), (1, 1), (0, -1)):
         weights = torch.zeros(3, 3, 5, dtype=torch.float64)
@@ -226,13 +261,19 @@ def test_filters_know_which_side_a_point_lies_on() -> None:
         with torch.no_grad():
             restored = run(head, features, flows, (12, 18))[:, 0] - interpolated
         moved = padded[..., 1 + down : 7 + down, 1 + along : 10 + along]
-        assert torch.allclose(restored, moved[:, :3].repeat_interleave(2, 2).repeat_interleave(2, 3), atol=1e-12)
+        assert torch.allclose(
+            restored, moved[:, :3].repeat_interleave(2, 2).repeat_interleave(2, 3), atol=1e-12
+        )
 
 
 def test_a_point_found_has_the_weight_of_its_place() -> None:
     """A filter with a single weight adds the corresponding pixel of the matched patch, as a difference from the pixel itself, in
     the share that the head has learnt."""
-    head = DCGU(**{**TINY, "gate": False, "range_filter": "none", "context": "bicubic"}).double().eval()
+    head = (
+        DCGU(**{**TINY, "gate": False, "range_filter": "none", "context": "bicubic"})
+        .double()
+        .eval()
+    )
     show_features(head)
     features, flows = clip_of(6, 9, frames=1)
     features[0].abs_().add_(5)
@@ -243,7 +284,12 @@ def test_a_point_found_has_the_weight_of_its_place() -> None:
     assert head.search is not None and head.match_weight is not None
     head.search.forward = lambda patches: (torch.tensor([[4, 5, 3, 1, 2, 0]]), torch.ones(1, 6))  # type: ignore[method-assign]
     padded = torch.nn.functional.pad(features[0], (1, 1, 1, 1), mode="reflect")
-    right = padded[..., 1:7, 2:11].unfold(2, 3, 3).unfold(3, 3, 3).flatten(2, 3)[:, :, [4, 5, 3, 1, 2, 0]]
+    right = (
+        padded[..., 1:7, 2:11]
+        .unfold(2, 3, 3)
+        .unfold(3, 3, 3)
+        .flatten(2, 3)[:, :, [4, 5, 3, 1, 2, 0]]
+    )
     found = right.unflatten(2, (2, 3)).transpose(3, 4).flatten(4).flatten(2, 3)
     for share in (0, 0.25):
         head.match_weight.data.fill_(share)
@@ -267,7 +313,9 @@ def test_offsets_move_points() -> None:
         moved.offsets.predict.bias.data.view(-1, 2)[:, 1] = 1.0  # type: ignore[union-attr, operator]
         further = [x.roll(-1, dims=3) for x in features]
         aside = run(square, further, flows, (12, 14))[..., 4:-4]
-        assert torch.allclose(run(moved, features, flows, (12, 14))[..., 4:-6], aside[..., :-2], atol=1e-9)
+        assert torch.allclose(
+            run(moved, features, flows, (12, 14))[..., 4:-6], aside[..., :-2], atol=1e-9
+        )
 
 
 def test_what_a_frame_sees() -> None:
@@ -305,7 +353,9 @@ def test_a_still_clip_keeps_what_is_trusted() -> None:
     with torch.no_grad():
         moved = run(head, features, torch.zeros_like(flows), (8, 8))
         later = run(head, [features[0], features[2]], torch.zeros_like(flows[:, :1]), (8, 8))
-        assert torch.equal(moved[:, 0], later[:, 0]) and not torch.allclose(moved[:, 2], later[:, 1])
+        assert torch.equal(moved[:, 0], later[:, 0]) and not torch.allclose(
+            moved[:, 2], later[:, 1]
+        )
         # What is compared with is of the present: only with the past's HR features do they match.
         torch.nn.init.constant_(head.confidence[1].bias, 1e4)  # type: ignore[arg-type]
         still = run(head, features, flows, (8, 8))
@@ -323,13 +373,19 @@ def test_gradients(options: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> 
     """Against finite differences, except for the matches, which are discrete. The hard gate is replaced by the soft one whose
     gradient it has."""
     forward = PatchSearch.forward
-    monkeypatch.setattr(PatchSearch, "forward", lambda *given: tuple(x.detach() for x in forward(*given)))
+    monkeypatch.setattr(
+        PatchSearch, "forward", lambda *given: tuple(x.detach() for x in forward(*given))
+    )
     monkeypatch.setattr(dcgu, "CHUNK", 40)
-    monkeypatch.setattr(dcgu, "hard_gate", lambda similarity, threshold: similarity / (similarity + threshold))
+    monkeypatch.setattr(
+        dcgu, "hard_gate", lambda similarity, threshold: similarity / (similarity + threshold)
+    )
     head = small(channels=3, hidden=3, **options)
     features, flows = clip_of(4, 3, frames=2)
     inputs = tuple(x[:, :3].clone().requires_grad_() for x in features)
-    parameters = {name: value for name, value in head.named_parameters() if not name.startswith("search")}
+    parameters = {
+        name: value for name, value in head.named_parameters() if not name.startswith("search")
+    }
 
     class Whole(torch.nn.Module):
         def __init__(self) -> None:
@@ -345,7 +401,9 @@ def test_gradients(options: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> 
         named = {f"head.{name}": value for name, value in zip(parameters, values[3:], strict=True)}
         return torch.func.functional_call(whole, named, values[:3])
 
-    assert torch.autograd.gradcheck(restored, (*inputs, flows.requires_grad_(), *parameters.values()), fast_mode=True)
+    assert torch.autograd.gradcheck(
+        restored, (*inputs, flows.requires_grad_(), *parameters.values()), fast_mode=True
+    )
 
 
 @pytest.mark.parametrize("options", [{}, *SWITCHES[:4], {"gps": False}, DEFORMABLE], ids=str)
@@ -373,7 +431,9 @@ def test_patches_that_help_are_attended_to(monkeypatch: pytest.MonkeyPatch) -> N
         return found, attention.detach() * factor
 
     head.search.forward = attended  # type: ignore[method-assign]
-    monkeypatch.setattr("models.common.blocks.LEAK", 1)  # so that a frame is the sum of what its points contribute
+    monkeypatch.setattr(
+        "models.common.blocks.LEAK", 1
+    )  # so that a frame is the sum of what its points contribute
     restored = run(head, features, flows, (8, 8)).sum()
     restored.backward()
     head.match_weight.data.zero_()
@@ -397,7 +457,10 @@ def network_of(name: str, **options: Any) -> models.Network:
 NAMES = ("basicvsr_dcgu", "basicvsr_plusplus_dcgu")
 
 
-@pytest.mark.parametrize(("name", "parameters", "published"), [(NAMES[0], 6_422_195, 6.4e6), (NAMES[1], 7_453_811, 7.4e6)])
+@pytest.mark.parametrize(
+    ("name", "parameters", "published"),
+    [(NAMES[0], 6_422_195, 6.4e6), (NAMES[1], 7_453_811, 7.4e6)],
+)
 def test_parameters(name: str, parameters: int, published: float) -> None:
     with torch.device("meta"):
         network = models.create(name)
@@ -456,8 +519,14 @@ def test_cost_counts_shapes() -> None:
             {"points": "square", "range_filter": "none"},
             "'points' of dcgu is 'square', which searches for no candidates",
         ),
-        ({"points": "square", "gate": False, "gps": False}, "'points' of dcgu is 'square', which computes no similarity"),
-        ({"context": "metasr", "range_filter": "distance"}, "context 'metasr' of dcgu has no features"),
+        (
+            {"points": "square", "gate": False, "gps": False},
+            "'points' of dcgu is 'square', which computes no similarity",
+        ),
+        (
+            {"context": "metasr", "range_filter": "distance"},
+            "context 'metasr' of dcgu has no features",
+        ),
         ({"neighbours": 16}, "'neighbours' of dcgu is 16: give the square of an odd number"),
         ({"patch": 0}, "'patch' of dcgu is 0"),
     ],

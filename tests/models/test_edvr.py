@@ -44,14 +44,21 @@ def plain_edvr(window: np.ndarray, state: State) -> np.ndarray:
 
 @pytest.mark.parametrize(
     ("options", "height", "width"),
-    [({}, 8, 12), ({"tsa": False}, 8, 8), ({"frames": 5}, 4, 4), ({"frames": 1, "groups": 4}, 6, 7)],
+    [
+        ({}, 8, 12),
+        ({"tsa": False}, 8, 8),
+        ({"frames": 5}, 4, 4),
+        ({"frames": 1, "groups": 4}, 6, 7),
+    ],
 )
 def test_edvr_is_the_plain_one(options: dict[str, object], height: int, width: int) -> None:
     network = small(**options).double()
     window = torch.rand(1, network.window, 3, height, width, dtype=torch.float64)
     with torch.no_grad():
         restored = network(window)[0].numpy()
-    np.testing.assert_allclose(restored, plain_edvr(window[0].numpy(), as_arrays(network)), atol=1e-9)
+    np.testing.assert_allclose(
+        restored, plain_edvr(window[0].numpy(), as_arrays(network)), atol=1e-9
+    )
 
 
 @pytest.mark.parametrize("tsa", [True, False])
@@ -112,14 +119,18 @@ def test_windows_of_a_batch_do_not_see_each_other() -> None:
     with torch.no_grad():
         together = network(windows)
         for index in range(3):
-            assert torch.allclose(together[index], network(windows[index : index + 1])[0], atol=1e-5)
+            assert torch.allclose(
+                together[index], network(windows[index : index + 1])[0], atol=1e-5
+            )
 
 
 def test_every_frame_counts_and_every_parameter_learns() -> None:
     network, window = small(), torch.rand(1, 3, 3, 8, 8, requires_grad=True)
     network(window).square().mean().backward()
     assert window.grad is not None and all(window.grad[0, t].abs().sum() > 0 for t in range(3))
-    assert all(parameter.grad is not None and parameter.grad.any() for parameter in network.parameters())
+    assert all(
+        parameter.grad is not None and parameter.grad.any() for parameter in network.parameters()
+    )
 
 
 def test_first_weights() -> None:
@@ -143,7 +154,11 @@ def test_published_parameter_counts(name: str, options: dict[str, object], param
     with torch.device("meta"):
         network = models.create(name, **options)
     assert sum(parameter.numel() for parameter in network.parameters()) == parameters
-    assert (network.name, network.scale, network.window, network.min_frames) == (name, 4, *[options.get("frames", 5)] * 2)
+    assert (network.name, network.scale, network.window, network.min_frames) == (
+        name,
+        4,
+        *[options.get("frames", 5)] * 2,
+    )
 
 
 def operations(channels: int, reconstruction: int) -> tuple[float, float]:
@@ -162,9 +177,12 @@ def operations(channels: int, reconstruction: int) -> tuple[float, float]:
 
 
 @pytest.mark.parametrize(
-    ("name", "channels", "blocks", "gmacs", "without"), [("edvr_m", 64, 10, 486.8, 462.3), ("edvr_l", 128, 40, 2115.5, 2017.4)]
+    ("name", "channels", "blocks", "gmacs", "without"),
+    [("edvr_m", 64, 10, 486.8, 462.3), ("edvr_l", 128, 40, 2115.5, 2017.4)],
 )
-def test_published_cost(name: str, channels: int, blocks: int, gmacs: float, without: float) -> None:
+def test_published_cost(
+    name: str, channels: int, blocks: int, gmacs: float, without: float
+) -> None:
     with torch.device("meta"):
         network = models.create(name)
     found = cost(network, 180, 320)
@@ -222,10 +240,16 @@ def test_published_names(name: str, options: dict[str, object], tmp_path: Path) 
     network = models.create(name, **{**TINY, **options}).eval()
     liven(network, seed=1)
     state = network.state_dict()
-    assert "pcd_align.dcn_pack.l2.conv_offset.bias" in state and "reconstruction.0.conv2.weight" in state
+    assert (
+        "pcd_align.dcn_pack.l2.conv_offset.bias" in state
+        and "reconstruction.0.conv2.weight" in state
+    )
     torch.save({"params": state}, tmp_path / "basicsr.pth")
     renamed = {f"generator.{edvr_in_mmagic(key)}": value for key, value in state.items()}
-    torch.save({"meta": {}, "state_dict": {**renamed, "generator.step_counter": torch.zeros(1)}}, tmp_path / "mmagic.pth")
+    torch.save(
+        {"meta": {}, "state_dict": {**renamed, "generator.step_counter": torch.zeros(1)}},
+        tmp_path / "mmagic.pth",
+    )
     models.save(network, tmp_path / "ours.safetensors")
     window = torch.rand(1, network.window, 3, 8, 9)
     for file in ("basicsr.pth", "mmagic.pth", "ours.safetensors"):
@@ -238,26 +262,41 @@ def test_published_names(name: str, options: dict[str, object], tmp_path: Path) 
 def test_checkpoints_that_do_not_fit(tmp_path: Path) -> None:
     state = small().state_dict()
     torch.save({"params": state}, tmp_path / "m.pth")
-    with pytest.raises(ValueError, match="m.pth looks like a checkpoint of edvr_m, not of edvr_l: it lacks 'feature_extraction"):
+    with pytest.raises(
+        ValueError,
+        match="m.pth looks like a checkpoint of edvr_m, not of edvr_l: it lacks 'feature_extraction",
+    ):
         models.load(tmp_path / "m.pth", expect="edvr_l")
-    with pytest.raises(ValueError, match="looks like a checkpoint of edvr_m, not of basicvsr: it lacks"):
+    with pytest.raises(
+        ValueError, match="looks like a checkpoint of edvr_m, not of basicvsr: it lacks"
+    ):
         models.load(tmp_path / "m.pth", expect="basicvsr")
     lacking = {key: value for key, value in state.items() if key != "pcd_align.feat_conv.l1.bias"}
     torch.save({"params": lacking}, tmp_path / "lacking.pth")
-    with pytest.raises(ValueError, match="looks like a checkpoint of edvr_m, but it lacks 'pcd_align.feat_conv.l1.bias'"):
+    with pytest.raises(
+        ValueError,
+        match="looks like a checkpoint of edvr_m, but it lacks 'pcd_align.feat_conv.l1.bias'",
+    ):
         models.load(tmp_path / "lacking.pth")
     # The part of EDVR that IconVSR begins with is published alone.
     part = {
-        key: value for key, value in state.items() if not key.startswith(("reconstruction", "upconv", "conv_hr", "conv_last"))
+        key: value
+        for key, value in state.items()
+        if not key.startswith(("reconstruction", "upconv", "conv_hr", "conv_last"))
     }
     torch.save({"params": part}, tmp_path / "part.pth")
-    with pytest.raises(ValueError, match="looks like a checkpoint of edvr; compared with edvr_., it lacks"):
+    with pytest.raises(
+        ValueError, match="looks like a checkpoint of edvr; compared with edvr_., it lacks"
+    ):
         models.load(tmp_path / "part.pth")
     # Nor is the network against blur one of these.
     deblurring = {**state, "predeblur.conv_first.weight": torch.zeros(1)}
     del deblurring["conv_first.weight"]
     torch.save({"params": deblurring}, tmp_path / "deblurring.pth")
-    with pytest.raises(ValueError, match="checkpoint of edvr; compared with edvr_., it lacks .* and has unexpected 'predeblur"):
+    with pytest.raises(
+        ValueError,
+        match="checkpoint of edvr; compared with edvr_., it lacks .* and has unexpected 'predeblur",
+    ):
         models.load(tmp_path / "deblurring.pth")
 
 
@@ -273,7 +312,9 @@ def test_checkpoints_that_do_not_fit(tmp_path: Path) -> None:
         (5, 7, [[4, 3, 0, 1, 2], [4, 0, 1, 2, 3], *([t, t + 1, t + 2, t + 3, t + 4] for t in range(3)), [3, 4, 5, 6, 2], [4, 5, 6, 3, 2]]),
     ],
 )  # fmt: skip
-def test_windows_go_on_beyond_their_other_end(window: int, frames: int, expected: list[list[int]]) -> None:
+def test_windows_go_on_beyond_their_other_end(
+    window: int, frames: int, expected: list[list[int]]
+) -> None:
     assert [neighbours(t, window, frames) for t in range(frames)] == expected
 
 
@@ -299,7 +340,9 @@ def test_a_clip_is_restored_by_the_window_around_every_frame(window: int, overla
     first, last = [[4, 3, 0, 1, 2], [4, 0, 1, 2, 3]], [[5, 6, 7, 8, 4], [6, 7, 8, 5, 4]]
     restored = list(restore(network, clip, window=window, overlap=overlap))
     assert len(restored) == 9
-    for frame, seen in zip(restored, [*first, *(list(range(t, t + 5)) for t in range(5)), *last], strict=True):
+    for frame, seen in zip(
+        restored, [*first, *(list(range(t, t + 5)) for t in range(5)), *last], strict=True
+    ):
         with torch.no_grad():
             expected = network(to_tensor([clip[index] for index in seen])[None])[0]
         assert np.array_equal(frame, to_frame(expected))
@@ -318,10 +361,22 @@ def test_restoring_by_the_command(vsr: Vsr, tmp_path: Path) -> None:
     network = small(frames=5)
     torch.save({"params": network.state_dict()}, tmp_path / "net.pth")
     done = vsr(
-        "restore", tmp_path / "lr", tmp_path / "sr", "--method", "edvr_m", "--weights", tmp_path / "net.pth", "--device", "cpu"
+        "restore",
+        tmp_path / "lr",
+        tmp_path / "sr",
+        "--method",
+        "edvr_m",
+        "--weights",
+        tmp_path / "net.pth",
+        "--device",
+        "cpu",
     )
     assert done.code == 0, done.err
-    for path, expected in zip(sorted((tmp_path / "sr").glob("*.png")), restore(network, clip, window=6, overlap=0), strict=True):
+    for path, expected in zip(
+        sorted((tmp_path / "sr").glob("*.png")),
+        restore(network, clip, window=6, overlap=0),
+        strict=True,
+    ):
         assert np.array_equal(np.asarray(Image.open(path)), expected)
 
 

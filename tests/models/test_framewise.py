@@ -43,7 +43,10 @@ def depthwise(x: np.ndarray, state: State, name: str) -> np.ndarray:
     repeats = len(weight) // len(x)
     found = []
     for out, kernel in enumerate(weight):
-        one = {"one.weight": kernel[None], "one.bias": np.zeros(1) if bias is None else bias[out : out + 1]}
+        one = {
+            "one.weight": kernel[None],
+            "one.bias": np.zeros(1) if bias is None else bias[out : out + 1],
+        }
         found.append(convolve(x[out // repeats][None], one, "one"))
     return np.concatenate(found)
 
@@ -117,10 +120,20 @@ def plain_smfanet(frame: np.ndarray, state: State) -> np.ndarray:
     for block in range(TINY["blocks"]):
         name = f"feats.{block}.smfa"
         local, seen = np.split(convolve(unit(x), state, f"{name}.linear_0"), 2)
-        small = depthwise(maxima(seen, max(1, height // 8), max(1, width // 8)), state, f"{name}.dw_conv")
+        small = depthwise(
+            maxima(seen, max(1, height // 8), max(1, width // 8)), state, f"{name}.dw_conv"
+        )
         varied = seen.var((1, 2), ddof=1)[:, None, None]
-        small = gelu(convolve(small * state[f"{name}.alpha"][0] + varied * state[f"{name}.belt"][0], state, f"{name}.linear_1"))
-        detail = convolve(depthwise(local, state, f"{name}.lde.conv_0.0"), state, f"{name}.lde.conv_0.1")
+        small = gelu(
+            convolve(
+                small * state[f"{name}.alpha"][0] + varied * state[f"{name}.belt"][0],
+                state,
+                f"{name}.linear_1",
+            )
+        )
+        detail = convolve(
+            depthwise(local, state, f"{name}.lde.conv_0.0"), state, f"{name}.lde.conv_0.1"
+        )
         detail = convolve(gelu(detail), state, f"{name}.lde.conv_1")
         x = x + convolve(seen * enlarge(small, height, width) + detail, state, f"{name}.linear_2")
         name = f"feats.{block}.pcfn"
@@ -161,9 +174,13 @@ def test_a_pixel_alone_is_restored(name: str) -> None:
         assert small(name)(torch.rand(1, 1, 3, 1, 1, dtype=torch.float64)).isfinite().all()
 
 
-@pytest.mark.parametrize(("name", "options"), [("safmn", {}), ("safmn", {"variant": "ntire"}), ("smfanet", {})])
+@pytest.mark.parametrize(
+    ("name", "options"), [("safmn", {}), ("safmn", {"variant": "ntire"}), ("smfanet", {})]
+)
 @pytest.mark.parametrize("size", [(1, 1), (19, 33), (82, 94)])
-def test_native_code_restores_the_same(name: str, options: dict[str, str], size: tuple[int, int]) -> None:
+def test_native_code_restores_the_same(
+    name: str, options: dict[str, str], size: tuple[int, int]
+) -> None:
     exact = small(name, **options)
     network, frames = copy.deepcopy(exact).float(), torch.rand(2, 3, *size)
     use_native(network)
@@ -203,7 +220,9 @@ def test_a_clip_is_its_frames(name: str, monkeypatch: pytest.MonkeyPatch) -> Non
         ("smfanet", {}, 197_328, {(270, 480): 23.33, (180, 320): 10.37}),
     ],
 )
-def test_published_counts(name: str, options: dict[str, str], parameters: int, gmacs: dict[tuple[int, int], float]) -> None:
+def test_published_counts(
+    name: str, options: dict[str, str], parameters: int, gmacs: dict[tuple[int, int], float]
+) -> None:
     network = models.create(name, **options)
     assert cost(network, 18, 32, frames=1)["parameters"] == parameters
     for size, printed in gmacs.items():
@@ -211,19 +230,25 @@ def test_published_counts(name: str, options: dict[str, str], parameters: int, g
 
 
 @pytest.mark.parametrize(("name", "printed"), [("basicvsr", 1.760), ("basicvsr_plusplus", 2.408)])
-def test_what_rdg_is_compared_with_has_the_parameters_of_its_table(name: str, printed: float) -> None:
+def test_what_rdg_is_compared_with_has_the_parameters_of_its_table(
+    name: str, printed: float
+) -> None:
     profile = params.load().methods[name]["reduced"]
     with torch.device("meta"):
         network = models.create(name, **profile.options)
         again = models.common.registry.network_class(name).options_of(network.state_dict())
-    assert sum(parameter.numel() for parameter in network.parameters()) / 1e6 == pytest.approx(printed, abs=0.0005)
+    assert sum(parameter.numel() for parameter in network.parameters()) / 1e6 == pytest.approx(
+        printed, abs=0.0005
+    )
     assert again is not None and {key: again[key] for key in profile.options} == profile.options
 
 
 def test_a_second_safmn_gives_the_same(tmp_path: Path) -> None:
     """Against spandrel's implementation, with the authors' parameter names and frames that need no padding."""
     theirs = (
-        pytest.importorskip("spandrel.architectures.SAFMN").SAFMN(dim=8, n_blocks=2, ffn_scale=2.0, upscaling_factor=4).eval()
+        pytest.importorskip("spandrel.architectures.SAFMN")
+        .SAFMN(dim=8, n_blocks=2, ffn_scale=2.0, upscaling_factor=4)
+        .eval()
     )
     liven(theirs)
     torch.save({"params": theirs.state_dict()}, tmp_path / "safmn.pth")
@@ -234,11 +259,16 @@ def test_a_second_safmn_gives_the_same(tmp_path: Path) -> None:
         assert torch.allclose(ours(frames), theirs(frames), atol=1e-5)
 
 
-RELEASED = {"safmn_x4.pth": ("safmn", "safmn_ntire2023"), "smfanet_x4.pth": ("smfanet", "smfanet_df2k")}
+RELEASED = {
+    "safmn_x4.pth": ("safmn", "safmn_ntire2023"),
+    "smfanet_x4.pth": ("smfanet", "smfanet_df2k"),
+}
 
 
 @pytest.mark.parametrize("file", RELEASED)
-def test_released_parameters(file: str, shared_weights: Path, shared_data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_released_parameters(
+    file: str, shared_weights: Path, shared_data: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """They load by name and as a file, and restore a real frame better than bicubic upsampling."""
     name, known = RELEASED[file]
     path = shared_weights / file

@@ -11,7 +11,15 @@ import torch
 import models
 from models import Network
 from pipelines.restoring.cost import _count, cost
-from tests.references.plain_edvr import Flow, check_motion, edvr_in_mmagic, flow_of, plain_features, plain_pad, plain_upsample
+from tests.references.plain_edvr import (
+    Flow,
+    check_motion,
+    edvr_in_mmagic,
+    flow_of,
+    plain_features,
+    plain_pad,
+    plain_upsample,
+)
 from tests.references.plain_layers import State, as_arrays, convolve, plain_trunk, warp
 from tests.support.checkpoint_files import in_mmagic, same
 from tests.support.networks.lively import liven
@@ -19,7 +27,14 @@ from tests.support.networks.lively import liven
 torch.set_num_threads(1)  # tiny tensors; more threads only wait for each other
 pytestmark = pytest.mark.usefixtures("narrow_flow_network")
 
-TINY = {"channels": 4, "blocks": 1, "temporal_padding": 1, "extraction_blocks": 1, "groups": 2, "upsample_channels": 3}
+TINY = {
+    "channels": 4,
+    "blocks": 1,
+    "temporal_padding": 1,
+    "extraction_blocks": 1,
+    "groups": 2,
+    "upsample_channels": 3,
+}
 
 
 def small(**options: object) -> Network:
@@ -29,7 +44,9 @@ def small(**options: object) -> Network:
     return network.eval()
 
 
-def plain_iconvsr(clip: np.ndarray, state: State, flow: Flow, stride: int, padding: int, blocks: int) -> np.ndarray:
+def plain_iconvsr(
+    clip: np.ndarray, state: State, flow: Flow, stride: int, padding: int, blocks: int
+) -> np.ndarray:
     height, width = clip.shape[2:]
     clip = plain_pad(clip)
     last = len(clip) - 1
@@ -50,7 +67,9 @@ def plain_iconvsr(clip: np.ndarray, state: State, flow: Flow, stride: int, paddi
             feature = warp(following[t + 1], flow(clip[t], clip[t + 1]), border=False)
         if t in key_features:
             feature = convolve(np.concatenate([feature, key_features[t]]), state, "backward_fusion")
-        following[t] = plain_trunk(np.concatenate([clip[t], feature]), state, "backward_trunk", blocks)
+        following[t] = plain_trunk(
+            np.concatenate([clip[t], feature]), state, "backward_trunk", blocks
+        )
     out = []
     feature = np.zeros((channels, *clip.shape[2:]))
     for t in range(last + 1):
@@ -58,7 +77,9 @@ def plain_iconvsr(clip: np.ndarray, state: State, flow: Flow, stride: int, paddi
             feature = warp(feature, flow(clip[t], clip[t - 1]), border=False)
         if t in key_features:
             feature = convolve(np.concatenate([feature, key_features[t]]), state, "forward_fusion")
-        feature = plain_trunk(np.concatenate([clip[t], following[t], feature]), state, "forward_trunk", blocks)
+        feature = plain_trunk(
+            np.concatenate([clip[t], following[t], feature]), state, "forward_trunk", blocks
+        )
         out.append(plain_upsample(feature, clip[t], state))
     return np.stack(out)[..., : 4 * height, : 4 * width]
 
@@ -72,7 +93,9 @@ def plain_iconvsr(clip: np.ndarray, state: State, flow: Flow, stride: int, paddi
         (5, {"temporal_padding": 2, "keyframe_stride": 3}, 4, 4),
     ],
 )
-def test_iconvsr_is_the_plain_one(frames: int, options: dict[str, int], height: int, width: int) -> None:
+def test_iconvsr_is_the_plain_one(
+    frames: int, options: dict[str, int], height: int, width: int
+) -> None:
     network = small(**options).double()
     clip = torch.rand(1, frames, 3, height, width, dtype=torch.float64)
     with torch.no_grad():
@@ -104,8 +127,16 @@ def test_keyframes_are_those_of_edvr() -> None:
     network = small()
     edvr = models.create("edvr_m", channels=4, frames=3, extraction_blocks=1, groups=2)
     state = edvr.state_dict()
-    loaded = {key.removeprefix("edvr."): value for key, value in network.state_dict().items() if key.startswith("edvr.")}
-    assert loaded.keys() == {key for key in state if not key.startswith(("reconstruction.", "upconv", "conv_hr.", "conv_last."))}
+    loaded = {
+        key.removeprefix("edvr."): value
+        for key, value in network.state_dict().items()
+        if key.startswith("edvr.")
+    }
+    assert loaded.keys() == {
+        key
+        for key in state
+        if not key.startswith(("reconstruction.", "upconv", "conv_hr.", "conv_last."))
+    }
     edvr.load_state_dict({**state, **loaded})
     clip = torch.rand(1, 3, 3, 8, 8)
     seen: list[torch.Tensor] = []
@@ -162,7 +193,9 @@ def test_clips_shorter_than_a_window_are_refused(padding: int, least: int) -> No
     assert network.min_frames == least
     with torch.no_grad():
         assert network(torch.rand(1, least, 3, 4, 4)).shape == (1, least, 3, 16, 16)
-    with pytest.raises(ValueError, match=f"iconvsr restores clips of at least {least} frames but got {least - 1}"):
+    with pytest.raises(
+        ValueError, match=f"iconvsr restores clips of at least {least} frames but got {least - 1}"
+    ):
         network(torch.rand(1, least - 1, 3, 4, 4))
 
 
@@ -194,18 +227,26 @@ def test_published_counts() -> None:
     assert (round(found["gmacs"], 1), round(found["gmacs_without_deform"], 1)) == (457.0, 451.9)
 
 
-@pytest.mark.parametrize("frames", [7, *(pytest.param(frames, marks=pytest.mark.long) for frames in (14, 15))])
+@pytest.mark.parametrize(
+    "frames", [7, *(pytest.param(frames, marks=pytest.mark.long) for frames in (14, 15))]
+)
 def test_cost_of_long_clips_is_that_of_counting_every_frame(frames: int) -> None:
     network = small(keyframe_stride=3).to("meta")
     total, deform = _count(network, frames, 12, 16)
     found = cost(network, 12, 16, frames)
     assert found["gmacs"] == pytest.approx(total / frames / 2e9, rel=1e-12)
-    assert found["gmacs_without_deform"] == pytest.approx((total - deform) / frames / 2e9, rel=1e-12)
+    assert found["gmacs_without_deform"] == pytest.approx(
+        (total - deform) / frames / 2e9, rel=1e-12
+    )
 
 
 def iconvsr_in_mmagic(key: str) -> str:
     """mmagic's name of a parameter of IconVSR."""
-    return f"edvr.{edvr_in_mmagic(key.removeprefix('edvr.'))}" if key.startswith("edvr.") else in_mmagic(key)
+    return (
+        f"edvr.{edvr_in_mmagic(key.removeprefix('edvr.'))}"
+        if key.startswith("edvr.")
+        else in_mmagic(key)
+    )
 
 
 @pytest.mark.slow
@@ -216,8 +257,14 @@ def test_published_names(padding: int, tmp_path: Path) -> None:
     torch.save({"params": state}, tmp_path / "basicsr.pth")
     renamed = {f"generator.{iconvsr_in_mmagic(key)}": value for key, value in state.items()}
     assert "generator.edvr.pcd_alignment.cas_offset_conv2.conv.weight" in renamed
-    assert "generator.forward_resblocks.main.2.0.conv1.bias" in renamed and "generator.backward_fusion.weight" in renamed
-    torch.save({"state_dict": {**renamed, "generator.step_counter": torch.zeros(1)}}, tmp_path / "mmagic.pth")
+    assert (
+        "generator.forward_resblocks.main.2.0.conv1.bias" in renamed
+        and "generator.backward_fusion.weight" in renamed
+    )
+    torch.save(
+        {"state_dict": {**renamed, "generator.step_counter": torch.zeros(1)}},
+        tmp_path / "mmagic.pth",
+    )
     models.save(network, tmp_path / "ours.safetensors")
     clip = torch.rand(1, network.min_frames, 3, 8, 9)
     for file in ("basicsr.pth", "mmagic.pth", "ours.safetensors"):
@@ -231,12 +278,16 @@ def test_checkpoints_that_do_not_fit(tmp_path: Path) -> None:
     state = small().state_dict()
     torch.save({"params": state}, tmp_path / "net.pth")
     with pytest.raises(
-        ValueError, match="looks like a checkpoint of iconvsr, not of basicvsr: it lacks .* and has unexpected 'edvr"
+        ValueError,
+        match="looks like a checkpoint of iconvsr, not of basicvsr: it lacks .* and has unexpected 'edvr",
     ):
         models.load(tmp_path / "net.pth", expect="basicvsr")
     del state["edvr.fusion.spatial_attn5.bias"]
     torch.save({"params": state}, tmp_path / "lacking.pth")
-    with pytest.raises(ValueError, match="looks like a checkpoint of iconvsr, but it lacks 'edvr.fusion.spatial_attn5.bias'"):
+    with pytest.raises(
+        ValueError,
+        match="looks like a checkpoint of iconvsr, but it lacks 'edvr.fusion.spatial_attn5.bias'",
+    ):
         models.load(tmp_path / "lacking.pth")
 
 

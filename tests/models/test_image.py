@@ -35,7 +35,14 @@ TINY: dict[str, tuple[Callable[[], nn.Module], int]] = {
     "ESRGAN": (lambda: ESRGAN(num_filters=8, num_blocks=1, scale=4), 4),
     "SPAN": (lambda: SPAN(num_in_ch=3, num_out_ch=3, feature_channels=8, upscale=2), 2),
     "SwinIR": (
-        lambda: SwinIR(embed_dim=8, depths=[1], num_heads=[2], window_size=8, upscale=3, upsampler="pixelshuffledirect"),
+        lambda: SwinIR(
+            embed_dim=8,
+            depths=[1],
+            num_heads=[2],
+            window_size=8,
+            upscale=3,
+            upsampler="pixelshuffledirect",
+        ),
         3,
     ),
 }
@@ -55,15 +62,24 @@ def tiny(architecture: str, path: Path) -> tuple[nn.Module, Path]:
 def test_what_is_recognised_restores_frame_by_frame(architecture: str, tmp_path: Path) -> None:
     theirs, path = tiny(architecture, tmp_path / "theirs.safetensors")
     network, scale = models.load(path), TINY[architecture][1]
-    assert (network.name, network.options, network.scale, network.lookahead) == ("image", {}, scale, 0)
-    assert sum(p.numel() for p in network.parameters()) == sum(p.numel() for p in theirs.parameters())
+    assert (network.name, network.options, network.scale, network.lookahead) == (
+        "image",
+        {},
+        scale,
+        0,
+    )
+    assert sum(p.numel() for p in network.parameters()) == sum(
+        p.numel() for p in theirs.parameters()
+    )
     clip = torch.rand(2, 2, 3, 16, 24)
     with torch.no_grad():
         restored = network(clip)
         assert restored.shape == (2, 2, 3, scale * 16, scale * 24)
         for index in range(4):
             assert torch.allclose(
-                restored.flatten(0, 1)[index], theirs(clip.flatten(0, 1)[index][None])[0].clamp(0, 1), atol=1e-5
+                restored.flatten(0, 1)[index],
+                theirs(clip.flatten(0, 1)[index][None])[0].clamp(0, 1),
+                atol=1e-5,
             )
         # Sides that the architecture does not take.
         assert network(clip[..., :13, :19]).shape == (2, 2, 3, scale * 13, scale * 19)
@@ -77,10 +93,16 @@ def test_saved_it_comes_back(architecture: str, tmp_path: Path) -> None:
     network = networks.load_as(path, "image", {})
     folder = tmp_path / "trained"
     record = saved_network.write(folder, network, {"name": "mine", "notes": [], "params": {}})
-    assert (record["network"], record["scale"], record["any_scale"]) == ("image", network.scale, False)
+    assert (record["network"], record["scale"], record["any_scale"]) == (
+        "image",
+        network.scale,
+        False,
+    )
     again = networks.load(folder / saved_network.WEIGHTS, expect="image")
     models.save(again, tmp_path / "again.safetensors")
-    assert (tmp_path / "again.safetensors").read_bytes() == (folder / saved_network.WEIGHTS).read_bytes()
+    assert (tmp_path / "again.safetensors").read_bytes() == (
+        folder / saved_network.WEIGHTS
+    ).read_bytes()
     frame = torch.rand(1, 3, 16, 16)
     with torch.no_grad():
         assert torch.equal(again(frame), network(frame))
@@ -114,7 +136,9 @@ def test_animevideo_is_the_plain_one(released: Path) -> None:
     assert cost(network, 180, 320, frames=1)["gmacs"] == pytest.approx(35.7, abs=0.05)
     clip = torch.rand(1, 2, 3, 12, 17)
     with torch.no_grad():
-        expected = plain_compact(clip[0], torch.load(released, map_location="cpu", weights_only=True)["params"])
+        expected = plain_compact(
+            clip[0], torch.load(released, map_location="cpu", weights_only=True)["params"]
+        )
         assert torch.allclose(network(clip)[0].clamp(0, 1), expected.clamp(0, 1), atol=1e-5)
 
 
@@ -129,7 +153,10 @@ def test_footage_is_restored_with_a_file(vsr: Callable[..., Done], tmp_path: Pat
     restored = [read_picture(file) for file in sorted((tmp_path / "sr").iterdir())]
     assert [frame.shape for frame in restored] == [(24, 32, 3)] * 3
     done = vsr("restore", tmp_path / "lr", tmp_path / "no", "--method", "image")
-    assert done.code == 1 and "image needs trained parameters: give them with --weights FILE" in done.err
+    assert (
+        done.code == 1
+        and "image needs trained parameters: give them with --weights FILE" in done.err
+    )
     assert not (tmp_path / "no").exists()
 
 
@@ -144,19 +171,32 @@ def test_a_network_for_grey_images_restores_each_channel(tmp_path: Path) -> None
 
 
 def test_what_is_no_network_of_rgb_images_is_refused(tmp_path: Path) -> None:
-    save_file(ESRGAN(in_nc=4, out_nc=4, num_filters=8, num_blocks=1).state_dict(), tmp_path / "four.safetensors")
-    with pytest.raises(VSRError, match=r"four.safetensors: ESRGAN maps 4 channels to 4 for SR: give a network that restores RGB"):
+    save_file(
+        ESRGAN(in_nc=4, out_nc=4, num_filters=8, num_blocks=1).state_dict(),
+        tmp_path / "four.safetensors",
+    )
+    with pytest.raises(
+        VSRError,
+        match=r"four.safetensors: ESRGAN maps 4 channels to 4 for SR: give a network that restores RGB",
+    ):
         networks.load(tmp_path / "four.safetensors")
     state = {
-        key: value for key, value in tiny("SPAN", tmp_path / "span.safetensors")[0].state_dict().items() if "block_4" not in key
+        key: value
+        for key, value in tiny("SPAN", tmp_path / "span.safetensors")[0].state_dict().items()
+        if "block_4" not in key
     }
-    save_file({key: value.contiguous() for key, value in state.items()}, tmp_path / "cut.safetensors")
+    save_file(
+        {key: value.contiguous() for key, value in state.items()}, tmp_path / "cut.safetensors"
+    )
     with pytest.raises(
-        VSRError, match=r"cut.safetensors: spandrel cannot build a network from these parameters \(.*\): they may be of a variant"
+        VSRError,
+        match=r"cut.safetensors: spandrel cannot build a network from these parameters \(.*\): they may be of a variant",
     ):
         networks.load(tmp_path / "cut.safetensors")
     save_file({"strange": torch.zeros(1)}, tmp_path / "strange.safetensors")
-    with pytest.raises(VSRError, match="strange.safetensors looks like a checkpoint of no known network") as caught:
+    with pytest.raises(
+        VSRError, match="strange.safetensors looks like a checkpoint of no known network"
+    ) as caught:
         networks.load(tmp_path / "strange.safetensors")
     assert "pip install" not in str(caught.value)
 
@@ -164,7 +204,10 @@ def test_what_is_no_network_of_rgb_images_is_refused(tmp_path: Path) -> None:
 def test_without_parameters_it_restores_nothing() -> None:
     network = models.create("image")
     assert network.needs_weights and not list(network.parameters())
-    with pytest.raises(ValueError, match="the network .image. is defined by its checkpoint: give one as its weights"):
+    with pytest.raises(
+        ValueError,
+        match="the network .image. is defined by its checkpoint: give one as its weights",
+    ):
         network(torch.rand(1, 1, 3, 4, 4))
     with pytest.raises(VSRError, match="the network .image. is defined by its checkpoint"):
         cost(network, 4, 4)
@@ -175,15 +218,21 @@ def without_spandrel(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "spandrel", None)
 
 
-def test_the_extra_is_named_where_it_is_lacking(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+def test_the_extra_is_named_where_it_is_lacking(
+    tmp_path: Path, request: pytest.FixtureRequest
+) -> None:
     _, theirs = tiny("SPAN", tmp_path / "span.safetensors")
     models.save(models.load(theirs), tmp_path / "ours.safetensors")
     request.getfixturevalue("without_spandrel")
     install = "pip install spandrel"
-    with pytest.raises(VSRError, match=f"ours.safetensors: networks of single images need spandrel.*: `{install}`"):
+    with pytest.raises(
+        VSRError, match=f"ours.safetensors: networks of single images need spandrel.*: `{install}`"
+    ):
         networks.load(tmp_path / "ours.safetensors")
     for expect in (None, "image"):
-        with pytest.raises(VSRError, match=f"or `{install}` to have networks of single images recognised"):
+        with pytest.raises(
+            VSRError, match=f"or `{install}` to have networks of single images recognised"
+        ):
             networks.load(theirs, expect)
     with pytest.raises(VSRError) as caught:
         networks.load(theirs, expect="basicvsr")

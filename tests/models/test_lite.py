@@ -23,7 +23,9 @@ SHIPPED = ("lite_clean", "lite_blind")
 @pytest.fixture(scope="module")
 def truth():
     """A rendered clip, none of whose textures the weights were trained on."""
-    spec = Parallax(kind="parallax", source="", seed=0, height=128, width=192, frames=8, clips={"test": 1})
+    spec = Parallax(
+        kind="parallax", source="", seed=0, height=128, width=192, frames=8, clips={"test": 1}
+    )
     return np.stack([frame["rgb"] for frame in parallax.render(spec, parallax.clips(spec)[0][0])])
 
 
@@ -36,7 +38,11 @@ def test_shipped_weights_are_small_and_need_no_download(name, monkeypatch, tmp_p
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     path = weights.checkpoint(name)
     counted = cost(models.load(path), 144, 180)
-    assert path.stat().st_size <= 2_000_000 and counted["parameters"] <= 500_000 and counted["gmacs"] <= 10
+    assert (
+        path.stat().st_size <= 2_000_000
+        and counted["parameters"] <= 500_000
+        and counted["gmacs"] <= 10
+    )
 
 
 def test_the_clean_weights_gain_from_other_frames(truth):
@@ -49,11 +55,15 @@ def test_the_clean_weights_gain_from_other_frames(truth):
     )
 
 
-@pytest.mark.parametrize(("recipe", "gain"), [("bi_x4", 0), ("crf25_x4", 0), ("crf35_x4", -0.1), ("realworld_x4", 0)])
+@pytest.mark.parametrize(
+    ("recipe", "gain"), [("bi_x4", 0), ("crf25_x4", 0), ("crf35_x4", -0.1), ("realworld_x4", 0)]
+)
 def test_the_gain_of_the_blind_weights_over_bicubic(recipe, gain, truth):
     """Under CRF 35 the weights gain nothing, and this clip loses 0.05 dB (docs/lite.md)."""
     lr = api.degrade(truth, recipe)
-    assert psnr(api.load("lite_blind"), lr, truth) > psnr(api.load(method="bicubic"), lr, truth) + gain
+    assert (
+        psnr(api.load("lite_blind"), lr, truth) > psnr(api.load(method="bicubic"), lr, truth) + gain
+    )
 
 
 @pytest.mark.parametrize("name", SHIPPED)
@@ -65,13 +75,17 @@ def test_a_long_static_shot_does_not_diverge(name, truth):
 
 def test_packing_is_pixel_unshuffle():
     plane = torch.rand(2, 1, 12, 20)
-    assert torch.equal(lite._pack(plane), F.pixel_unshuffle(plane, 4)) and torch.equal(lite._unpack(lite._pack(plane)), plane)
+    assert torch.equal(lite._pack(plane), F.pixel_unshuffle(plane, 4)) and torch.equal(
+        lite._unpack(lite._pack(plane)), plane
+    )
 
 
 def test_the_fixed_convolution_downscales_like_bicubic():
     plane = imresize(torch.rand(1, 1, 12, 12, generator=torch.Generator().manual_seed(0)), 4)
     ours = models.create("lite").forward_trunk.downscale(lite._pack(plane))
-    assert (ours - imresize(plane, 0.25))[..., 2:-2, 2:-2].abs().max() < 0.03  # it lacks the outer two of 16 taps at each side
+    assert (ours - imresize(plane, 0.25))[
+        ..., 2:-2, 2:-2
+    ].abs().max() < 0.03  # it lacks the outer two of 16 taps at each side
 
 
 @pytest.mark.parametrize(("name", "last"), [("lite", "last."), ("realesr_animevideo", "body.34.")])

@@ -53,7 +53,11 @@ CONTINUOUS: Options = {"points": "square", "gate": False, "gps": False, "range_f
 
 
 def of_kind(*kinds: type, but: tuple[str, ...] = ()) -> list[str]:
-    return [name for name in RESTORING if issubclass(network_class(name), kinds) and not name.endswith(but)]
+    return [
+        name
+        for name in RESTORING
+        if issubclass(network_class(name), kinds) and not name.endswith(but)
+    ]
 
 
 def continuous(name: str, **options: object) -> Network:
@@ -62,14 +66,21 @@ def continuous(name: str, **options: object) -> Network:
 
 def expected_shape(network: Network, clip: Tensor) -> tuple[int, ...]:
     size = tuple(round(network.scale * side) for side in clip.shape[-2:])
-    return (len(clip), *(() if network.window else [network.output_frames(clip.shape[1])]), 3, *size)
+    return (
+        len(clip),
+        *(() if network.window else [network.output_frames(clip.shape[1])]),
+        3,
+        *size,
+    )
 
 
 # ---------------------------------------------------------------- what a network says of itself
 
 
 def test_tiny_options_are_those_of_registered_networks() -> None:
-    assert set(TINY) == set(RESTORING), "TINY must name every network that restores clips, and no other"
+    assert set(TINY) == set(RESTORING), (
+        "TINY must name every network that restores clips, and no other"
+    )
 
 
 @each(RESTORING)
@@ -78,7 +89,9 @@ def test_sizes(name: str) -> None:
     network = small(name).float()
     inputs = example(network, 7, 9, count=2)
     restored = run(network, inputs)
-    assert restored.shape == expected_shape(network, inputs[0]) and restored.dtype == inputs[0].dtype
+    assert (
+        restored.shape == expected_shape(network, inputs[0]) and restored.dtype == inputs[0].dtype
+    )
     assert restored.isfinite().all()
 
 
@@ -98,7 +111,10 @@ def test_the_call_is_what_attributes_say(name: str) -> None:
         with pytest.raises(TypeError, match="size"):
             run(network, inputs, size=(20, 30))
         return
-    assert torch.equal(run(network, inputs), run(network, inputs, size=(round(network.scale * 8), round(network.scale * 12))))
+    assert torch.equal(
+        run(network, inputs),
+        run(network, inputs, size=(round(network.scale * 8), round(network.scale * 12))),
+    )
     assert run(network, inputs, size=(19, 30)).shape == (*inputs[0].shape[:3], 19, 30)
 
 
@@ -112,7 +128,12 @@ def test_some_frames_of_a_clip(name: str, threads: int) -> None:
     whole = run(network, inputs)
     with torch.inference_mode(), limit_threads(threads):
         for kept in (range(2, 5), range(1), range(5, 6), range(6)):
-            assert torch.allclose(call(network, inputs, kept=kept), whole[:, kept.start : kept.stop], rtol=0, atol=1e-12)
+            assert torch.allclose(
+                call(network, inputs, kept=kept),
+                whole[:, kept.start : kept.stop],
+                rtol=0,
+                atol=1e-12,
+            )
 
 
 @each(RESTORING)
@@ -124,7 +145,8 @@ def test_the_shortest_clip(name: str) -> None:
     assert restored.shape == expected_shape(network, clip) and restored.isfinite().all()
     if network.min_frames > 1:
         with pytest.raises(
-            ValueError, match=rf"^{name} restores .* {network.min_frames}.* but got {network.min_frames - 1}: give"
+            ValueError,
+            match=rf"^{name} restores .* {network.min_frames}.* but got {network.min_frames - 1}: give",
         ):
             run(network, [clip[:, 1:], *(prior[:, 1:] for prior in priors)])
 
@@ -135,7 +157,9 @@ def test_impossible_options(name: str) -> None:
         with pytest.raises(ValueError, match=f"unknown option of {name} 'nonsense'"):
             models.create(name, nonsense=1)
         for option, parameter in inspect.signature(network_class(name)).parameters.items():
-            wrong = {bool: ["yes"], int: [0, -1, 2.5], str: ["nonsense"]}.get(type(parameter.default), [])
+            wrong = {bool: ["yes"], int: [0, -1, 2.5], str: ["nonsense"]}.get(
+                type(parameter.default), []
+            )
             for value in wrong if name != "bicubic" else [0, -1]:
                 with pytest.raises(ValueError, match=f"{option}|'{value}'"):
                     models.create(name, **{**TINY[name], option: value})
@@ -151,7 +175,9 @@ def test_it_can_be_counted_without_being_computed(name: str) -> None:
         assert run(network, inputs).shape == expected_shape(network, inputs[0])
     found = cost(network, 12, 16, frames=max(3, network.min_frames))
     assert found["parameters"] == sum(parameter.numel() for parameter in network.parameters())
-    assert 0 <= found["gmacs_without_deform"] <= found["gmacs"] and (found["gmacs"] > 0 or name in ("bicubic", "cascade"))
+    assert 0 <= found["gmacs_without_deform"] <= found["gmacs"] and (
+        found["gmacs"] > 0 or name in ("bicubic", "cascade")
+    )
 
 
 @each(RESTORING)
@@ -159,7 +185,11 @@ def test_saved_it_comes_back(name: str, tmp_path: Path) -> None:
     network = small(name).float()
     models.save(network, tmp_path / "model.safetensors")
     loaded = models.load(tmp_path / "model.safetensors", expect=name)
-    assert (loaded.name, loaded.options) == (name, network.options) and same(network, loaded) and not loaded.training
+    assert (
+        (loaded.name, loaded.options) == (name, network.options)
+        and same(network, loaded)
+        and not loaded.training
+    )
     inputs = [x.float() for x in example(network)]
     assert torch.equal(run(loaded, inputs), run(network, inputs))
 
@@ -173,13 +203,17 @@ def test_clips_of_a_batch_do_not_see_each_other(name: str) -> None:
     inputs = [x.float() for x in example(network, 9, 10, count=2)]
     together = run(network, inputs)
     for index in range(2):
-        assert torch.allclose(together[index], run(network, [x[index : index + 1] for x in inputs])[0], atol=1e-4)
+        assert torch.allclose(
+            together[index], run(network, [x[index : index + 1] for x in inputs])[0], atol=1e-4
+        )
 
 
 @each(RESTORING)
 def test_clips_of_one_network_do_not_see_those_before(name: str) -> None:
     network = small(name).float()  # equal to the bit in any precision
-    inputs, before = ([x.float() for x in each] for each in (example(network), example(network, 9, 8, seed=2)))
+    inputs, before = (
+        [x.float() for x in each] for each in (example(network), example(network, 9, 8, seed=2))
+    )
     expected = run(network, inputs)
     run(network, before)
     assert torch.equal(run(network, inputs), expected)
@@ -191,7 +225,9 @@ def test_single_precision_is_enough(name: str) -> None:
     inputs = example(network)
     exact = run(network, inputs)
     single = run(network.float(), [x.float() for x in inputs])
-    assert single.dtype == torch.float32 and torch.allclose(single.double(), exact, atol=1e-5 * float(exact.abs().max()))
+    assert single.dtype == torch.float32 and torch.allclose(
+        single.double(), exact, atol=1e-5 * float(exact.abs().max())
+    )
 
 
 @each(RESTORING)
@@ -233,7 +269,9 @@ def flow_prior(network: Network, clip: Tensor) -> Tensor:
     with torch.no_grad():
         to_next, to_previous = network.flows(cleaned(network, clip))
     outside = torch.full_like(clip[:, :1, :2], 3.0)
-    return torch.cat([torch.cat([to_next, outside], dim=1), torch.cat([-outside, to_previous], dim=1)], dim=2)
+    return torch.cat(
+        [torch.cat([to_next, outside], dim=1), torch.cat([-outside, to_previous], dim=1)], dim=2
+    )
 
 
 @each(RECURRENT_NAMES)
@@ -241,17 +279,26 @@ def test_its_own_flow_given_restores_the_same_frames(name: str) -> None:
     own = small(name).float()
     inputs = example(own)
     expected = run(own, inputs)
-    with pytest.raises(ValueError, match=f"^{name} estimates its own flow: omit `flow`, or create .* with flow='given'"):
+    with pytest.raises(
+        ValueError,
+        match=f"^{name} estimates its own flow: omit `flow`, or create .* with flow='given'",
+    ):
         run(own, inputs, flow=inputs[0])
     given = models.create(name, **TINY[name] | {"flow": "given"}).eval()
     state = {key: value for key, value in own.state_dict().items() if not key.startswith("spynet.")}
     given.load_state_dict(state)
-    assert given.priors == (*network_class(name).priors, "flow") and network_class(name).priors == own.priors
+    assert (
+        given.priors == (*network_class(name).priors, "flow")
+        and network_class(name).priors == own.priors
+    )
     flow = flow_prior(own, inputs[0])
     assert torch.equal(run(given, [*inputs, flow]), expected)
     assert not torch.equal(run(given, [*inputs, 0 * flow]), expected)
     for wrong in (flow[:, :, :2], flow[..., 1:]):
-        with pytest.raises(ValueError, match=f"^the prior 'flow' of {name} has shape .* and does not match the clip: give shape"):
+        with pytest.raises(
+            ValueError,
+            match=f"^the prior 'flow' of {name} has shape .* and does not match the clip: give shape",
+        ):
             run(given, [*inputs, wrong])
     with pytest.raises(ValueError, match=f"^{name} needs the prior 'flow': pass it by keyword"):
         given(inputs[0], **dict(zip(own.priors, inputs[1:], strict=True)))
@@ -289,7 +336,10 @@ def test_a_network_without_its_own_flow_is_saved_and_counted(name: str, tmp_path
     models.save(network, tmp_path / "model.safetensors")
     loaded = models.load(tmp_path / "model.safetensors", expect=name)
     assert loaded.priors == network.priors and same(network, loaded)
-    own, flow = (sum(p.numel() for p in each.parameters()) for each in (small(name, flow="own"), models.create("spynet")))
+    own, flow = (
+        sum(p.numel() for p in each.parameters())
+        for each in (small(name, flow="own"), models.create("spynet"))
+    )
     assert cost(network, 12, 16, frames=3)["parameters"] == own - flow
 
 
@@ -301,7 +351,9 @@ def test_learning_in_batches_restores_as_frame_by_frame(name: str) -> None:
     network = small(name)
     clip, *priors = inputs = example(network, count=2)
     expected = run(network, inputs)
-    restored = network.train().learn(clip, **dict(zip(network.priors, priors, strict=True)))["restored"]
+    restored = network.train().learn(clip, **dict(zip(network.priors, priors, strict=True)))[
+        "restored"
+    ]
     assert restored.requires_grad and torch.allclose(restored, expected, rtol=0, atol=1e-12)
 
 
@@ -320,8 +372,16 @@ def test_every_frame_counts_and_every_parameter_is_used(name: str) -> None:
     assert clip.grad is not None
     seen, alone = clip.grad[0].flatten(1).any(1).tolist(), isinstance(network, FramewiseNetwork)
     assert seen == [index == t or not alone for index in range(len(seen))]
-    learning = {key: parameter.grad for key, parameter in network.named_parameters() if parameter.requires_grad}
-    assert not [key for key, gradient in learning.items() if gradient is None or not gradient.isfinite().all()]
+    learning = {
+        key: parameter.grad
+        for key, parameter in network.named_parameters()
+        if parameter.requires_grad
+    }
+    assert not [
+        key
+        for key, gradient in learning.items()
+        if gradient is None or not gradient.isfinite().all()
+    ]
 
 
 @pytest.mark.parametrize("base", ["bilinear", "bicubic"])
@@ -337,16 +397,28 @@ def test_the_last_layer_makes_what_is_added_to_the_base(name: str, base: str) ->
     for parameter in network.last.parameters():
         parameter.data.zero_()
     inputs = example(network)
-    clip = inputs[0][:, network.window // 2] if network.window else cleaned(network, inputs[0]).flatten(0, 1)
-    plain = F.interpolate(clip, scale_factor=4, mode="bilinear") if base == "bilinear" else imresize_to(clip, (32, 48))
-    assert torch.allclose(run(network, inputs), plain.view(expected_shape(network, inputs[0])), atol=1e-10)
+    clip = (
+        inputs[0][:, network.window // 2]
+        if network.window
+        else cleaned(network, inputs[0]).flatten(0, 1)
+    )
+    plain = (
+        F.interpolate(clip, scale_factor=4, mode="bilinear")
+        if base == "bilinear"
+        else imresize_to(clip, (32, 48))
+    )
+    assert torch.allclose(
+        run(network, inputs), plain.view(expected_shape(network, inputs[0])), atol=1e-10
+    )
 
 
 def test_gradients_of_warping() -> None:
     """At sub-pixel positions inside and outside the frame; at whole pixels the gradient is not defined."""
     torch.manual_seed(0)
     x = torch.rand(2, 2, 4, 5, dtype=torch.float64, requires_grad=True)
-    flow = torch.randint(-3, 4, (2, 2, 4, 5)) + torch.rand(2, 2, 4, 5, dtype=torch.float64) * 0.8 + 0.1
+    flow = (
+        torch.randint(-3, 4, (2, 2, 4, 5)) + torch.rand(2, 2, 4, 5, dtype=torch.float64) * 0.8 + 0.1
+    )
     flow.requires_grad_()
     assert torch.autograd.gradcheck(lambda x, flow: flow_warp(x, flow), (x, flow))
     assert torch.autograd.gradcheck(lambda x, flow: flow_warp(x, flow, padding="border"), (x, flow))
@@ -366,21 +438,48 @@ def transpose(network: Network) -> None:
     places = [0, 3, 6, 1, 4, 7, 2, 5, 8]
     for key, value in network.named_parameters():
         layer = key.rpartition(".")[0]
-        if layer.startswith("profile"):  # of slices through time, along rows and along columns by the same kernels
+        if layer.startswith(
+            "profile"
+        ):  # of slices through time, along rows and along columns by the same kernels
             continue
         if value.ndim == 4:
             value.copy_(value.transpose(2, 3).clone())
-        if network.name == "temporal_profile" and key == "fuse.weight":  # sees frames, then rows, then columns
+        if (
+            network.name == "temporal_profile" and key == "fuse.weight"
+        ):  # sees frames, then rows, then columns
             around, rows, columns = value.chunk(3, dim=1)
             value.copy_(torch.cat([around, columns, rows], dim=1))
         if layer in ("upconv1", "upconv2"):  # two rows of two columns
-            exchange(value, [4 * channel + place for channel in range(len(value) // 4) for place in (0, 2, 1, 3)])
+            exchange(
+                value,
+                [
+                    4 * channel + place
+                    for channel in range(len(value) // 4)
+                    for place in (0, 2, 1, 3)
+                ],
+            )
         elif layer.endswith(("conv_offset", "conv_offset.6")):
             groups = len(value) // 27
-            moves = [18 * group + 2 * place + axis for group in range(groups) for place in places for axis in (1, 0)]
-            exchange(value, moves + [18 * groups + 9 * group + place for group in range(groups) for place in places])
+            moves = [
+                18 * group + 2 * place + axis
+                for group in range(groups)
+                for place in places
+                for axis in (1, 0)
+            ]
+            exchange(
+                value,
+                moves
+                + [18 * groups + 9 * group + place for group in range(groups) for place in places],
+            )
         elif key.endswith("conv_offset.0.weight"):  # sees two flows last
-            exchange(value, [*range(value.shape[1] - 4), *(value.shape[1] - 4 + channel for channel in (1, 0, 3, 2))], dim=1)
+            exchange(
+                value,
+                [
+                    *range(value.shape[1] - 4),
+                    *(value.shape[1] - 4 + channel for channel in (1, 0, 3, 2)),
+                ],
+                dim=1,
+            )
         elif layer.startswith("spynet") and key.endswith("basic_module.0.weight"):  # sees flow last
             exchange(value, [*range(6), 7, 6], dim=1)
         elif layer.startswith("spynet") and layer.endswith("basic_module.8"):
@@ -415,15 +514,26 @@ def test_what_is_moved_is_restored_moved(name: str, axis: int) -> None:
         network.spynet.basic_module[-1].basic_module[-1].bias.data.copy_(torch.tensor([2, -1]))
     for module in network.modules():
         if isinstance(module, SecondOrderDeformAlignment):
-            module.max_residual = 1.0  # what is further than ten pixels from the flow would need larger frames
+            module.max_residual = (
+                1.0  # what is further than ten pixels from the flow would need larger frames
+            )
         if isinstance(module, SEEM):  # pays attention to the mean of the frame
             module.fc_up.weight.data.zero_()
     length = 2 * reach + seen
     scene = [x.float().transpose(axis, -2) for x in example(network, length + pixels, 12, frames=3)]
-    here, there = (run(network, [x.narrow(axis, first, length) for x in scene]) for first in (0, pixels))
-    here, there = here.narrow(axis, 4 * (reach + pixels), 4 * (seen - pixels)), there.narrow(axis, 4 * reach, 4 * (seen - pixels))
-    rounding = 1e-3 if name == "lite" else 1e-5  # it warps a thousand HR pixels, whose positions are float32
-    assert torch.allclose(here, there, atol=rounding) and not torch.allclose(here, here.roll(4, axis), atol=1e-2)
+    here, there = (
+        run(network, [x.narrow(axis, first, length) for x in scene]) for first in (0, pixels)
+    )
+    here, there = (
+        here.narrow(axis, 4 * (reach + pixels), 4 * (seen - pixels)),
+        there.narrow(axis, 4 * reach, 4 * (seen - pixels)),
+    )
+    rounding = (
+        1e-3 if name == "lite" else 1e-5
+    )  # it warps a thousand HR pixels, whose positions are float32
+    assert torch.allclose(here, there, atol=rounding) and not torch.allclose(
+        here, here.roll(4, axis), atol=1e-2
+    )
 
 
 # ---------------------------------------------------------------- time
@@ -445,7 +555,9 @@ def test_frames_depend_on_those_ahead_as_far_as_lookahead_says(name: str) -> Non
     clip, *priors = (torch.cat(parts, dim=1).float() for parts in zip(*examples, strict=True))
     assert network.causal == (network.lookahead == 0) and clip.shape[1] >= 9
     last = clip.shape[1] - 1 if network.lookahead is None else t + network.lookahead
-    made = slice(network.time_scale * t, network.time_scale * (t + 1))  # the frame, and those made after it
+    made = slice(
+        network.time_scale * t, network.time_scale * (t + 1)
+    )  # the frame, and those made after it
     expected = whole_clip(network, [clip, *priors])[made]
     changed = clip.clone()
     changed[:, last] = 1 - clip[:, last]
@@ -464,7 +576,10 @@ def reverse(network: Network) -> None:
         direction = next((word for word in other if word in key), None)
         if direction:
             value.copy_(state[key.replace(direction, other[direction])])
-        elif isinstance(network, EDVR) and key in ("fusion.feat_fusion.weight", "fusion.spatial_attn1.weight"):
+        elif isinstance(network, EDVR) and key in (
+            "fusion.feat_fusion.weight",
+            "fusion.spatial_attn1.weight",
+        ):
             value.copy_(state[key].unflatten(1, (network.window, -1)).flip(1).flatten(1, 2))
         elif isinstance(network, BasicVSRFeatures) and key == "fusion.weight":
             value.copy_(state[key].roll(network.channels, dims=1))
@@ -492,7 +607,10 @@ def test_a_still_scene_is_restored_still(name: str) -> None:
     network = continuous(name, context="bicubic")
     for key, parameter in network.named_parameters():
         if (
-            any(part in key for part in ("_trunk.main.0.", "_trunk.first.", "_fusion.", "deform_align."))
+            any(
+                part in key
+                for part in ("_trunk.main.0.", "_trunk.first.", "_fusion.", "deform_align.")
+            )
             and "conv_offset" not in key
         ):
             parameter.data.mul_(0.01)

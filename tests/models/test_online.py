@@ -43,9 +43,13 @@ def test_what_follows_changes_nothing_and_what_was_changes_what_is_recurrent(nam
     inputs = example(network, frames=4)
     expected = run(network, inputs)
     other = example(network, frames=4, seed=2)
-    later = [torch.cat([one[:, :2], two[:, 2:]], dim=1) for one, two in zip(inputs, other, strict=True)]
+    later = [
+        torch.cat([one[:, :2], two[:, 2:]], dim=1) for one, two in zip(inputs, other, strict=True)
+    ]
     assert torch.equal(run(network, later)[:, :2], expected[:, :2])
-    earlier = [torch.cat([two[:, :1], one[:, 1:]], dim=1) for one, two in zip(inputs, other, strict=True)]
+    earlier = [
+        torch.cat([two[:, :1], one[:, 1:]], dim=1) for one, two in zip(inputs, other, strict=True)
+    ]
     kept = torch.allclose(run(network, earlier)[:, 2], expected[:, 2], atol=1e-5)
     assert kept == isinstance(network, FramewiseNetwork)
 
@@ -55,11 +59,17 @@ def test_a_clip_that_is_longer_than_a_pass_is_restored_as_one(name: str) -> None
     network = small(name).float()
     generator = np.random.default_rng(0)
     frames = generator.integers(0, 256, (5, 8, 12, 3), dtype=np.uint8)
-    priors = {name: generator.random((5, channels, 8, 12), dtype=np.float32) for name, channels in CHANNELS.items()}
+    priors = {
+        name: generator.random((5, channels, 8, 12), dtype=np.float32)
+        for name, channels in CHANNELS.items()
+    }
     given = {name: priors[name] for name in network.priors}
     restored = list(restore(network, list(frames), window=3, overlap=1, priors=given))
     with torch.no_grad():
-        whole = network(to_tensor(list(frames))[None], **{name: torch.tensor(prior)[None] for name, prior in given.items()})
+        whole = network(
+            to_tensor(list(frames))[None],
+            **{name: torch.tensor(prior)[None] for name, prior in given.items()},
+        )
     for one, other in zip(restored, whole[0], strict=True):
         assert abs(one.astype(int) - to_frame(other)).max() <= 1
 
@@ -68,5 +78,8 @@ def test_a_mirrored_clip_brings_no_later_frames() -> None:
     """As the protocols of Vimeo-90K mirror it, the fourth of seven frames would depend on the last three."""
     network = small("dap_64").float()
     frames = list(np.random.default_rng(0).integers(0, 256, (7, 8, 12, 3), dtype=np.uint8))
-    alone, mirrored = (list(restore(network, frames, window=7, overlap=0, mirrored=mirrored)) for mirrored in (False, True))
+    alone, mirrored = (
+        list(restore(network, frames, window=7, overlap=0, mirrored=mirrored))
+        for mirrored in (False, True)
+    )
     assert np.array_equal(mirrored, alone)

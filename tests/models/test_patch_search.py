@@ -22,12 +22,17 @@ def plain_hashed_search(patches: np.ndarray, layer: PatchSearch) -> list[int]:
     """Sort by hashes, split into chunks, of which the last has full size, and compare within each."""
     vectors = patches.reshape(len(patches), -1)
     along = vectors @ search._directions(vectors.shape[1], min(-(-len(patches) // 64), 32)).numpy()
-    hashes = [int(np.argmax([*row, *-row])) for row in along / np.linalg.norm(vectors, axis=1, keepdims=True)]
+    hashes = [
+        int(np.argmax([*row, *-row]))
+        for row in along / np.linalg.norm(vectors, axis=1, keepdims=True)
+    ]
     order = sorted(range(len(patches)), key=lambda i: (hashes[i], i))
     found = [-1] * len(patches)
     for start in range(0, len(order), 64):
         members = order[start : start + 64] if start + 64 <= len(order) else order[-64:]
-        best = plain_search(patches[members], {f"search.{key}": value for key, value in as_arrays(layer).items()})
+        best = plain_search(
+            patches[members], {f"search.{key}": value for key, value in as_arrays(layer).items()}
+        )
         for member, other in zip(members, best, strict=True):
             if member in order[start : start + 64]:
                 found[member] = members[other]
@@ -95,7 +100,9 @@ def test_lines_hold_every_pixel_once(length: int, more: int, apart: bool) -> Non
     assert len(listed) == size or not apart
     assert sorted(y for one in found for y in one.lr.tolist()) == list(range(length))
     for one in found:
-        for y, pixels, phases in zip(one.lr.tolist(), one.hr.tolist(), one.phases.tolist(), strict=True):
+        for y, pixels, phases in zip(
+            one.lr.tolist(), one.hr.tolist(), one.phases.tolist(), strict=True
+        ):
             assert {i * length // size for i in pixels} == {y}
             offsets = axis(length, size).offsets[phases].tolist()
             assert offsets == pytest.approx([i * length / size - y for i in pixels])
@@ -103,6 +110,14 @@ def test_lines_hold_every_pixel_once(length: int, more: int, apart: bool) -> Non
 
 @pytest.mark.parametrize("apart", [True, False])
 def test_maps_are_put_in_order(apart: bool) -> None:
-    (rows, to_row), (columns, to_column) = group_axis(axis(4, 9), apart), group_axis(axis(5, 15), apart)
-    parts = [[(x.hr[:, None, :, None] * 15 + y.hr[None, :, None, :]).reshape(1, -1) for y in columns] for x in rows]
-    assert assemble(parts, rows, columns, to_row, to_column).flatten().tolist() == list(range(9 * 15))
+    (rows, to_row), (columns, to_column) = (
+        group_axis(axis(4, 9), apart),
+        group_axis(axis(5, 15), apart),
+    )
+    parts = [
+        [(x.hr[:, None, :, None] * 15 + y.hr[None, :, None, :]).reshape(1, -1) for y in columns]
+        for x in rows
+    ]
+    assert assemble(parts, rows, columns, to_row, to_column).flatten().tolist() == list(
+        range(9 * 15)
+    )

@@ -43,7 +43,9 @@ def depthwise(x: np.ndarray, state: State, name: str) -> np.ndarray:
     weight, bias = state[f"{name}.weight"], state[f"{name}.bias"]
     each = len(weight) // len(x)
     planes = [
-        convolve(x[i // each][None], {"one.weight": weight[i][None], "one.bias": bias[i][None]}, "one")
+        convolve(
+            x[i // each][None], {"one.weight": weight[i][None], "one.bias": bias[i][None]}, "one"
+        )
         for i in range(len(weight))
     ]
     return np.concatenate(planes)
@@ -69,7 +71,9 @@ def plain_mixed(x: np.ndarray, state: State, name: str) -> np.ndarray:
 
 
 def plain_encode(x: np.ndarray, state: State, name: str, variant: str) -> np.ndarray:
-    gate, wide = np.split(convolve(depthwise(x, state, f"{name}.dfm.proj_in.0"), state, f"{name}.dfm.proj_in.1"), 2)
+    gate, wide = np.split(
+        convolve(depthwise(x, state, f"{name}.dfm.proj_in.0"), state, f"{name}.dfm.proj_in.1"), 2
+    )
     seven = [0, 1, 2, 3, -3, -2, -1] * 9
     if variant == "release":
         wide = shifted(wide, state, f"{name}.dfm.mlp_h", [(0, seven[i]) for i in range(len(x))])
@@ -78,30 +82,49 @@ def plain_encode(x: np.ndarray, state: State, name: str, variant: str) -> np.nda
         nine = [(-1, -1), (0, -1), (1, -1), (-1, 0), (0, 0), (1, 0), (-1, 1), (0, 1), (1, 1)] * 9
         wide = shifted(wide, state, f"{name}.dfm.mlp", nine[: len(x)])
     merged = convolve(np.concatenate([x, wide]), state, f"{name}.dfm.merge")
-    return plain_mixed(x + convolve(gelu(gate) * merged, state, f"{name}.dfm.proj_out"), state, name)
+    return plain_mixed(
+        x + convolve(gelu(gate) * merged, state, f"{name}.dfm.proj_out"), state, name
+    )
 
 
 def plain_decode(
-    x: np.ndarray, guide: np.ndarray, depth: np.ndarray, before: np.ndarray | None, motion: np.ndarray, state: State, name: str
+    x: np.ndarray,
+    guide: np.ndarray,
+    depth: np.ndarray,
+    before: np.ndarray | None,
+    motion: np.ndarray,
+    state: State,
+    name: str,
 ) -> np.ndarray:
     size = x.shape[1:]
     one = convolve(x, state, f"{name}.hfb.conv_x")
     other = convolve(stretch(guide, *size, corners=False), state, f"{name}.hfb.conv_g")
-    x = x + convolve(np.concatenate([one * gelu(other), other * gelu(one)]), state, f"{name}.hfb.proj_out")
+    x = x + convolve(
+        np.concatenate([one * gelu(other), other * gelu(one)]), state, f"{name}.hfb.proj_out"
+    )
     before = x if before is None else warp(before, motion, border=False)
-    query, kept = np.split(depthwise(convolve(x, state, f"{name}.ctr.to_q.0"), state, f"{name}.ctr.to_q.1"), 2)
-    key, value = np.split(depthwise(convolve(before, state, f"{name}.ctr.to_kv.0"), state, f"{name}.ctr.to_kv.1"), 2)
+    query, kept = np.split(
+        depthwise(convolve(x, state, f"{name}.ctr.to_q.0"), state, f"{name}.ctr.to_q.1"), 2
+    )
+    key, value = np.split(
+        depthwise(convolve(before, state, f"{name}.ctr.to_kv.0"), state, f"{name}.ctr.to_kv.1"), 2
+    )
     found = []
     for q, k, v in zip(np.split(query, 4), np.split(key, 4), np.split(value, 4), strict=True):
         for channel in q:
-            fit = [(channel * other).sum() / np.linalg.norm(channel) / np.linalg.norm(other) for other in k]
+            fit = [
+                (channel * other).sum() / np.linalg.norm(channel) / np.linalg.norm(other)
+                for other in k
+            ]
             weights = np.exp(fit) / np.exp(fit).sum()
             found.append(np.tensordot(weights, v, 1))
     seen = np.concatenate([np.stack(found), kept, stretch(depth, *size, corners=False)])
     return plain_mixed(x + convolve(seen, state, f"{name}.ctr.proj_out"), state, name)
 
 
-def plain_rdg(clip: np.ndarray, buffers: Mapping[str, np.ndarray], state: State, variant: str) -> np.ndarray:
+def plain_rdg(
+    clip: np.ndarray, buffers: Mapping[str, np.ndarray], state: State, variant: str
+) -> np.ndarray:
     _, _, height, width = clip.shape
     padding = ((0, 0), (0, -height % 4), (0, -width % 4))
     hidden: list[np.ndarray | None] = [None, None, None]
@@ -109,7 +132,9 @@ def plain_rdg(clip: np.ndarray, buffers: Mapping[str, np.ndarray], state: State,
     for t, frame in enumerate(clip):
         led = buffers["motion"][t if variant == "paper" else max(t - 1, 0)]
         guide = np.concatenate([(buffers["normals"][t] + 1) / 2, buffers["normalised_albedo"][t]])
-        frame, led, depth, guide = (np.pad(x, padding) for x in (frame, led, buffers["normalised_depth"][t], guide))
+        frame, led, depth, guide = (
+            np.pad(x, padding) for x in (frame, led, buffers["normalised_depth"][t], guide)
+        )
 
         def motion(level: int, led: np.ndarray = led) -> np.ndarray:
             resized = stretch(led, led.shape[1] // level, led.shape[2] // level, corners=False)
@@ -117,13 +142,21 @@ def plain_rdg(clip: np.ndarray, buffers: Mapping[str, np.ndarray], state: State,
 
         first = convolve(frame, state, "first_conv")
         full = plain_encode(first, state, "encoders.0.0", variant)
-        half = plain_encode(convolve(full, state, "downs.0")[:, ::2, ::2], state, "encoders.1.0", variant)
-        x = plain_encode(convolve(half, state, "downs.1")[:, ::2, ::2], state, "middle_encoders.0", variant)
-        x = hidden[0] = plain_decode(x, guide, depth, hidden[0], motion(4), state, "middle_decoders")
+        half = plain_encode(
+            convolve(full, state, "downs.0")[:, ::2, ::2], state, "encoders.1.0", variant
+        )
+        x = plain_encode(
+            convolve(half, state, "downs.1")[:, ::2, ::2], state, "middle_encoders.0", variant
+        )
+        x = hidden[0] = plain_decode(
+            x, guide, depth, hidden[0], motion(4), state, "middle_decoders"
+        )
         for level, (skip, alpha, size) in enumerate(((half, "1", 2), (full, "0", 1))):
             x = convolve(stretch(x, *skip.shape[1:], corners=False), state, f"ups.{level}.conv")
             x = x + state[f"skip_alphas.{alpha}"][0] * skip
-            x = hidden[level + 1] = plain_decode(x, guide, depth, hidden[level + 1], motion(size), state, f"decoders.{level}")
+            x = hidden[level + 1] = plain_decode(
+                x, guide, depth, hidden[level + 1], motion(size), state, f"decoders.{level}"
+            )
         shown = convolve((x + first)[:, :height, :width], state, "UpSample.0")
         large = np.zeros((3, 4 * height, 4 * width))
         for channel in range(48):
@@ -142,22 +175,37 @@ def test_it_is_the_plain_one(variant: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "places", [[(0, i % 7 - 3) for i in range(16)], [(i % 3 - 1, i // 3 % 3 - 1) for i in range(11)], [(2, 0)] * 3]
+    "places",
+    [
+        [(0, i % 7 - 3) for i in range(16)],
+        [(i % 3 - 1, i // 3 % 3 - 1) for i in range(11)],
+        [(2, 0)] * 3,
+    ],
 )
-def test_shifts_are_a_deformable_convolution_of_constant_offsets(places: list[tuple[int, int]]) -> None:
+def test_shifts_are_a_deformable_convolution_of_constant_offsets(
+    places: list[tuple[int, int]],
+) -> None:
     torch.manual_seed(0)
     layer, x = ShiftConv(places), torch.rand(2, len(places), 9, 11)
-    expected = deform_conv2d(x, layer.offset.expand(2, -1, 9, 11).contiguous(), layer.weight, layer.bias)  # type: ignore[operator]
+    expected = deform_conv2d(
+        x, layer.offset.expand(2, -1, 9, 11).contiguous(), layer.weight, layer.bias
+    )  # type: ignore[operator]
     assert torch.allclose(layer(x), expected, atol=1e-6)
     with torch.no_grad():  # in native code
-        assert torch.allclose(layer(x.contiguous(memory_format=torch.channels_last)), expected, atol=1e-6)
+        assert torch.allclose(
+            layer(x.contiguous(memory_format=torch.channels_last)), expected, atol=1e-6
+        )
 
 
 # ---------------------------------------------------------------- published counts and parameters
 
 
-@pytest.mark.parametrize(("name", "parameters", "gmacs"), [("rdg_s", 303_680, 8.63), ("rdg", 1_473_600, 39.73)])
-def test_parameters_and_operations_are_those_published(name: str, parameters: int, gmacs: float) -> None:
+@pytest.mark.parametrize(
+    ("name", "parameters", "gmacs"), [("rdg_s", 303_680, 8.63), ("rdg", 1_473_600, 39.73)]
+)
+def test_parameters_and_operations_are_those_published(
+    name: str, parameters: int, gmacs: float
+) -> None:
     with torch.device("meta"):
         found = cost(models.create(name), 270, 480, frames=2)
     assert found["parameters"] == parameters and round(found["gmacs"], 2) == gmacs
@@ -178,11 +226,23 @@ def test_released_parameters(shared_weights: Path) -> None:
     if not file.exists():
         pytest.skip("needs rdg_small.pth")
     network = models.load(file)
-    assert (network.name, network.options) == ("rdg_s", {"channels": 16, "variant": "release", "base": "none"})
+    assert (network.name, network.options) == (
+        "rdg_s",
+        {"channels": 16, "variant": "release", "base": "none"},
+    )
     state = torch.load(file, weights_only=True)["params"]
-    assert state.keys() == network.state_dict().keys() and sum(value.numel() for value in state.values()) == 304_064
-    offsets = {key: value for key, value in models.create("rdg_s").state_dict().items() if key.endswith(".offset")}
-    assert len(offsets) == 6 and all(torch.equal(value, state[key]) for key, value in offsets.items())
+    assert (
+        state.keys() == network.state_dict().keys()
+        and sum(value.numel() for value in state.values()) == 304_064
+    )
+    offsets = {
+        key: value
+        for key, value in models.create("rdg_s").state_dict().items()
+        if key.endswith(".offset")
+    }
+    assert len(offsets) == 6 and all(
+        torch.equal(value, state[key]) for key, value in offsets.items()
+    )
 
 
 def test_released_parameters_restore_a_picture(shared_weights: Path) -> None:
@@ -231,18 +291,35 @@ def test_channels_are_those_of_the_kinds() -> None:
     assert {name: kinds.get(name).channels for name in CHANNELS} == dict(CHANNELS)
 
 
-def pan(right: int, down: int, frames: int = 4, height: int = 16, width: int = 20) -> tuple[Tensor, dict[str, np.ndarray]]:
+def pan(
+    right: int, down: int, frames: int = 4, height: int = 16, width: int = 20
+) -> tuple[Tensor, dict[str, np.ndarray]]:
     """A scene that moves by `right` and `down` pixels per frame, (T, 3, H, W), and its buffers in Blender's convention: motion
     from the current position of a point to its previous one, y upwards."""
-    scene = torch.rand(3, height + 4 * frames, width + 4 * frames, generator=torch.Generator().manual_seed(0))
+    scene = torch.rand(
+        3, height + 4 * frames, width + 4 * frames, generator=torch.Generator().manual_seed(0)
+    )
     edge = 2 * frames
     clip = torch.stack(
-        [scene[:, edge - down * t : edge - down * t + height, edge - right * t : edge - right * t + width] for t in range(frames)]
+        [
+            scene[
+                :,
+                edge - down * t : edge - down * t + height,
+                edge - right * t : edge - right * t + width,
+            ]
+            for t in range(frames)
+        ]
     )
     file = io.BytesIO()
     motion = np.broadcast_to(np.array([-right, down], np.float32), (height, width, 2))
     normals = np.zeros((height, width, 3), np.float32)
-    np.savez(file, depth=np.ones((height, width), np.float32), normals=normals, motion=motion, albedo=normals)
+    np.savez(
+        file,
+        depth=np.ones((height, width), np.float32),
+        normals=normals,
+        motion=motion,
+        albedo=normals,
+    )
     return clip, gbuffers.read(file.getvalue(), "pan.npz")
 
 
@@ -257,24 +334,39 @@ def test_a_pan_brings_what_was_onto_what_is(right: int, down: int, variant: str)
     assert not torch.allclose(flow_warp(clip[:-1], -motion[1:])[inside], clip[1:][inside], atol=0.1)
 
     network = small(variant=variant).float()
-    priors = {name: torch.zeros(1, len(clip), channels, *clip.shape[2:]) for name, channels in CHANNELS.items()}
+    priors = {
+        name: torch.zeros(1, len(clip), channels, *clip.shape[2:])
+        for name, channels in CHANNELS.items()
+    }
     priors["motion"] = motion[None]
     given, made = [], []
-    network.decoders[1].ctr.to_kv.register_forward_pre_hook(lambda _, inputs: given.append(inputs[0]))  # type: ignore[index, union-attr]
+    network.decoders[1].ctr.to_kv.register_forward_pre_hook(
+        lambda _, inputs: given.append(inputs[0])
+    )  # type: ignore[index, union-attr]
     network.decoders[1].register_forward_hook(lambda _, inputs, output: made.append(output))  # type: ignore[index, union-attr]
     with torch.no_grad():
         network(clip[None], **priors)
     for t in range(1, len(clip)):
-        rows, columns = (slice(max(step, 0), size + min(step, 0)) for step, size in ((down, 16), (right, 20)))
-        from_rows, from_columns = (slice(max(-step, 0), size + min(-step, 0)) for step, size in ((down, 16), (right, 20)))
-        assert torch.allclose(given[t][..., rows, columns], made[t - 1][..., from_rows, from_columns], atol=1e-4)
+        rows, columns = (
+            slice(max(step, 0), size + min(step, 0)) for step, size in ((down, 16), (right, 20))
+        )
+        from_rows, from_columns = (
+            slice(max(-step, 0), size + min(-step, 0)) for step, size in ((down, 16), (right, 20))
+        )
+        assert torch.allclose(
+            given[t][..., rows, columns], made[t - 1][..., from_rows, from_columns], atol=1e-4
+        )
 
 
 def test_motion_of_a_smaller_level() -> None:
     """In the released variant, motion is only resized; in the paper's variant, it is also scaled to the pixels of the level."""
     motion, half = torch.full((1, 2, 8, 8), 6.0), torch.zeros(1, 1, 4, 4)
     found = {variant: small(variant=variant).motion_at_level(motion, half) for variant in VARIANTS}  # type: ignore[operator]
-    assert found["release"].shape == (1, 2, 4, 4) and (found["release"] == 6).all() and (found["paper"] == 3).all()
+    assert (
+        found["release"].shape == (1, 2, 4, 4)
+        and (found["release"] == 6).all()
+        and (found["paper"] == 3).all()
+    )
 
 
 @pytest.mark.parametrize("name", CHANNELS)
@@ -282,8 +374,12 @@ def test_motion_of_a_smaller_level() -> None:
 def test_every_buffer_matters(variant: str, name: str) -> None:
     network = small(variant=variant)
     clip, *priors = example(network)
-    changed = [0 * x if prior == name else x for prior, x in zip(network.priors, priors, strict=True)]
-    assert not torch.allclose(run(network, [clip, *priors]), run(network, [clip, *changed]), atol=1e-4)
+    changed = [
+        0 * x if prior == name else x for prior, x in zip(network.priors, priors, strict=True)
+    ]
+    assert not torch.allclose(
+        run(network, [clip, *priors]), run(network, [clip, *changed]), atol=1e-4
+    )
 
 
 def test_buffers_that_are_missing_or_of_another_clip() -> None:
@@ -293,7 +389,10 @@ def test_buffers_that_are_missing_or_of_another_clip() -> None:
         network(clip)
     for index, name in enumerate(network.priors):
         wrong = [x[..., 1:] if index == place else x for place, x in enumerate(priors)]
-        with pytest.raises(ValueError, match=f"^the prior '{name}' of rdg_s has shape .* and does not match the clip"):
+        with pytest.raises(
+            ValueError,
+            match=f"^the prior '{name}' of rdg_s has shape .* and does not match the clip",
+        ):
             run(network, [clip, *wrong])
     with pytest.raises(VSRError, match="has only the columns rgb, not depth"):
         kinds.planes(kinds.get("normalised_depth"), {"rgb": np.zeros((2, 2, 3), np.uint8)})

@@ -89,7 +89,8 @@ def test_a_checkpoint_of_published_form_loads(tmp_path: Path) -> None:
     network = tiny()
     named = published(network.state_dict())
     assert (
-        "basicvsr.spynet.basic_module.0.basic_module.3.conv.bias" in named and "image_cleaning.0.main.2.0.conv1.weight" in named
+        "basicvsr.spynet.basic_module.0.basic_module.3.conv.bias" in named
+        and "image_cleaning.0.main.2.0.conv1.weight" in named
     )
     averaged = {f"generator_ema.{key}": value for key, value in named.items()}
     learning = {f"generator.{key}": value + 1 for key, value in named.items()}
@@ -106,7 +107,9 @@ def test_a_checkpoint_of_published_form_loads(tmp_path: Path) -> None:
     with torch.no_grad():
         torch.testing.assert_close(found(clip), network(clip))
     alone = models.load(tmp_path / "learning.pth")
-    assert torch.equal(alone.state_dict()["fusion.weight"], network.state_dict()["fusion.weight"] + 1)
+    assert torch.equal(
+        alone.state_dict()["fusion.weight"], network.state_dict()["fusion.weight"] + 1
+    )
     # What has the parameters of BasicVSR alone is BasicVSR.
     torch.manual_seed(1)
     plain = models.create("basicvsr", channels=4, blocks=1, upsample_channels=4)
@@ -127,7 +130,10 @@ def test_the_threshold_of_a_published_file(tmp_path: Path, monkeypatch: pytest.M
     with pytest.raises(VSRError, match="realbasicvsr with base 'bilinear', not base 'bicubic'"):
         networks.load_as(file, "realbasicvsr", {**TINY, "base": "bicubic"})
     assert networks.load(file).options["threshold"] == 5
-    known = replace(WEIGHTS["realbasicvsr_reds_first_stage"], sha256=hashlib.sha256(file.read_bytes()).hexdigest()[:8])
+    known = replace(
+        WEIGHTS["realbasicvsr_reds_first_stage"],
+        sha256=hashlib.sha256(file.read_bytes()).hexdigest()[:8],
+    )
     monkeypatch.setitem(WEIGHTS, "realbasicvsr_reds_first_stage", known)
     assert networks.load(file).options["threshold"] == 1.5
 
@@ -140,7 +146,13 @@ def constant(network: models.Network, change: list[float]) -> None:
 
 @pytest.mark.parametrize(
     ("changes", "sum_of"),
-    [([4.9, 9, 9], 4.9), ([6, 4.9, 9], 10.9), ([6, -5.1, 4], 4.9), ([9, 8, 7], 24), ([-4.9, 9], -4.9)],
+    [
+        ([4.9, 9, 9], 4.9),
+        ([6, 4.9, 9], 10.9),
+        ([6, -5.1, 4], 4.9),
+        ([9, 8, 7], 24),
+        ([-4.9, 9], -4.9),
+    ],
 )
 def test_cleaning_goes_on_while_frames_change_much(changes: list[float], sum_of: float) -> None:
     network = tiny()
@@ -171,7 +183,11 @@ def test_cleaning_is_decided_clip_by_clip_and_written_out() -> None:
         torch.testing.assert_close(outputs["cleaned"], once)
         plain = models.create("basicvsr", channels=4, blocks=1, upsample_channels=4)
         plain.load_state_dict(
-            {key: value for key, value in network.state_dict().items() if not key.startswith("image_cleaning.")}
+            {
+                key: value
+                for key, value in network.state_dict().items()
+                if not key.startswith("image_cleaning.")
+            }
         )
         torch.testing.assert_close(outputs["restored"], plain(once))
         torch.testing.assert_close(network(clips), outputs["restored"])
@@ -180,13 +196,18 @@ def test_cleaning_is_decided_clip_by_clip_and_written_out() -> None:
 def test_first_weights_clean_nothing() -> None:
     network = tiny(base="bicubic")
     initialise_near_base(network)
-    assert isinstance(network.image_cleaning, Cleaning) and network.image_cleaning[0].main[0].weight.any()
+    assert (
+        isinstance(network.image_cleaning, Cleaning)
+        and network.image_cleaning[0].main[0].weight.any()
+    )
     clip = torch.rand(1, 2, 3, 16, 16)
     with torch.no_grad():
         assert torch.equal(network.clean(clip), clip)
 
 
-@pytest.mark.parametrize(("option", "value"), [("threshold", 0), ("threshold", True), ("cleaning_blocks", 0)])
+@pytest.mark.parametrize(
+    ("option", "value"), [("threshold", 0), ("threshold", True), ("cleaning_blocks", 0)]
+)
 def test_options_are_checked(option: str, value: object) -> None:
     with pytest.raises(ValueError, match=f"option '{option}' of realbasicvsr is {value!r}"):
         models.create("realbasicvsr", **{option: value})
@@ -196,7 +217,9 @@ def test_options_are_checked(option: str, value: object) -> None:
 
 
 def recipe(**changes: Any) -> Training:
-    values: dict[str, Any] = {"losses": [{"kind": "l1", "weight": 1}, {"kind": "l1", "weight": 1, "of": "cleaned"}]}
+    values: dict[str, Any] = {
+        "losses": [{"kind": "l1", "weight": 1}, {"kind": "l1", "weight": 1, "of": "cleaned"}]
+    }
     return training(**{"groups": [], **values, "degradation": STEPS, "sharpened": True, **changes})
 
 
@@ -204,43 +227,66 @@ def test_losses_compare_with_hr_that_is_sharpened(hr: Store) -> None:
     chosen = recipe(mirror=True)
     task = restoration_task("realbasicvsr", TINY, chosen, hr.path)
     batch = task.batch(0, range(2))
-    assert {name: tuple(clip.shape[:2]) for name, clip in batch.items()} == dict.fromkeys(("hr", "sharpened", "lr"), (2, 6))
+    assert {name: tuple(clip.shape[:2]) for name, clip in batch.items()} == dict.fromkeys(
+        ("hr", "sharpened", "lr"), (2, 6)
+    )
     levels = (batch["hr"] * 255).double()
     sharp = torch.stack([unsharp(clip, 0.5, 5, 2) for clip in levels]).float() / 255
     torch.testing.assert_close(batch["sharpened"], sharp)
     assert (sharp - batch["hr"]).abs().max() > 0.01
     # Degraded as one clip of twice the length: what walks from frame to frame does not come back.
     order = [5, 4, 3, 2, 1, 0]
-    assert torch.equal(batch["hr"][:, order], batch["hr"]) and not torch.equal(batch["lr"][:, order], batch["lr"])
+    assert torch.equal(batch["hr"][:, order], batch["hr"]) and not torch.equal(
+        batch["lr"][:, order], batch["lr"]
+    )
     clip = hr.clips[Degraded(chosen, hr)._crops.sample(0, 0)[0]]
-    drawn = draw(chosen.degradation, generator(chosen.seed, 0, 0, 2), 6, (32, 32), clip.attributes.fps)  # type: ignore[arg-type]
+    drawn = draw(
+        chosen.degradation, generator(chosen.seed, 0, 0, 2), 6, (32, 32), clip.attributes.fps
+    )  # type: ignore[arg-type]
     torch.testing.assert_close(batch["lr"][0], recipes.apply(drawn, levels[0]).float() / 255)
     found = task.loss("restorer", batch)
     with torch.no_grad():
         outputs = task.network.learn(batch["lr"])
         small = F.avg_pool2d(sharp.flatten(0, 1), 4).view_as(outputs["cleaned"])
-        assert found["l1"].item() == pytest.approx((outputs["restored"] - sharp).abs().mean().item(), rel=1e-5)
-        assert found["l1_cleaned"].item() == pytest.approx((outputs["cleaned"] - small).abs().mean().item(), rel=1e-5)
+        assert found["l1"].item() == pytest.approx(
+            (outputs["restored"] - sharp).abs().mean().item(), rel=1e-5
+        )
+        assert found["l1_cleaned"].item() == pytest.approx(
+            (outputs["cleaned"] - small).abs().mean().item(), rel=1e-5
+        )
 
 
 def test_the_discriminator_sees_hr_as_it_is(hr: Store) -> None:
     adam = {"kind": "adam", "betas": [0.9, 0.99], "decay": 0}
-    learning = {"optimiser": adam, "rate": 1e-3, "final_rate": 1e-3, "clip_gradients": None, "ema": None}
+    learning = {
+        "optimiser": adam,
+        "rate": 1e-3,
+        "final_rate": 1e-3,
+        "clip_gradients": None,
+        "ema": None,
+    }
     judge = {"network": "unet_discriminator", "options": {"channels": 2}, **learning}
     gan = {"kind": "adversarial", "weight": 0.05, "form": "vanilla", "discriminator": judge}
     chosen = recipe(losses=[{"kind": "l1", "weight": 1}, gan], iterations=2, batch=1)
     task = Restoration(models.create("realbasicvsr", **TINY), chosen, Degraded(chosen, hr))
     seen: list[Tensor] = []
-    task.learners[1].network.register_forward_pre_hook(lambda _, given: seen.append(given[0].detach()))
+    task.learners[1].network.register_forward_pre_hook(
+        lambda _, given: seen.append(given[0].detach())
+    )
     batch = task.batch(0, [0])
     task.loss("restorer", batch)
     task.loss("discriminator", batch)
     assert len(seen) == 3 and torch.equal(seen[0], seen[1]) and torch.equal(seen[2], batch["hr"][0])
     state = loop.fit(task, chosen)
-    assert all(value.isfinite().all() for learner in state["learners"].values() for value in learner["network"].values())
+    assert all(
+        value.isfinite().all()
+        for learner in state["learners"].values()
+        for value in learner["network"].values()
+    )
     check_discriminator(task.network, chosen)
     with pytest.raises(
-        VSRError, match="basicvsr uses the discriminator 'unet_discriminator', but the network declares none: import"
+        VSRError,
+        match="basicvsr uses the discriminator 'unet_discriminator', but the network declares none: import",
     ):
         check_discriminator(models.create("basicvsr", channels=4, blocks=1), chosen)
 
@@ -249,7 +295,11 @@ def test_recipes_degrade_in_the_step_as_the_degradations_of_their_name() -> None
     loaded = params.load()
     for method, name in (("realbasicvsr", "realworld_x4"), ("realesrgan", "realworld_image_x4")):
         for profile in loaded.methods[method].values():
-            assert profile.training and profile.training.sharpened and profile.training.degradation == loaded.recipes[name]
+            assert (
+                profile.training
+                and profile.training.sharpened
+                and profile.training.degradation == loaded.recipes[name]
+            )
 
 
 def test_a_recipe_that_cannot_sharpen_says_so() -> None:

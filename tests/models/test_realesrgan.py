@@ -22,7 +22,11 @@ pytestmark = pytest.mark.usefixtures("one_thread")
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "parameters", "gmacs"),
-    [("realesrgan", 16_697_987, 1032.6), ("realesr_general", 1_213_296, 69.6), ("realesr_animevideo", 621_424, 35.7)],
+    [
+        ("realesrgan", 16_697_987, 1032.6),
+        ("realesr_general", 1_213_296, 69.6),
+        ("realesr_animevideo", 621_424, 35.7),
+    ],
 )
 def test_networks_are_as_large_as_published(name: str, parameters: int, gmacs: float) -> None:
     with torch.device("meta"):
@@ -68,11 +72,16 @@ def test_the_released_parameters_on_real_frames(shared_weights: Path, shared_dat
     pytest.importorskip("spandrel")
     released = shared_weights / "realesr-animevideov3.pth"
     ours, theirs = models.load(released), models.load(released, "image")
-    assert (ours.name, ours.options) == ("realesr_animevideo", models.create("realesr_animevideo").options)
+    assert (ours.name, ours.options) == (
+        "realesr_animevideo",
+        models.create("realesr_animevideo").options,
+    )
     path = sorted((shared_data / "Vid4").rglob("*.png"))[0]
     frame = to_tensor(read_picture(path))[:, :96, :128]
     with torch.no_grad():
-        torch.testing.assert_close(ours(frame[None]).clamp(0, 1), theirs(frame[None]), atol=1e-5, rtol=1e-4)
+        torch.testing.assert_close(
+            ours(frame[None]).clamp(0, 1), theirs(frame[None]), atol=1e-5, rtol=1e-4
+        )
 
 
 def test_the_discriminator_written_out() -> None:
@@ -107,7 +116,9 @@ def test_the_discriminator_written_out() -> None:
     x5 = leaky(conv(double(x4, x1), 5)) + x1
     x6 = leaky(conv(double(x5, x0), 6)) + x0
     with torch.no_grad():
-        torch.testing.assert_close(network(frames), conv(leaky(conv(leaky(conv(x6, 7)), 8)), 9), atol=2e-4, rtol=2e-3)
+        torch.testing.assert_close(
+            network(frames), conv(leaky(conv(leaky(conv(x6, 7)), 8)), 9), atol=2e-4, rtol=2e-3
+        )
 
 
 def test_the_discriminator_is_as_large_as_published() -> None:

@@ -20,7 +20,9 @@ def weights(tmp_path, narrow_flow_network):
 
 
 def test_the_page_runs_and_gives_what_the_commands_give(tmp_path, weights, vsr, monkeypatch):
-    (program,) = re.findall(r"```python\n(.*?)```", (params.ROOT / "docs/python.md").read_text(), re.S)
+    (program,) = re.findall(
+        r"```python\n(.*?)```", (params.ROOT / "docs/python.md").read_text(), re.S
+    )
     put(tmp_path / "city", moving(3, 128, 160))
     fabricated.results(tmp_path / "results")
     monkeypatch.chdir(tmp_path)
@@ -28,8 +30,14 @@ def test_the_page_runs_and_gives_what_the_commands_give(tmp_path, weights, vsr, 
     made = {}
     exec(program.replace("lite_clean", str(weights)), made)
 
-    assert vsr("degrade", "city", "a", "--recipe", "bi_x4").code == vsr("restore", "a", "b", "--weights", weights).code == 0
-    assert np.array_equal(made["lr"], pngs(tmp_path / "a")) and np.array_equal(made["restored"], pngs(tmp_path / "b"))
+    assert (
+        vsr("degrade", "city", "a", "--recipe", "bi_x4").code
+        == vsr("restore", "a", "b", "--weights", weights).code
+        == 0
+    )
+    assert np.array_equal(made["lr"], pngs(tmp_path / "a")) and np.array_equal(
+        made["restored"], pngs(tmp_path / "b")
+    )
     assert np.array_equal(made["restored"], pngs(tmp_path / "restored"))
     printed = json.loads(vsr("score", "b", "city", "--json").out)
     scores = {name: printed[name] for name in ("psnr", "ssim")}
@@ -39,7 +47,10 @@ def test_the_page_runs_and_gives_what_the_commands_give(tmp_path, weights, vsr, 
 
 def test_a_name_seeds_a_recipe_as_a_folder_does(tmp_path, vsr):
     frames = moving(2, 64, 64)
-    assert vsr("degrade", put(tmp_path / "walk", frames), tmp_path / "lr", "--recipe", "aniso_x4").code == 0
+    assert (
+        vsr("degrade", put(tmp_path / "walk", frames), tmp_path / "lr", "--recipe", "aniso_x4").code
+        == 0
+    )
     assert np.array_equal(api.degrade(frames, "aniso_x4", name="walk"), pngs(tmp_path / "lr"))
     assert not np.array_equal(api.degrade(frames, "aniso_x4"), pngs(tmp_path / "lr"))
 
@@ -50,8 +61,13 @@ def test_results_are_those_of_the_files(tmp_path):
     protocol, scores = next(iter(stored["protocols"].items()))
     which = f"method == 'basicvsr_bi' and degradation == 'bi_x4' and protocol == '{protocol}'"
     (row,) = api.results(tmp_path).query(which).to_dict("records")
-    timing = json.loads((tmp_path / "results/basicvsr_bi/parallax/_measured/timing.json").read_text())
-    assert row["psnr"] == scores["metrics"]["psnr"] and row["seconds_per_frame"] == timing["seconds_per_frame"]
+    timing = json.loads(
+        (tmp_path / "results/basicvsr_bi/parallax/_measured/timing.json").read_text()
+    )
+    assert (
+        row["psnr"] == scores["metrics"]["psnr"]
+        and row["seconds_per_frame"] == timing["seconds_per_frame"]
+    )
     by_clip = api.results(tmp_path, by_clip=True).query(which).set_index("clip")["ssim"].to_dict()
     assert by_clip == {clip: one["metrics"]["ssim"] for clip, one in scores["clips"].items()}
     with pytest.raises(api.VSRError, match="has no results"):
@@ -61,7 +77,11 @@ def test_results_are_those_of_the_files(tmp_path):
 def test_options_apply_and_16_bits_stay():
     grey = np.full((2, 8, 12, 3), 40_000, np.uint16)
     restored = api.restore(api.load(method="bicubic"), grey, api.Options(height=20))
-    assert restored.shape == (2, 20, 30, 3) and restored.dtype == np.uint16 and (restored == 40_000).all()
+    assert (
+        restored.shape == (2, 20, 30, 3)
+        and restored.dtype == np.uint16
+        and (restored == 40_000).all()
+    )
 
 
 @pytest.mark.parametrize(

@@ -37,7 +37,13 @@ REMOVED = object()
 
 def places(value, keys=()):
     """The keys that lead to every value, those of lists and mappings included."""
-    children = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    children = (
+        value.items()
+        if isinstance(value, dict)
+        else enumerate(value)
+        if isinstance(value, list)
+        else ()
+    )
     for key, child in children:
         yield (*keys, key)
         yield from places(child, (*keys, key))
@@ -55,15 +61,24 @@ def changed(tree, keys, value):
 
 
 def new_lines(old, new):
-    return [line[2:] for line in difflib.ndiff(old.splitlines(), new.splitlines()) if line.startswith("+ ")]
+    return [
+        line[2:]
+        for line in difflib.ndiff(old.splitlines(), new.splitlines())
+        if line.startswith("+ ")
+    ]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("value", [1e-5, "1e-5", "a, b: #c\n", None, [1, {"a": True}], {"new": []}, REMOVED], ids=str)
+@pytest.mark.parametrize(
+    "value", [1e-5, "1e-5", "a, b: #c\n", None, [1, {"a": True}], {"new": []}, REMOVED], ids=str
+)
 def test_every_value_can_be_set_and_no_other_changes(value):
     tree = editing.values_of(TEXT)
     assert tree == parse_yaml(TEXT, "")
-    for keys in [*places(tree), *([] if value is REMOVED else [("new",), ("same", "new"), ("last", "none", "new")])]:
+    for keys in [
+        *places(tree),
+        *([] if value is REMOVED else [("new",), ("same", "new"), ("last", "none", "new")]),
+    ]:
         wanted = changed(tree, keys, value)
         assert parse_yaml(editing.with_values(TEXT, wanted), "") == wanted, keys
 
@@ -80,12 +95,19 @@ def test_every_value_can_be_set_and_no_other_changes(value):
         (
             ("base", "rate"),
             0.5,
-            ["  rate: 0.5", "same: {<<: *base, rate: 0.001}", "longer: {<<: *base, steps: 5, rate: 0.001}   # remark"],
+            [
+                "  rate: 0.5",
+                "same: {<<: *base, rate: 0.001}",
+                "longer: {<<: *base, steps: 5, rate: 0.001}   # remark",
+            ],
         ),
     ],
 )
 def test_only_the_lines_of_the_value_and_of_those_who_shared_it_change(keys, value, lines):
-    assert new_lines(TEXT, editing.with_values(TEXT, changed(editing.values_of(TEXT), keys, value))) == lines
+    assert (
+        new_lines(TEXT, editing.with_values(TEXT, changed(editing.values_of(TEXT), keys, value)))
+        == lines
+    )
 
 
 @pytest.mark.slow

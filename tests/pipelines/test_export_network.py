@@ -31,7 +31,13 @@ torch.set_num_threads(1)  # tiny tensors; more threads only wait for each other
 
 PACKAGES = ("onnx", "onnxscript", "onnxruntime")
 SMALL: dict[str, dict[str, Any]] = {
-    "edvr_m": {"channels": 8, "extraction_blocks": 1, "reconstruction_blocks": 1, "groups": 2, "upsample_channels": 8},
+    "edvr_m": {
+        "channels": 8,
+        "extraction_blocks": 1,
+        "reconstruction_blocks": 1,
+        "groups": 2,
+        "upsample_channels": 8,
+    },
     "dap_64": {"channels": 8, "encoder_channels": 4, "levels": 2, "samples": 2, "blocks": 1},
     "safmn": {"channels": 8, "blocks": 1},
     "smfanet": {"channels": 8, "blocks": 1},
@@ -48,7 +54,9 @@ def made(name: str) -> models.Network:
 
 def sessions(*files: Path) -> list[Any]:
     onnxruntime = engines.import_onnxruntime()
-    return [onnxruntime.InferenceSession(file, providers=["CPUExecutionProvider"]) for file in files]
+    return [
+        onnxruntime.InferenceSession(file, providers=["CPUExecutionProvider"]) for file in files
+    ]
 
 
 def there() -> None:
@@ -80,7 +88,12 @@ class Function(FramewiseNetwork):
 def test_bicubic_at_any_scale(vsr: Vsr, tmp_path: Path) -> None:
     there()
     told = vsr("export-network", "bicubic", tmp_path / "b.onnx", "--lr", "20x14", "--scale", 2.5)
-    assert told.code == 0 and "random:" in told.out and "embedded corpus:" in told.out and "onnxruntime" in told.out
+    assert (
+        told.code == 0
+        and "random:" in told.out
+        and "embedded corpus:" in told.out
+        and "onnxruntime" in told.out
+    )
     (session,) = sessions(tmp_path / "b.onnx")
     assert json.loads(session.get_modelmeta().custom_metadata_map["vsr"])["size"] == [50, 35]
     clip = torch.rand(1, 1, 3, 20, 14)
@@ -99,7 +112,9 @@ def test_deformable_convolution(tmp_path: Path) -> None:
     assert b"DeformConv" in (tmp_path / "e.onnx").read_bytes()
     clip = torch.rand(1, 5, 3, 12, 16)
     with torch.no_grad():
-        np.testing.assert_allclose(session.run(None, {"clip": clip.numpy()})[0], network(clip), atol=1e-4)
+        np.testing.assert_allclose(
+            session.run(None, {"clip": clip.numpy()})[0], network(clip), atol=1e-4
+        )
 
 
 @pytest.mark.slow
@@ -114,9 +129,13 @@ def test_the_state_of_an_online_network(tmp_path: Path) -> None:
     found, state = [], []
     for t in range(3):
         session = step if t else first
-        assert [node.name for node in session.get_inputs()] == ["frame", *(f"state_{i}" for i in range(len(state)))]
+        assert [node.name for node in session.get_inputs()] == [
+            "frame",
+            *(f"state_{i}" for i in range(len(state))),
+        ]
         restored, *state = session.run(
-            None, {"frame": clip[:, t].numpy(), **{f"state_{i}": part for i, part in enumerate(state)}}
+            None,
+            {"frame": clip[:, t].numpy(), **{f"state_{i}": part for i, part in enumerate(state)}},
         )
         found.append(restored)
     with torch.no_grad():
@@ -135,9 +154,18 @@ def test_adaptive_pooling_at_any_size(tmp_path: Path) -> None:
 def test_a_free_size(vsr: Vsr, tmp_path: Path) -> None:
     both_engines()
     models.save(made("realesr_animevideo"), tmp_path / "r.safetensors")
-    told = vsr("export-network", tmp_path / "r.safetensors", tmp_path / "r.onnx", "--lr", "12x17", "--free-size")
+    told = vsr(
+        "export-network",
+        tmp_path / "r.safetensors",
+        tmp_path / "r.onnx",
+        "--lr",
+        "12x17",
+        "--free-size",
+    )
     checked = {(line.split()[0], line.split()[-1]) for line in told.out.splitlines()[1:]}
-    assert checked == {(size, engine) for size in ("12x17,", "67x46,") for engine in ("onnxruntime", "OpenVINO")}
+    assert checked == {
+        (size, engine) for size in ("12x17,", "67x46,") for engine in ("onnxruntime", "OpenVINO")
+    }
     (session,) = sessions(tmp_path / "r.onnx")
     assert session.get_inputs()[0].shape == [1, 3, "height", "width"]
     assert json.loads(session.get_modelmeta().custom_metadata_map["vsr"])["lr"] is None
@@ -154,12 +182,16 @@ def test_pooling_and_resizing_at_many_sizes(tmp_path: Path) -> None:
         return imresize_to(nearest(pooled, (height, width)), (2 * height, 2 * width))
 
     network = Function(resized)
-    exporting.write(network, calls.call(network, 1, (9, 12), None), tmp_path / "f.onnx", (9, 12), free_size=True)
+    exporting.write(
+        network, calls.call(network, 1, (9, 12), None), tmp_path / "f.onnx", (9, 12), free_size=True
+    )
     for start in engines.ENGINES.values():
         session = start(tmp_path / "f.onnx", 1)
         for side in range(2, 200):
             x = torch.rand(1, 3, side, 201 - side)
-            assert np.abs(session({"frame": x.numpy()})[0] - resized(x).numpy()).max() < 1e-4, x.shape
+            assert np.abs(session({"frame": x.numpy()})[0] - resized(x).numpy()).max() < 1e-4, (
+                x.shape
+            )
 
 
 @pytest.mark.long
@@ -167,16 +199,28 @@ def test_pooling_and_resizing_at_many_sizes(tmp_path: Path) -> None:
 def test_a_free_size_of_each_kind_of_network(name: str, tmp_path: Path) -> None:
     both_engines()
     found = export(made(name), tmp_path / "n.onnx", (20, 28), 1, free_size=True)
-    assert len({(one.engine, one.lr) for one in found}) == 4 and max(one.difference for one in found) < 1e-4
+    assert (
+        len({(one.engine, one.lr) for one in found}) == 4
+        and max(one.difference for one in found) < 1e-4
+    )
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("network", "reason"),
     [
-        (models.create("bicubic"), "takes clips, and only single-frame and online networks can have a free size"),
-        (Function(lambda x: x / int(x.shape[2])), "cannot have a free size, because its code makes a constant of the height"),
-        (Function(lambda x: x + 1 if x.shape[2] < 20 else x - 1), "cannot have a free size, because .* for 67x45 differs"),
+        (
+            models.create("bicubic"),
+            "takes clips, and only single-frame and online networks can have a free size",
+        ),
+        (
+            Function(lambda x: x / int(x.shape[2])),
+            "cannot have a free size, because its code makes a constant of the height",
+        ),
+        (
+            Function(lambda x: x + 1 if x.shape[2] < 20 else x - 1),
+            "cannot have a free size, because .* for 67x45 differs",
+        ),
     ],
 )
 def test_what_cannot_have_a_free_size(network: models.Network, reason: str, tmp_path: Path) -> None:
@@ -203,15 +247,21 @@ def test_the_engines_start_without_telemetry() -> None:
 def test_a_network_that_searches_flow_is_refused(tmp_path: Path) -> None:
     there()
     network = models.create("basicvsr", channels=4, blocks=1, upsample_channels=4, flow="dis")
-    with pytest.raises(VSRError, match="^basicvsr searches flow with OpenCV.*`flow: own` or `flow: given`"):
+    with pytest.raises(
+        VSRError, match="^basicvsr searches flow with OpenCV.*`flow: own` or `flow: given`"
+    ):
         exporting.export(network, tmp_path / "out.onnx", (16, 20), 3)
 
 
 @pytest.mark.slow
-def test_a_file_that_differs_is_not_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_that_differs_is_not_written(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     there()
     monkeypatch.setattr(exporting, "TOLERANCE", -1)
-    with pytest.raises(VSRError, match="output of bicubic in onnxruntime differs from PyTorch.*no file was written"):
+    with pytest.raises(
+        VSRError, match="output of bicubic in onnxruntime differs from PyTorch.*no file was written"
+    ):
         export(models.create("bicubic"), tmp_path / "b.onnx", (8, 8), 1)
     assert not list(tmp_path.iterdir())
 
@@ -220,10 +270,13 @@ def test_export_errors(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     assert "ends in .onnx" in error(vsr("export-network", "bicubic", tmp_path / "b.pt"))
     (tmp_path / "there.onnx").touch()
     assert "already exists" in error(vsr("export-network", "bicubic", tmp_path / "there.onnx"))
-    assert "needs trained parameters" in error(vsr("export-network", "basicvsr", tmp_path / "b.onnx"))
+    assert "needs trained parameters" in error(
+        vsr("export-network", "basicvsr", tmp_path / "b.onnx")
+    )
     assert "unknown weights" in error(vsr("export-network", "basicvrs", tmp_path / "b.onnx"))
     monkeypatch.setattr(exporting.importlib.util, "find_spec", lambda name: None)
     with pytest.raises(
-        VSRError, match=r"needs onnx and onnxscript and onnxruntime: run `pip install onnx onnxruntime onnxscript`"
+        VSRError,
+        match=r"needs onnx and onnxscript and onnxruntime: run `pip install onnx onnxruntime onnxscript`",
     ):
         export(models.create("bicubic"), tmp_path / "b.onnx", (8, 8), 1)

@@ -35,7 +35,11 @@ def png(height, width):
 def frames(pattern, clips):
     """Files by path, for clips of (frames, height, width) by name."""
     pictures = {shape[1:]: png(*shape[1:]) for shape in set(clips.values())}
-    return {pattern.format(clip, index): pictures[shape[1:]] for clip, shape in clips.items() for index in range(shape[0])}
+    return {
+        pattern.format(clip, index): pictures[shape[1:]]
+        for clip, shape in clips.items()
+        for index in range(shape[0])
+    }
 
 
 def tarred(files):
@@ -58,7 +62,10 @@ def zipped(files):
     return file.getvalue()
 
 
-SHAPES = {name: (shape.frames, shape.height, shape.width) for name, shape in RELEASES["vid4"].clips.items()}
+SHAPES = {
+    name: (shape.frames, shape.height, shape.width)
+    for name, shape in RELEASES["vid4"].clips.items()
+}
 NOISE = {"Vid4/BIx4/calendar/00000000.png": np.random.default_rng(0).bytes(400_000)}
 VID4 = frames("Vid4/GT/{}/{:08d}.png", SHAPES) | NOISE
 WHOLE = tarred(VID4)
@@ -69,7 +76,11 @@ class Publisher(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):
         server, url = self.server, urlsplit(self.path)
-        name = parse_qs(url.query)["id"][0] if url.path == "/confirmed" else url.path.rpartition("/")[2]
+        name = (
+            parse_qs(url.query)["id"][0]
+            if url.path == "/confirmed"
+            else url.path.rpartition("/")[2]
+        )
         if name not in server.files:
             return self.send_error(404)
         content, kind = server.files[name], "application/octet-stream"
@@ -81,7 +92,8 @@ class Publisher(http.server.BaseHTTPRequestHandler):
         self.send_response(416 if start >= len(content) else 206 if asked else 200)
         if asked:
             self.send_header(
-                "Content-Range", f"bytes {'*' if start >= len(content) else f'{start}-{len(content) - 1}'}/{len(content)}"
+                "Content-Range",
+                f"bytes {'*' if start >= len(content) else f'{start}-{len(content) - 1}'}/{len(content)}",
             )
         self.send_header("Content-Type", kind)
         self.send_header("Content-Length", str(max(0, len(content) - start)))
@@ -99,13 +111,24 @@ def server(tmp_path, monkeypatch):
     monkeypatch.delenv("VSR_DATA", raising=False)
     monkeypatch.chdir(tmp_path)
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Publisher) as server:
-        server.files, server.starts, server.cut, server.ranges, server.action = {}, [], None, True, "/confirmed"
-        server.url, server.home = f"http://127.0.0.1:{server.server_address[1]}", tmp_path / "cache" / "vsr" / "datasets"
+        server.files, server.starts, server.cut, server.ranges, server.action = (
+            {},
+            [],
+            None,
+            True,
+            "/confirmed",
+        )
+        server.url, server.home = (
+            f"http://127.0.0.1:{server.server_address[1]}",
+            tmp_path / "cache" / "vsr" / "datasets",
+        )
 
         def publish(name, *contents, folder="", sha256=None):
             files = [archive.file for archive in DATASETS[name].archives]
             server.files |= dict(zip(files, contents, strict=True))
-            archives = tuple(Archive(f"{server.url}{folder}/{file}", file, sha256) for file in files)
+            archives = tuple(
+                Archive(f"{server.url}{folder}/{file}", file, sha256) for file in files
+            )
             monkeypatch.setitem(DATASETS, name, replace(DATASETS[name], archives=archives))
 
         server.publish = publish
@@ -124,8 +147,16 @@ def refusal(done):
 def test_a_whole_archive_once(vsr, server):
     server.publish("vid4", WHOLE, sha256=hashlib.sha256(WHOLE).hexdigest())
     done = vsr("fetch", "Vid4")
-    assert done.code == 0 and "about 0.1 GB; licence: no licence is stated" in done.out and "with all 4 clips" in done.out
-    assert {str(path.relative_to(server.home)): path.read_bytes() for path in server.home.rglob("*") if path.is_file()} == VID4
+    assert (
+        done.code == 0
+        and "about 0.1 GB; licence: no licence is stated" in done.out
+        and "with all 4 clips" in done.out
+    )
+    assert {
+        str(path.relative_to(server.home)): path.read_bytes()
+        for path in server.home.rglob("*")
+        if path.is_file()
+    } == VID4
     assert vsr("fetch", "vid4").code == 0 and server.starts == [0]
     assert f"in {server.home / 'Vid4'}" in vsr("fetch").out
 
@@ -133,15 +164,27 @@ def test_a_whole_archive_once(vsr, server):
 @pytest.mark.parametrize(
     ("name", "pattern", "clips", "pack"),
     [
-        ("reds4", "REDS4/GT/{}/{:08d}.png", dict.fromkeys(("000", "011", "015", "020"), (100, 720, 1280)), tarred),
-        ("udm10", "udm10/{}/truth/{:04d}.png", dict.fromkeys("abcdefghij", (32, 720, 1272)), zipped),
+        (
+            "reds4",
+            "REDS4/GT/{}/{:08d}.png",
+            dict.fromkeys(("000", "011", "015", "020"), (100, 720, 1280)),
+            tarred,
+        ),
+        (
+            "udm10",
+            "udm10/{}/truth/{:04d}.png",
+            dict.fromkeys("abcdefghij", (32, 720, 1272)),
+            zipped,
+        ),
         ("spmcs", "SPMCS/GT/{}/{:03d}.png", dict.fromkeys(range(30), (31, 540, 960)), zipped),
         ("youhq40", "YouHQ40-Test/{:03d}/{:03d}.png", dict.fromkeys(range(40), (2, 8, 8)), zipped),
         ("videolq", "VideoLQ/LQ/{:03d}/{:03d}.png", dict.fromkeys(range(50), (2, 8, 8)), zipped),
     ],
 )
 def test_other_layouts_behind_a_confirmation(vsr, server, name, pattern, clips, pack):
-    beside = {"__MACOSX/._x": b"x"} | ({"VideoLQ/LQ-Video/000.mkv": b""} if name == "videolq" else {})
+    beside = {"__MACOSX/._x": b"x"} | (
+        {"VideoLQ/LQ-Video/000.mkv": b""} if name == "videolq" else {}
+    )
     server.publish(name, pack(frames(pattern, clips) | beside), folder="/drive")
     assert vsr("fetch", name).code == 0
     folder = server.home / DATASETS[name].folder
@@ -155,7 +198,12 @@ def test_two_archives_make_one_folder(vsr, server):
     server.publish(
         "reds",
         *(
-            zipped(frames(f"{part}/{part}_sharp/{{:03d}}/{{:08d}}.png", dict.fromkeys(range(n), (100, 720, 1280))))
+            zipped(
+                frames(
+                    f"{part}/{part}_sharp/{{:03d}}/{{:08d}}.png",
+                    dict.fromkeys(range(n), (100, 720, 1280)),
+                )
+            )
             for part, n in parts
         ),
     )
@@ -167,7 +215,11 @@ def test_a_download_that_is_cut_off_resumes(vsr, server, ranges):
     server.publish("vid4", WHOLE)
     server.cut, server.ranges = 300_000, ranges
     said = refusal(vsr("fetch", "vid4"))
-    assert "run the command again to resume" in said and "$VSR_DATA/Vid4" in said and not (server.home / "Vid4").exists()
+    assert (
+        "run the command again to resume" in said
+        and "$VSR_DATA/Vid4" in said
+        and not (server.home / "Vid4").exists()
+    )
     server.cut, server.starts[:] = None, []
     assert vsr("fetch", "vid4").code == 0
     assert len(server.starts) == 1 and (server.starts[0] > 200_000) == ranges
@@ -187,7 +239,11 @@ def test_a_download_that_had_just_finished(vsr, server):
         (WHOLE, "0" * 64, "is not the published archive (its sha256 starts with"),
         (WHOLE[:-9000], None, "is not a whole ZIP or TAR file"),
         (WHOLE[:-8] + bytes(8), None, "is not a whole ZIP or TAR file"),
-        (b"<html><title>Quota exceeded</title></html>", None, "a web page with the title 'Quota exceeded', not a file"),
+        (
+            b"<html><title>Quota exceeded</title></html>",
+            None,
+            "a web page with the title 'Quota exceeded', not a file",
+        ),
     ],
     ids=["checksum", "short", "altered", "page"],
 )
@@ -214,12 +270,20 @@ def test_a_confirmation_is_not_sent_to_another_server(vsr, server):
 def test_a_member_does_not_leave_its_folder(vsr, server, tmp_path, pack, name, content):
     server.publish("vid4", pack({"Vid4/first": b"x", name: content}))
     assert f"its member {name!r}" in refusal(vsr("fetch", "vid4"))
-    assert [path.name for path in tmp_path.rglob("*") if path.is_file() and path.stat().st_size] == ["testset_Vid4.tar.gz"]
+    assert [
+        path.name for path in tmp_path.rglob("*") if path.is_file() and path.stat().st_size
+    ] == ["testset_Vid4.tar.gz"]
 
 
 def test_missing_frames_are_named(vsr, server):
-    server.publish("vid4", tarred({name: content for name, content in VID4.items() if "walk/00000046" not in name}))
-    assert "walk has 46 frames instead of 47" in refusal(vsr("fetch", "vid4")) and not (server.home / "Vid4").exists()
+    server.publish(
+        "vid4",
+        tarred({name: content for name, content in VID4.items() if "walk/00000046" not in name}),
+    )
+    assert (
+        "walk has 46 frames instead of 47" in refusal(vsr("fetch", "vid4"))
+        and not (server.home / "Vid4").exists()
+    )
 
 
 @pytest.mark.parametrize("pack", [tarred, zipped])
@@ -232,7 +296,11 @@ def test_the_limit_of_the_unpacked_size(vsr, server, monkeypatch, pack):
     assert vsr("fetch", "vid4").code == 0 and server.starts == [0]
 
 
-@pytest.mark.parametrize("extra", [np.random.default_rng(0).bytes(3_000_000), bytes(3_000_000)], ids=["download", "unpacking"])
+@pytest.mark.parametrize(
+    "extra",
+    [np.random.default_rng(0).bytes(3_000_000), bytes(3_000_000)],
+    ids=["download", "unpacking"],
+)
 def test_a_full_disk(vsr, server, small_disk, extra):
     server.publish("vid4", tarred(VID4 | {"Vid4/large": extra}))
     assert "space" in refusal(vsr("fetch", "vid4", "--to", small_disk))
@@ -244,22 +312,36 @@ def test_vsr_data_comes_first_and_is_linked(vsr, server, tmp_path, monkeypatch):
     server.publish("vid4", WHOLE)
     (tmp_path / "mine").mkdir()
     (tmp_path / "mine" / "testset_Vid4.tar.gz").write_bytes(WHOLE)  # downloaded in a browser
-    assert vsr("fetch", "vid4", "--to", "mine").code == 0 and (tmp_path / "mine" / "testset_Vid4.tar.gz").exists()
+    assert (
+        vsr("fetch", "vid4", "--to", "mine").code == 0
+        and (tmp_path / "mine" / "testset_Vid4.tar.gz").exists()
+    )
     creating.create(tmp_path / "work", creating.params_of(["benchmark"]).text)
     recall_analyses(tmp_path / "work")
     monkeypatch.chdir(tmp_path / "work")
     monkeypatch.setenv("VSR_NETWORKS", "")
-    assert "needs datasets/Vid4, which does not exist: run `vsr fetch vid4`" in refusal(vsr("repro", "--dry"))
-    assert "missing: datasets/Vid4 does not exist: run `vsr fetch vid4`" in vsr("repro", "--dry", "--skip-missing").out
+    assert "needs datasets/Vid4, which does not exist: run `vsr fetch vid4`" in refusal(
+        vsr("repro", "--dry")
+    )
+    assert (
+        "missing: datasets/Vid4 does not exist: run `vsr fetch vid4`"
+        in vsr("repro", "--dry", "--skip-missing").out
+    )
     monkeypatch.setenv("VSR_DATA", str(tmp_path / "mine"))
     assert vsr("repro", "--dry").code == 0 and not server.starts
-    assert (tmp_path / "work" / params.load().corpora["vid4"].source).samefile(tmp_path / "mine" / "Vid4")
+    assert (tmp_path / "work" / params.load().corpora["vid4"].source).samefile(
+        tmp_path / "mine" / "Vid4"
+    )
 
 
 def test_weights_behind_a_confirmation_and_under_another_name(vsr, server, tmp_path, monkeypatch):
     server.files["toy.pth"] = WHOLE
     monkeypatch.setitem(
-        weights.REGISTRY, "toy", weights.Weights(f"{server.url}/drive/", {"toy.pth": hashlib.sha256(WHOLE).hexdigest()}, "MIT")
+        weights.REGISTRY,
+        "toy",
+        weights.Weights(
+            f"{server.url}/drive/", {"toy.pth": hashlib.sha256(WHOLE).hexdigest()}, "MIT"
+        ),
     )
     monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path / "zoo"))
     (tmp_path / "zoo" / "deep").mkdir(parents=True)

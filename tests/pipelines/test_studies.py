@@ -33,8 +33,17 @@ def root(initialised, tmp_path, monkeypatch):
 
 
 def test_there_is_a_study_for_every_suite_and_paper():
-    assert studies.shipped().keys() == {*RELEASED["suites"], *PAPERS, *PRETRAINED, "lite", studies.STARTER, studies.SYSTEMS}
-    assert {name for name, study in studies.shipped().items() if not study.embedded} == PAPERS | PRETRAINED
+    assert studies.shipped().keys() == {
+        *RELEASED["suites"],
+        *PAPERS,
+        *PRETRAINED,
+        "lite",
+        studies.STARTER,
+        studies.SYSTEMS,
+    }
+    assert {
+        name for name, study in studies.shipped().items() if not study.embedded
+    } == PAPERS | PRETRAINED
 
 
 @pytest.mark.slow
@@ -46,7 +55,10 @@ def test_every_study_has_a_graph(root, name):
     protocols.check(loaded)
     with closing(StageGraph(root)) as graph:
         assert len(graph.needs) == costs.stages(loaded)
-        assert graph.needs["report"] >= {"code", *(stage for stage in graph.needs if stage.startswith("score"))}
+        assert graph.needs["report"] >= {
+            "code",
+            *(stage for stage in graph.needs if stage.startswith("score")),
+        }
 
 
 @pytest.mark.slow
@@ -75,7 +87,9 @@ def test_the_shipped_params_have_every_system_and_agree_with_the_studies():
         "basicvsr_plusplus",
     }
     consumed = {
-        (each.method, loaded.priors[each.prior].backend) for each in loaded.experiments.values() if each.prior in loaded.priors
+        (each.method, loaded.priors[each.prior].backend)
+        for each in loaded.experiments.values()
+        if each.prior in loaded.priors
     }
     assert consumed >= {("seem_basicvsr", "sam2"), ("sdatc_mini", "raft")}
     assert not creating.params_of([studies.SYSTEMS, *RELEASED["suites"]]).kept
@@ -84,7 +98,11 @@ def test_the_shipped_params_have_every_system_and_agree_with_the_studies():
 @pytest.mark.slow
 def test_adding_keeps_every_line_and_can_be_repeated(vsr, root):
     path = root / "params.yaml"
-    text = path.read_text().replace("seed: 0", "seed: 7").replace("\nbaselines:", "# mine, größer\nbaselines:")
+    text = (
+        path.read_text()
+        .replace("seed: 0", "seed: 7")
+        .replace("\nbaselines:", "# mine, größer\nbaselines:")
+    )
     path.write_bytes(text.replace("\n", "\r\n").encode("utf-8-sig"))
     done = vsr("add", "guided", "space_time")
     assert (
@@ -92,10 +110,17 @@ def test_adding_keeps_every_line_and_can_be_repeated(vsr, root):
         and "defines it otherwise: corpora.parallax." in done.out
     )
     loaded, after = params.load(), path.read_bytes()
-    assert loaded.corpora["parallax"].seed == 7 and {"seem_edvr_bi", "ada_vsr_meta"} <= loaded.experiments.keys()
+    assert (
+        loaded.corpora["parallax"].seed == 7
+        and {"seem_edvr_bi", "ada_vsr_meta"} <= loaded.experiments.keys()
+    )
     assert after.count(b"\n") == after.count(b"\r\n")
     lines = iter(path.read_text(encoding="utf-8-sig").splitlines())
-    assert all(line in lines for line in text.splitlines() if "{}" not in line and "degradations: [" not in line)
+    assert all(
+        line in lines
+        for line in text.splitlines()
+        if "{}" not in line and "degradations: [" not in line
+    )
     assert all(line.partition("#")[2] in path.read_text() for line in text.splitlines())
     assert "already has the study guided" in vsr("add", "guided").out and path.read_bytes() == after
 
@@ -111,9 +136,14 @@ def test_adding_keeps_every_line_and_can_be_repeated(vsr, root):
     ],
 )
 def test_any_layout_is_extended(text):
-    edited = editing.with_items(editing.with_entry(text, ["a"], "new:\n  k: 1"), ["b"], ["x", "011"])
+    edited = editing.with_items(
+        editing.with_entry(text, ["a"], "new:\n  k: 1"), ["b"], ["x", "011"]
+    )
     before = yaml.safe_load(text)
-    assert yaml.safe_load(edited) == before | {"a": before["a"] | {"new": {"k": 1}}, "b": ["x", "011"]}
+    assert yaml.safe_load(edited) == before | {
+        "a": before["a"] | {"new": {"k": 1}},
+        "b": ["x", "011"],
+    }
     assert edited.count("# c") == text.count("# c")
 
 
@@ -132,13 +162,25 @@ def test_a_study_that_does_not_fit_changes_nothing(vsr, root):
     ("words", "study", "said"),
     [
         (["edvr_l_bi"], "fidelity", "Methods to train and test: edvr_l_bi."),
-        (["--suite", "online"], "online", "Methods to train and test: basicvsr_bi, dap_bi, safmn_bi."),
-        (["degrade@parallax-bi_x8"], "arbitrary_scale", "3 stages to run: 1 code, 1 ingest, 1 degrade."),
+        (
+            ["--suite", "online"],
+            "online",
+            "Methods to train and test: basicvsr_bi, dap_bi, safmn_bi.",
+        ),
+        (
+            ["degrade@parallax-bi_x8"],
+            "arbitrary_scale",
+            "3 stages to run: 1 code, 1 ingest, 1 degrade.",
+        ),
     ],
 )
 def test_a_released_name_adds_its_study(vsr, root, words, study, said):
     done = vsr("repro", "--dry", *words)
-    assert done.code == 0 and f"Added the study {study} to params.yaml" in done.out and said in done.out
+    assert (
+        done.code == 0
+        and f"Added the study {study} to params.yaml" in done.out
+        and said in done.out
+    )
 
 
 def test_every_released_name_has_a_study():
@@ -147,24 +189,38 @@ def test_every_released_name_has_a_study():
 
 
 def test_a_study_that_needs_footage_is_only_named(vsr, root):
-    assert "belongs to the study dcgu, which needs footage: run `vsr add dcgu`" in error(vsr("repro", "pp_lps"))
+    assert "belongs to the study dcgu, which needs footage: run `vsr add dcgu`" in error(
+        vsr("repro", "pp_lps")
+    )
 
 
 @pytest.mark.slow
 def test_the_list_says_needs_and_costs(vsr):
     shown = vsr("add", "--list", "seem", "starter").out
-    assert "18 stages; 1 training, 1,000 steps in all" in shown and "reds in datasets/REDS" in shown and "sam_vit_h" in shown
+    assert (
+        "18 stages; 1 training, 1,000 steps in all" in shown
+        and "reds in datasets/REDS" in shown
+        and "sam_vit_h" in shown
+    )
 
 
-@pytest.mark.parametrize(("version", "said"), [(4, "reads up to 3: upgrade vsr"), (1, "run `vsr migrate`"), ("x", "set it to 3")])
+@pytest.mark.parametrize(
+    ("version", "said"),
+    [(4, "reads up to 3: upgrade vsr"), (1, "run `vsr migrate`"), ("x", "set it to 3")],
+)
 def test_another_version_gets_one_sentence(root, version, said):
-    (root / "params.yaml").write_text((root / "params.yaml").read_text().replace("version: 3", f"version: {version}"))
+    (root / "params.yaml").write_text(
+        (root / "params.yaml").read_text().replace("version: 3", f"version: {version}")
+    )
     with pytest.raises(VSRError, match=said):
         params.load()
 
 
 def test_a_lock_of_an_earlier_release_is_refused(vsr, root):
-    entry = {"cmd": "python -m stages.scratch", "deps": [{"path": "stages/sources/scratch", "md5": "0" * 32}]}
+    entry = {
+        "cmd": "python -m stages.scratch",
+        "deps": [{"path": "stages/sources/scratch", "md5": "0" * 32}],
+    }
     (root / "dvc.lock").write_text(yaml.safe_dump({"schema": "2.0", "stages": {"scratch": entry}}))
     assert "run `vsr migrate` first" in error(vsr("repro"))
 
@@ -172,4 +228,7 @@ def test_a_lock_of_an_earlier_release_is_refused(vsr, root):
 def test_a_workspace_runs_the_installed_code(root):
     stages = yaml.safe_load((root / "dvc.yaml").read_text())["stages"]
     assert stages["code"]["always_changed"] and "deps" not in stages["code"]
-    assert all(stage.get("do", stage)["cmd"].startswith("python -P -m stages.") for stage in stages.values())
+    assert all(
+        stage.get("do", stage)["cmd"].startswith("python -P -m stages.")
+        for stage in stages.values()
+    )

@@ -42,7 +42,9 @@ class Publisher(http.server.BaseHTTPRequestHandler):
         self.send_response(200)
         self.send_header("Content-Length", str(len(CONTENT)))
         self.end_headers()
-        self.wfile.write(CONTENT[: len(CONTENT) // 2] if self.path.startswith("/short/") else CONTENT)
+        self.wfile.write(
+            CONTENT[: len(CONTENT) // 2] if self.path.startswith("/short/") else CONTENT
+        )
 
     def log_message(self, format: str, *arguments: object) -> None:
         pass
@@ -67,12 +69,16 @@ def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "cache" / "vsr"
 
 
-def publish(monkeypatch: pytest.MonkeyPatch, url: str, digest: str = sha256(CONTENT), **more: object) -> None:
+def publish(
+    monkeypatch: pytest.MonkeyPatch, url: str, digest: str = sha256(CONTENT), **more: object
+) -> None:
     monkeypatch.setitem(REGISTRY, "toy", Weights(url + "/", {"toy.pth": digest}, "MIT", **more))  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("digits", [8, 64])
-def test_downloads_once_and_keeps_it(publisher: str, cache: Path, monkeypatch: pytest.MonkeyPatch, digits: int) -> None:
+def test_downloads_once_and_keeps_it(
+    publisher: str, cache: Path, monkeypatch: pytest.MonkeyPatch, digits: int
+) -> None:
     publish(monkeypatch, publisher, sha256(CONTENT)[:digits])
     assert resolve("toy") == cache / "toy.pth"
     assert (cache / "toy.pth").read_bytes() == CONTENT
@@ -91,15 +97,24 @@ def test_downloads_once_and_keeps_it(publisher: str, cache: Path, monkeypatch: p
     ],
 )
 def test_a_bad_download_leaves_nothing(
-    publisher: str, cache: Path, monkeypatch: pytest.MonkeyPatch, folder: str, digest: str, sentence: str
+    publisher: str,
+    cache: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    folder: str,
+    digest: str,
+    sentence: str,
 ) -> None:
     publish(monkeypatch, publisher + folder, digest)
-    with pytest.raises(weights.Missing, match=sentence):  # which --skip-missing names and leaves out
+    with pytest.raises(
+        weights.Missing, match=sentence
+    ):  # which --skip-missing names and leaves out
         resolve("toy")
     assert list(cache.iterdir()) == []
 
 
-def test_a_download_cut_by_the_user_leaves_nothing(publisher: str, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_download_cut_by_the_user_leaves_nothing(
+    publisher: str, cache: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def cut(response, size):
         yield CONTENT[:100]
         raise KeyboardInterrupt
@@ -111,7 +126,9 @@ def test_a_download_cut_by_the_user_leaves_nothing(publisher: str, cache: Path, 
     assert list(cache.iterdir()) == []
 
 
-def test_the_local_folder_comes_first(publisher: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_local_folder_comes_first(
+    publisher: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     port = b"the same network under other names"
     publish(monkeypatch, publisher, ports={"toy_port.pth": sha256(port)})
     monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path))
@@ -125,7 +142,9 @@ def test_the_local_folder_comes_first(publisher: str, tmp_path: Path, monkeypatc
         resolve("toy")
 
 
-def test_a_folder_of_files(publisher: str, tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_folder_of_files(
+    publisher: str, tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     files = {"config.json": sha256(CONTENT), "model.safetensors": sha256(CONTENT)}
     monkeypatch.setitem(REGISTRY, "toy", Weights(publisher + "/", files, "MIT", folder=True))
     monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path))
@@ -139,12 +158,21 @@ def test_a_folder_of_files(publisher: str, tmp_path: Path, cache: Path, monkeypa
     assert sorted(Publisher.asked) == ["/config.json", "/model.safetensors"]
 
 
-def test_without_a_network_it_says_where_and_what_to_do(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_a_network_it_says_where_and_what_to_do(
+    tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     publish(monkeypatch, "http://127.0.0.1:9")  # the discard port: nobody listens
     monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path))
     with pytest.raises(VSRError) as told:
         resolve("toy")
-    for part in ("'toy'", str(tmp_path), str(cache), "curl -L -o toy.pth 'http://127.0.0.1:9/toy.pth'", "refused", "VSR_WEIGHTS"):
+    for part in (
+        "'toy'",
+        str(tmp_path),
+        str(cache),
+        "curl -L -o toy.pth 'http://127.0.0.1:9/toy.pth'",
+        "refused",
+        "VSR_WEIGHTS",
+    ):
         assert part in str(told.value)
 
 
@@ -156,7 +184,9 @@ def test_bad_names_and_folders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
         resolve("raft_small")
 
 
-def test_a_path_is_a_folder_of_ones_own(publisher: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_path_is_a_folder_of_ones_own(
+    publisher: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(params, "ROOT", tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
     folder = tmp_path / "mine" / "sam"
@@ -164,7 +194,9 @@ def test_a_path_is_a_folder_of_ones_own(publisher: str, tmp_path: Path, monkeypa
     for file in ("config.json", "model.safetensors"):
         (folder / file).write_bytes(CONTENT)
     for name in ("mine/sam", "./mine/sam", "~/mine/sam", str(folder)):
-        assert resolve(name).resolve() == folder and weights.digest(resolve(name)) == sha256(CONTENT)
+        assert resolve(name).resolve() == folder and weights.digest(resolve(name)) == sha256(
+            CONTENT
+        )
     assert Publisher.asked == []
     assert not weights.is_path("sam_vit_b")
 
@@ -177,13 +209,18 @@ def test_a_folder_that_is_not_one_of_transformers_is_told(tmp_path: Path) -> Non
         resolve(str(tmp_path / "sam.safetensors"))
     folder = tmp_path / "sam"
     folder.mkdir()
-    with pytest.raises(VSRError, match=r"has no config.json and no model.safetensors: .* `save_pretrained`"):
+    with pytest.raises(
+        VSRError, match=r"has no config.json and no model.safetensors: .* `save_pretrained`"
+    ):
         resolve(str(folder))
     (folder / "config.json").write_text("{}")
     with pytest.raises(VSRError, match=r"sam has no model.safetensors"):
         resolve(str(folder))
     (folder / "pytorch_model.bin").touch()
-    with pytest.raises(VSRError, match=r"has pytorch_model.bin but no model.safetensors: pickled files are not loaded"):
+    with pytest.raises(
+        VSRError,
+        match=r"has pytorch_model.bin but no model.safetensors: pickled files are not loaded",
+    ):
         resolve(str(folder))
     (folder / "model.safetensors").touch()
     sam = {
@@ -200,20 +237,27 @@ def test_a_folder_that_is_not_one_of_transformers_is_told(tmp_path: Path) -> Non
             weights.provenance(model)
 
 
-def test_a_file_of_ones_own_is_what_params_yaml_says(publisher: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_of_ones_own_is_what_params_yaml_says(
+    publisher: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(params, "ROOT", tmp_path)
     (tmp_path / "mine.pth").write_bytes(CONTENT)
     assert checkpoint("./mine.pth", sha256(CONTENT)[:8]) == tmp_path / "mine.pth"
     assert checkpoint(str(tmp_path / "mine.pth")) == tmp_path / "mine.pth"
     with pytest.raises(
-        VSRError, match=f"sha256 of .*mine.pth is {sha256(CONTENT)}, but params.yaml has 00000000: update params.yaml"
+        VSRError,
+        match=f"sha256 of .*mine.pth is {sha256(CONTENT)}, but params.yaml has 00000000: update params.yaml",
     ):
         checkpoint("./mine.pth", "00000000")
-    with pytest.raises(VSRError, match="the file .*yours.pth does not exist: use the path of a checkpoint"):
+    with pytest.raises(
+        VSRError, match="the file .*yours.pth does not exist: use the path of a checkpoint"
+    ):
         checkpoint("./yours.pth")
     publish(monkeypatch, publisher)
     assert checkpoint("toy").read_bytes() == CONTENT
-    with pytest.raises(VSRError, match="the weights 'sam_vit_b' belong to a prior: choose those of a network"):
+    with pytest.raises(
+        VSRError, match="the weights 'sam_vit_b' belong to a prior: choose those of a network"
+    ):
         checkpoint("sam_vit_b")
     found = weights.record("sub/mine.pth", tmp_path / "mine.pth")
     assert found == {"weights": "./mine.pth", "weights_sha256": sha256(CONTENT)}
@@ -223,15 +267,23 @@ def test_a_file_of_ones_own_is_what_params_yaml_says(publisher: str, tmp_path: P
 @pytest.mark.parametrize(
     ("given", "sentence"),
     [
-        ({"weights": "./mine.pth"}, "weights './mine.pth' are a file: add its `sha256`, which `sha256sum ./mine.pth` prints"),
-        ({"weights": "basicvsr_reds4", "sha256": "0e599677"}, "`sha256` is only for weights from a file"),
+        (
+            {"weights": "./mine.pth"},
+            "weights './mine.pth' are a file: add its `sha256`, which `sha256sum ./mine.pth` prints",
+        ),
+        (
+            {"weights": "basicvsr_reds4", "sha256": "0e599677"},
+            "`sha256` is only for weights from a file",
+        ),
         ({"sha256": "0e599677"}, "`sha256` is only for weights from a file"),
         ({"weights": "./mine.pth", "sha256": "0e59"}, "should match pattern"),
     ],
 )
 def test_a_file_comes_with_its_sha256(given: dict[str, str], sentence: str) -> None:
     with pytest.raises(ValueError, match=sentence):
-        params.Baseline.model_validate({**params.load().baselines["bicubic"].model_dump(exclude_none=True), **given})
+        params.Baseline.model_validate(
+            {**params.load().baselines["bicubic"].model_dump(exclude_none=True), **given}
+        )
     with pytest.raises(ValueError, match=sentence):
         params.Start(network="spynet", corpus="reds", **given)  # type: ignore[arg-type]
 
@@ -242,15 +294,24 @@ def test_the_registry_agrees_with_the_publishers_names() -> None:
 
     for known in map(weights.find, [*REGISTRY, *network_weights()]):
         for file, digest in known.files.items():
-            in_a_repository = known.url.startswith("https://github.com/") and digest is not None and len(digest) == 64
+            in_a_repository = (
+                known.url.startswith("https://github.com/")
+                and digest is not None
+                and len(digest) == 64
+            )
             if in_a_repository:
                 continue
-            assert known.address(file).endswith(f"/{file}") or known.url.startswith("https://drive.google.com/")
+            assert known.address(file).endswith(f"/{file}") or known.url.startswith(
+                "https://drive.google.com/"
+            )
             if file.endswith(".pth"):
                 assert digest is not None
                 in_name = re.fullmatch("[0-9a-f]{8}", prefix(file))
                 assert digest.startswith(prefix(file)) if in_name else len(digest) == 64
-    for name, official in {"raft_small": Raft_Small_Weights.DEFAULT, "raft_large": Raft_Large_Weights.DEFAULT}.items():
+    for name, official in {
+        "raft_small": Raft_Small_Weights.DEFAULT,
+        "raft_large": Raft_Large_Weights.DEFAULT,
+    }.items():
         (file,) = REGISTRY[name].files
         assert REGISTRY[name].address(file) == official.url
 
@@ -260,12 +321,26 @@ def test_what_networks_say_of_their_published_parameters() -> None:
     """Published weights have a valid name, network and training corpus, and the figures of their papers."""
     recipes, own = params.load().recipes, network_weights()
     assert not own.keys() & REGISTRY.keys()
-    published = {"basicvsr", "basicvsr_plusplus", "edvr_l", "edvr_m", "iconvsr", "rdg_s", "safmn", "smfanet", "spynet"}
+    published = {
+        "basicvsr",
+        "basicvsr_plusplus",
+        "edvr_l",
+        "edvr_m",
+        "iconvsr",
+        "rdg_s",
+        "safmn",
+        "smfanet",
+        "spynet",
+    }
     published |= {"realbasicvsr", "realesr_animevideo", "realesr_general", "realesrgan", "lite"}
     assert published == {_network(name) for name in own}
     for name, known in own.items():
         found = weights.find(name)
-        assert (found.files, found.trained_on, found.differs) == ({known.file: known.sha256}, known.trained_on, known.differs)
+        assert (found.files, found.trained_on, found.differs) == (
+            {known.file: known.sha256},
+            known.trained_on,
+            known.differs,
+        )
         with torch.device("meta"):
             network = models.create(_network(name), **known.options)
         if not network.restores:
@@ -278,7 +353,9 @@ def test_what_networks_say_of_their_published_parameters() -> None:
         if network.name == "lite":  # named after the footage that they are for
             assert corpus == "collage"
         else:
-            assert corpus in ("reds", "vimeo90k", "df2k", "rdg") and name.startswith(f"{network.name}_{corpus}")
+            assert corpus in ("reds", "vimeo90k", "df2k", "rdg") and name.startswith(
+                f"{network.name}_{corpus}"
+            )
         assert degradation in recipes or (corpus, degradation) == ("rdg", params.RENDERED)
         for pair in known.reported:
             test_set, _, under = pair.partition("/")
@@ -293,7 +370,13 @@ def _network(name: str) -> str:
 def test_what_is_reported_is_what_papers_print() -> None:
     """The figures of a file are within 0.15 dB and 0.002 of the papers' tables for the same protocol."""
     papers = {
-        (figure.method, figure.corpus, figure.degradation, figure.channel, figure.metric): figure.value
+        (
+            figure.method,
+            figure.corpus,
+            figure.degradation,
+            figure.channel,
+            figure.metric,
+        ): figure.value
         for figure in published.load()
         if figure.source in ("dcgu", "seem") and not (figure.variant or figure.clip or figure.doubt)
     }
@@ -301,7 +384,11 @@ def test_what_is_reported_is_what_papers_print() -> None:
     for name, known in network_weights().items():
         for pair, metrics in known.reported.items():
             test_set, _, degradation = pair.partition("/")
-            if known.differs or known.trained_on != f"{'reds' if test_set == 'reds4' else 'vimeo90k'}/{degradation}":
+            if (
+                known.differs
+                or known.trained_on
+                != f"{'reds' if test_set == 'reds4' else 'vimeo90k'}/{degradation}"
+            ):
                 continue
             channel = "rgb" if test_set == "reds4" else "y"
             for metric, within in (("psnr", 0.15), ("ssim", 0.002)):
@@ -315,7 +402,10 @@ def test_what_is_reported_is_what_papers_print() -> None:
 @pytest.mark.slow
 def test_the_command_lists_their_scores_and_options(vsr, monkeypatch) -> None:
     monkeypatch.delenv("VSR_WEIGHTS", raising=False)
-    listed = {entry.split()[0]: " ".join(entry.split()) for entry in re.split(r"\n(?=\S)", vsr("weights").out)}
+    listed = {
+        entry.split()[0]: " ".join(entry.split())
+        for entry in re.split(r"\n(?=\S)", vsr("weights").out)
+    }
     for name, known in network_weights().items():
         for pair, scores in known.reported.items():
             shown = re.search(rf"{pair} ([\d.]+) / ([\d.]+)", listed[name])

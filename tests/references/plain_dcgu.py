@@ -29,7 +29,13 @@ def bicubic(x: np.ndarray, height: int, width: int) -> np.ndarray:
             centre = (i + 0.5) * old / new - 0.5
             for tap in range(int(np.floor(centre)) - 1, int(np.floor(centre)) + 3):
                 d = abs(centre - tap)
-                weight = 1.5 * d**3 - 2.5 * d**2 + 1 if d <= 1 else -0.5 * d**3 + 2.5 * d**2 - 4 * d + 2 if d < 2 else 0
+                weight = (
+                    1.5 * d**3 - 2.5 * d**2 + 1
+                    if d <= 1
+                    else -0.5 * d**3 + 2.5 * d**2 - 4 * d + 2
+                    if d < 2
+                    else 0
+                )
                 at = tap % (2 * old)
                 made[i, at if at < old else 2 * old - 1 - at] += weight
         return made
@@ -64,7 +70,11 @@ def plain_metasr(lr: np.ndarray, y: int, x: int, place: np.ndarray, state: State
 
 
 def plain_dcgu(
-    features: list[np.ndarray], flows: list[np.ndarray], size: tuple[int, int], state: State, options: dict[str, Any]
+    features: list[np.ndarray],
+    flows: list[np.ndarray],
+    size: tuple[int, int],
+    state: State,
+    options: dict[str, Any],
 ) -> list[np.ndarray]:
     channels, height, width = features[0].shape
     side = options["patch"]
@@ -75,9 +85,17 @@ def plain_dcgu(
     before: np.ndarray | None = None
     for t, lr in enumerate(features):
         context = bicubic(lr, *size)
-        if before is not None and options["context"] == "confidence" and options["points"] != "square":
+        if (
+            before is not None
+            and options["context"] == "confidence"
+            and options["points"] != "square"
+        ):
             flow = stretch(flows[t - 1], *size, corners=False)
-            warped = warp(before, np.stack([flow[0] * size[1] / width, flow[1] * size[0] / height]), border=False)
+            warped = warp(
+                before,
+                np.stack([flow[0] * size[1] / width, flow[1] * size[0] / height]),
+                border=False,
+            )
             judged = leaky(convolve(np.concatenate([context, warped]), state, "confidence.0"))
             confidence = sigmoid(convolve(judged, state, "confidence.1"))
             context = confidence * context + (1 - confidence) * warped
@@ -89,21 +107,33 @@ def plain_dcgu(
             top, left = side * (index // along), side * (index % along)
             return np.array([at(top + i, left + j) for i in range(side) for j in range(side)])
 
-        found = plain_search(np.array([patch(i) for i in range(down * along)]), state) if options["gps"] else []
+        found = (
+            plain_search(np.array([patch(i) for i in range(down * along)]), state)
+            if options["gps"]
+            else []
+        )
         hr = np.zeros((channels, *size))
         for i in range(size[0]):
             for j in range(size[1]):
                 y, x = i * height // size[0], j * width // size[1]
                 place = np.array([i * height / size[0] - y, j * width / size[1] - x, 1 / scale])
                 whole = range(-reach, reach + 1)
-                centre = (i + 0.5) * height / size[0] - y - 0.5, (j + 0.5) * width / size[1] - x - 0.5
+                centre = (
+                    (i + 0.5) * height / size[0] - y - 0.5,
+                    (j + 0.5) * width / size[1] - x - 0.5,
+                )
                 tents = [[max(0, 1 - abs(tap - middle)) for tap in whole] for middle in centre]
-                spatial = perceptron(place, state, "filters").reshape(2 * reach + 1, 2 * reach + 1, channels)
+                spatial = perceptron(place, state, "filters").reshape(
+                    2 * reach + 1, 2 * reach + 1, channels
+                )
                 spatial = spatial + np.outer(*tents)[..., None]
                 points = {(a, b, 0): at(y + a, x + b) for a in whole for b in whole}
                 if found:
                     other = found[y // side * along + x // side]
-                    top, left = side * (other // along) + y % side, side * (other % along) + x % side
+                    top, left = (
+                        side * (other // along) + y % side,
+                        side * (other % along) + x % side,
+                    )
                     near = range(-min(reach, 1), min(reach, 1) + 1)
                     points |= {(a, b, 1): at(top + a, left + b) for a in near for b in near}
                 kept, similarity = set(points), dict.fromkeys(points, 0.0)
@@ -112,7 +142,9 @@ def plain_dcgu(
                         query = unit(plain_metasr(lr, y, x, place, state))
                     else:
                         query = unit(state["query.weight"] @ context[:, i, j])
-                    cosines = [4 * query @ unit(state["key.weight"] @ point) for point in points.values()]
+                    cosines = [
+                        4 * query @ unit(state["key.weight"] @ point) for point in points.values()
+                    ]
                     similarity = dict(zip(points, softmax(np.array(cosines)), strict=True))
                     if options["gate"]:
                         every = np.array(list(similarity.values()))
@@ -125,7 +157,9 @@ def plain_dcgu(
                 sums = sum((weights[k] * points[k] for k in kept), rest * at(y, x))
                 if options["range_filter"] == "similarity":
                     most = sum(similarity[k] for k in kept)
-                    sums = sums + state["delta"] * sum(similarity[k] / most * points[k] for k in kept)
+                    sums = sums + state["delta"] * sum(
+                        similarity[k] / most * points[k] for k in kept
+                    )
                 elif options["range_filter"] == "distance":
                     away = {k: np.linalg.norm(points[k] - context[:, i, j]) for k in kept}
                     sums = sums - state["delta"] * sum(away[k] * points[k] for k in kept)

@@ -13,7 +13,14 @@ from tests.references.plain_layers import State, convolve, leaky, shuffle, stret
 from tests.support.checkpoint_files import in_mmagic
 from tests.support.networks.lively import liven
 
-TINY = {"channels": 4, "frames": 3, "extraction_blocks": 1, "reconstruction_blocks": 2, "groups": 2, "upsample_channels": 3}
+TINY = {
+    "channels": 4,
+    "frames": 3,
+    "extraction_blocks": 1,
+    "reconstruction_blocks": 2,
+    "groups": 2,
+    "upsample_channels": 3,
+}
 
 
 def small(seed: int = 0, **options: object) -> Network:
@@ -30,13 +37,17 @@ def check_motion(network: Network, axis: int, pixels: int, reach: int) -> None:
     with torch.no_grad():
         here, there = (network(scene.narrow(axis, first, length)) for first in (0, pixels))
     here, there = here.narrow(axis, 4 * (reach + pixels), 32), there.narrow(axis, 4 * reach, 32)
-    assert torch.allclose(here, there, atol=1e-5) and not torch.allclose(here, here.roll(4, axis), atol=1e-2)
+    assert torch.allclose(here, there, atol=1e-5) and not torch.allclose(
+        here, here.roll(4, axis), atol=1e-2
+    )
 
 
 # ---------------------------------------------------------------- a slow second implementation, one frame (C, H, W) at a time
 
 
-def plain_deform(x: np.ndarray, offset: np.ndarray, mask: np.ndarray, weight: np.ndarray, bias: np.ndarray) -> np.ndarray:
+def plain_deform(
+    x: np.ndarray, offset: np.ndarray, mask: np.ndarray, weight: np.ndarray, bias: np.ndarray
+) -> np.ndarray:
     """Deformable convolution, sample by sample."""
     _, height, width = x.shape
     groups = len(mask) // 9
@@ -55,7 +66,9 @@ def plain_deform(x: np.ndarray, offset: np.ndarray, mask: np.ndarray, weight: np
                     for y in (top, top + 1):
                         for x_ in (left, left + 1):
                             if 0 <= y < height and 0 <= x_ < width:
-                                value += (1 - abs(row - y)) * (1 - abs(column - x_)) * x[channels, y, x_]
+                                value += (
+                                    (1 - abs(row - y)) * (1 - abs(column - x_)) * x[channels, y, x_]
+                                )
                     out[:, i, j] += weight[:, channels, tap // 3, tap % 3] @ value * mask[at, i, j]
     return out
 
@@ -69,7 +82,9 @@ def flow_of(network: Network) -> Flow:
 
     def flow(ref: np.ndarray, supp: np.ndarray) -> np.ndarray:
         with torch.no_grad():
-            return network.spynet(torch.from_numpy(ref)[None], torch.from_numpy(supp)[None])[0].numpy()
+            return network.spynet(torch.from_numpy(ref)[None], torch.from_numpy(supp)[None])[
+                0
+            ].numpy()
 
     return flow
 
@@ -81,7 +96,9 @@ def sigmoid(x: np.ndarray) -> np.ndarray:
 def plain_guided(x: np.ndarray, guide: np.ndarray, state: State, name: str) -> np.ndarray:
     first, second, third = np.split(convolve(guide, state, f"{name}.conv_offset"), 3)
     offset = np.concatenate([first, second])
-    assert 0.5 < np.abs(offset).max() < 6, "the test would say little of samples that hardly move or all leave the frame"
+    assert 0.5 < np.abs(offset).max() < 6, (
+        "the test would say little of samples that hardly move or all leave the frame"
+    )
     return plain_deform(x, offset, sigmoid(third), state[f"{name}.weight"], state[f"{name}.bias"])
 
 
@@ -89,18 +106,31 @@ def up(x: np.ndarray) -> np.ndarray:
     return stretch(x, 2 * x.shape[1], 2 * x.shape[2], corners=False)
 
 
-def plain_pcd(neighbour: list[np.ndarray], reference: list[np.ndarray], state: State, name: str) -> np.ndarray:
+def plain_pcd(
+    neighbour: list[np.ndarray], reference: list[np.ndarray], state: State, name: str
+) -> np.ndarray:
     def active(x: list[np.ndarray], layer: str) -> np.ndarray:
         return leaky(convolve(np.concatenate(x), state, f"{name}.{layer}"))
 
     offset3 = active([active([neighbour[2], reference[2]], "offset_conv1.l3")], "offset_conv2.l3")
     feature3 = leaky(plain_guided(neighbour[2], offset3, state, f"{name}.dcn_pack.l3"))
-    offset2 = active([active([neighbour[1], reference[1]], "offset_conv1.l2"), 2 * up(offset3)], "offset_conv2.l2")
+    offset2 = active(
+        [active([neighbour[1], reference[1]], "offset_conv1.l2"), 2 * up(offset3)],
+        "offset_conv2.l2",
+    )
     offset2 = active([offset2], "offset_conv3.l2")
-    feature2 = active([plain_guided(neighbour[1], offset2, state, f"{name}.dcn_pack.l2"), up(feature3)], "feat_conv.l2")
-    offset1 = active([active([neighbour[0], reference[0]], "offset_conv1.l1"), 2 * up(offset2)], "offset_conv2.l1")
+    feature2 = active(
+        [plain_guided(neighbour[1], offset2, state, f"{name}.dcn_pack.l2"), up(feature3)],
+        "feat_conv.l2",
+    )
+    offset1 = active(
+        [active([neighbour[0], reference[0]], "offset_conv1.l1"), 2 * up(offset2)],
+        "offset_conv2.l1",
+    )
     offset1 = active([offset1], "offset_conv3.l1")
-    feature1 = np.concatenate([plain_guided(neighbour[0], offset1, state, f"{name}.dcn_pack.l1"), up(feature2)])
+    feature1 = np.concatenate(
+        [plain_guided(neighbour[0], offset1, state, f"{name}.dcn_pack.l1"), up(feature2)]
+    )
     feature1 = convolve(feature1, state, f"{name}.feat_conv.l1")
     offset = active([active([feature1, reference[0]], "cas_offset_conv1")], "cas_offset_conv2")
     return leaky(plain_guided(feature1, offset, state, f"{name}.cas_dcnpack"))
@@ -121,7 +151,9 @@ def plain_tsa(aligned: list[np.ndarray], state: State, name: str) -> np.ndarray:
         return convolve(x, state, f"{name}.{which}")
 
     reference = layer(aligned[len(aligned) // 2], "temporal_attn1")
-    weighed = np.concatenate([x * sigmoid((layer(x, "temporal_attn2") * reference).sum(axis=0)) for x in aligned])
+    weighed = np.concatenate(
+        [x * sigmoid((layer(x, "temporal_attn2") * reference).sum(axis=0)) for x in aligned]
+    )
     feature = leaky(layer(weighed, "feat_fusion"))
     half = leaky(layer(pools(leaky(layer(weighed, "spatial_attn1"))), "spatial_attn2"))
     quarter = leaky(layer(pools(leaky(layer(half, "spatial_attn_l1"))), "spatial_attn_l2"))
@@ -145,13 +177,20 @@ def plain_features(window: np.ndarray, state: State, prefix: str = "") -> np.nda
     """EDVR's fused features of a window (T, 3, H, W)."""
     pyramids = []
     for frame in window:
-        full = plain_blocks(leaky(convolve(frame, state, f"{prefix}conv_first")), state, f"{prefix}feature_extraction")
+        full = plain_blocks(
+            leaky(convolve(frame, state, f"{prefix}conv_first")),
+            state,
+            f"{prefix}feature_extraction",
+        )
         half = leaky(convolve(full, state, f"{prefix}conv_l2_1")[:, ::2, ::2])
         half = leaky(convolve(half, state, f"{prefix}conv_l2_2"))
         quarter = leaky(convolve(half, state, f"{prefix}conv_l3_1")[:, ::2, ::2])
         quarter = leaky(convolve(quarter, state, f"{prefix}conv_l3_2"))
         pyramids.append([full, half, quarter])
-    aligned = [plain_pcd(levels, pyramids[len(window) // 2], state, f"{prefix}pcd_align") for levels in pyramids]
+    aligned = [
+        plain_pcd(levels, pyramids[len(window) // 2], state, f"{prefix}pcd_align")
+        for levels in pyramids
+    ]
     if f"{prefix}fusion.weight" in state:
         return convolve(np.concatenate(aligned), state, f"{prefix}fusion")
     return plain_tsa(aligned, state, f"{prefix}fusion")
@@ -176,8 +215,16 @@ def plain_pad(clip: np.ndarray) -> np.ndarray:
 WRAPPED = (
     *("conv_l2_1", "conv_l2_2", "conv_l3_1", "conv_l3_2", "fusion.feat_fusion"),
     *(f"pcd_align.offset_conv{number}.l{level}" for number in (1, 2, 3) for level in (1, 2, 3)),
-    *("pcd_align.feat_conv.l1", "pcd_align.feat_conv.l2", "pcd_align.cas_offset_conv1", "pcd_align.cas_offset_conv2"),
-    *(f"fusion.spatial_attn{which}" for which in ("1", "2", "3", "4", "_l1", "_l2", "_l3", "_add1")),
+    *(
+        "pcd_align.feat_conv.l1",
+        "pcd_align.feat_conv.l2",
+        "pcd_align.cas_offset_conv1",
+        "pcd_align.cas_offset_conv2",
+    ),
+    *(
+        f"fusion.spatial_attn{which}"
+        for which in ("1", "2", "3", "4", "_l1", "_l2", "_l3", "_add1")
+    ),
 )
 
 
@@ -189,4 +236,8 @@ def edvr_in_mmagic(key: str) -> str:
     if key.startswith(("conv_l2", "conv_l3")):
         _, level, rest = key.split("_", 2)
         return f"feat_{level}_conv{rest}"
-    return key.replace("pcd_align.", "pcd_alignment.") if key.startswith("pcd_align.") else in_mmagic(key)
+    return (
+        key.replace("pcd_align.", "pcd_alignment.")
+        if key.startswith("pcd_align.")
+        else in_mmagic(key)
+    )

@@ -18,7 +18,9 @@ def convolve(x: np.ndarray, state: State, name: str) -> np.ndarray:
     out = np.tile(bias[:, None, None], (1, *x.shape[1:]))
     for dy in range(weight.shape[-1]):
         for dx in range(weight.shape[-1]):
-            out = out + np.tensordot(weight[:, :, dy, dx], padded[:, dy : dy + x.shape[1], dx : dx + x.shape[2]], 1)
+            out = out + np.tensordot(
+                weight[:, :, dy, dx], padded[:, dy : dy + x.shape[1], dx : dx + x.shape[2]], 1
+            )
     return out
 
 
@@ -30,7 +32,11 @@ def stretch(x: np.ndarray, height: int, width: int, corners: bool) -> np.ndarray
     """Bilinear resizing, with aligned corners or with pixels as areas."""
 
     def place(index: int, old: int, new: int) -> tuple[int, int, float]:
-        at = index * (old - 1) / max(new - 1, 1) if corners else max((index + 0.5) * old / new - 0.5, 0)
+        at = (
+            index * (old - 1) / max(new - 1, 1)
+            if corners
+            else max((index + 0.5) * old / new - 0.5, 0)
+        )
         low = min(int(at), old - 1)
         return low, min(low + 1, old - 1), at - low
 

@@ -66,7 +66,12 @@ def workspace(release: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
 def gone(released: dict[str, list[str]], now: dict[str, Any]) -> list[str]:
     """The keys, and the names under a key, that no longer exist."""
     lost = [key for key in released if key not in now]
-    return lost + [f"{key} {name}" for key, names in released.items() for name in names if name not in now.get(key, names)]
+    return lost + [
+        f"{key} {name}"
+        for key, names in released.items()
+        for name in names
+        if name not in now.get(key, names)
+    ]
 
 
 @each_release
@@ -85,14 +90,18 @@ def test_networks_recipes_and_profiles_stay(release: str) -> None:
 @each_release
 def test_environment_variables_stay_in_the_code(release: str) -> None:
     code = "".join(file.read_text() for file in (HERE.parent.parent / "pipelines").rglob("*.py"))
-    assert [name for name in surface(release)["variables"] if not re.search(rf"\b{name}\b", code)] == []
+    assert [
+        name for name in surface(release)["variables"] if not re.search(rf"\b{name}\b", code)
+    ] == []
 
 
 def accepts(now: list[str], released: list[str]) -> bool:
     """Whether every call that fitted the released parameters fits today's; see `write.parameters`."""
     old, new = ([name.rstrip("=") for name in names if name[0] != "*"] for names in (released, now))
     known = {name.strip("*=") for name in released} <= {name.strip("*=") for name in now}
-    was_required, required = ({name.lstrip("*") for name in names if name[-1] != "="} for names in (released, now))
+    was_required, required = (
+        {name.lstrip("*") for name in names if name[-1] != "="} for names in (released, now)
+    )
     return known and new[: len(old)] == old and required <= was_required
 
 
@@ -116,23 +125,38 @@ def test_python_names_stay_with_their_parameters(release: str) -> None:
 
 
 def test_the_first_names_of_degradations_mean_what_they_meant() -> None:
-    recipe = [params.Temporal(op="temporal", factor=2, window=3), params.Bicubic(op="bicubic", scale=2)]
+    recipe = [
+        params.Temporal(op="temporal", factor=2, window=3),
+        params.Bicubic(op="bicubic", scale=2),
+    ]
     drawn = draw.draw(recipe, draw.rng("a", "b"), 7, (8, 8), 25)
     assert list(recipes.kept(drawn)) == [1, 3, 5]
     steps = recipes.stages(drawn, [np.zeros((8, 8, 3), np.uint8)] * 7, 2)
-    assert [(entry["op"], frame.shape) for entry, frame in steps] == [("temporal", (8, 8, 3)), ("bicubic", (4, 4, 3))]
-    assert draw.at({"op": "jpeg", "frames": {"quality": [30, 40]}}, 1) == {"op": "jpeg", "quality": 40, "frame": 1}
+    assert [(entry["op"], frame.shape) for entry, frame in steps] == [
+        ("temporal", (8, 8, 3)),
+        ("bicubic", (4, 4, 3)),
+    ]
+    assert draw.at({"op": "jpeg", "frames": {"quality": [30, 40]}}, 1) == {
+        "op": "jpeg",
+        "quality": 40,
+        "frame": 1,
+    }
 
 
 @pytest.mark.slow
 @each_release
-def test_fields_of_json_and_csv_stay(release: str, workspace: Path, vsr: Vsr, tmp_path: Path) -> None:
+def test_fields_of_json_and_csv_stay(
+    release: str, workspace: Path, vsr: Vsr, tmp_path: Path
+) -> None:
     def output(*words: object) -> str:
         done = vsr(*words)
         assert done.code == 0, done
         return done.out
 
-    assert gone(surface(release)["fields"], write.fields(output, tmp_path, videos=release != FIRST)) == []
+    assert (
+        gone(surface(release)["fields"], write.fields(output, tmp_path, videos=release != FIRST))
+        == []
+    )
 
 
 @pytest.mark.slow
@@ -154,7 +178,9 @@ def test_the_first_dcgu_is_created_by_its_options_and_learns() -> None:
     restored = network(torch.rand(1, 2, 3, 8, 8), (12, 20), flow=torch.zeros(1, 2, 4, 8, 8))
     restored.sum().backward()
     assert restored.shape == (1, 2, 3, 12, 20) and "colours.weight" in network.head.state_dict()
-    assert [name for name, parameter in network.head.named_parameters() if parameter.grad is None] == []
+    assert [
+        name for name, parameter in network.head.named_parameters() if parameter.grad is None
+    ] == []
     with pytest.raises(ValueError, match="replace 'lps' and 'tbfm': give only one of the pairs"):
         models.create("basicvsr_dcgu", tbfm=True, range_filter="none")
 
@@ -165,9 +191,10 @@ def test_clips_and_priors_open(release: str, workspace: Path) -> None:
     assert {path: write.digests(Store(path)) for path in stores} == stores
     for kind, prior, channels in ("masks", "segments", 64), ("flow", "motion", 4):
         (store,) = (Store(path) for path in stores if prior in Path(path).parts)
-        assert [planes.shape for planes in kinds.clip_planes(kinds.get(kind), store, next(iter(store.clips)))] == [
-            (channels, 12, 12)
-        ] * 3
+        assert [
+            planes.shape
+            for planes in kinds.clip_planes(kinds.get(kind), store, next(iter(store.clips)))
+        ] == [(channels, 12, 12)] * 3
 
 
 @each_release
@@ -179,7 +206,11 @@ def test_records_describe_their_networks(release: str, workspace: Path) -> None:
         for key in "scale", "time_scale", "any_scale":
             assert record[key] == getattr(network, key)
         assert record["priors"] == list(network.priors)
-    assert record["prior"] == {"kind": "masks", "name": "segments", "model": params.load().priors["segments"].model_dump()}
+    assert record["prior"] == {
+        "kind": "masks",
+        "name": "segments",
+        "model": params.load().priors["segments"].model_dump(),
+    }
     assert saved_network.origins(workspace / "data/trained/scratch") == []
 
 
@@ -193,14 +224,25 @@ def test_records_of_all_first_networks_are_completed_also_in_a_join(tmp_path: Pa
 
 
 @each_release
-def test_a_training_resumes_to_the_weights_that_it_ended_with(release: str, workspace: Path) -> None:
+def test_a_training_resumes_to_the_weights_that_it_ended_with(
+    release: str, workspace: Path
+) -> None:
     training = params.load().methods["edvr_m"]["tiny"].training
-    task = restoration_task("edvr_m", write.EDVR, training, *(workspace / "data" / store for store in write.STORES))
+    task = restoration_task(
+        "edvr_m", write.EDVR, training, *(workspace / "data" / store for store in write.STORES)
+    )
     steps: list[int] = []
-    ended = loop.fit(task, training, resume=state.newest(workspace / "last.pt", print), on_log=lambda step, _: steps.append(step))
+    ended = loop.fit(
+        task,
+        training,
+        resume=state.newest(workspace / "last.pt", print),
+        on_log=lambda step, _: steps.append(step),
+    )
     assert steps == [3, 4]
     # A step moves weights by up to 2.5e-4.
-    torch.testing.assert_close(ended["learners"]["restorer"]["network"], torch.load("ended.pt"), atol=1e-5, rtol=0)
+    torch.testing.assert_close(
+        ended["learners"]["restorer"]["network"], torch.load("ended.pt"), atol=1e-5, rtol=0
+    )
 
 
 @pytest.mark.slow
@@ -235,25 +277,43 @@ def test_mlflow_has_the_runs_and_continues_them(release: str, workspace: Path) -
 @each_release
 def test_restore_takes_masks_and_channels_last(release: str, workspace: Path, vsr: Vsr) -> None:
     assert vsr("export", "data/lr/parallax/bi_x4", "lr").code == 0
-    clip, weights = sorted(Path("lr").iterdir())[0], ("--weights", "data/trained/guided/model.safetensors")
+    clip, weights = (
+        sorted(Path("lr").iterdir())[0],
+        ("--weights", "data/trained/guided/model.safetensors"),
+    )
     assert vsr("restore", clip, "recorded", *weights).code == 0
-    assert vsr("restore", clip, "named", *weights, "--masks", "segments_of_lr", "--channels-last").code == 0
+    assert (
+        vsr("restore", clip, "named", *weights, "--masks", "segments_of_lr", "--channels-last").code
+        == 0
+    )
     assert np.shape(pngs(Path("named"))) == (3, 48, 48, 3)
     assert np.array_equal(pngs(Path("named")), pngs(Path("recorded")))
-    Path("params.yaml").write_text(Path("params.yaml").read_text().replace("min_size: 8", "min_size: 9"))
+    Path("params.yaml").write_text(
+        Path("params.yaml").read_text().replace("min_size: 8", "min_size: 9")
+    )
     assert "is another one" in error(vsr("restore", clip, "other", *weights, "--prior", "segments"))
     assert vsr("restore", clip, "other", *weights, "--masks", "segments").code == 0
-    assert "unknown masks 'motion'" in error(vsr("restore", clip, "no", *weights, "--masks", "motion"))
-    assert "exclude each other" in error(vsr("restore", clip, "no", *weights, "--masks", "segments", "--prior", "segments"))
-    assert "omit --masks" in error(vsr("restore", clip, "no", "--method", "bicubic", "--masks", "segments"))
+    assert "unknown masks 'motion'" in error(
+        vsr("restore", clip, "no", *weights, "--masks", "motion")
+    )
+    assert "exclude each other" in error(
+        vsr("restore", clip, "no", *weights, "--masks", "segments", "--prior", "segments")
+    )
+    assert "omit --masks" in error(
+        vsr("restore", clip, "no", "--method", "bicubic", "--masks", "segments")
+    )
 
 
 @pytest.mark.parametrize("channels_last", [False, True])
-def test_channels_last_chooses_the_layout_on_a_gpu(channels_last: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_channels_last_chooses_the_layout_on_a_gpu(
+    channels_last: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     network = models.create("edvr_m", **write.EDVR)
     monkeypatch.setattr(torch.nn.Parameter, "is_cuda", True)
     accelerate(network, Speed(channels_last=channels_last))
-    assert network.conv_first.weight.is_contiguous(memory_format=torch.channels_last) == channels_last
+    assert (
+        network.conv_first.weight.is_contiguous(memory_format=torch.channels_last) == channels_last
+    )
 
 
 def newer(what: str, path: Path, known: int = 2) -> str:
@@ -293,7 +353,9 @@ def test_new_files_state_their_version_and_newer_ones_are_refused(workspace: Pat
     state.save(state.load(last), last)
     assert [torch.load(path)["version"] for path in workspace.glob("*last.pt")] == [2, 2]
     torch.save({"version": 3}, last)
-    assert refusal(state.newest, last, print) == newer("training state", last)  # although the previous one can be read
+    assert refusal(state.newest, last, print) == newer(
+        "training state", last
+    )  # although the previous one can be read
 
     manifest = workspace / "data/hr/parallax/manifest.parquet"
     pq.write_table(pq.read_table(manifest).replace_schema_metadata({"version": "2"}), manifest)

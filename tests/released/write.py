@@ -43,7 +43,14 @@ from pipelines import cli, params
 from pipelines.clips.store import Store
 
 STORES = ("hr/parallax", "lr/parallax/bi_x4")
-EDVR = {"channels": 4, "frames": 3, "extraction_blocks": 1, "reconstruction_blocks": 1, "groups": 1, "upsample_channels": 4}
+EDVR = {
+    "channels": 4,
+    "frames": 3,
+    "extraction_blocks": 1,
+    "reconstruction_blocks": 1,
+    "groups": 1,
+    "upsample_channels": 4,
+}
 STEPS = {"iterations": 4, "crop": 8, "clip_length": 3, "validate_every": 2}
 VARIANTS: dict[str, list[dict[str, Any]]] = {
     "seem_basicvsr": [{"channels": 32, "branches": "forward", "propagate_enhanced": True}],
@@ -65,7 +72,12 @@ def flags() -> dict[str, list[str]]:
         cli.main()
     commands = typer.main.get_command(called.call_args.args[0]).commands
     return {
-        name: [flag for one in command.params for flag in (*one.opts, *one.secondary_opts) if flag.startswith("-")]
+        name: [
+            flag
+            for one in command.params
+            for flag in (*one.opts, *one.secondary_opts)
+            if flag.startswith("-")
+        ]
         for name, command in commands.items()
     }
 
@@ -77,7 +89,10 @@ def parameters(function: Any) -> list[str]:
     except ValueError:  # a class with a built-in constructor
         return []
     named = [one for one in found if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
-    return ["*" * (one.kind == one.KEYWORD_ONLY) + one.name + "=" * (one.default is not one.empty) for one in named]
+    return [
+        "*" * (one.kind == one.KEYWORD_ONLY) + one.name + "=" * (one.default is not one.empty)
+        for one in named
+    ]
 
 
 def frames(network: models.Network) -> torch.Tensor:
@@ -85,11 +100,21 @@ def frames(network: models.Network) -> torch.Tensor:
     generator = torch.Generator().manual_seed(0)
     # DCGU makes discrete choices, which the rounding of float32 can tip. With patches of 1 it gets enough of them to hash.
     dtype = torch.float64 if network.name.endswith("dcgu") else torch.float32
-    size = (34, 35) if network.options.get("patch") == 1 else (16, 16) if not network.any_scale else (13, 18)
+    size = (
+        (34, 35)
+        if network.options.get("patch") == 1
+        else (16, 16)
+        if not network.any_scale
+        else (13, 18)
+    )
     clip = torch.rand(1, network.window or 5, 3, *size, generator=generator).to(dtype)
     keywords: dict[str, Any] = {"size": (71, 80)} if network.any_scale else {}
     for name in network.priors:
-        channels = 64 if name == "masks" else importlib.import_module("pipelines.priors.kinds").get(name).channels
+        channels = (
+            64
+            if name == "masks"
+            else importlib.import_module("pipelines.priors.kinds").get(name).channels
+        )
         keywords[name] = torch.rand(*clip.shape[:2], channels, *size, generator=generator).round()
     with torch.no_grad():
         values = network.to(dtype).eval()(clip, **keywords).flatten()
@@ -101,7 +126,9 @@ def digests(store: Store) -> dict[str, str]:
     found = {}
     for name, clip in store.clips.items():
         of = clip.attributes
-        digest = hashlib.sha256(json.dumps([of.split, of.fps, of.height, of.width, of.source, of.parameters]).encode())
+        digest = hashlib.sha256(
+            json.dumps([of.split, of.fps, of.height, of.width, of.source, of.parameters]).encode()
+        )
         for column in store.columns(name):
             for array in store.frames(name, column):
                 digest.update(f"{column} {array.dtype} {array.shape}".encode() + array.tobytes())
@@ -122,7 +149,9 @@ def fields(vsr: Callable[..., str], scratch: Path, *, videos: bool) -> dict[str,
         if isinstance(tree, list):
             return set().union(*(keys(item, above) for item in tree))
         return (
-            set().union(*({above + key} | keys(tree[key], f"{above}{key}.") for key in tree)) if isinstance(tree, dict) else set()
+            set().union(*({above + key} | keys(tree[key], f"{above}{key}.") for key in tree))
+            if isinstance(tree, dict)
+            else set()
         )
 
     vsr("export", "data/hr/parallax", scratch / "hr")
@@ -139,7 +168,15 @@ def fields(vsr: Callable[..., str], scratch: Path, *, videos: bool) -> dict[str,
     }
     if videos:
         vsr("degrade", clip, scratch / "clip.mp4", "--recipe", "same")
-        vsr("restore", scratch / "clip.mp4", scratch / "sr.mp4", "--method", "bicubic", "--report", scratch / "restore.json")
+        vsr(
+            "restore",
+            scratch / "clip.mp4",
+            scratch / "sr.mp4",
+            "--method",
+            "bicubic",
+            "--report",
+            scratch / "restore.json",
+        )
         texts["diagnose"] = vsr("diagnose", scratch / "clip.mp4", "--json")
         texts["restore --report"] = (scratch / "restore.json").read_text()
     tables = {"compare --csv": vsr("compare", "bicubic", "plain", "--csv")}
@@ -154,8 +191,14 @@ def _python_names(first: bool) -> dict[str, list[str]]:
     found = {f"models:{name}": parameters(getattr(models, name)) for name in models.__all__}
     for file in files:
         module = ".".join(file.with_suffix("").parts).removesuffix(".__init__")
-        shown = module in ("pipelines.clips.store", "pipelines.degradations.recipes", "pipelines.degradations.draw")
-        if not shown and (first or module.startswith(("pipelines.runtime", "pipelines.cli.", "models.native"))):
+        shown = module in (
+            "pipelines.clips.store",
+            "pipelines.degradations.recipes",
+            "pipelines.degradations.draw",
+        )
+        if not shown and (
+            first or module.startswith(("pipelines.runtime", "pipelines.cli.", "models.native"))
+        ):
             continue
         for node in ast.parse(file.read_text()).body:
             if isinstance(node, ast.FunctionDef | ast.ClassDef) and node.name[0] != "_":
@@ -170,7 +213,12 @@ def _python_names(first: bool) -> dict[str, list[str]]:
 def _variables() -> list[str]:
     """The environment variables that the docs name and the code reads."""
     docs, code = (
-        set(re.findall(r"\b(?:VSR|RAY|MLFLOW)_[A-Z_]+", "".join(file.read_text() for file in Path().glob(pattern))))
+        set(
+            re.findall(
+                r"\b(?:VSR|RAY|MLFLOW)_[A-Z_]+",
+                "".join(file.read_text() for file in Path().glob(pattern)),
+            )
+        )
         for pattern in ("docs/*.md", "pipelines/**/*.py")
     )
     return sorted(docs & code)
@@ -187,11 +235,19 @@ def _networks(methods: dict[str, Any], first: bool, folder: Path) -> None:
         for number, variant in enumerate([{}, *(VARIANTS.get(name, []) if first else [])]):
             network = models.create(name, **{**small, **variant})
             for index, (key, parameter) in enumerate(network.named_parameters()):
-                values = numbers[(torch.arange(parameter.numel()) + 17 * index) % len(numbers)].view_as(parameter)
+                values = numbers[
+                    (torch.arange(parameter.numel()) + 17 * index) % len(numbers)
+                ].view_as(parameter)
                 # Large enough that inner layers show in the frames. Large offsets would make the frames chaotic.
                 values = values / 16 if "offset" in key else values
-                spread = 1.25 * 2.0 ** -(parameter[0].numel().bit_length() // 2) if parameter.dim() > 1 else 1 / 8
-                parameter.data = spread * values + float((parameter == 1).all())  # the gains of norms stay near 1
+                spread = (
+                    1.25 * 2.0 ** -(parameter[0].numel().bit_length() // 2)
+                    if parameter.dim() > 1
+                    else 1 / 8
+                )
+                parameter.data = spread * values + float(
+                    (parameter == 1).all()
+                )  # the gains of norms stay near 1
             models.save(network, folder / f"{name}-{number}.safetensors")
             given[f"{name}-{number}"] = frames(network)
     torch.save(given, folder / "frames.pt")
@@ -204,26 +260,59 @@ def _tiny_params(first: bool) -> None:
     tiny = {"tiny": {"options": EDVR, "training": methods["edvr_m"]["small"]["training"] | STEPS}}
     methods = {"bicubic": methods["bicubic"], "edvr_m": tiny, "seem_edvr": tiny}
     recipes = {"bi_x4": [{"op": "bicubic", "scale": 4}], "same": [{"op": "bicubic", "scale": 1}]}
-    pair, lr = {"profile": "tiny", "corpus": "parallax", "degradation": "bi_x4"}, "lr/parallax/bi_x4"
-    plain, guided = {"method": "edvr_m", **pair, "start": "scratch"}, {"method": "seem_edvr", **pair, "start": "plain"}
-    segments = {"backend": "felzenszwalb", "scale": 60, "sigma": 0.6, "min_size": 8, "max_masks": 64}
+    pair, lr = (
+        {"profile": "tiny", "corpus": "parallax", "degradation": "bi_x4"},
+        "lr/parallax/bi_x4",
+    )
+    plain, guided = (
+        {"method": "edvr_m", **pair, "start": "scratch"},
+        {"method": "seem_edvr", **pair, "start": "plain"},
+    )
+    segments = {
+        "backend": "felzenszwalb",
+        "scale": 60,
+        "sigma": 0.6,
+        "min_size": 8,
+        "max_masks": 64,
+    }
     motion = {"backend": "dis", "preset": "medium", "enlarge": 4}
-    tree["corpora"]["parallax"] |= {"height": 48, "width": 48, "frames": 3, "clips": {"train": 1, "validation": 1, "test": 2}}
-    suite = {"title": "All", "methods": ["bicubic", "plain", "guided"], "corpora": ["parallax"], "degradations": ["bi_x4"]}
+    tree["corpora"]["parallax"] |= {
+        "height": 48,
+        "width": 48,
+        "frames": 3,
+        "clips": {"train": 1, "validation": 1, "test": 2},
+    }
+    suite = {
+        "title": "All",
+        "methods": ["bicubic", "plain", "guided"],
+        "corpora": ["parallax"],
+        "degradations": ["bi_x4"],
+    }
     suite |= {} if first else {"metrics": ["psnr", "ssim"]}
     tree |= {"degradations": ["bi_x4"], "starts": {}, "joins": {}, "suites": {"all": suite}}
     tree["baselines"] = {"bicubic": tree["baselines"]["bicubic"]}
     tree["tests"]["degradations"] = ["bi_x4"]
     if first:
-        tree |= {"recipes": recipes, "methods": methods, "any_scale": {}, "experiments": {"plain": plain}}
-        tree |= {"masks": {"segments": {"frames": lr, "model": segments}}, "flows": {"motion": {"frames": lr, "model": motion}}}
+        tree |= {
+            "recipes": recipes,
+            "methods": methods,
+            "any_scale": {},
+            "experiments": {"plain": plain},
+        }
+        tree |= {
+            "masks": {"segments": {"frames": lr, "model": segments}},
+            "flows": {"motion": {"frames": lr, "model": motion}},
+        }
         tree["guided"] = {"guided": {**guided, "masks": "segments"}}
         tree["tests"]["any_scale"] = ["bi_x4"]
     else:
         tree["priors"] = {"segments": segments, "motion": motion}
         tree["masks"] = {"segments_of_lr": {"prior": "segments", "frames": lr}}
         tree["flows"] = {"motion_of_lr": {"prior": "motion", "frames": lr}}
-        tree["experiments"] = {"plain": {**plain, "prior": "none"}, "guided": {**guided, "prior": "segments"}}
+        tree["experiments"] = {
+            "plain": {**plain, "prior": "none"},
+            "guided": {**guided, "prior": "segments"},
+        }
         Path("recipes/methods.yaml").write_text(yaml.safe_dump(methods))
         Path("recipes/degradations.yaml").write_text(yaml.safe_dump(recipes))
     Path("params.yaml").write_text(yaml.safe_dump(tree, sort_keys=False))
@@ -235,26 +324,48 @@ def _interrupted_training(first: bool) -> None:
     tasks = importlib.import_module(f"pipelines.training.{'restoration' if first else 'tasks'}")
     state = loop if first else importlib.import_module("pipelines.training.state")
     training = params.load().methods["edvr_m"]["tiny"].training
-    task = tasks.restoration_task("edvr_m", EDVR, training, *(Path("data", store) for store in STORES))
-    ended = loop.fit(task, training, on_checkpoint=lambda step, now: step == 2 and state.save(now, Path("last.pt")))
+    task = tasks.restoration_task(
+        "edvr_m", EDVR, training, *(Path("data", store) for store in STORES)
+    )
+    ended = loop.fit(
+        task,
+        training,
+        on_checkpoint=lambda step, now: step == 2 and state.save(now, Path("last.pt")),
+    )
     torch.save(ended["network"] if first else ended["learners"]["restorer"]["network"], "ended.pt")
 
 
 def _anonymise(path: Path) -> None:
     """Take this machine's paths, user and host out of MLflow's database."""
     with closing(sqlite3.connect(path, isolation_level=None)) as database:
-        for (table,) in database.execute("SELECT name FROM sqlite_master WHERE type = 'table'").fetchall():
-            for (column,) in database.execute("SELECT name FROM pragma_table_info(?)", (table,)).fetchall():
+        for (table,) in database.execute(
+            "SELECT name FROM sqlite_master WHERE type = 'table'"
+        ).fetchall():
+            for (column,) in database.execute(
+                "SELECT name FROM pragma_table_info(?)", (table,)
+            ).fetchall():
                 update, cell = f'UPDATE "{table}" SET "{column}" =', f'"{column}"'
-                database.execute(f"{update} replace({cell}, ?1, '/workspace') WHERE instr({cell}, ?1)", (str(Path.cwd()),))
-                database.execute(f"{update} 'someone' WHERE {cell} IN (?, ?)", (getpass.getuser(), socket.gethostname()))
+                database.execute(
+                    f"{update} replace({cell}, ?1, '/workspace') WHERE instr({cell}, ?1)",
+                    (str(Path.cwd()),),
+                )
+                database.execute(
+                    f"{update} 'someone' WHERE {cell} IN (?, ?)",
+                    (getpass.getuser(), socket.gethostname()),
+                )
         database.execute("VACUUM")
 
 
 def _pack(archive: Path, root: Path, paths: Iterable[Path]) -> None:
     with tarfile.open(archive, "w:xz") as tar:
         for path in sorted(paths):
-            tar.add(root / path, str(path), filter=lambda one: one.replace(mtime=0, uid=0, gid=0, uname="", gname="", deep=False))
+            tar.add(
+                root / path,
+                str(path),
+                filter=lambda one: one.replace(
+                    mtime=0, uid=0, gid=0, uname="", gname="", deep=False
+                ),
+            )
 
 
 def _vsr(*words: object) -> str:
@@ -276,19 +387,31 @@ def main(out: Path) -> None:
     }
     with tempfile.TemporaryDirectory() as folder:
         _networks(shipped.methods, first, Path(folder))
-        _pack(out / "networks.tar.xz", Path(folder), (Path(path.name) for path in Path(folder).iterdir()))
+        _pack(
+            out / "networks.tar.xz",
+            Path(folder),
+            (Path(path.name) for path in Path(folder).iterdir()),
+        )
         _tiny_params(first)
         _vsr("repro")
         surface["fields"] = fields(_vsr, Path(folder), videos=not first)
-    stores = [path.parent for path in sorted(Path("data").rglob("manifest.parquet")) if path.parts[1] != "truth"]
+    stores = [
+        path.parent
+        for path in sorted(Path("data").rglob("manifest.parquet"))
+        if path.parts[1] != "truth"
+    ]
     surface["stores"] = {str(store): digests(Store(store)) for store in stores}
     surface["compared"] = json.loads(_vsr("compare", "bicubic", "plain", "guided", "--json"))
     _interrupted_training(first)
     _anonymise(Path("mlflow.db"))
     results = [
-        path for path in Path("results").rglob("*") if path.is_file() and ("samples" not in path.parts or "plain" in path.parts)
+        path
+        for path in Path("results").rglob("*")
+        if path.is_file() and ("samples" not in path.parts or "plain" in path.parts)
     ]
-    others = map(Path, ["params.yaml", "mlflow.db", "data/trained", *([] if first else ["recipes"])])
+    others = map(
+        Path, ["params.yaml", "mlflow.db", "data/trained", *([] if first else ["recipes"])]
+    )
     _pack(out / "stores.tar.xz", Path(), stores)
     _pack(out / "results.tar.xz", Path(), results)
     _pack(out / "training.tar.xz", Path(), [Path("last.pt"), Path("ended.pt")])

@@ -13,14 +13,18 @@ from stages import restore
 from tests.support.moving import black_store
 
 
-def test_the_prior_is_the_one_that_the_guide_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_prior_is_the_one_that_the_guide_names(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(restore, "ROOT", tmp_path)
     monkeypatch.setattr(restore, "data", lambda *parts: tmp_path.joinpath("data", *parts))
     folder = tmp_path / "data" / "guides" / "seem" / "city"
     folder.mkdir(parents=True)
     (folder / "bi_x4.json").write_text('{"prior": "data/priors/masks/city", "sha256": "0"}')
     (folder / "bd_x4.json").write_text('{"prior": null, "sha256": null}')
-    assert restore._prior("seem", "city", "bi_x4") == tmp_path / "data" / "priors" / "masks" / "city"
+    assert (
+        restore._prior("seem", "city", "bi_x4") == tmp_path / "data" / "priors" / "masks" / "city"
+    )
     assert restore._prior("seem", "city", "bd_x4") is None
 
 
@@ -35,7 +39,9 @@ def test_the_prior_is_the_one_that_the_guide_names(tmp_path: Path, monkeypatch: 
         (None, (1, 2), None),
     ],
 )
-def test_networks_are_tested_at_their_scale(tmp_path: Path, scale: float | None, lr: tuple[int, int], reason: str | None) -> None:
+def test_networks_are_tested_at_their_scale(
+    tmp_path: Path, scale: float | None, lr: tuple[int, int], reason: str | None
+) -> None:
     hr, small, fewer = (
         store.clip("clip")
         for store in (
@@ -45,7 +51,10 @@ def test_networks_are_tested_at_their_scale(tmp_path: Path, scale: float | None,
         )
     )
     assert fit.misfit(hr, small, scale) == reason
-    assert fit.misfit(hr, fewer, scale) == "HR has 2 frames, the LR clips have 1, and the network does not interpolate frames"
+    assert (
+        fit.misfit(hr, fewer, scale)
+        == "HR has 2 frames, the LR clips have 1, and the network does not interpolate frames"
+    )
 
 
 @pytest.mark.parametrize("scale", [1, 1.5, 2, 2.5, 3, 3.5, 4, 8, 12])
@@ -54,7 +63,9 @@ def test_lr_clips_of_a_degradation_fit(scale: float) -> None:
     for whole in range(int(12 * scale), int(14 * scale)):
         lr = int(whole / scale)
         assert fit.fits((whole, whole), (lr, lr), scale)
-        assert not fit.fits((whole, whole), (lr, lr + 2), scale) and not fit.fits((whole, whole), (lr - 2, lr), scale)
+        assert not fit.fits((whole, whole), (lr, lr + 2), scale) and not fit.fits(
+            (whole, whole), (lr - 2, lr), scale
+        )
         assert fit.whole_scale((whole, whole), (lr, lr)) == (scale if scale == int(scale) else None)
 
 
@@ -63,4 +74,9 @@ def test_the_decision_needs_neither_torch_nor_ray() -> None:
         "import sys; import stages.restore, stages.score; "
         "print([name for name in ('torch', 'ray', 'mlflow', 'pandas', 'torchvision') if name in sys.modules])"
     )
-    assert subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout == "[]\n"
+    assert (
+        subprocess.run(
+            [sys.executable, "-c", program], capture_output=True, text=True, check=True
+        ).stdout
+        == "[]\n"
+    )

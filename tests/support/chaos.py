@@ -76,7 +76,9 @@ class Chaos:
                     complete = self.run(most, until)
             self._wait_for_processes()
         assert self.project.locked() == self.locked, "other bytes than those of the undisturbed run"
-        assert self.project.runs() == self.runs, "MLflow's runs are not those of the undisturbed run"
+        assert self.project.runs() == self.runs, (
+            "MLflow's runs are not those of the undisturbed run"
+        )
         assert not list(self.project.root.glob("**/*.partial")), "something half-written is left"
         self.made += 1
 
@@ -84,7 +86,9 @@ class Chaos:
         """A run with one fault after another. Returns whether it completed the project."""
         cluster = self._processes()
         process = self.project.start(*COMMAND, *self.stages)
-        interval = LONGEST ** self.random.random()  # long ones let a run come far, short ones hit it while it recovers
+        interval = (
+            LONGEST ** self.random.random()
+        )  # long ones let a run come far, short ones hit it while it recovers
         hit = False
         while self.faults.total() < most and time.monotonic() < until:
             with suppress(subprocess.TimeoutExpired):
@@ -95,9 +99,16 @@ class Chaos:
             said = process.communicate(timeout=PATIENCE)[0]
         except subprocess.TimeoutExpired:
             os.killpg(process.pid, signal.SIGKILL)
-            raise AssertionError(f"it hangs after {self.faults}: {process.communicate()[0]}") from None
-        print(f"      exit status {process.returncode}: {(said.splitlines() or [''])[-1][:140]}", flush=True)
-        assert ("Traceback" not in said or EARLY in said) and (hit or self.cluster_hit or process.returncode == 0), said
+            raise AssertionError(
+                f"it hangs after {self.faults}: {process.communicate()[0]}"
+            ) from None
+        print(
+            f"      exit status {process.returncode}: {(said.splitlines() or [''])[-1][:140]}",
+            flush=True,
+        )
+        assert ("Traceback" not in said or EARLY in said) and (
+            hit or self.cluster_hit or process.returncode == 0
+        ), said
         return process.returncode == 0
 
     def _hit(self, cluster: set[psutil.Process]) -> bool:
@@ -107,7 +118,10 @@ class Chaos:
             return False
         among = cluster if (hits_cluster := self.random.random() < CLUSTER_FAULTS) else run
         with suppress(psutil.Error, IndexError):
-            victim, number = self.random.choice(sorted(among, key=lambda process: process.pid)), self.random.choice(SIGNALS)
+            victim, number = (
+                self.random.choice(sorted(among, key=lambda process: process.pid)),
+                self.random.choice(SIGNALS),
+            )
             fault = _kind(victim), number.name
             victim.send_signal(number)
             self.faults[fault] += 1
@@ -127,13 +141,19 @@ class Chaos:
         found = set()
         for process in psutil.process_iter():
             with suppress(psutil.Error, OSError):
-                if Path(process.cwd()).is_relative_to(self.project.root) and process.status() != psutil.STATUS_ZOMBIE:
+                if (
+                    Path(process.cwd()).is_relative_to(self.project.root)
+                    and process.status() != psutil.STATUS_ZOMBIE
+                ):
                     found.add(process)
         return found
 
     def table(self) -> str:
         """The faults so far, in Markdown."""
-        rows = [f"| {kind} | {number} | {count} |" for (kind, number), count in sorted(self.faults.items())]
+        rows = [
+            f"| {kind} | {number} | {count} |"
+            for (kind, number), count in sorted(self.faults.items())
+        ]
         return "\n".join(["| process | signal | times |", "|---|---|--:|", *rows])
 
 
@@ -143,7 +163,11 @@ def _kind(process: psutil.Process) -> str:
     if words and words[0].startswith("ray::"):
         return words[0].partition("(")[0].partition(".")[0]
     text = " ".join(words)
-    known = {"vsr repro": "vsr repro", "fork_client": "client of the fork server", "/ray/": f"Ray's {process.name()}"}
+    known = {
+        "vsr repro": "vsr repro",
+        "fork_client": "client of the fork server",
+        "/ray/": f"Ray's {process.name()}",
+    }
     return next((kind for part, kind in known.items() if part in text), process.name())
 
 
@@ -160,7 +184,9 @@ def main() -> None:
         while chaos.faults.total() < asked.faults and time.monotonic() < until:
             chaos.make(asked.faults, until)
         print(chaos.table())
-        print(f"{chaos.faults.total()} faults in {chaos.made} makings; all of them left the bytes of the undisturbed one.")
+        print(
+            f"{chaos.faults.total()} faults in {chaos.made} makings; all of them left the bytes of the undisturbed one."
+        )
 
 
 if __name__ == "__main__":

@@ -7,7 +7,9 @@ import torch
 
 def same(one: torch.nn.Module, other: torch.nn.Module) -> bool:
     state, loaded = one.state_dict(), other.state_dict()
-    return state.keys() == loaded.keys() and all(torch.equal(state[key], loaded[key]) for key in state)
+    return state.keys() == loaded.keys() and all(
+        torch.equal(state[key], loaded[key]) for key in state
+    )
 
 
 def in_mmagic(key: str) -> str:

@@ -20,7 +20,9 @@ def shipped(root: Path | None = None) -> Tree:
     tree.pop("version", None)
     if not root:
         tree["corpora"]["parallax"]["source"] = "data/code/parallax.json"
-    return tree | {name: load(((root or ROOT) / file).read_text(), CSafeLoader) for name, file in FILES.items()}
+    return tree | {
+        name: load(((root or ROOT) / file).read_text(), CSafeLoader) for name, file in FILES.items()
+    }
 
 
 def put(folder: Path, tree: Tree) -> Path:

@@ -47,19 +47,38 @@ SIZE = (72, 96)
 
 
 def params(
-    degradations: Sequence[str] = DEGRADATIONS, *, vid4: bool = False, metrics: Sequence[str] = ("psnr", "ssim")
+    degradations: Sequence[str] = DEGRADATIONS,
+    *,
+    vid4: bool = False,
+    metrics: Sequence[str] = ("psnr", "ssim"),
 ) -> Params:
     """Those of the repository with the methods and pairs that there are results of."""
     tree = choices.shipped() | {"degradations": list(degradations)}
-    tree["experiments"] = {name: tree["experiments"][name] for name in METHODS if name in tree["experiments"]}
+    tree["experiments"] = {
+        name: tree["experiments"][name] for name in METHODS if name in tree["experiments"]
+    }
     tree["baselines"] = {"bicubic": tree["baselines"]["bicubic"]}
     tree["tests"]["degradations"] = list(degradations)
-    first_look = {"title": "BasicVSR against bicubic", "methods": list(METHODS), "metrics": list(metrics)}
-    tree["suites"] = {"first_look": {**first_look, "corpora": ["parallax"], "degradations": list(degradations)}}
+    first_look = {
+        "title": "BasicVSR against bicubic",
+        "methods": list(METHODS),
+        "metrics": list(metrics),
+    }
+    tree["suites"] = {
+        "first_look": {**first_look, "corpora": ["parallax"], "degradations": list(degradations)}
+    }
     if vid4:
         tree["corpora"]["vid4"] = {"kind": "vid4", "source": "Vid4"}
-        tree["tests"]["corpora"]["vid4"] = {**tree["tests"]["corpora"]["parallax"], "protocols": ["vid4", "rgb"]}
-        tree["suites"]["vid4"] = {**tree["suites"]["first_look"], "title": "Vid4", "corpora": ["vid4"], "degradations": ["bi_x4"]}
+        tree["tests"]["corpora"]["vid4"] = {
+            **tree["tests"]["corpora"]["parallax"],
+            "protocols": ["vid4", "rgb"],
+        }
+        tree["suites"]["vid4"] = {
+            **tree["suites"]["first_look"],
+            "title": "Vid4",
+            "corpora": ["vid4"],
+            "degradations": ["bi_x4"],
+        }
     return Params.model_validate(tree)
 
 
@@ -74,7 +93,13 @@ def results(
     for place, (method, network) in enumerate(methods.items()):
         for other, degradation in enumerate(degradations):
             for corpus in corpora:
-                result(folder / method / corpus / degradation, method, network, 10 * place + other, extra)
+                result(
+                    folder / method / corpus / degradation,
+                    method,
+                    network,
+                    10 * place + other,
+                    extra,
+                )
     return folder
 
 
@@ -91,14 +116,28 @@ def result(folder: Path, method: str, network: str, seed: int, extra: Sequence[s
             values = {
                 "psnr": draw.uniform(22, 32) + draw.uniform(-1, 1, FRAMES).cumsum() / 3,
                 "ssim": draw.uniform(0.5, 0.95, FRAMES),
-                **{name: draw.uniform(0.1, 0.6, FRAMES) for name in (extra if protocol != "rgb" else ())},
+                **{
+                    name: draw.uniform(0.1, 0.6, FRAMES)
+                    for name in (extra if protocol != "rgb" else ())
+                },
             }
-            rows += [(clip, frame, protocol, name, value) for name, found in values.items() for frame, value in enumerate(found)]
+            rows += [
+                (clip, frame, protocol, name, value)
+                for name, found in values.items()
+                for frame, value in enumerate(found)
+            ]
             means = {name: float(found.mean()) for name, found in values.items()}
-            measured[clip] = {"metrics": means, "frames": VID4[clip] if corpus == "vid4" else FRAMES, "lossless": 0}
+            measured[clip] = {
+                "metrics": means,
+                "frames": VID4[clip] if corpus == "vid4" else FRAMES,
+                "lossless": 0,
+            }
         names = list(next(iter(measured.values()))["metrics"])
         protocols[protocol] = {
-            "metrics": {name: float(np.mean([clip["metrics"][name] for clip in measured.values()])) for name in names},
+            "metrics": {
+                name: float(np.mean([clip["metrics"][name] for clip in measured.values()]))
+                for name in names
+            },
             "frames": FRAMES * len(clips),
             "lossless": 0,
             "skipped": SKIPPED if extra and protocol != "rgb" else {},
@@ -127,10 +166,21 @@ def result(folder: Path, method: str, network: str, seed: int, extra: Sequence[s
         "seed": None if plain else 3,
     }
     (folder / "metrics.json").write_text(json.dumps(metrics))
-    pd.DataFrame(rows, columns=["clip", "frame", "protocol", "metric", "value"]).to_parquet(folder / "frames.parquet")
+    pd.DataFrame(rows, columns=["clip", "frame", "protocol", "metric", "value"]).to_parquet(
+        folder / "frames.parquet"
+    )
     lr = [side // 4 for side in SIZE]
-    cost = {"parameters": 0 if plain else 1234567 + len(method), "gmacs": 376.7, "gmacs_without_deform": 370.25, "lr": lr}
-    measure(folder.with_name("_measured"), cost, {**TIMING, "seconds_per_frame": float(draw.uniform(0.01, 1)), "lr": lr})
+    cost = {
+        "parameters": 0 if plain else 1234567 + len(method),
+        "gmacs": 376.7,
+        "gmacs_without_deform": 370.25,
+        "lr": lr,
+    }
+    measure(
+        folder.with_name("_measured"),
+        cost,
+        {**TIMING, "seconds_per_frame": float(draw.uniform(0.01, 1)), "lr": lr},
+    )
 
 
 def measure(folder: Path, cost: dict[str, Any], timing: dict[str, Any]) -> None:

@@ -20,7 +20,11 @@ SIZE = (64, 96)
 
 def run(*words: object, **options: Any) -> subprocess.CompletedProcess[bytes]:
     return subprocess.run(
-        [FFMPEG, "-hide_banner", "-y", *map(str, words)], check=True, stdin=subprocess.DEVNULL, capture_output=True, **options
+        [FFMPEG, "-hide_banner", "-y", *map(str, words)],
+        check=True,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        **options,
     )
 
 
@@ -43,22 +47,37 @@ def told(path: Path, *filters: str, kind: str = "v") -> tuple[list[float], str]:
                "-f", "null", "-").stderr.decode()  # fmt: skip
     start = re.search(r", start: ([\d.-]+)", said)
     begins = float(start[1]) if start else 0.0
-    return [float(time) - begins for time in re.findall(r"\] n: *\d+ pts:.*?pts_time:([\d.-]+)", said)], said
+    return [
+        float(time) - begins for time in re.findall(r"\] n: *\d+ pts:.*?pts_time:([\d.-]+)", said)
+    ], said
 
 
-def remade(source: Path, target: Path, size: tuple[int, int] | None = None, silent: bool = False, **how: Any) -> dict[str, Any]:
+def remade(
+    source: Path,
+    target: Path,
+    size: tuple[int, int] | None = None,
+    silent: bool = False,
+    **how: Any,
+) -> dict[str, Any]:
     """Remake a video as `vsr restore` does, with its own frames enlarged by nearest neighbour."""
     info = video.probe(source)
     to = size or (2 * info.height, 2 * info.width)
     plan = video.plan(source, info, target, video.coding(target, info, **how), to, silent)
 
     def frames(first: int) -> Iterator[np.ndarray]:
-        for frame in itertools.islice(video.decode(source, info, deep=True, alpha="drop"), first, None):
-            rows, columns = (np.arange(new) * old // new for new, old in zip(to, frame.shape, strict=False))
+        for frame in itertools.islice(
+            video.decode(source, info, deep=True, alpha="drop"), first, None
+        ):
+            rows, columns = (
+                np.arange(new) * old // new for new, old in zip(to, frame.shape, strict=False)
+            )
             yield frame[rows][:, columns]
 
     report = video.remake(plan, target, frames)
-    decoded, by_packets = video.probe(target), video.probe(target, by_packets=True)  # the comparison relies on the latter
+    decoded, by_packets = (
+        video.probe(target),
+        video.probe(target, by_packets=True),
+    )  # the comparison relies on the latter
     assert by_packets == decoded and by_packets.times() == decoded.times()
     return report
 

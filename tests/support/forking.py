@@ -7,7 +7,12 @@ from functools import cache
 from pathlib import Path
 from unittest.mock import patch
 
-from pipelines.runtime.shortcuts.fork_server import ADDRESS, TRAINING_MODULES, forked_workers, preload
+from pipelines.runtime.shortcuts.fork_server import (
+    ADDRESS,
+    TRAINING_MODULES,
+    forked_workers,
+    preload,
+)
 
 _ENVIRONMENT = {name: value for name, value in os.environ.items() if name != ADDRESS}
 """Before any test has changed it."""

@@ -55,7 +55,10 @@ def moving(count: int = 5, height: int = 48, width: int = 64, seed: int = 0) -> 
     rng = np.random.default_rng(seed)
     waves = [(0.31, 0.05), (0.07, 0.23), (-0.13, 0.17)]
     return [
-        np.stack([128 + 80 * np.sin(a * (x + t) + b * y) + rng.normal(0, 8, x.shape) for a, b in waves], -1)
+        np.stack(
+            [128 + 80 * np.sin(a * (x + t) + b * y) + rng.normal(0, 8, x.shape) for a, b in waves],
+            -1,
+        )
         .clip(0, 255)
         .astype(np.uint8)
         for t in range(count)
@@ -80,19 +83,39 @@ def run_ffmpeg(*arguments: object) -> subprocess.CompletedProcess[bytes]:
     return subprocess.run(command, check=True, stdin=subprocess.DEVNULL, capture_output=True)
 
 
-def film(path: Path, count: int = 12, size: str = "48x32", sound: bool = False, rate: Fraction = NTSC) -> Path:
+def film(
+    path: Path, count: int = 12, size: str = "48x32", sound: bool = False, rate: Fraction = NTSC
+) -> Path:
     """A video by ffmpeg's own generators."""
     path.parent.mkdir(parents=True, exist_ok=True)
     picture = ("-f", "lavfi", "-i", f"testsrc2=s={size}:r={rate}")
-    tone = ("-f", "lavfi", "-i", f"sine=f=440:d={float(count / rate):.3f}", "-c:a", "aac") if sound else ()
-    run_ffmpeg(*picture, *tone, "-frames:v", count, "-c:v", "libx264", "-pix_fmt", "yuv420p", "-g", 5, f"file:{path.resolve()}")
+    tone = (
+        ("-f", "lavfi", "-i", f"sine=f=440:d={float(count / rate):.3f}", "-c:a", "aac")
+        if sound
+        else ()
+    )
+    run_ffmpeg(
+        *picture,
+        *tone,
+        "-frames:v",
+        count,
+        "-c:v",
+        "libx264",
+        "-pix_fmt",
+        "yuv420p",
+        "-g",
+        5,
+        f"file:{path.resolve()}",
+    )
     return path
 
 
 def stored(path: Path, clips: dict[str, list[np.ndarray]]) -> Path:
     """A clip store of frames."""
     return store(
-        path, {name: ("test", [{"rgb": frame} for frame in frames]) for name, frames in clips.items()}, fps=24000 / 1001
+        path,
+        {name: ("test", [{"rgb": frame} for frame in frames]) for name, frames in clips.items()},
+        fps=24000 / 1001,
     ).path
 
 

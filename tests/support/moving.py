@@ -51,18 +51,26 @@ def store(
 
 def black_store(path: Path, height: int, width: int, frames: int = 2) -> Store:
     """A store of one clip of black frames, to test on."""
-    return store(path, {"clip": ("test", [{"rgb": np.zeros((height, width, 3), np.uint8)}] * frames)})
+    return store(
+        path, {"clip": ("test", [{"rgb": np.zeros((height, width, 3), np.uint8)}] * frames)}
+    )
 
 
 def hr_store(path: Path) -> Store:
     """Two clips to train on and one to validate."""
-    frames = {name: [{"rgb": picture(t, seed)} for t in range(FRAMES + seed)] for seed, name in enumerate(SPLITS)}
+    frames = {
+        name: [{"rgb": picture(t, seed)} for t in range(FRAMES + seed)]
+        for seed, name in enumerate(SPLITS)
+    }
     return store(path, {name: (SPLITS[name], frames[name]) for name in SPLITS})
 
 
 def lr_store(hr: Store, path: Path) -> Store:
     """Every fourth pixel of HR."""
-    clips = {name: (SPLITS[name], [{"rgb": frame[::4, ::4].copy()} for frame in hr.frames(name)]) for name in SPLITS}
+    clips = {
+        name: (SPLITS[name], [{"rgb": frame[::4, ::4].copy()} for frame in hr.frames(name)])
+        for name in SPLITS
+    }
     return store(path, clips)
 
 
@@ -71,7 +79,12 @@ def truth_store(hr: Store, path: Path) -> Store:
     hidden = np.zeros((HEIGHT, WIDTH), bool)
     hidden[:, : WIDTH // 3] = True
     constant = np.broadcast_to(MOTION.astype(np.float32), (HEIGHT, WIDTH, 2))
-    frame = {"flow_forward": constant, "flow_backward": -constant, "occlusion_forward": hidden, "occlusion_backward": hidden}
+    frame = {
+        "flow_forward": constant,
+        "flow_backward": -constant,
+        "occlusion_forward": hidden,
+        "occlusion_backward": hidden,
+    }
     clips = {name: (SPLITS[name], [frame] * hr.clips[name].frames) for name in SPLITS}
     return store(path, clips, {"flow_forward": 1 / 256, "flow_backward": 1 / 256})
 
@@ -84,21 +97,43 @@ def levels(frame: np.ndarray, masks: int = 3) -> np.ndarray:
 def masks_store(lr: Store, path: Path) -> Store:
     """`levels` of all LR frames; there is one mask less in odd ones."""
     clips = {
-        name: (clip.attributes.split, [{"masks": levels(frame, 3 - t % 2)} for t, frame in enumerate(lr.frames(name))])
+        name: (
+            clip.attributes.split,
+            [{"masks": levels(frame, 3 - t % 2)} for t, frame in enumerate(lr.frames(name))],
+        )
         for name, clip in lr.clips.items()
     }
     return store(path, clips)
 
 
 def schedule(**changes: object) -> Schedule:
-    values: dict[str, object] = {"iterations": 4, "batch": 4, "crop": 8, "clip_length": 3, "rate": 1e-3, "final_rate": 1e-5}
-    values |= {"optimiser": ADAM, "precision": "float32", "clip_gradients": None, "ema": None, "validate_every": 2, "seed": 0}
+    values: dict[str, object] = {
+        "iterations": 4,
+        "batch": 4,
+        "crop": 8,
+        "clip_length": 3,
+        "rate": 1e-3,
+        "final_rate": 1e-5,
+    }
+    values |= {
+        "optimiser": ADAM,
+        "precision": "float32",
+        "clip_gradients": None,
+        "ema": None,
+        "validate_every": 2,
+        "seed": 0,
+    }
     return Schedule(**{**values, **changes})  # type: ignore[arg-type]
 
 
 def training(**changes: object) -> Training:
     """A recipe with a flow network that stands still for two steps and then learns at half the rate."""
-    values = {**schedule().model_dump(), "initial": "default", "groups": flow(2, 0.5), "losses": losses()}
+    values = {
+        **schedule().model_dump(),
+        "initial": "default",
+        "groups": flow(2, 0.5),
+        "losses": losses(),
+    }
     values |= {"mirror": False, "recompute": False, "ema": 0.9}
     return Training(**{**values, **changes})  # type: ignore[arg-type]
 

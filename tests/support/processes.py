@@ -15,7 +15,9 @@ context.set_forkserver_preload(["hypothesis", "pytest", *_OURS, *TRAINING_MODULE
 
 def run_ranks(train: Callable[..., None], folder: Path, *arguments: object, world: int = 2) -> None:
     """Call `train(rank, folder, *arguments)` in a process for each of `world` ranks."""
-    ranks = [context.Process(target=train, args=(rank, folder, *arguments)) for rank in range(world)]
+    ranks = [
+        context.Process(target=train, args=(rank, folder, *arguments)) for rank in range(world)
+    ]
     for process in ranks:
         process.start()
     for process in ranks:

@@ -36,7 +36,12 @@ TRAIN, SCORE = "train@basicvsr_bi", "score_baseline@bicubic-parallax-bi_x4"
 def smallest(params: dict[str, Any]) -> None:
     """A recurrent network and none, on one pair."""
     params["corpora"] = {"parallax": params["corpora"]["parallax"]}
-    params["corpora"]["parallax"] |= {"height": 64, "width": 96, "frames": 4, "clips": {"train": 2, "validation": 1, "test": 1}}
+    params["corpora"]["parallax"] |= {
+        "height": 64,
+        "width": 96,
+        "frames": 4,
+        "clips": {"train": 2, "validation": 1, "test": 1},
+    }
     training = {
         "iterations": 4,
         "batch": 2,
@@ -46,21 +51,44 @@ def smallest(params: dict[str, Any]) -> None:
         "final_rate": 1e-6,
         "precision": "float32",
     }
-    training |= {"initial": "near_base", "ema": 0.9, "clip_gradients": 1.0, "validate_every": 2, "seed": 0}
-    training |= {"losses": [{"kind": "charbonnier", "weight": 1, "reduction": "mean"}], "mirror": False, "recompute": False}
+    training |= {
+        "initial": "near_base",
+        "ema": 0.9,
+        "clip_gradients": 1.0,
+        "validate_every": 2,
+        "seed": 0,
+    }
+    training |= {
+        "losses": [{"kind": "charbonnier", "weight": 1, "reduction": "mean"}],
+        "mirror": False,
+        "recompute": False,
+    }
     training |= {"optimiser": {"kind": "adam", "betas": [0.9, 0.99], "decay": 0}}
     options = {"channels": 4, "blocks": 1, "upsample_channels": 4}
     params["methods"] = {
         "bicubic": params["methods"]["bicubic"],
         "basicvsr": {"small": {"options": options, "training": training}},
     }
-    made = {"profile": "small", "corpus": "parallax", "degradation": "bi_x4", "prior": "none", "start": "scratch"}
+    made = {
+        "profile": "small",
+        "corpus": "parallax",
+        "degradation": "bi_x4",
+        "prior": "none",
+        "start": "scratch",
+    }
     params["experiments"] = {"basicvsr_bi": {**made, "method": "basicvsr"}}
-    params["baselines"] = {"bicubic": {"method": "bicubic", "profile": "published", "prior": "none"}}
+    params["baselines"] = {
+        "bicubic": {"method": "bicubic", "profile": "published", "prior": "none"}
+    }
     for empty in ("masks", "flows", "starts", "joins", "suites"):
         params[empty] = {}
     params["degradations"] = ["bi_x4"]
-    test = {"split": "test", "passes": {"window": 100, "overlap": 10}, "protocols": ["y"], "metrics": ["psnr"]}
+    test = {
+        "split": "test",
+        "passes": {"window": 100, "overlap": 10},
+        "protocols": ["y"],
+        "metrics": ["psnr"],
+    }
     params["tests"] = {"corpora": {"parallax": test}, "degradations": ["bi_x4"]}
 
 
@@ -69,7 +97,11 @@ class Project:
 
     def __init__(self, root: Path) -> None:
         self.root = root
-        self.environment = {key: value for key, value in os.environ.items() if not key.startswith(("VSR_", "RAY_", "MLFLOW_"))}
+        self.environment = {
+            key: value
+            for key, value in os.environ.items()
+            if not key.startswith(("VSR_", "RAY_", "MLFLOW_"))
+        }
         self.environment["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
         self.environment |= {"PYTHONPATH": str(root), "VSR_OFFLINE": "1"}
 
@@ -99,7 +131,10 @@ class Project:
     def locked(self) -> dict[str, dict[str, str]]:
         """The outputs' hashes by stage."""
         stages = yaml.safe_load((self.root / "dvc.lock").read_text())["stages"]
-        return {name: {out["path"]: out["md5"] for out in stage.get("outs", [])} for name, stage in stages.items()}
+        return {
+            name: {out["path"]: out["md5"] for out in stage.get("outs", [])}
+            for name, stage in stages.items()
+        }
 
     def runs(self) -> list[tuple[str, str]]:
         """MLflow's runs: name and run key."""
@@ -124,16 +159,28 @@ def recall_analyses(root: Path) -> None:
 def clone(root: Path, edit: Callable[[dict[str, Any]], None]) -> Project:
     """The files of this checkout, committed in a repository of their own, with edited params."""
     listed = subprocess.run(
-        ["git", "ls-files", "-co", "--exclude-standard", "-z"], cwd=ROOT, capture_output=True, text=True, check=True
+        ["git", "ls-files", "-co", "--exclude-standard", "-z"],
+        cwd=ROOT,
+        capture_output=True,
+        text=True,
+        check=True,
     )
     for name in filter(None, listed.stdout.split("\0")):
         if (ROOT / name).is_file() and name != "dvc.lock":
             (root / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy2(ROOT / name, root / name)
-    for compiled in (folder for package in ("models", "pipelines", "stages") for folder in (ROOT / package).rglob("__pycache__")):
-        if (root / compiled.parent.relative_to(ROOT)).is_dir():  # still valid, as the sources keep their times
+    for compiled in (
+        folder
+        for package in ("models", "pipelines", "stages")
+        for folder in (ROOT / package).rglob("__pycache__")
+    ):
+        if (
+            root / compiled.parent.relative_to(ROOT)
+        ).is_dir():  # still valid, as the sources keep their times
             shutil.copytree(
-                compiled, root / compiled.relative_to(ROOT), ignore=lambda _, names: [n for n in names if n[-4:] != ".pyc"]
+                compiled,
+                root / compiled.relative_to(ROOT),
+                ignore=lambda _, names: [n for n in names if n[-4:] != ".pyc"],
             )
     recall_analyses(root)
     project = Project(root)
@@ -203,7 +250,11 @@ def wait_for(condition: Callable[[], bool], process: subprocess.Popen[str]) -> N
 
 def wheel(folder: Path) -> Path:
     """Build the wheel of this checkout in a folder."""
-    subprocess.run([sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", folder], cwd=ROOT, check=True)
+    subprocess.run(
+        [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", folder],
+        cwd=ROOT,
+        check=True,
+    )
     return next(folder.glob("*.whl"))
 
 
@@ -213,8 +264,12 @@ def install(source: Path | str, environment: Path) -> Path:
     It borrows the libraries of this environment, but not its link to the checkout.
     """
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", environment], check=True)
-    (next(environment.glob("lib/*/site-packages")) / "libraries.pth").write_text(sysconfig.get_path("purelib"))
+    (next(environment.glob("lib/*/site-packages")) / "libraries.pth").write_text(
+        sysconfig.get_path("purelib")
+    )
     python = environment / "bin/python"
     options = ["--no-cache", "--offline", "--no-deps", "--no-build-isolation"]
-    subprocess.run([sys.executable, "-m", "uv", "pip", "install", *options, "-p", python, source], check=True)
+    subprocess.run(
+        [sys.executable, "-m", "uv", "pip", "install", *options, "-p", python, source], check=True
+    )
     return python

@@ -47,13 +47,34 @@ def wait_for_mlflow(process: subprocess.Popen, address: str, log: Path) -> None:
 def mlflow_server(folder: Path, port: int) -> Iterator[tuple[str, subprocess.Popen]]:
     """A server that keeps its runs in a folder, where another one finds them: its address and process."""
     backend = f"sqlite:///{folder / 'server.db'}"
-    command = [sys.executable, "-m", "mlflow", "server", "--host", "127.0.0.1", "--port", str(port), "--workers", "1"]
+    command = [
+        sys.executable,
+        "-m",
+        "mlflow",
+        "server",
+        "--host",
+        "127.0.0.1",
+        "--port",
+        str(port),
+        "--workers",
+        "1",
+    ]
     environment = {key: value for key, value in os.environ.items() if key != "MLFLOW_TRACKING_URI"}
     with (folder / "server.log").open("a") as log:
         process = subprocess.Popen(
-            [*command, "--backend-store-uri", backend, "--artifacts-destination", str(folder / "artifacts")],
+            [
+                *command,
+                "--backend-store-uri",
+                backend,
+                "--artifacts-destination",
+                str(folder / "artifacts"),
+            ],
             cwd=folder,
-            env={**environment, "MLFLOW_DISABLE_TELEMETRY": "true", "MLFLOW_SERVER_ENABLE_JOB_EXECUTION": "false"},
+            env={
+                **environment,
+                "MLFLOW_DISABLE_TELEMETRY": "true",
+                "MLFLOW_SERVER_ENABLE_JOB_EXECUTION": "false",
+            },
             stdout=log,
             stderr=log,
             start_new_session=True,

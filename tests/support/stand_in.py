@@ -24,7 +24,10 @@ def read(path):
 
 
 def upscaled(frames, scale):
-    return [frame.resize((round(frame.width * scale), round(frame.height * scale)), Image.LANCZOS) for frame in frames]
+    return [
+        frame.resize((round(frame.width * scale), round(frame.height * scale)), Image.LANCZOS)
+        for frame in frames
+    ]
 
 
 def write_frames(frames, folder, name):
@@ -52,7 +55,14 @@ def parse(values, flags=()):
 
 
 def seedvr2():
-    given = parse({"input": (Path, None), "--output": (Path, None), "--output_format": (str, "mp4"), "--resolution": (int, 1080)})
+    given = parse(
+        {
+            "input": (Path, None),
+            "--output": (Path, None),
+            "--output_format": (str, "mp4"),
+            "--resolution": (int, 1080),
+        }
+    )
     assert given.input.is_file(), "a folder is a batch of unrelated files"
     frames = read(given.input)
     frames = upscaled(frames, given.resolution / min(frames[0].size))
@@ -65,12 +75,21 @@ def seedvr2():
 
 def swiftvr():
     given = parse(
-        {"--input": (Path, None), "--output": (Path, None), "--checkpoint": (Path, None), "--upscale": (int, 4)}, ["--png"]
+        {
+            "--input": (Path, None),
+            "--output": (Path, None),
+            "--checkpoint": (Path, None),
+            "--upscale": (int, 4),
+        },
+        ["--png"],
     )
     assert given.checkpoint.is_dir()
     frames = read(given.input)
     frames = frames[: (len(frames) - 1) // 4 * 4 + 1]
-    frames = upscaled([frame.crop((0, 0, frame.width // 8 * 8, frame.height // 8 * 8)) for frame in frames], given.upscale)
+    frames = upscaled(
+        [frame.crop((0, 0, frame.width // 8 * 8, frame.height // 8 * 8)) for frame in frames],
+        given.upscale,
+    )
     if given.png:
         write_frames(frames, given.output, "{:08d}.png" if given.input.is_dir() else "{:05d}.png")
     else:
@@ -86,7 +105,9 @@ def dove():
         if given.png_save:
             write_frames(frames, given.output_path / video.stem, "{:03d}.png")
         else:
-            write_video(frames, given.output_path / f"{video.stem}.mp4", pix_fmt_out="yuv444p", quality=10)
+            write_video(
+                frames, given.output_path / f"{video.stem}.mp4", pix_fmt_out="yuv444p", quality=10
+            )
 
 
 def flashvsr():
@@ -96,10 +117,20 @@ def flashvsr():
         frames = frames[: (len(frames) + 3) // 8 * 8 - 3]
         width, height = frames[0].size
         left, top = width % 128 // 2, height % 128 // 2
-        frames = [frame.crop((left, top, left + width // 128 * 128, top + height // 128 * 128)) for frame in frames]
-        write_video(frames, Path("results", f"FlashVSR_Full_{video.stem}_seed0.mp4"), fps=30, quality=6)
+        frames = [
+            frame.crop((left, top, left + width // 128 * 128, top + height // 128 * 128))
+            for frame in frames
+        ]
+        write_video(
+            frames, Path("results", f"FlashVSR_Full_{video.stem}_seed0.mp4"), fps=30, quality=6
+        )
 
 
 if __name__ == "__main__":
-    scripts = {"inference_cli": seedvr2, "inference": swiftvr, "inference_script": dove, "infer_flashvsr_full": flashvsr}
+    scripts = {
+        "inference_cli": seedvr2,
+        "inference": swiftvr,
+        "inference_script": dove,
+        "infer_flashvsr_full": flashvsr,
+    }
     scripts[Path(sys.argv[0]).stem]()

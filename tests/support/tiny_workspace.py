@@ -8,32 +8,75 @@ from typing import Any
 def tiny(params: dict[str, Any]) -> None:
     """Seconds instead of minutes, a network of each kind: sizes and steps that prove nothing but that it works."""
     params["corpora"] = {"parallax": params["corpora"]["parallax"]}
-    params["corpora"]["parallax"] |= {"height": 64, "width": 96, "frames": 6, "clips": {"train": 2, "validation": 1, "test": 1}}
-    training = {"initial": "near_base", "groups": [{"prefix": "spynet.", "rate": 0.125, "frozen": 2}]}
-    training |= {"losses": [{"kind": "charbonnier", "weight": 1, "reduction": "mean"}], "precision": "float32"}
-    training |= {"optimiser": {"kind": "adam", "betas": [0.9, 0.99], "decay": 0}, "mirror": False, "recompute": False}
-    training |= {"iterations": 6, "batch": 2, "crop": 8, "clip_length": 3, "rate": 1e-3, "final_rate": 1e-6, "ema": 0.9}
+    params["corpora"]["parallax"] |= {
+        "height": 64,
+        "width": 96,
+        "frames": 6,
+        "clips": {"train": 2, "validation": 1, "test": 1},
+    }
+    training = {
+        "initial": "near_base",
+        "groups": [{"prefix": "spynet.", "rate": 0.125, "frozen": 2}],
+    }
+    training |= {
+        "losses": [{"kind": "charbonnier", "weight": 1, "reduction": "mean"}],
+        "precision": "float32",
+    }
+    training |= {
+        "optimiser": {"kind": "adam", "betas": [0.9, 0.99], "decay": 0},
+        "mirror": False,
+        "recompute": False,
+    }
+    training |= {
+        "iterations": 6,
+        "batch": 2,
+        "crop": 8,
+        "clip_length": 3,
+        "rate": 1e-3,
+        "final_rate": 1e-6,
+        "ema": 0.9,
+    }
     training |= {"clip_gradients": 1.0, "validate_every": 3, "seed": 0}
     any_scale = [{"op": "bicubic", "scale": {"low": 1, "high": 4}}]
     options = {"channels": 4, "blocks": 1, "base": "bicubic"}
     params["methods"] = {
         "bicubic": params["methods"]["bicubic"],
-        "seem_basicvsr": {"small": {"options": {**options, "upsample_channels": 4}, "training": training}},
-        "basicvsr_dcgu": {"small": {"options": {**options, "hidden": 16}, "training": {**training, "degradation": any_scale}}},
+        "seem_basicvsr": {
+            "small": {"options": {**options, "upsample_channels": 4}, "training": training}
+        },
+        "basicvsr_dcgu": {
+            "small": {
+                "options": {**options, "hidden": 16},
+                "training": {**training, "degradation": any_scale},
+            }
+        },
     }
     start = {**params["starts"]["spynet_parallax"], "corpus": "parallax"}
     params["starts"] = {"spynet_parallax": start}
     start["training"] |= {"iterations": 2, "batch": 2, "crop": 32, "validate_every": 2}
-    made = {"profile": "small", "corpus": "parallax", "degradation": "bi_x4", "prior": "none", "start": "spynet_parallax"}
+    made = {
+        "profile": "small",
+        "corpus": "parallax",
+        "degradation": "bi_x4",
+        "prior": "none",
+        "start": "spynet_parallax",
+    }
     params["experiments"] = {
         "seem": {**made, "method": "seem_basicvsr", "prior": "segments", "start": "both"},
         "dcgu": {**made, "method": "basicvsr_dcgu", "degradation": "in_step", "start": "scratch"},
     }
     params["flows"] = {"motion_parallax_bi_x4": {"prior": "motion", "frames": "lr/parallax/bi_x4"}}
     params["joins"] = {"both": {"first": "spynet_parallax", "second": "dcgu"}}
-    params["baselines"] = {"bicubic": {"method": "bicubic", "profile": "published", "prior": "none"}}
+    params["baselines"] = {
+        "bicubic": {"method": "bicubic", "profile": "published", "prior": "none"}
+    }
     params["degradations"] = ["bi_x4"]
-    test = {"split": "test", "protocols": ["y", "rgb"], "metrics": ["psnr", "ssim"], "passes": {"window": 8, "overlap": 2}}
+    test = {
+        "split": "test",
+        "protocols": ["y", "rgb"],
+        "metrics": ["psnr", "ssim"],
+        "passes": {"window": 8, "overlap": 2},
+    }
     params["tests"] = {"corpora": {"parallax": test}, "degradations": ["bi_x4"]}
     methods = ["bicubic", "seem", "dcgu"]
     shown = {

@@ -21,7 +21,10 @@ CODE = [REPOSITORY / name for name in ("models", "pipelines", "stages")]
 
 def blinds() -> bool:
     """Whether this user may hide folders from a process."""
-    return os.geteuid() == 0 and subprocess.run(["unshare", "-m", "true"], capture_output=True).returncode == 0
+    return (
+        os.geteuid() == 0
+        and subprocess.run(["unshare", "-m", "true"], capture_output=True).returncode == 0
+    )
 
 
 @contextmanager
@@ -34,12 +37,23 @@ def nodes(hidden: Path, cpus: Sequence[int] = (1, 1)) -> Iterator[dict[str, str]
     """
     ray = shutil.which("ray", path=f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}")
     assert ray
-    with tempfile.TemporaryDirectory(prefix="vsr") as folder, socket.socket() as free:  # a socket's path has to be short
+    with (
+        tempfile.TemporaryDirectory(prefix="vsr") as folder,
+        socket.socket() as free,
+    ):  # a socket's path has to be short
         free.bind(("127.0.0.1", 0))
         address = f"127.0.0.1:{free.getsockname()[1]}"
         free.close()
-        environment = {key: value for key, value in os.environ.items() if not key.startswith(("RAY_", "PYTHONPATH", "VSR_"))}
-        environment |= {"RAY_AUTH_MODE": "disabled", "RAY_memory_monitor_refresh_ms": "0", "RAY_DISABLE_DOCKER_CPU_WARNING": "1"}
+        environment = {
+            key: value
+            for key, value in os.environ.items()
+            if not key.startswith(("RAY_", "PYTHONPATH", "VSR_"))
+        }
+        environment |= {
+            "RAY_AUTH_MODE": "disabled",
+            "RAY_memory_monitor_refresh_ms": "0",
+            "RAY_DISABLE_DOCKER_CPU_WARNING": "1",
+        }
         common = ["--disable-usage-stats", "--block", "--object-store-memory", str(2**28)]
         started: list[subprocess.Popen[bytes]] = []
 
@@ -50,18 +64,38 @@ def nodes(hidden: Path, cpus: Sequence[int] = (1, 1)) -> Iterator[dict[str, str]
                 own = {"TMPDIR": str(home / "tmp"), "HOME": str(home)}
                 started.append(
                     subprocess.Popen(
-                        command, cwd=home, env={**environment, **own}, stdout=log, stderr=log, start_new_session=True
+                        command,
+                        cwd=home,
+                        env={**environment, **own},
+                        stdout=log,
+                        stderr=log,
+                        start_new_session=True,
                     )
                 )
 
-        head = [ray, "start", "--head", "--port", address.rpartition(":")[2], "--num-cpus", str(cpus[0]), "--temp-dir", folder]
+        head = [
+            ray,
+            "start",
+            "--head",
+            "--port",
+            address.rpartition(":")[2],
+            "--num-cpus",
+            str(cpus[0]),
+            "--temp-dir",
+            folder,
+        ]
         second = [ray, "start", "--address", address, "--num-cpus", str(cpus[1]), *common]
         hide = " && ".join(f"mount -t tmpfs none '{path}'" for path in (*CODE, hidden))
         try:
             start("head", *head, "--include-dashboard", "false", *common)
             wait(address, folder)
             start("second", "unshare", "-m", "sh", "-c", f"{hide} && exec {' '.join(second)}")
-            yield {"RAY_ADDRESS": address, "RAY_AUTH_MODE": "disabled", "NODES": folder, "SECOND": str(started[1].pid)}
+            yield {
+                "RAY_ADDRESS": address,
+                "RAY_AUTH_MODE": "disabled",
+                "NODES": folder,
+                "SECOND": str(started[1].pid),
+            }
         finally:
             for process in reversed(started):
                 _kill(process)

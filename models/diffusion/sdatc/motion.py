@@ -14,12 +14,16 @@ def resize_flow(flow: Tensor, size: tuple[int, int]) -> Tensor:
     height, width = flow.shape[-2:]
     if size == (height, width):
         return flow
-    resized = F.interpolate(flow.flatten(0, 1), size=size, mode="bilinear", align_corners=False).unflatten(0, flow.shape[:2])
+    resized = F.interpolate(
+        flow.flatten(0, 1), size=size, mode="bilinear", align_corners=False
+    ).unflatten(0, flow.shape[:2])
     ratio = resized.new_tensor([size[1] / width, size[0] / height]).repeat(2)
     return resized * ratio.view(4, 1, 1)
 
 
-def consistency_mask(flow: Tensor, backward: Tensor, relative: float = 0.01, absolute: float = 0.5) -> Tensor:
+def consistency_mask(
+    flow: Tensor, backward: Tensor, relative: float = 0.01, absolute: float = 0.5
+) -> Tensor:
     """Forward-backward consistency check: 1 where following `flow` and then `backward` returns to the starting point, 0
     elsewhere; (N, 1, H, W).
 
@@ -47,8 +51,14 @@ class MotionError:
         # Restoration runs in inference mode, whose tensors cannot be used with autograd.
         with torch.inference_mode(False), torch.no_grad():
             flow = flow.detach().clone()
-            self._forward, self._backward = flow[:, :-1, :2].flatten(0, 1), flow[:, 1:, 2:].flatten(0, 1)
-            self._visible = consistency_mask(self._forward, self._backward), consistency_mask(self._backward, self._forward)
+            self._forward, self._backward = (
+                flow[:, :-1, :2].flatten(0, 1),
+                flow[:, 1:, 2:].flatten(0, 1),
+            )
+            self._visible = (
+                consistency_mask(self._forward, self._backward),
+                consistency_mask(self._backward, self._forward),
+            )
 
     def __call__(self, latents: Tensor) -> Tensor:
         """The sum of absolute differences for latents (N, T, C, h, w), a scalar."""

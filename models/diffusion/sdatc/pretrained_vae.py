@@ -19,10 +19,16 @@ class PretrainedAutoencoder:
         """Frames (N, 3, H, W), RGB in [0, 1], to the scaled means of their latents, and the features of the levels, finest first."""
         vae = self.part.module(frames)
         hidden, features = latent.encode(vae.encoder, 2 * frames - 1, run)
-        return vae.quant_conv(hidden).chunk(2, dim=1)[0].float() * vae.config.scaling_factor, features
+        return vae.quant_conv(hidden).chunk(2, dim=1)[
+            0
+        ].float() * vae.config.scaling_factor, features
 
     def decode(
-        self, latents: Tensor, after_block: AfterBlock = identity, after_level: AfterLevel = identity, run: Run = plainly
+        self,
+        latents: Tensor,
+        after_block: AfterBlock = identity,
+        after_level: AfterLevel = identity,
+        run: Run = plainly,
     ) -> Tensor:
         """Latents (N, C, h, w) to frames, RGB, not clamped. The callbacks refine decoder features, see `models.diffusion.latent`."""
         vae = self.part.module(latents)

@@ -30,12 +30,16 @@ class ChannelAttention(nn.Module):
         super().__init__()
         self.temperature = nn.Parameter(torch.ones(heads, 1, 1))
         self.qkv = nn.Conv2d(channels, 3 * channels, 1, bias=False)
-        self.qkv_dwconv = nn.Conv2d(3 * channels, 3 * channels, 3, padding=1, groups=3 * channels, bias=False)
+        self.qkv_dwconv = nn.Conv2d(
+            3 * channels, 3 * channels, 3, padding=1, groups=3 * channels, bias=False
+        )
         self.project_out = nn.Conv2d(channels, channels, 1, bias=False)
 
     def forward(self, x: Tensor) -> Tensor:
         heads = len(self.temperature)
-        query, key, value = self.qkv_dwconv(self.qkv(x)).flatten(2).unflatten(1, (3, heads, -1)).unbind(1)
+        query, key, value = (
+            self.qkv_dwconv(self.qkv(x)).flatten(2).unflatten(1, (3, heads, -1)).unbind(1)
+        )
         scores = F.normalize(query, dim=-1) @ F.normalize(key, dim=-1).transpose(-2, -1)
         attended = (scores * self.temperature).softmax(-1) @ value
         return self.project_out(attended.reshape_as(x))

@@ -31,9 +31,15 @@ class TemporalAttention(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         tokens = self.norm(x.permute(0, 3, 4, 1, 2))
-        query, key, value = self.qkv(tokens).flatten(0, 2).unflatten(-1, (3, self.heads, -1)).permute(2, 0, 3, 1, 4)
+        query, key, value = (
+            self.qkv(tokens).flatten(0, 2).unflatten(-1, (3, self.heads, -1)).permute(2, 0, 3, 1, 4)
+        )
         parts = zip(*(each.split(_SEQUENCES) for each in (query, key, value)), strict=True)
-        attended = torch.cat([F.scaled_dot_product_attention(*part) for part in parts]).transpose(1, 2).reshape(tokens.shape)
+        attended = (
+            torch.cat([F.scaled_dot_product_attention(*part) for part in parts])
+            .transpose(1, 2)
+            .reshape(tokens.shape)
+        )
         return self.proj(attended).permute(0, 3, 4, 1, 2)
 
 
@@ -80,7 +86,9 @@ class ResidualDense(nn.Module):
 
     def __init__(self, channels: int, growth: int = 32) -> None:
         super().__init__()
-        self.convs = nn.ModuleList(nn.Conv2d(channels + index * growth, growth, 3, padding=1) for index in range(4))
+        self.convs = nn.ModuleList(
+            nn.Conv2d(channels + index * growth, growth, 3, padding=1) for index in range(4)
+        )
         self.last = nn.Conv2d(channels + 4 * growth, channels, 3, padding=1)
 
     def forward(self, x: Tensor) -> Tensor:

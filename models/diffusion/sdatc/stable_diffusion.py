@@ -15,7 +15,12 @@ from models.diffusion import noise
 PREDICTIONS = {"epsilon": "noise", "v_prediction": "velocity"}
 """What a denoiser predicts, by the word in the configuration of its scheduler."""
 
-_SCHEDULE = {"beta_schedule": "scaled_linear", "beta_start": 0.00085, "beta_end": 0.012, "num_train_timesteps": noise.LEVELS}
+_SCHEDULE = {
+    "beta_schedule": "scaled_linear",
+    "beta_start": 0.00085,
+    "beta_end": 0.012,
+    "num_train_timesteps": noise.LEVELS,
+}
 
 
 def options_of(part: Frozen) -> Options:
@@ -30,14 +35,22 @@ def options_of(part: Frozen) -> Options:
         prediction = config.get("prediction_type", "epsilon")
         return {"predicts": PREDICTIONS.get(prediction, prediction)}
     if part.part == "vae":
-        _expect(part, {**config, "class": class_of(config)}, {"class": "AutoencoderKL", "shift_factor": None})
+        _expect(
+            part,
+            {**config, "class": class_of(config)},
+            {"class": "AutoencoderKL", "shift_factor": None},
+        )
         return {
             "vae_channels": config["block_out_channels"],
             "vae_layers": config["layers_per_block"],
             "latents": config["latent_channels"],
         }
     if part.part == "unet":
-        _expect(part, config, {"addition_embed_type": None, "num_class_embeds": None, "class_embed_type": None})
+        _expect(
+            part,
+            config,
+            {"addition_embed_type": None, "num_class_embeds": None, "class_embed_type": None},
+        )
         return {
             "channels": config["block_out_channels"],
             "latents": config["in_channels"],
@@ -59,7 +72,9 @@ def _expect(part: Frozen, config: Mapping[str, Any], expected: Mapping[str, Any]
 @torch.no_grad()
 def empty_prompt(text_encoder: Frozen, tokenizer: Frozen, like: Tensor) -> Tensor:
     """The embedding of the empty prompt with the shape of `like`, (1, tokens, size). The text encoder is freed afterwards."""
-    tokens = tokenizer.load()("", padding="max_length", max_length=like.shape[1], return_tensors="pt").input_ids
+    tokens = tokenizer.load()(
+        "", padding="max_length", max_length=like.shape[1], return_tensors="pt"
+    ).input_ids
     try:
         return text_encoder.module(like)(tokens.to(like.device)).last_hidden_state
     finally:

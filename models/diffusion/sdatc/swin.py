@@ -31,7 +31,10 @@ class WindowAttention(nn.Module):
         self.proj = nn.Linear(channels, channels)
         self.relative_position_bias_table = nn.Parameter(torch.zeros((2 * window - 1) ** 2, heads))
         nn.init.trunc_normal_(self.relative_position_bias_table, std=0.02)
-        rows, columns = (part.flatten() for part in torch.meshgrid(torch.arange(window), torch.arange(window), indexing="ij"))
+        rows, columns = (
+            part.flatten()
+            for part in torch.meshgrid(torch.arange(window), torch.arange(window), indexing="ij")
+        )
         dy, dx = (part[:, None] - part + window - 1 for part in (rows, columns))
         self.register_buffer("relative_positions", dy * (2 * window - 1) + dx, persistent=False)
 
@@ -39,11 +42,15 @@ class WindowAttention(nn.Module):
         """Windows (N, K, pixels, channels) to the same shape. `mask` is (K, pixels, pixels), true where attention is blocked,
         or None."""
         count, windows, pixels, channels = x.shape
-        query, key, value = self.qkv(x).view(count, windows, pixels, 3, self.heads, -1).permute(3, 0, 1, 4, 2, 5)
+        query, key, value = (
+            self.qkv(x).view(count, windows, pixels, 3, self.heads, -1).permute(3, 0, 1, 4, 2, 5)
+        )
         bias = self.relative_position_bias_table[self.relative_positions].permute(2, 0, 1)[None]
         if mask is not None:
             bias = bias.masked_fill(mask[:, None], -torch.inf)
-        attended = F.scaled_dot_product_attention(query, key, value, attn_mask=bias.to(query.dtype)[None])
+        attended = F.scaled_dot_product_attention(
+            query, key, value, attn_mask=bias.to(query.dtype)[None]
+        )
         return self.proj(attended.transpose(2, 3).reshape(count, windows, pixels, channels))
 
 
@@ -93,7 +100,9 @@ class SwinLayer(nn.Module):
 
     def _mask(self, height: int, width: int, shift: int, device: torch.device) -> Tensor:
         """The attention mask of shifted windows: blocks pixels that come from opposite edges of the frame."""
-        rows, columns = (torch.arange(side, device=device) >= side - shift for side in (height, width))
+        rows, columns = (
+            torch.arange(side, device=device) >= side - shift for side in (height, width)
+        )
         regions = (2 * rows[:, None] + columns[None]).view(1, height, width, 1)
         region = self._windows(regions)[0, ..., 0]
         return region[:, :, None] != region[:, None]
@@ -104,7 +113,9 @@ class Group(nn.Module):
 
     def __init__(self, channels: int, heads: int, window: int, layers: int) -> None:
         super().__init__()
-        self.blocks = nn.Sequential(*(SwinLayer(channels, heads, window, bool(index % 2)) for index in range(layers)))
+        self.blocks = nn.Sequential(
+            *(SwinLayer(channels, heads, window, bool(index % 2)) for index in range(layers))
+        )
 
     def forward(self, x: Tensor) -> Tensor:
         return self.blocks(x)
@@ -139,7 +150,15 @@ class DistortionControl(nn.Module):
     """
 
     def __init__(
-        self, network: str, channels: int, blocks: int, layers: int, heads: int, window: int, hidden: int, base: str
+        self,
+        network: str,
+        channels: int,
+        blocks: int,
+        layers: int,
+        heads: int,
+        window: int,
+        hidden: int,
+        base: str,
     ) -> None:
         super().__init__()
         self.upsample_base = optional_base_upsampler(network, base)
@@ -147,8 +166,13 @@ class DistortionControl(nn.Module):
         self.layers = nn.ModuleList(RSTB(channels, heads, window, layers) for _ in range(blocks))
         self.norm = nn.LayerNorm(channels)
         self.conv_after_body = nn.Conv2d(channels, channels, 3, padding=1)
-        self.conv_before_upsample = nn.Sequential(nn.Conv2d(channels, hidden, 3, padding=1), nn.LeakyReLU())
-        up = [nn.Sequential(nn.Conv2d(hidden, 4 * hidden, 3, padding=1), nn.PixelShuffle(2)) for _ in range(2)]
+        self.conv_before_upsample = nn.Sequential(
+            nn.Conv2d(channels, hidden, 3, padding=1), nn.LeakyReLU()
+        )
+        up = [
+            nn.Sequential(nn.Conv2d(hidden, 4 * hidden, 3, padding=1), nn.PixelShuffle(2))
+            for _ in range(2)
+        ]
         self.upsample = nn.Sequential(*(layer for pair in up for layer in pair))
         self.conv_last = nn.Conv2d(hidden, 3, 3, padding=1)
         if self.upsample_base is not None:  # the initial output is the base

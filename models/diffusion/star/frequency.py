@@ -42,7 +42,9 @@ def dynamic_frequency(output: Tensor, truth: Tensor, time: Tensor, form: str) ->
     Returns:
         (N,), means over the coefficients.
     """
-    first, second = (torch.view_as_real(torch.fft.rfft2(clip.float(), norm="ortho")) for clip in (output, truth))
+    first, second = (
+        torch.view_as_real(torch.fft.rfft2(clip.float(), norm="ortho")) for clip in (output, truth)
+    )
     if form == "unseparated":
         return (first - second).abs().flatten(1).mean(1)
     if form == "released":
@@ -60,8 +62,13 @@ def dynamic_frequency(output: Tensor, truth: Tensor, time: Tensor, form: str) ->
 
 def _low_pass(height: int, width: int, device: torch.device) -> Tensor:
     """1 for low frequencies of `rfft2` and 0 for high ones, (H, W // 2 + 1), with a soft boundary."""
-    rows, columns = torch.fft.fftfreq(height, device=device), torch.fft.rfftfreq(width, device=device)
-    radius = 2 * (rows[:, None].square() + columns.square()).sqrt()  # 1 at the Nyquist frequency of an axis
+    rows, columns = (
+        torch.fft.fftfreq(height, device=device),
+        torch.fft.rfftfreq(width, device=device),
+    )
+    radius = (
+        2 * (rows[:, None].square() + columns.square()).sqrt()
+    )  # 1 at the Nyquist frequency of an axis
     return torch.sigmoid(STEEPNESS * (CUTOFF - radius))
 
 

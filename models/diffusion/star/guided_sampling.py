@@ -34,7 +34,11 @@ def times(steps: int | str) -> list[float]:
     def trailing(first: int, last: int, count: int) -> list[float]:
         return [first - index * (first - last + 1) / count for index in range(count)]
 
-    found = trailing(FIRST, 0, steps + 1) if isinstance(steps, int) else trailing(FIRST, MIDDLE, 4) + trailing(MIDDLE, 0, 11)
+    found = (
+        trailing(FIRST, 0, steps + 1)
+        if isinstance(steps, int)
+        else trailing(FIRST, MIDDLE, 4) + trailing(MIDDLE, 0, 11)
+    )
     return found[:-1]
 
 
@@ -66,13 +70,17 @@ def sample(
 
     def log_ratio(time: float) -> float:
         """log(alpha / sigma), linear between whole time steps."""
-        below, above = (math.log(alphas[whole] / sigmas[whole]) for whole in (math.floor(time), math.ceil(time)))
+        below, above = (
+            math.log(alphas[whole] / sigmas[whole]) for whole in (math.floor(time), math.ceil(time))
+        )
         return below + time % 1 * (above - below)
 
     ratios = [log_ratio(time) for time in at]
     levels = [(1 + math.exp(2 * ratio)) ** -0.5 for ratio in ratios]
     # The release's solver takes its input for pure noise, and so scales it by sigma once more.
-    latents = sigmas[FIRST] * (alphas[FIRST] * hint + sigmas[FIRST] * noise.draw(shape, hint, generator))
+    latents = sigmas[FIRST] * (
+        alphas[FIRST] * hint + sigmas[FIRST] * noise.draw(shape, hint, generator)
+    )
     clean = hint
     for index, time in alike(enumerate(at)):
         whole = round(time)

@@ -43,7 +43,9 @@ class TemporalGate(nn.Module):
         return self.conv1(_max_and_mean(tokens, -1)).sigmoid()
 
 
-def normalise_and_gate(form: str, gate: nn.Module | None, norm: nn.Module, tokens: Tensor, size: tuple[int, int]) -> Tensor:
+def normalise_and_gate(
+    form: str, gate: nn.Module | None, norm: nn.Module, tokens: Tensor, size: tuple[int, int]
+) -> Tensor:
     """The input of an attention layer: normalised tokens, with the gate before or after the normalisation."""
     if gate is None:
         return norm(tokens)

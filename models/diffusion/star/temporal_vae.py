@@ -25,7 +25,9 @@ class TemporalAutoencoder:
         recomputes: whether the decoder saves memory for its gradients by computing whole frames twice.
     """
 
-    def __init__(self, vae: AutoencoderKLTemporalDecoder, tile: int | None, recomputes: bool = False) -> None:
+    def __init__(
+        self, vae: AutoencoderKLTemporalDecoder, tile: int | None, recomputes: bool = False
+    ) -> None:
         self._vae, self._tile, self._recomputes = vae, tile, recomputes
         self.reduction: int = 2 ** (len(vae.config.block_out_channels) - 1)
 
@@ -34,11 +36,17 @@ class TemporalAutoencoder:
         vae = self._vae
         hidden = latent.encode(vae.encoder, 2 * frames - 1, self._run(frames, 1))[0]
         mean, log_variance = vae.quant_conv(hidden).float().chunk(2, dim=1)
-        return vae.config.scaling_factor * mean, vae.config.scaling_factor * (log_variance.clamp(-30, 20) / 2).exp()
+        return vae.config.scaling_factor * mean, vae.config.scaling_factor * (
+            log_variance.clamp(-30, 20) / 2
+        ).exp()
 
     def decode(self, latents: Tensor) -> Tensor:
         """Scaled latents (N, T, C, h, w) of frames that are decoded together, to (N, T, 3, H, W) RGB, float32, not clamped."""
-        decoder, clips, run = self._vae.decoder, latents.shape[:2], self._run(latents, self.reduction)
+        decoder, clips, run = (
+            self._vae.decoder,
+            latents.shape[:2],
+            self._run(latents, self.reduction),
+        )
         stills = latents.new_zeros(clips)  # no frame is a still image
         x = decoder.conv_in(latents.flatten(0, 1) / self._vae.config.scaling_factor)
         x = decoder.mid_block(x, image_only_indicator=stills)
@@ -47,8 +55,12 @@ class TemporalAutoencoder:
                 x = run(layer, x, None, stills)
             for layer in block.upsamplers or ():
                 x = run(layer, x)
-        x = run(nn.Sequential(decoder.conv_norm_out, decoder.conv_act, decoder.conv_out), x).to(latents.device)
-        return (decoder.time_conv_out(x.unflatten(0, clips).transpose(1, 2)).transpose(1, 2).float() + 1) / 2
+        x = run(nn.Sequential(decoder.conv_norm_out, decoder.conv_act, decoder.conv_out), x).to(
+            latents.device
+        )
+        return (
+            decoder.time_conv_out(x.unflatten(0, clips).transpose(1, 2)).transpose(1, 2).float() + 1
+        ) / 2
 
     def _run(self, like: Tensor, factor: int) -> latent.Run:
         """How to call the blocks for frames that are `factor` times as large as a tensor."""

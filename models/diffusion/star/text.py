@@ -19,7 +19,9 @@ def tokens(tokenizer: Frozen, texts: Sequence[str], length: int) -> Tensor:
     OpenCLIP fills up with zeros, where CLIP's tokenizers may repeat the end mark. Stable Diffusion 2 gets zeros by declaring
     "!" a special token, which would change the number of every exclamation mark in a text; so no text is searched for those.
     """
-    rows = tokenizer.load()(list(texts), truncation=True, max_length=length, split_special_tokens=True)["input_ids"]
+    rows = tokenizer.load()(
+        list(texts), truncation=True, max_length=length, split_special_tokens=True
+    )["input_ids"]
     return torch.tensor([[*row, *[0] * (length - len(row))] for row in rows], device="cpu")
 
 
@@ -30,6 +32,8 @@ def embed(tokenizer: Frozen, encoder: Frozen, texts: Sequence[str], like: Tensor
         return like.new_empty(len(texts), length, size)
     # Tensors of inference mode could not be used in a training afterwards.
     with torch.inference_mode(False), torch.no_grad():
-        embedded: Tensor = encoder.module(like)(tokens(tokenizer, texts, length).to(like.device)).last_hidden_state.to(like.dtype)
+        embedded: Tensor = encoder.module(like)(
+            tokens(tokenizer, texts, length).to(like.device)
+        ).last_hidden_state.to(like.dtype)
     encoder.release()
     return embedded

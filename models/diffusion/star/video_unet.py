@@ -42,7 +42,9 @@ def _apply(layer: nn.Module, x: Tensor, conditioning: Conditioning) -> Tensor:
 
 def _norm_silu(inputs: int, layer: nn.Module, groups: int, dropout: bool = False) -> nn.Sequential:
     """Group normalisation, SiLU, optional dropout, and a layer."""
-    return nn.Sequential(nn.GroupNorm(groups, inputs), nn.SiLU(), *([nn.Dropout(DROPOUT)] if dropout else []), layer)
+    return nn.Sequential(
+        nn.GroupNorm(groups, inputs), nn.SiLU(), *([nn.Dropout(DROPOUT)] if dropout else []), layer
+    )
 
 
 class TemporalConv(nn.Module):
@@ -71,7 +73,9 @@ class Residual(nn.Module):
         super().__init__()
         self.in_layers = _norm_silu(inputs, nn.Conv2d(inputs, outputs, 3, padding=1), groups)
         self.emb_layers = nn.Sequential(nn.SiLU(), nn.Linear(embedding, outputs))
-        self.out_layers = _norm_silu(outputs, zero_init(nn.Conv2d(outputs, outputs, 3, padding=1)), groups, dropout=True)
+        self.out_layers = _norm_silu(
+            outputs, zero_init(nn.Conv2d(outputs, outputs, 3, padding=1)), groups, dropout=True
+        )
         self.skip_connection = nn.Identity() if inputs == outputs else nn.Conv2d(inputs, outputs, 1)
         self.temopral_conv = TemporalConv(outputs, groups)
 
@@ -86,7 +90,9 @@ class Attention(nn.Module):
     def __init__(self, channels: int, text_size: int, heads: int) -> None:
         super().__init__()
         self.heads = heads
-        self.to_q, self.to_k, self.to_v = (nn.Linear(width, channels, bias=False) for width in (channels, text_size, text_size))
+        self.to_q, self.to_k, self.to_v = (
+            nn.Linear(width, channels, bias=False) for width in (channels, text_size, text_size)
+        )
         self.to_out = nn.Sequential(nn.Linear(channels, channels), nn.Dropout(0.0))
 
     def forward(self, tokens: Tensor, others: Tensor | None = None) -> Tensor:
@@ -97,7 +103,9 @@ class Attention(nn.Module):
         )
         parts = zip(*(part.split(MAX_SEQUENCES) for part in (query, key, value)), strict=True)
         first, *rest = (F.scaled_dot_product_attention(*part) for part in parts)
-        return self.to_out((torch.cat([first, *rest]) if rest else first).transpose(1, 2).flatten(2))
+        return self.to_out(
+            (torch.cat([first, *rest]) if rest else first).transpose(1, 2).flatten(2)
+        )
 
 
 class GatedGELU(nn.Module):
@@ -117,7 +125,9 @@ class FeedForward(nn.Module):
 
     def __init__(self, channels: int) -> None:
         super().__init__()
-        self.net = nn.Sequential(GatedGELU(channels, 4 * channels), nn.Dropout(0.0), nn.Linear(4 * channels, channels))
+        self.net = nn.Sequential(
+            GatedGELU(channels, 4 * channels), nn.Dropout(0.0), nn.Linear(4 * channels, channels)
+        )
 
     def forward(self, x: Tensor) -> Tensor:
         return self.net(x)
@@ -247,17 +257,32 @@ class Encoder(nn.Module):
     def __init__(self, config: UNetConfig) -> None:
         super().__init__()
         latents, channels, attention, blocks, head, first_heads, context, groups, liem = config
-        self.widths, self._context, self._head, self._groups, self._liem = channels, context, head, groups, liem
+        self.widths, self._context, self._head, self._groups, self._liem = (
+            channels,
+            context,
+            head,
+            groups,
+            liem,
+        )
         finest, embedding = channels[0], 4 * channels[0]
-        self.time_embed = nn.Sequential(nn.Linear(finest, embedding), nn.SiLU(), nn.Linear(embedding, embedding))
+        self.time_embed = nn.Sequential(
+            nn.Linear(finest, embedding), nn.SiLU(), nn.Linear(embedding, embedding)
+        )
         first = TemporalTransformer(finest, first_heads, head, groups, liem)
-        self.input_blocks = nn.ModuleList([nn.ModuleList([InputConv(latents, finest, 3, padding=1), first])])
+        self.input_blocks = nn.ModuleList(
+            [nn.ModuleList([InputConv(latents, finest, 3, padding=1), first])]
+        )
         self.skip_channels = [finest]
         width = finest
         for level, (output, attends) in enumerate(zip(channels, attention, strict=True)):
             for _ in range(blocks):
                 self.input_blocks.append(
-                    nn.ModuleList([Residual(width, output, embedding, groups), *self.transformers(output, attends)])
+                    nn.ModuleList(
+                        [
+                            Residual(width, output, embedding, groups),
+                            *self.transformers(output, attends),
+                        ]
+                    )
                 )
                 self.skip_channels.append(output)
                 width = output
@@ -279,12 +304,18 @@ class Encoder(nn.Module):
         spatial = SpatialTransformer(channels, self._context, heads, self._groups, self._liem)
         return [spatial, TemporalTransformer(channels, heads, self._head, self._groups, self._liem)]
 
-    def conditioning(self, times: Tensor, text: Tensor, frames: int, recompute: bool = False) -> Conditioning:
+    def conditioning(
+        self, times: Tensor, text: Tensor, frames: int, recompute: bool = False
+    ) -> Conditioning:
         """The conditioning of all layers, from time steps (N,) and text embeddings (N, tokens, size) of clips."""
         time = self.time_embed(timestep_embedding(times, self.widths[0]).to(text.dtype))
-        return Conditioning(time.repeat_interleave(frames, 0), text.repeat_interleave(frames, 0), frames, recompute)
+        return Conditioning(
+            time.repeat_interleave(frames, 0), text.repeat_interleave(frames, 0), frames, recompute
+        )
 
-    def encode(self, x: Tensor, conditioning: Conditioning, hint: Tensor | None = None) -> list[Tensor]:
+    def encode(
+        self, x: Tensor, conditioning: Conditioning, hint: Tensor | None = None
+    ) -> list[Tensor]:
         """The outputs of all encoder blocks for (N * T, C, h, w), and last that of the middle block. The hint is added after
         the first convolution."""
         outputs = []
@@ -304,14 +335,31 @@ class VideoControlNet(Encoder):
 
     def __init__(self, config: UNetConfig) -> None:
         super().__init__(config)
-        self.zero_convs = nn.ModuleList(nn.Sequential(zero_init(nn.Conv2d(width, width, 1))) for width in self.skip_channels)
+        self.zero_convs = nn.ModuleList(
+            nn.Sequential(zero_init(nn.Conv2d(width, width, 1))) for width in self.skip_channels
+        )
         coarsest = config.channels[-1]
         self.middle_block_out = nn.Sequential(zero_init(nn.Conv2d(coarsest, coarsest, 1)))
-        self.input_hint_block = zero_init(nn.Conv2d(config.latents, config.channels[0], 3, padding=1))
+        self.input_hint_block = zero_init(
+            nn.Conv2d(config.latents, config.channels[0], 3, padding=1)
+        )
 
-    def forward(self, x: Tensor, hint: Tensor, times: Tensor, text: Tensor, frames: int, recompute: bool = False) -> list[Tensor]:
-        *outputs, middle = self.encode(x, self.conditioning(times, text, frames, recompute), self.input_hint_block(hint))
-        return [*(conv(part) for conv, part in zip(self.zero_convs, outputs, strict=True)), self.middle_block_out(middle)]
+    def forward(
+        self,
+        x: Tensor,
+        hint: Tensor,
+        times: Tensor,
+        text: Tensor,
+        frames: int,
+        recompute: bool = False,
+    ) -> list[Tensor]:
+        *outputs, middle = self.encode(
+            x, self.conditioning(times, text, frames, recompute), self.input_hint_block(hint)
+        )
+        return [
+            *(conv(part) for conv, part in zip(self.zero_convs, outputs, strict=True)),
+            self.middle_block_out(middle),
+        ]
 
 
 class ControlledVideoUNet(Encoder):
@@ -337,7 +385,9 @@ class ControlledVideoUNet(Encoder):
                     layers.append(Upsample(output))
                 self.output_blocks.append(nn.ModuleList(layers))
                 width = output
-        self.out = _norm_silu(width, zero_init(nn.Conv2d(width, config.latents, 3, padding=1)), groups)
+        self.out = _norm_silu(
+            width, zero_init(nn.Conv2d(width, config.latents, 3, padding=1)), groups
+        )
         self.VideoControlNet = VideoControlNet(config)
 
     @property
@@ -345,7 +395,9 @@ class ControlledVideoUNet(Encoder):
         """Number of times the resolution is halved."""
         return len(self.widths) - 1
 
-    def predict(self, noisy: Tensor, hint: Tensor, times: Tensor, text: Tensor, recompute: bool = False) -> Tensor:
+    def predict(
+        self, noisy: Tensor, hint: Tensor, times: Tensor, text: Tensor, recompute: bool = False
+    ) -> Tensor:
         """The output of the denoiser, of the shape of the latents. STAR's predicts the velocity, `alpha * noise - sigma * x`.
 
         Args:
@@ -359,7 +411,9 @@ class ControlledVideoUNet(Encoder):
         x = noisy.flatten(0, 1)
         control = self.VideoControlNet(x, hint.flatten(0, 1), times, text, frames, recompute)
         conditioning = self.conditioning(times, text, frames, recompute)
-        *skips, x = (skip + added for skip, added in zip(self.encode(x, conditioning), control, strict=True))
+        *skips, x = (
+            skip + added for skip, added in zip(self.encode(x, conditioning), control, strict=True)
+        )
         del control  # as large as all skip connections
         for block in self.output_blocks:
             x = torch.cat([x, skips.pop()], dim=1)

@@ -9,7 +9,15 @@ from typing import TypeVar, cast
 
 from pipelines import params
 from pipelines.clips import gbuffers
-from pipelines.clips.images import EXR, HEADER_BYTES, PICTURES, PNG_SIGNATURE, Header, decode_picture, read_header
+from pipelines.clips.images import (
+    EXR,
+    HEADER_BYTES,
+    PICTURES,
+    PNG_SIGNATURE,
+    Header,
+    decode_picture,
+    read_header,
+)
 from pipelines.clips.places import Place, map_concurrently
 from pipelines.clips.store import Frame
 from pipelines.support.errors import VSRError
@@ -72,7 +80,11 @@ class Frames:
 
     def _header(self, name: str, deep: bool) -> Header:
         head = self.place.head(name, HEADER_BYTES)
-        return read_header(head if head.startswith(PNG_SIGNATURE) else self.place.read(name), str(self.place / name), deep=deep)
+        return read_header(
+            head if head.startswith(PNG_SIGNATURE) else self.place.read(name),
+            str(self.place / name),
+            deep=deep,
+        )
 
     def read(self) -> Iterator[Frame]:
         """Yield the frames: `rgb` (H, W, 3) uint8, and the columns of `gbuffers.read`.
@@ -103,8 +115,12 @@ class Frames:
             return
         is_but = f"{self.place / name} is {found[1]}x{found[0]} but"
         if self.size:
-            raise VSRError(f"{is_but} the corpus is published with {size[1]}x{size[0]}: unpack it again.")
-        raise VSRError(f"{is_but} {self.names[0]} is {size[1]}x{size[0]}: all frames of a clip must have the same size.")
+            raise VSRError(
+                f"{is_but} the corpus is published with {size[1]}x{size[0]}: unpack it again."
+            )
+        raise VSRError(
+            f"{is_but} {self.names[0]} is {size[1]}x{size[0]}: all frames of a clip must have the same size."
+        )
 
 
 @dataclass(frozen=True)
@@ -155,7 +171,9 @@ def frame_count(location: object) -> int:
     return len(location.kept)
 
 
-def for_each(function: Callable[[T], U], items: Iterable[T], *, concurrently: bool = False) -> list[U]:
+def for_each(
+    function: Callable[[T], U], items: Iterable[T], *, concurrently: bool = False
+) -> list[U]:
     """Apply a function to every clip of a corpus, so that all faulty ones are named in one run.
 
     Raises:
@@ -169,7 +187,9 @@ def for_each(function: Callable[[T], U], items: Iterable[T], *, concurrently: bo
             return error
 
     outcomes = map_concurrently(attempt, items) if concurrently else list(map(attempt, items))
-    errors = list({str(outcome): outcome for outcome in outcomes if isinstance(outcome, VSRError)}.values())
+    errors = list(
+        {str(outcome): outcome for outcome in outcomes if isinstance(outcome, VSRError)}.values()
+    )
     if len(errors) == 1:
         raise errors[0]
     if errors:
@@ -188,7 +208,11 @@ def check_first_frames(clips: Sequence[SourceClip]) -> None:
         VSRError: see `Frames.check_first` and `for_each`.
     """
     chosen = clips[:: -(-len(clips) // _MAX_HEADERS)] if clips else []
-    for_each(Frames.check_first, [clip.location for clip in chosen if isinstance(clip.location, Frames)], concurrently=True)
+    for_each(
+        Frames.check_first,
+        [clip.location for clip in chosen if isinstance(clip.location, Frames)],
+        concurrently=True,
+    )
 
 
 def png_names(files: Sequence[str]) -> tuple[str, ...]:
@@ -238,7 +262,9 @@ def _series(names: Sequence[str]) -> list[list[str]]:
     for name in names:
         words = tuple(_NUMBER.split(_stem(name)))
         groups.setdefault(words if len(words) > 1 else name, []).append(name)
-    return sorted(groups.values(), key=lambda series: (len(series), _ends_in_number(series[0])), reverse=True)
+    return sorted(
+        groups.values(), key=lambda series: (len(series), _ends_in_number(series[0])), reverse=True
+    )
 
 
 def _shared_numbers(one: Sequence[str], other: Sequence[str]) -> set[int]:
@@ -273,7 +299,9 @@ def numbering_fault(names: Sequence[str]) -> str | None:
     main, *others = _series(names)
     for series in others:
         if len(_shared_numbers(main, series)) > 1:
-            return f"has two series of frames with the same numbers, such as {main[0]} and {series[0]}"
+            return (
+                f"has two series of frames with the same numbers, such as {main[0]} and {series[0]}"
+            )
     numbers = frame_numbers(names)
     if numbers is None or len(names) < 2:
         return None

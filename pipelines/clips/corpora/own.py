@@ -51,20 +51,30 @@ def clips(corpus: params.Footage, place: Place, *, flat_is_clip: bool = True) ->
             numbers, a frame lacks its G-buffer, `splits` or `exclude` names an unknown clip, or `fps` is given for videos.
     """
     if corpus.kind == "videos" and corpus.fps is not None:
-        raise VSRError(f"fps is given for the videos in {corpus.source}, which have their own rates: remove it from params.yaml.")
+        raise VSRError(
+            f"fps is given for the videos in {corpus.source}, which have their own rates: remove it from params.yaml."
+        )
     found: dict[str, tuple[str, Frames | Video]]
     if corpus.kind == "videos":
-        found = {name: (file, Video(place, file)) for name, file in video_files(place, corpus.exclude).items()}
+        found = {
+            name: (file, Video(place, file))
+            for name, file in video_files(place, corpus.exclude).items()
+        }
     elif corpus.kind == "gbuffers":
         found = {name: (name, location) for name, location in _hr_frames(corpus, place).items()}
     else:
         folders = finding.find(place, "frames", "hr", corpus.exclude, SEPARATOR)
         flat = folders.get("")
         if flat and flat.files and (not flat_is_clip or differ_in_size(flat.place, flat.files)):
-            found = {name: (file, Frames(flat.place, (file,))) for name, file in images(place, flat.files).items()}
+            found = {
+                name: (file, Frames(flat.place, (file,)))
+                for name, file in images(place, flat.files).items()
+            }
             log.warning("%s: each of its %d images is a clip of one frame.", place, len(found))
         else:
-            locations = for_each(lambda clip: frames(clip.place, list(clip.files or ())), folders.values())
+            locations = for_each(
+                lambda clip: frames(clip.place, list(clip.files or ())), folders.values()
+            )
             found = {
                 name or PurePosixPath(str(place)).name: (clip.path or ".", location)
                 for (name, clip), location in zip(folders.items(), locations, strict=True)
@@ -76,7 +86,8 @@ def clips(corpus: params.Footage, place: Place, *, flat_is_clip: bool = True) ->
             raise unknown(f"clip in the splits of {corpus.source}", name, found)
     fps = None if corpus.kind == "videos" else corpus.fps or FRAMES_FPS
     return [
-        SourceClip(name, corpus.splits.get(name, corpus.split), path, fps, location) for name, (path, location) in found.items()
+        SourceClip(name, corpus.splits.get(name, corpus.split), path, fps, location)
+        for name, (path, location) in found.items()
     ]
 
 
@@ -90,11 +101,17 @@ def rendered(corpus: params.Footage, place: Place) -> list[SourceClip]:
         return []
     hr = _hr_frames(corpus, place)
     tree = (place / LR).tree()
-    lr = {name: _with_buffers(place / LR / name, files) for name, files in tree.items() if name not in corpus.exclude}
+    lr = {
+        name: _with_buffers(place / LR / name, files)
+        for name, files in tree.items()
+        if name not in corpus.exclude
+    }
     for name in hr.keys() | lr.keys():
         if name not in hr or name not in lr:
             has, lacks = (place / LR, place) if name in lr else (place, place / LR)
-            raise VSRError(f"{has} has the clip {name!r} and {lacks} has not: render it at both sizes, or exclude it.")
+            raise VSRError(
+                f"{has} has the clip {name!r} and {lacks} has not: render it at both sizes, or exclude it."
+            )
         if len(hr[name].names) != len(lr[name].names):
             counts = f"{len(lr[name].names)} frames of the clip {name!r} and {place} has {len(hr[name].names)}"
             raise VSRError(f"{place / LR} has {counts}: render the same frames at both sizes.")
@@ -119,7 +136,9 @@ def _hr_frames(corpus: params.Footage, place: Place) -> dict[str, Frames]:
     has_lr = tree.pop(LR, None) is not None
 
     def read(name: str, files: list[str]) -> Frames:
-        bare = has_lr and not any(PurePosixPath(file).suffix.lower() in gbuffers.READABLE for file in files)
+        bare = has_lr and not any(
+            PurePosixPath(file).suffix.lower() in gbuffers.READABLE for file in files
+        )
         return frames(place / name, files) if bare else _with_buffers(place / name, files)
 
     return {name: read(name, files) for name, files in tree.items() if name not in corpus.exclude}
@@ -133,7 +152,9 @@ def video_files(place: Place, exclude: Sequence[str] = ()) -> dict[str, str]:
     """
     found = finding.find(place, "videos", "hr", exclude, SEPARATOR)
     if not found:
-        raise VSRError(f"{place} has no video files ({', '.join(sorted(video.READABLE))}): give another folder.")
+        raise VSRError(
+            f"{place} has no video files ({', '.join(sorted(video.READABLE))}): give another folder."
+        )
     return {name: clip.path for name, clip in found.items()}
 
 
@@ -146,11 +167,24 @@ def frames(place: Place, files: list[str], gaps: bool = False) -> Frames:
     names, others = frame_names(files)
     fault = numbering_fault(names)
     if fault and not (gaps and fault.startswith("lacks")):
-        raise VSRError(f"{place} {fault}: give each clip a folder with one file per frame, or exclude what does not belong.")
+        raise VSRError(
+            f"{place} {fault}: give each clip a folder with one file per frame, or exclude what does not belong."
+        )
     if others:
-        log.warning("%s: its frames are %s to %s, and other images are left out: %s.", place, names[0], names[-1], listed(others))
+        log.warning(
+            "%s: its frames are %s to %s, and other images are left out: %s.",
+            place,
+            names[0],
+            names[-1],
+            listed(others),
+        )
     if is_sequence(names) and frame_numbers(names) is None:
-        log.warning("%s: its file names have no single frame number; they are read from %s to %s.", place, names[0], names[-1])
+        log.warning(
+            "%s: its file names have no single frame number; they are read from %s to %s.",
+            place,
+            names[0],
+            names[-1],
+        )
     return Frames(place, names)
 
 
@@ -160,11 +194,17 @@ def images(place: Place, files: Sequence[str]) -> dict[str, str]:
     Raises:
         VSRError: two have the same name.
     """
-    suffixes = PICTURES if all(name.lower().endswith(EXR) for name in frame_names(files)[0]) else PICTURES - {EXR}
+    suffixes = (
+        PICTURES
+        if all(name.lower().endswith(EXR) for name in frame_names(files)[0])
+        else PICTURES - {EXR}
+    )
     found: dict[str, str] = {}
     for path in map(PurePosixPath, files):
         if path.suffix.lower() in suffixes and found.setdefault(path.stem, path.name) != path.name:
-            raise VSRError(f"{place / found[path.stem]} and {path} would both be the clip {path.stem!r}: remove one.")
+            raise VSRError(
+                f"{place / found[path.stem]} and {path} would both be the clip {path.stem!r}: remove one."
+            )
     return found
 
 
@@ -180,7 +220,9 @@ def differ_in_size(place: Place, files: Sequence[str]) -> bool:
 
 
 def no_folders(place: Place) -> VSRError:
-    return VSRError(f"{place} has no folders of frames: give the folder that holds one folder per clip.")
+    return VSRError(
+        f"{place} has no folders of frames: give the folder that holds one folder per clip."
+    )
 
 
 def _with_buffers(place: Place, files: list[str]) -> Frames:
@@ -192,7 +234,9 @@ def _with_buffers(place: Place, files: list[str]) -> Frames:
         if path.suffix.lower() not in gbuffers.READABLE:
             continue
         if path.stem in buffers:
-            raise VSRError(f"{place} has both {buffers[path.stem]} and {file} for one frame: move one to another folder.")
+            raise VSRError(
+                f"{place} has both {buffers[path.stem]} and {file} for one frame: move one to another folder."
+            )
         buffers[path.stem] = file
     stems = [PurePosixPath(name).stem for name in clip.names]
     for name, stem in zip(clip.names, stems, strict=True):

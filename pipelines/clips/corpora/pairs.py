@@ -31,7 +31,10 @@ def clips(corpus: params.Pairs | params.Unpaired, place: Place) -> list[SourceCl
         VSRError: as `own.clips`, and then also as `with_truth`.
     """
     if isinstance(corpus, params.Unpaired):
-        return [replace(clip, parameters={**clip.parameters, fit.TRUTH: False}) for clip in _footage(corpus, place, "")]
+        return [
+            replace(clip, parameters={**clip.parameters, fit.TRUTH: False})
+            for clip in _footage(corpus, place, "")
+        ]
     entry = stated(corpus)
     if entry.frames or entry.size or entry.offset or entry.offsets:
         return [pair.hr for pair in _pairs(corpus, place)[0]]
@@ -43,7 +46,9 @@ def given(corpus: params.Pairs | params.Unpaired, place: Place) -> list[SourceCl
     return [lr for lr, _ in with_truth(corpus, place)]
 
 
-def with_truth(corpus: params.Pairs | params.Unpaired, place: Place) -> list[tuple[SourceClip, SourceClip | None]]:
+def with_truth(
+    corpus: params.Pairs | params.Unpaired, place: Place
+) -> list[tuple[SourceClip, SourceClip | None]]:
     """Every LR clip, with its HR clip if there is one. Warnings name every guess, as those of `vsr score` do.
 
     LR clips have the parameter `crop`, the (height, width) that they are restored to.
@@ -52,7 +57,10 @@ def with_truth(corpus: params.Pairs | params.Unpaired, place: Place) -> list[tup
         VSRError: as `own.clips`; or the two folders differ in their clips, or pairs in their length or shape.
     """
     if isinstance(corpus, params.Unpaired):
-        return for_each(lambda clip: (_with_crop(clip, _shape(clip).size, corpus.scale), None), clips(corpus, place))
+        return for_each(
+            lambda clip: (_with_crop(clip, _shape(clip).size, corpus.scale), None),
+            clips(corpus, place),
+        )
     pairs, notes = _pairs(corpus, place)
     clips_of: dict[str, list[str]] = {note: [] for note in notes}
     for pair in pairs:
@@ -91,9 +99,15 @@ class _Pair:
 def _pairs(corpus: params.Pairs, place: Place) -> tuple[list[_Pair], list[str]]:
     """All pairs, and notes on how their names were matched."""
     hr = {clip.name: clip for clip in _footage(corpus, place, corpus.hr)}
-    lr = {clip.name: clip for clip in _footage(corpus.model_copy(update={"splits": {}}), place, corpus.lr)}
+    lr = {
+        clip.name: clip
+        for clip in _footage(corpus.model_copy(update={"splits": {}}), place, corpus.lr)
+    }
     found = matching.by_name(lr, hr)
-    unmatched = ((corpus.hr, corpus.lr, hr.keys() - found), (corpus.lr, corpus.hr, lr.keys() - found.values()))
+    unmatched = (
+        (corpus.hr, corpus.lr, hr.keys() - found),
+        (corpus.lr, corpus.hr, lr.keys() - found.values()),
+    )
     for has, lacks, names in unmatched:
         if names:
             raise VSRError(
@@ -103,25 +117,37 @@ def _pairs(corpus: params.Pairs, place: Place) -> tuple[list[_Pair], list[str]]:
     for name in entry.offsets or ():
         if name not in hr:
             raise unknown(f"clip in the offsets of {corpus.source}", name, hr)
-    return for_each(lambda name: _pair(hr[name], lr[found[name]], entry, place), hr), matching.name_notes(found)
+    return for_each(
+        lambda name: _pair(hr[name], lr[found[name]], entry, place), hr
+    ), matching.name_notes(found)
 
 
 def _footage(corpus: params.Pairs | params.Unpaired, place: Place, folder: str) -> list[SourceClip]:
     """The videos, or else the folders of frames or the images, in a folder of the corpus."""
     place = place / folder if folder else place
-    videos = any(PurePosixPath(file).suffix.lower() in video.READABLE for file in place.entries().files)
+    videos = any(
+        PurePosixPath(file).suffix.lower() in video.READABLE for file in place.entries().files
+    )
     if isinstance(corpus, params.Pairs):
         split, splits, entry = corpus.split, corpus.splits, stated(corpus)
-        one_clip = PurePosixPath(corpus.hr).name == PurePosixPath(corpus.lr).name  # as `GT/walk` and `LQ/walk`
+        one_clip = (
+            PurePosixPath(corpus.hr).name == PurePosixPath(corpus.lr).name
+        )  # as `GT/walk` and `LQ/walk`
     else:
         split, splits, entry, one_clip = None, {}, Aligned(), True
     footage = params.Footage(
-        kind="videos" if videos else "frames", source=str(place), split=split or "test", splits=splits, fps=corpus.fps
+        kind="videos" if videos else "frames",
+        source=str(place),
+        split=split or "test",
+        splits=splits,
+        fps=corpus.fps,
     )
     found = []
     for clip in own.clips(footage, place, flat_is_clip=one_clip):
         if isinstance(clip.location, Video):
-            clip = replace(clip, location=replace(clip.location, matrix=entry.matrix, levels=entry.range))
+            clip = replace(
+                clip, location=replace(clip.location, matrix=entry.matrix, levels=entry.range)
+            )
         found.append(replace(clip, source=str(PurePosixPath(folder, clip.source))))
     return found
 
@@ -132,7 +158,11 @@ def _with_crop(clip: SourceClip, size: fit.Size, scale: int = 1) -> SourceClip:
 
 def _shape(clip: SourceClip) -> _Shape:
     if isinstance(clip.location, Frames):
-        return _Shape(len(clip.location.names), clip.location.first_size(), numbers=frame_numbers(clip.location.names))
+        return _Shape(
+            len(clip.location.names),
+            clip.location.first_size(),
+            numbers=frame_numbers(clip.location.names),
+        )
     assert isinstance(clip.location, Video)
     with clip.location.place.local(clip.location.name) as path:
         info = video.probe(path)
@@ -152,8 +182,12 @@ def _pair(hr: SourceClip, lr: SourceClip, entry: Aligned, place: Place) -> _Pair
     time = matching.overlap(small.count, large.count, entry.frames == "middle", late)
     if entry.size in ("centre", "top_left") or down or right:
         scale = _scale(hr, large.size, small.size, entry, place)
-        top, hr_top, height = _whole_pixels(small.size[0], large.size[0], scale, entry.size == "centre", down)
-        left, hr_left, width = _whole_pixels(small.size[1], large.size[1], scale, entry.size == "centre", right)
+        top, hr_top, height = _whole_pixels(
+            small.size[0], large.size[0], scale, entry.size == "centre", down
+        )
+        left, hr_left, width = _whole_pixels(
+            small.size[1], large.size[1], scale, entry.size == "centre", right
+        )
         if not fit.fits(large.size, small.size, scale):
             notes.append((lr.source, f"its scale is taken to be {scale}, by its size"))
         covered = scale * height, scale * width
@@ -162,29 +196,41 @@ def _pair(hr: SourceClip, lr: SourceClip, entry: Aligned, place: Place) -> _Pair
     else:
         covered = _covered(hr, lr, large.size, small.size, place)
     if min(time.length, *covered) < 1:
-        raise VSRError(f"{place / lr.source} has nothing in common with {hr.source}: reduce the offset of the corpus.")
+        raise VSRError(
+            f"{place / lr.source} has nothing in common with {hr.source}: reduce the offset of the corpus."
+        )
     lr = _with_crop(replace(lr, name=hr.name, split=hr.split), covered)
     return _Pair(_cut(hr, time.truth, time.length), _cut(lr, time.ours, time.length), notes)
 
 
-def _notes(hr: SourceClip, lr: SourceClip, large: _Shape, small: _Shape, entry: Aligned) -> list[tuple[str, str]]:
+def _notes(
+    hr: SourceClip, lr: SourceClip, large: _Shape, small: _Shape, entry: Aligned
+) -> list[tuple[str, str]]:
     """What is guessed about a pair, see `_Pair`."""
     notes: list[tuple[str, str]] = []
     for clip, info in ((hr, large.info), (lr, small.info)):
-        notes += [(clip.source, note) for note in (matching.colour_notes(info, entry) if info else ())]
-    of_lr = video.notes_of(small.info) if small.info else []  # `ingest` reports those of the HR clip
+        notes += [
+            (clip.source, note) for note in (matching.colour_notes(info, entry) if info else ())
+        ]
+    of_lr = (
+        video.notes_of(small.info) if small.info else []
+    )  # `ingest` reports those of the HR clip
     if small.info and large.info:
         of_lr += matching.rate_notes(small.info.fps, large.info.fps)
     explained = entry.frames or entry.offset_of(hr.name)[0] or small.count == 1
     if small.numbers and large.numbers and small.numbers != large.numbers and not explained:
-        of_lr.append(f"{matching.numbers_text('LR', small.numbers, large.numbers)}: they are paired in order")
+        of_lr.append(
+            f"{matching.numbers_text('LR', small.numbers, large.numbers)}: they are paired in order"
+        )
     return notes + [(lr.source, note) for note in of_lr]
 
 
 def _cut(clip: SourceClip, first: int, count: int) -> SourceClip:
     """`count` frames of a clip, from the index `first` on."""
     if isinstance(clip.location, Frames):
-        return replace(clip, location=replace(clip.location, names=clip.location.names[first : first + count]))
+        return replace(
+            clip, location=replace(clip.location, names=clip.location.names[first : first + count])
+        )
     assert isinstance(clip.location, Video)
     return replace(clip, location=replace(clip.location, kept=range(first, first + count)))
 
@@ -192,7 +238,9 @@ def _cut(clip: SourceClip, first: int, count: int) -> SourceClip:
 def _scale(hr: SourceClip, large: fit.Size, small: fit.Size, entry: Aligned, place: Place) -> int:
     """The whole scale of a pair that is to be cropped. With `size`, it is the one nearest to the sizes."""
     ratio = math.sqrt(math.prod(large) / math.prod(small))
-    nearest = min(max(1, math.floor(ratio)), math.ceil(ratio), key=lambda whole: abs(math.log(whole / ratio)))
+    nearest = min(
+        max(1, math.floor(ratio)), math.ceil(ratio), key=lambda whole: abs(math.log(whole / ratio))
+    )
     scale = nearest if entry.size in ("centre", "top_left") else fit.whole_scale(large, small)
     if not scale:
         raise VSRError(
@@ -202,15 +250,23 @@ def _scale(hr: SourceClip, large: fit.Size, small: fit.Size, entry: Aligned, pla
     return scale
 
 
-def _whole_pixels(small: int, large: int, scale: int, centred: bool, offset: int) -> tuple[int, int, int]:
+def _whole_pixels(
+    small: int, large: int, scale: int, centred: bool, offset: int
+) -> tuple[int, int, int]:
     """Along one axis: the first LR pixel and the first HR pixel that both clips show, and the
     number of LR pixels from there. `offset` is in HR pixels."""
     shared = matching.overlap(scale * small, large, centred, offset)
     first = -(-shared.ours // scale)
-    return first, shared.truth + scale * first - shared.ours, (shared.ours + shared.length) // scale - first
+    return (
+        first,
+        shared.truth + scale * first - shared.ours,
+        (shared.ours + shared.length) // scale - first,
+    )
 
 
-def _covered(hr: SourceClip, lr: SourceClip, large: fit.Size, small: fit.Size, place: Place) -> fit.Size:
+def _covered(
+    hr: SourceClip, lr: SourceClip, large: fit.Size, small: fit.Size, place: Place
+) -> fit.Size:
     """(height, width) of the part of the HR frames that the LR frames show."""
     if scale := fit.whole_scale(large, small):
         return scale * small[0], scale * small[1]

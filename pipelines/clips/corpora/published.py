@@ -35,7 +35,9 @@ class Release:
     clips: Mapping[str, Shape] | Uniform
 
 
-def check(release: Release, found: Mapping[str, tuple[Place, Sequence[str]]], place: Place, subset: str) -> dict[str, Frames]:
+def check(
+    release: Release, found: Mapping[str, tuple[Place, Sequence[str]]], place: Place, subset: str
+) -> dict[str, Frames]:
     """Check the names and frame counts of all clips, and return their frames.
 
     Args:
@@ -57,9 +59,12 @@ def check(release: Release, found: Mapping[str, tuple[Place, Sequence[str]]], pl
         if fault:
             faults.append(f"{name} {fault}")
     if faults:
-        raise VSRError(f"{release.title} in {place} is not as published, {listed_clips(faults)}: unpack it again.")
+        raise VSRError(
+            f"{release.title} in {place} is not as published, {listed_clips(faults)}: unpack it again."
+        )
     return {
-        name: Frames(found[name][0], png_names(found[name][1]), (shape.height, shape.width)) for name, shape in shapes.items()
+        name: Frames(found[name][0], png_names(found[name][1]), (shape.height, shape.width))
+        for name, shape in shapes.items()
     }
 
 
@@ -68,7 +73,9 @@ def listed_clips(clips: Sequence[str]) -> str:
     return f"{'clip' if len(clips) == 1 else 'clips'} {listed(clips)}"
 
 
-def _shapes(release: Release, found: Mapping[str, tuple[Place, Sequence[str]]], place: Place, subset: str) -> Mapping[str, Shape]:
+def _shapes(
+    release: Release, found: Mapping[str, tuple[Place, Sequence[str]]], place: Place, subset: str
+) -> Mapping[str, Shape]:
     """The shape that every clip must have."""
     if isinstance(release.clips, Uniform):
         if len(found) != release.clips.count:
@@ -78,7 +85,9 @@ def _shapes(release: Release, found: Mapping[str, tuple[Place, Sequence[str]]], 
         return dict.fromkeys(found, release.clips.shape)
     missing = [name for name in release.clips if name not in found]
     if missing:
-        raise VSRError(f"{release.title} in {place} lacks the {listed_clips(missing)}: unpack it again, or {subset}.")
+        raise VSRError(
+            f"{release.title} in {place} lacks the {listed_clips(missing)}: unpack it again, or {subset}."
+        )
     extra = [name for name in found if name not in release.clips]
     if extra:
         raise VSRError(

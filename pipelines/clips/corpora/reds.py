@@ -25,7 +25,9 @@ FPS = 24.0
 TRAIN, VALIDATION = 240, 30
 REDS4 = ("000", "011", "015", "020")
 
-RELEASE = Release("REDS", {f"{number:03d}": Shape(100, 720, 1280) for number in range(TRAIN + VALIDATION)})
+RELEASE = Release(
+    "REDS", {f"{number:03d}": Shape(100, 720, 1280) for number in range(TRAIN + VALIDATION)}
+)
 
 
 class _Clip(NamedTuple):
@@ -41,9 +43,17 @@ def clips(corpus: params.Reds, place: Place, release: Release = RELEASE) -> list
     Raises:
         VSRError: there is no folder train_sharp, or the clips are not as published.
     """
-    train = _part(place, "train/train_sharp", "train_sharp/train/train_sharp", "train_sharp", "train_sharp_with_val.lmdb")
+    train = _part(
+        place,
+        "train/train_sharp",
+        "train_sharp/train/train_sharp",
+        "train_sharp",
+        "train_sharp_with_val.lmdb",
+    )
     if train is None:
-        raise VSRError(f"{place} has no folder train/train_sharp or train_sharp: give the folder that REDS was unpacked to.")
+        raise VSRError(
+            f"{place} has no folder train/train_sharp or train_sharp: give the folder that REDS was unpacked to."
+        )
     found = _numbered(place, train, 0)
     validation = _part(place, "val/val_sharp", "val_sharp/val/val_sharp", "val_sharp")
     if validation is not None:
@@ -57,7 +67,10 @@ def clips(corpus: params.Reds, place: Place, release: Release = RELEASE) -> list
     located = {name: (clip.place, clip.files) for name, clip in found.items()}
     subset = f"use the clips that are there as a corpus of `kind: frames` with the source {place / train}"
     checked = check(release, located, place, subset)
-    return [SourceClip(name, _split(corpus, name), found[name].path, FPS, frames) for name, frames in checked.items()]
+    return [
+        SourceClip(name, _split(corpus, name), found[name].path, FPS, frames)
+        for name, frames in checked.items()
+    ]
 
 
 def _split(corpus: params.Reds, name: str) -> params.Split:
@@ -70,7 +83,9 @@ def _numbered(place: Place, part: str, first: int) -> dict[str, _Clip]:
     """The clips in a folder, numbered from `first`."""
     folder = database.opened(place / part)
     return {
-        f"{int(name) + first:03d}" if name.isdecimal() and len(name) == 3 else name: _Clip(f"{part}/{name}", folder / name, files)
+        f"{int(name) + first:03d}" if name.isdecimal() and len(name) == 3 else name: _Clip(
+            f"{part}/{name}", folder / name, files
+        )
         for name, files in folder.tree().items()
     }
 

@@ -47,15 +47,26 @@ def clips(corpus: params.TestSet, place: Place, release: Release | None = None) 
     else:
         paths = {name: f"{name}/truth" for name in folders}
         there = map_concurrently(lambda path: (place / path).exists(), paths.values())
-        paths = {name: path for (name, path), exists in zip(paths.items(), there, strict=True) if exists}
+        paths = {
+            name: path for (name, path), exists in zip(paths.items(), there, strict=True) if exists
+        }
         if not paths:
             raise VSRError(
                 f"{place} has neither `GT/<clip>/<frame>.png` nor `<clip>/truth/<frame>.png`: give the folder of {release.title} above "
                 "these."
             )
         files = map_concurrently(lambda path: (place / path).entries().files, paths.values())
-        found = {name: (path, names) for (name, path), names in zip(paths.items(), files, strict=True)}
+        found = {
+            name: (path, names) for (name, path), names in zip(paths.items(), files, strict=True)
+        }
         subset = f"move its folders `<clip>/truth` to `GT/<clip>` and use {place / 'GT'} as a corpus of `kind: frames`"
-    checked = check(release, {name: (place / path, files) for name, (path, files) in found.items()}, place, subset)
+    checked = check(
+        release,
+        {name: (place / path, files) for name, (path, files) in found.items()},
+        place,
+        subset,
+    )
     fps = reds.FPS if corpus.kind == "reds4" else FRAMES_FPS
-    return [SourceClip(name, "test", found[name][0], fps, frames) for name, frames in checked.items()]
+    return [
+        SourceClip(name, "test", found[name][0], fps, frames) for name, frames in checked.items()
+    ]

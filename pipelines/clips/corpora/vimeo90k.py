@@ -22,7 +22,10 @@ TRAIN_LIST, TEST_LIST = "sep_trainlist.txt", "sep_testlist.txt"
 META_INFO = {
     TRAIN_LIST: "meta_info_vimeo90k_train_gt.txt",
     TEST_LIST: "meta_info_vimeo90k_test_gt.txt",
-    **{f"{kind}_testset.txt": f"meta_info_vimeo90k_test_{kind}_gt.txt" for kind in ("fast", "medium", "slow")},
+    **{
+        f"{kind}_testset.txt": f"meta_info_vimeo90k_test_{kind}_gt.txt"
+        for kind in ("fast", "medium", "slow")
+    },
 }
 """The names of the same lists in BasicSR and mmagic, in lower case."""
 ARCHIVE = "vimeo_septuplet"
@@ -37,7 +40,9 @@ class Release:
 
     train: int = 64_612
     test: int = 7_824
-    motion: Mapping[str, int] = field(default_factory=lambda: {"fast": 1_225, "medium": 4_977, "slow": 1_613})
+    motion: Mapping[str, int] = field(
+        default_factory=lambda: {"fast": 1_225, "medium": 4_977, "slow": 1_613}
+    )
     shape: Shape = Shape(len(SEPTUPLET), 256, 448)
 
 
@@ -57,22 +62,36 @@ def clips(corpus: params.Vimeo90k, place: Place, release: Release = RELEASE) -> 
     listing = place / inner if inner else place
     lists = _lists(listing)
     if TEST_LIST not in lists:
-        raise VSRError(f"{place} has no {TEST_LIST}: give the folder that holds it beside `sequences`.")
+        raise VSRError(
+            f"{place} has no {TEST_LIST}: give the folder that holds it beside `sequences`."
+        )
     test = _read(listing, lists[TEST_LIST], release.test)
     train = _read(listing, lists[TRAIN_LIST], release.train) if TRAIN_LIST in lists else []
     both = sorted(set(train) & set(test))
     if both:
-        raise VSRError(f"{place}: {both[0]} is in {TRAIN_LIST} and in {TEST_LIST}: get the publisher's lists again.")
+        raise VSRError(
+            f"{place}: {both[0]} is in {TRAIN_LIST} and in {TEST_LIST}: get the publisher's lists again."
+        )
     motion = _motion(listing, lists, test, release)
     folder = next((name for name in FOLDERS if (place / name).exists()), FOLDERS[0])
     sequences = place / folder
     found = _septuplets(sequences)
     if not train and found.keys() - set(test):
-        raise VSRError(f"{place} has more septuplets than {TEST_LIST} names, and no {TRAIN_LIST}: add that list.")
+        raise VSRError(
+            f"{place} has more septuplets than {TEST_LIST} names, and no {TRAIN_LIST}: add that list."
+        )
     train = _without(train, corpus.exclude)
-    _check(listing, sequences, {lists.get(TRAIN_LIST, TRAIN_LIST): train, lists[TEST_LIST]: test}, found)
+    _check(
+        listing,
+        sequences,
+        {lists.get(TRAIN_LIST, TRAIN_LIST): train, lists[TEST_LIST]: test},
+        found,
+    )
     size = (release.shape.height, release.shape.width)
-    splits: dict[str, params.Split] = {**dict.fromkeys(train, "train"), **dict.fromkeys(test, "test")}
+    splits: dict[str, params.Split] = {
+        **dict.fromkeys(train, "train"),
+        **dict.fromkeys(test, "test"),
+    }
     return [
         SourceClip(
             key.replace("/", "_"),
@@ -98,13 +117,20 @@ def _without(train: Sequence[str], exclude: Sequence[str]) -> list[str]:
     """The training septuplets that are not excluded."""
     left_out = {name.replace("_", "/") for name in exclude}
     for key in sorted(left_out - set(train)):
-        raise VSRError(f"`exclude` names {key}, which is not in {TRAIN_LIST}: only training septuplets can be left out.")
+        raise VSRError(
+            f"`exclude` names {key}, which is not in {TRAIN_LIST}: only training septuplets can be left out."
+        )
     return [key for key in train if key not in left_out]
 
 
-def _motion(place: Place, lists: Mapping[str, str], test: Sequence[str], release: Release) -> dict[str, str]:
+def _motion(
+    place: Place, lists: Mapping[str, str], test: Sequence[str], release: Release
+) -> dict[str, str]:
     """`fast`, `medium` or `slow` for every septuplet in the lists by motion; empty without these lists."""
-    names = {kind: lists.get(f"{kind}_testset.txt") or lists.get(f"sep_{kind}_testset.txt") for kind in release.motion}
+    names = {
+        kind: lists.get(f"{kind}_testset.txt") or lists.get(f"sep_{kind}_testset.txt")
+        for kind in release.motion
+    }
     if not any(names.values()):
         return {}
     known, found = set(test), dict[str, str]()
@@ -113,9 +139,13 @@ def _motion(place: Place, lists: Mapping[str, str], test: Sequence[str], release
             raise VSRError(f"{place} has lists by motion but not {kind}_testset.txt: add it.")
         for key in _read(place, name, release.motion[kind]):
             if key not in known:
-                raise VSRError(f"{place / name} names {key}, which is not in {TEST_LIST}: get the lists again.")
+                raise VSRError(
+                    f"{place / name} names {key}, which is not in {TEST_LIST}: get the lists again."
+                )
             if key in found:
-                raise VSRError(f"{place / name} names {key}, which is {found[key]} in another list: get the lists again.")
+                raise VSRError(
+                    f"{place / name} names {key}, which is {found[key]} in another list: get the lists again."
+                )
             found[key] = kind
     return found
 
@@ -127,7 +157,9 @@ def _read(place: Place, name: str, count: int) -> list[str]:
     if twice:
         raise VSRError(f"{place / name} names {twice[0]} more than once: get the list again.")
     if len(keys) != count:
-        raise VSRError(f"{place / name} names {len(keys):,} septuplets instead of {count:,}: get the list again.")
+        raise VSRError(
+            f"{place / name} names {len(keys):,} septuplets instead of {count:,}: get the list again."
+        )
     return keys
 
 
@@ -135,19 +167,32 @@ def _septuplets(sequences: Place) -> dict[str, list[str]]:
     """The files of every septuplet, by its name in the lists."""
     videos = sequences.entries().folders
     trees = map_concurrently(lambda video: (sequences / video).tree(), videos)
-    return {f"{video}/{name}": files for video, tree in zip(videos, trees, strict=True) for name, files in tree.items()}
+    return {
+        f"{video}/{name}": files
+        for video, tree in zip(videos, trees, strict=True)
+        for name, files in tree.items()
+    }
 
 
-def _check(place: Place, sequences: Place, lists: Mapping[str, Sequence[str]], found: Mapping[str, Sequence[str]]) -> None:
+def _check(
+    place: Place,
+    sequences: Place,
+    lists: Mapping[str, Sequence[str]],
+    found: Mapping[str, Sequence[str]],
+) -> None:
     """Check that every listed septuplet exists and has its seven frames."""
     for name, keys in lists.items():
         missing = [key for key in keys if key not in found]
         if missing:
-            raise VSRError(f"{place / name} names the {listed_clips(missing)}, missing from {sequences}: unpack it again.")
+            raise VSRError(
+                f"{place / name} names the {listed_clips(missing)}, missing from {sequences}: unpack it again."
+            )
     faults = []
     for key in (key for keys in lists.values() for key in keys):
         lacks = [frame for frame in SEPTUPLET if frame not in found[key]]
         if lacks:
             faults.append(f"{key} lacks {', '.join(lacks)}")
     if faults:
-        raise VSRError(f"Vimeo-90K in {place} is not as published, {listed_clips(faults)}: unpack it again.")
+        raise VSRError(
+            f"Vimeo-90K in {place} is not as published, {listed_clips(faults)}: unpack it again."
+        )

@@ -3,8 +3,21 @@ progressive, and `destination` writes new frames."""
 
 from __future__ import annotations
 
-from pipelines.clips.footage.destination import Target, Writing, check_destination, side_multiples, write_like
-from pipelines.clips.footage.source import Footage, Reading, check_exists, holds_images, open_images, open_source
+from pipelines.clips.footage.destination import (
+    Target,
+    Writing,
+    check_destination,
+    side_multiples,
+    write_like,
+)
+from pipelines.clips.footage.source import (
+    Footage,
+    Reading,
+    check_exists,
+    holds_images,
+    open_images,
+    open_source,
+)
 
 __all__ = [
     "Footage",

@@ -49,7 +49,9 @@ class Target:
     @property
     def exists(self) -> bool:
         """Whether the path is taken; an empty folder is not."""
-        return self.path.is_file() or (self.path.is_dir() and any(entry.name != ".partial" for entry in self.path.iterdir()))
+        return self.path.is_file() or (
+            self.path.is_dir() and any(entry.name != ".partial" for entry in self.path.iterdir())
+        )
 
 
 def check_destination(
@@ -133,22 +135,33 @@ def write_like(
         frames, size = itertools.chain([first], given), (first.shape[0], first.shape[1])
     footage = _interpolated(_subset(footage, kept), time_scale)
     wanted = size
-    (target,) = check_destination(dst, {"": footage}, writing, (lambda clip: wanted) if wanted else None).values()
+    (target,) = check_destination(
+        dst, {"": footage}, writing, (lambda clip: wanted) if wanted else None
+    ).values()
     report: dict[str, object] = {}
     try:
         made = frames if callable(frames) else lambda first: frames
         if target.plan:
             report = video.remake(target.plan, target.path, made, identity, notify)
         elif target.coding:
-            video.encode(made(0), target.path, (writing.fps or footage.rate) * time_scale / kept.step, target.coding)
+            video.encode(
+                made(0),
+                target.path,
+                (writing.fps or footage.rate) * time_scale / kept.step,
+                target.coding,
+            )
         elif _names_image(dst):
             write_image(target.path, _only(footage, made(0)), _profile(footage))
         else:
-            files = [[file.name, file.stat().st_size, file.stat().st_mtime_ns] for file in footage.stored]
+            files = [
+                [file.name, file.stat().st_size, file.stat().st_mtime_ns] for file in footage.stored
+            ]
             made_from = json.dumps([identity, files], default=str) if callable(frames) else None
             _write_frames(target.path, footage, made, kept, time_scale, made_from, notify)
     except OSError as error:
-        raise VSRError(f"{target.path} cannot be written ({error.strerror}): free some space or choose another place.") from error
+        raise VSRError(
+            f"{target.path} cannot be written ({error.strerror}): free some space or choose another place."
+        ) from error
     return target.path, report
 
 
@@ -160,7 +173,15 @@ def _subset(footage: Footage, kept: range) -> Footage:
     ticks = info.ticks[kept.start : kept.stop : kept.step]
     start = info.times()[kept.start]
     ticks, extras = ticks - ticks[0], info.extras.without_timecode()
-    less = replace(info, fps=info.fps / kept.step, frames=len(kept), start=start, ticks=ticks, repeats=None, extras=extras)
+    less = replace(
+        info,
+        fps=info.fps / kept.step,
+        frames=len(kept),
+        start=start,
+        ticks=ticks,
+        repeats=None,
+        extras=extras,
+    )
     return replace(footage, info=less)
 
 
@@ -170,9 +191,17 @@ def _interpolated(footage: Footage, time_scale: int) -> Footage:
     if info is None or time_scale == 1:
         return footage
     steps = np.diff(info.ticks)[:, None] * np.arange(time_scale)
-    ticks = np.append((info.ticks[:-1, None] * time_scale + steps).ravel(), info.ticks[-1:] * time_scale)
-    fps, base, extras = info.fps * time_scale, info.base / time_scale, info.extras.without_timecode()
-    more = replace(info, fps=fps, frames=len(ticks), base=base, ticks=ticks, repeats=None, extras=extras)
+    ticks = np.append(
+        (info.ticks[:-1, None] * time_scale + steps).ravel(), info.ticks[-1:] * time_scale
+    )
+    fps, base, extras = (
+        info.fps * time_scale,
+        info.base / time_scale,
+        info.extras.without_timecode(),
+    )
+    more = replace(
+        info, fps=fps, frames=len(ticks), base=base, ticks=ticks, repeats=None, extras=extras
+    )
     return replace(footage, info=more)
 
 
@@ -203,7 +232,9 @@ def _is_video(dst: Path, footage: Footage, writing: Writing) -> bool:
     """Whether the clip is written as a video."""
     if _names_image(dst):
         return False
-    return (dst.suffix.lower() in video.READABLE and not dst.is_dir()) or (footage.kind == "video" and not writing.lossless)
+    return (dst.suffix.lower() in video.READABLE and not dst.is_dir()) or (
+        footage.kind == "video" and not writing.lossless
+    )
 
 
 def _target_path(dst: Path, footage: Footage, writing: Writing) -> Target:
@@ -211,12 +242,16 @@ def _target_path(dst: Path, footage: Footage, writing: Writing) -> Target:
     suffix = dst.suffix.lower()
     if _names_image(dst):
         if footage.count > 1 or not footage.alone:
-            raise VSRError(f"{dst} names one image: give a folder for the frames, or the name of a video.")
+            raise VSRError(
+                f"{dst} names one image: give a folder for the frames, or the name of a video."
+            )
         check_writable(dst, alpha=footage.transparent)
         return Target(dst)
     if suffix in video.READABLE and not dst.is_dir():
         if not footage.alone:
-            raise VSRError(f"{dst} names one video but the source is a folder of clips: give a folder.")
+            raise VSRError(
+                f"{dst} names one video but the source is a folder of clips: give a folder."
+            )
         return Target(dst)
     if _is_video(dst, footage, writing):
         own = footage.path.suffix if footage.path.suffix.lower() in video.WRITABLE else ".mp4"
@@ -229,9 +264,18 @@ def _target(dst: Path, footage: Footage, writing: Writing, size: tuple[int, int]
     target = _target_path(dst, footage, writing).path
     if not _is_video(dst, footage, writing):
         return Target(target)
-    how = video.coding(target, footage.info, writing.codec, writing.crf, deep=footage.deep, alpha=footage.transparent)
+    how = video.coding(
+        target,
+        footage.info,
+        writing.codec,
+        writing.crf,
+        deep=footage.deep,
+        alpha=footage.transparent,
+    )
     if footage.info and size and not footage.info.raw:  # which has nothing but frames to keep
-        return Target(target, video.plan(footage.path, footage.info, target, how, size, writing.silent))
+        return Target(
+            target, video.plan(footage.path, footage.info, target, how, size, writing.silent)
+        )
     if size:
         how.check_size(size, f"{target.name} ({how.codec})")
     return Target(target, coding=how)
@@ -267,4 +311,6 @@ def _write_frames(
 
 
 def _wrong_count(footage: Footage, count: int, expected: int) -> VSRError:
-    return VSRError(f"{footage.path}: {count} frames came out, not {expected}: run again, and report it if it happens again.")
+    return VSRError(
+        f"{footage.path}: {count} frames came out, not {expected}: run again, and report it if it happens again."
+    )

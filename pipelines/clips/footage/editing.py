@@ -38,12 +38,21 @@ def position(option: str, text: str | None) -> Position | None:
     if re.fullmatch(r"\d+f?", text, re.ASCII):
         return Position(Fraction(text.removesuffix("f")), "f" if text.endswith("f") else "")
     if not re.fullmatch(r"(\d+:){0,2}\d+([.,]\d+)?s?", text, re.ASCII):
-        raise VSRError(f"{option} is {text!r}: give a time such as 90, 12.5 or 1:30, or a frame such as 120f.")
+        raise VSRError(
+            f"{option} is {text!r}: give a time such as 90, 12.5 or 1:30, or a frame such as 120f."
+        )
     parts = text.removesuffix("s").replace(",", ".").split(":")
-    return Position(sum((Fraction(part) * 60**power for power, part in enumerate(reversed(parts))), Fraction(0)), "s")
+    return Position(
+        sum(
+            (Fraction(part) * 60**power for power, part in enumerate(reversed(parts))), Fraction(0)
+        ),
+        "s",
+    )
 
 
-def part(clip: Footage, start: Position | None, end: Position | None, fps: Fraction | None = None) -> tuple[Footage, str]:
+def part(
+    clip: Footage, start: Position | None, end: Position | None, fps: Fraction | None = None
+) -> tuple[Footage, str]:
     """The frames of a clip from `start` on, up to the time or including the frame `end`, and a sentence that says which they are.
 
     A plain number is a time in a video and a frame in a folder. Frames are numbered as their files are, or else from 0. `fps` is the rate
@@ -52,12 +61,18 @@ def part(clip: Footage, start: Position | None, end: Position | None, fps: Fract
     Raises:
         VSRError: the part has no frame.
     """
-    times = clip.info.times() if clip.info else [index / (fps or clip.rate) for index in range(clip.count)]
+    times = (
+        clip.info.times()
+        if clip.info
+        else [index / (fps or clip.rate) for index in range(clip.count)]
+    )
     numbers = frame_numbers([file.name for file in clip.files]) or list(range(clip.count))
 
     def index(place: Position, last: bool) -> int:
         if (place.unit or ("s" if clip.info else "f")) == "s":
-            return bisect.bisect_left(times, place.value - Fraction(1, 2000))  # containers round times to milliseconds
+            return bisect.bisect_left(
+                times, place.value - Fraction(1, 2000)
+            )  # containers round times to milliseconds
         return bisect.bisect_left(numbers, place.value + last)
 
     kept = range(index(start, False) if start else 0, index(end, True) if end else clip.count)
@@ -75,10 +90,21 @@ def part(clip: Footage, start: Position | None, end: Position | None, fps: Fract
     if len(kept) == clip.count:
         return clip, said
     extras = info.extras.without_timecode()
-    extras = replace(extras, chapters=0, others=(*extras.others, *["list of chapters"] * bool(extras.chapters)))
+    extras = replace(
+        extras, chapters=0, others=(*extras.others, *["list of chapters"] * bool(extras.chapters))
+    )
     ticks, span = info.ticks[kept.start : kept.stop], (info.origin + begins, info.origin + ends)
-    cut = replace(info, frames=len(kept), start=Fraction(0), ticks=ticks - ticks[0], last=ends - times[kept[-1]], span=span)
-    return replace(clip, count=len(kept), info=replace(cut, repeats=None, extras=extras), whole=info, kept=kept), said
+    cut = replace(
+        info,
+        frames=len(kept),
+        start=Fraction(0),
+        ticks=ticks - ticks[0],
+        last=ends - times[kept[-1]],
+        span=span,
+    )
+    return replace(
+        clip, count=len(kept), info=replace(cut, repeats=None, extras=extras), whole=info, kept=kept
+    ), said
 
 
 def progressive(clip: Footage, kind: str = "auto") -> tuple[Footage, str]:
@@ -96,7 +122,10 @@ def progressive(clip: Footage, kind: str = "auto") -> tuple[Footage, str]:
     elif kind != "auto":
         found = fields.Fields("tff" if kind == "tff" else "bff")
     if found is None:
-        return clip, "its frames show no fields and stay as they are (if they do, give --fields tff, bff or telecine)"
+        return (
+            clip,
+            "its frames show no fields and stay as they are (if they do, give --fields tff, bff or telecine)",
+        )
     if min(clip.size) < 4:
         raise VSRError(f"{clip.path} is too small to have fields: leave --deinterlace out.")
     if found.telecine and (clip.transparent or (info and info.variable)):
@@ -111,8 +140,19 @@ def progressive(clip: Footage, kind: str = "auto") -> tuple[Footage, str]:
     count = sum(1 for _ in made.frames())  # the filter decides on the last, incomplete cycle
     made = replace(made, count=count)
     if made.info:
-        fps, extras = made.info.fps * (fields.CYCLE - 1) / fields.CYCLE, made.info.extras.without_timecode()
-        film = replace(made.info, fps=fps, frames=count, base=1 / fps, ticks=np.arange(count), last=1 / fps, repeats=None)
+        fps, extras = (
+            made.info.fps * (fields.CYCLE - 1) / fields.CYCLE,
+            made.info.extras.without_timecode(),
+        )
+        film = replace(
+            made.info,
+            fps=fps,
+            frames=count,
+            base=1 / fps,
+            ticks=np.arange(count),
+            last=1 / fps,
+            repeats=None,
+        )
         made = replace(made, fps=fps, info=replace(film, extras=extras))
     return made, f"it is {found}: its {clip.count} frames become the {count} of the film"
 
@@ -120,4 +160,6 @@ def progressive(clip: Footage, kind: str = "auto") -> tuple[Footage, str]:
 def _detected(clip: Footage) -> fields.Fields | None:
     if clip.info is None:
         return fields.detect(to_uint8(frame[..., 1]) for frame in clip.frames())
-    return fields.detect(video.lumas(clip.path, clip.whole or clip.info, clip.kept), clip.info.interlaced)
+    return fields.detect(
+        video.lumas(clip.path, clip.whole or clip.info, clip.kept), clip.info.interlaced
+    )

@@ -91,7 +91,11 @@ class Footage:
     @property
     def stored(self) -> tuple[Path, ...]:
         """The files on disk that the clip is read from."""
-        return (self.place.root / database.DATA,) if isinstance(self.place, database.Database) else self.files or (self.path,)
+        return (
+            (self.place.root / database.DATA,)
+            if isinstance(self.place, database.Database)
+            else self.files or (self.path,)
+        )
 
     @property
     def rate(self) -> Fraction:
@@ -129,11 +133,20 @@ class Footage:
         if self.kind == "frames":
             return read_ahead(self._images(alpha))
         info = self.whole or self.info
-        return read_ahead(video.decode(self.path, info, deep=self.deep, alpha=alpha, kept=self.kept, fields=self.fields))
+        return read_ahead(
+            video.decode(
+                self.path, info, deep=self.deep, alpha=alpha, kept=self.kept, fields=self.fields
+            )
+        )
 
     def _images(self, alpha: Alpha) -> Generator[np.ndarray, None, None]:
         images = (
-            decode_picture((self.place or Folder(file.parent)).read(file.name), str(file), deep=self.deep, alpha=alpha)
+            decode_picture(
+                (self.place or Folder(file.parent)).read(file.name),
+                str(file),
+                deep=self.deep,
+                alpha=alpha,
+            )
             for file in self.files
         )
         # An alpha channel keeps its fields.
@@ -147,10 +160,14 @@ def check_exists(path: Path) -> None:
         VSRError: it does not.
     """
     if not path.exists():
-        raise VSRError(f"{path} does not exist: give a video, a folder of frames, or a folder of either.")
+        raise VSRError(
+            f"{path} does not exist: give a video, a folder of frames, or a folder of either."
+        )
 
 
-def open_source(path: Path, failures: dict[str, str] | None = None, reading: Reading = Reading()) -> dict[str, Footage]:  # noqa: B008
+def open_source(
+    path: Path, failures: dict[str, str] | None = None, reading: Reading = Reading()
+) -> dict[str, Footage]:  # noqa: B008
     """The clips of SRC by name, in natural order. A warning names what a folder holds besides; see `finding`.
 
     Args:
@@ -163,13 +180,21 @@ def open_source(path: Path, failures: dict[str, str] | None = None, reading: Rea
     """
     if path.is_file():
         if path.suffix.lower() in PICTURES:
-            return {path.stem: _open_frames(path.stem, path, Frames(Folder(path.parent), (path.name,)), True, reading)}
+            return {
+                path.stem: _open_frames(
+                    path.stem, path, Frames(Folder(path.parent), (path.name,)), True, reading
+                )
+            }
         if not finding.is_video(path.name):
-            raise VSRError(f"{path} does not have the suffix of a video or an image: give one of them, or a folder of clips.")
+            raise VSRError(
+                f"{path} does not have the suffix of a video or an image: give one of them, or a folder of clips."
+            )
         return {path.stem: _open_video(path.stem, path, True, reading)}
     check_exists(path)
     if not path.is_dir():
-        raise VSRError(f"{path} is neither a file nor a folder: restore a pipe as a stream, with `vsr restore - -`.")
+        raise VSRError(
+            f"{path} is neither a file nor a folder: restore a pipe as a stream, with `vsr restore - -`."
+        )
     found = finding.find(Folder(path), side=reading.side, exclude=reading.exclude)
     if not found:
         raise VSRError(
@@ -196,7 +221,11 @@ def holds_images(path: Path, reading: Reading) -> bool:
     if not path.is_dir():
         return False
     entries = Folder(path).entries()
-    files = [name for name in entries.files if not any(fnmatchcase(name, pattern) for pattern in reading.exclude)]
+    files = [
+        name
+        for name in entries.files
+        if not any(fnmatchcase(name, pattern) for pattern in reading.exclude)
+    ]
     return not entries.folders and own.differ_in_size(Folder(path), files)
 
 
@@ -211,7 +240,9 @@ def open_images(path: Path, failures: dict[str, str], reading: Reading) -> dict[
         for stem, file in own.images(folder.place, folder.files or ()).items():
             name = f"{folder.name}/{stem}" if folder.name else stem
             try:
-                clips[name] = _open_frames(name, path / folder.path / file, Frames(folder.place, (file,)), False, reading)
+                clips[name] = _open_frames(
+                    name, path / folder.path / file, Frames(folder.place, (file,)), False, reading
+                )
             except VSRError as error:
                 failures.setdefault(name, str(error))
     return clips
@@ -219,13 +250,17 @@ def open_images(path: Path, failures: dict[str, str], reading: Reading) -> dict[
 
 def _open_video(name: str, path: Path, alone: bool, reading: Reading) -> Footage:
     info = video.with_colours(video.probe(path, raw=reading.raw), reading.matrix, reading.range)
-    fields = ["it is interlaced, and both fields are read as one image, except by `vsr restore --deinterlace`"] * info.interlaced
+    fields = [
+        "it is interlaced, and both fields are read as one image, except by `vsr restore --deinterlace`"
+    ] * info.interlaced
     for note in (*video.notes_of(replace(info, interlaced=False)), *fields):
         log.warning("%s: %s.", path, note)
     video.check_pixels(path, info, deep=reading.deep, alpha=reading.alpha)
     alpha: Alpha = "drop" if reading.alpha == "keep" and not info.alpha else reading.alpha
     size = (info.height, info.width)
-    return Footage(name, path, "video", size, info.frames, info.fps, alone, info.depth > 8, alpha, info)
+    return Footage(
+        name, path, "video", size, info.frames, info.fps, alone, info.depth > 8, alpha, info
+    )
 
 
 def _open_frames(name: str, path: Path, frames: Frames, alone: bool, reading: Reading) -> Footage:
@@ -233,7 +268,22 @@ def _open_frames(name: str, path: Path, frames: Frames, alone: bool, reading: Re
     files = tuple(Path(str(frames.place)) / file for file in frames.names)
     deep = reading.deep and any(header.deep for header in headers)
     place = frames.place if isinstance(frames.place, database.Database) else None
-    clip = Footage(name, path, "frames", headers[0].size, len(files), None, alone, deep, reading.alpha, None, files, place)
-    if clip.transparent and all(alpha.min() == np.iinfo(alpha.dtype).max for alpha in clip.alphas()):
+    clip = Footage(
+        name,
+        path,
+        "frames",
+        headers[0].size,
+        len(files),
+        None,
+        alone,
+        deep,
+        reading.alpha,
+        None,
+        files,
+        place,
+    )
+    if clip.transparent and all(
+        alpha.min() == np.iinfo(alpha.dtype).max for alpha in clip.alphas()
+    ):
         return replace(clip, alpha="drop")
     return clip

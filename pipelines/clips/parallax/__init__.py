@@ -33,7 +33,11 @@ _FIRST_PATH: dict[Split, int] = {"train": 0, "validation": 0, "test": 2}
 
 def clips(spec: Parallax) -> list[tuple[str, Split]]:
     """The names of the clips, such as `train_000_dolly`, and their splits, in order."""
-    return [(_name(split, number), split) for split, count in spec.clips.items() for number in range(count)]
+    return [
+        (_name(split, number), split)
+        for split, count in spec.clips.items()
+        for number in range(count)
+    ]
 
 
 def scene(spec: Parallax, name: str) -> Scene:
@@ -81,7 +85,9 @@ def rendered(spec: Parallax, name: str) -> Iterator[dict[str, np.ndarray]]:
     assert spec.rendered is not None
     small = scene(spec, name).reduced(spec.rendered.scale)
     if min(small.height, small.width) < 1:
-        raise VSRError(f"{spec.width}x{spec.height} at scale {spec.rendered.scale:g} leaves no pixel: lower `rendered.scale`.")
+        raise VSRError(
+            f"{spec.width}x{spec.height} at scale {spec.rendered.scale:g} leaves no pixel: lower `rendered.scale`."
+        )
     return _frames(spec, small)
 
 

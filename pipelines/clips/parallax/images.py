@@ -30,7 +30,9 @@ class Sampling:
     @property
     def offsets(self) -> tuple[tuple[float, float], ...]:
         """The positions of the rays relative to the pixel's centre, in pixels to the right and down."""
-        places = [self.aperture * ((step + 0.5) / len(self.rows) - 0.5) for step in range(len(self.rows))]
+        places = [
+            self.aperture * ((step + 0.5) / len(self.rows) - 0.5) for step in range(len(self.rows))
+        ]
         return tuple((places[column], places[row]) for column, row in enumerate(self.rows))
 
 
@@ -75,7 +77,9 @@ def _atlas(of_surfaces: tuple[str, ...], seed: int) -> Atlas:
         height, width = texture.shape[:2]
         columns, column_starts = _levels(width)
         rows, row_starts = _levels(height)
-        block = np.zeros((row_starts[-1] + rows[-1] + 1, column_starts[-1] + columns[-1] + 1, 3), np.uint8)
+        block = np.zeros(
+            (row_starts[-1] + rows[-1] + 1, column_starts[-1] + columns[-1] + 1, 3), np.uint8
+        )
         across = texture
         for column, left in zip(columns, column_starts, strict=True):
             if column != width:
@@ -114,7 +118,9 @@ def _levels(size: int) -> tuple[list[int], list[int]]:
     return sizes, starts
 
 
-def image(scene: Scene, view: View, atlas: Atlas, sampling: Sampling = LENS) -> tuple[np.ndarray, np.ndarray]:
+def image(
+    scene: Scene, view: View, atlas: Atlas, sampling: Sampling = LENS
+) -> tuple[np.ndarray, np.ndarray]:
     """The frame and its albedo, (H, W, 3) uint8 each; a ray returns albedo x shading.
 
     Shading multiplies gamma-encoded values, so the ratio of frame and albedo follows Lambert's law directly.
@@ -128,7 +134,9 @@ def image(scene: Scene, view: View, atlas: Atlas, sampling: Sampling = LENS) -> 
         y = (np.arange(scene.height) + dy).astype(np.float32)
         index = view.visible(x, y)[0]
         for band in bands:
-            column, row, shading = _look_up(table, atlas, index[band], x, y[band, None], number, sampling)
+            column, row, shading = _look_up(
+                table, atlas, index[band], x, y[band, None], number, sampling
+            )
             albedo = cv2.remap(atlas.image, column, row, cv2.INTER_LINEAR).astype(np.float32)
             plain[band] += albedo
             albedo *= cv2.merge([shading] * 3)  # faster than broadcasting over so short an axis
@@ -160,7 +168,13 @@ def _table(scene: Scene, view: View) -> np.ndarray:
 
 
 def _look_up(
-    table: np.ndarray, atlas: Atlas, index: np.ndarray, x: np.ndarray, y: np.ndarray, number: int, sampling: Sampling
+    table: np.ndarray,
+    atlas: Atlas,
+    index: np.ndarray,
+    x: np.ndarray,
+    y: np.ndarray,
+    number: int,
+    sampling: Sampling,
 ) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
     """Column and row in the atlas and shading for one ray per pixel, (H, W) float32 each."""
     rays = len(sampling.rows)
@@ -171,13 +185,21 @@ def _look_up(
     # The level depends on the spacing of the rays on the texture along each axis. The rays of a pixel round it up or down
     # alternately, so their mean blends neighbouring levels.
     spacing = depth * np.float32(sampling.aperture / np.sqrt(rays))
-    level_u = _level((m[0] - u * m[6]) * spacing, (m[1] - u * m[7]) * spacing, (number + 0.5) / rays)
-    level_v = _level((m[3] - v * m[6]) * spacing, (m[4] - v * m[7]) * spacing, (number * 5 % rays + 0.5) / rays)
+    level_u = _level(
+        (m[0] - u * m[6]) * spacing, (m[1] - u * m[7]) * spacing, (number + 0.5) / rays
+    )
+    level_v = _level(
+        (m[3] - v * m[6]) * spacing, (m[4] - v * m[7]) * spacing, (number * 5 % rays + 0.5) / rays
+    )
     first = index.astype(np.intp) * LEVELS
     at_u, at_v = first + level_u, first + level_v
     width, height = per_pixel(atlas.sizes.T, index)
-    column = _fold(u, width) * np.take(atlas.scales[0], at_u) + (np.take(atlas.starts[0], at_u) - np.float32(0.5))
-    row = _fold(v, height) * np.take(atlas.scales[1], at_v) + (np.take(atlas.starts[1], at_v) - np.float32(0.5))
+    column = _fold(u, width) * np.take(atlas.scales[0], at_u) + (
+        np.take(atlas.starts[0], at_u) - np.float32(0.5)
+    )
+    row = _fold(v, height) * np.take(atlas.scales[1], at_v) + (
+        np.take(atlas.starts[1], at_v) - np.float32(0.5)
+    )
     foot_u, foot_v, above_squared, above, ambient, strength = per_pixel(table[9:], index)
     distance = np.sqrt((u - foot_u) ** 2 + (v - foot_v) ** 2 + above_squared)
     return column, row, ambient + strength * above / distance

@@ -23,11 +23,17 @@ MAX_SPEED = 90.0
 
 def dolly(rng: np.random.Generator, base: Pose, reach: float, width: int, fps: float) -> Path:
     """Forward and back, slightly sideways."""
-    period, phase, side = rng.uniform(3.2, 4.2), rng.uniform(-0.5, 0.1) + np.pi * rng.integers(2), rng.uniform(-0.4, 0.4)
+    period, phase, side = (
+        rng.uniform(3.2, 4.2),
+        rng.uniform(-0.5, 0.1) + np.pi * rng.integers(2),
+        rng.uniform(-0.4, 0.4),
+    )
 
     def at(seconds: float) -> Camera:
         along = 0.3 * reach * np.sin(2 * np.pi * seconds / period + phase)
-        return _camera(base, (side * along, 0, along), (0.05 * side * along / reach, 0, 0), FOCAL * width)
+        return _camera(
+            base, (side * along, 0, along), (0.05 * side * along / reach, 0, 0), FOCAL * width
+        )
 
     return at
 
@@ -46,7 +52,11 @@ def pan(rng: np.random.Generator, base: Pose, reach: float, width: int, fps: flo
 
 def orbit(rng: np.random.Generator, base: Pose, reach: float, width: int, fps: float) -> Path:
     """An arc around the subject, which stays in the centre."""
-    period, phase, radius = rng.uniform(3.4, 4.4), rng.uniform(-0.6, 0.0) + np.pi * rng.integers(2), 0.8 * reach
+    period, phase, radius = (
+        rng.uniform(3.4, 4.4),
+        rng.uniform(-0.6, 0.0) + np.pi * rng.integers(2),
+        0.8 * reach,
+    )
 
     def at(seconds: float) -> Camera:
         angle = 0.28 * np.sin(2 * np.pi * seconds / period + phase)
@@ -73,7 +83,11 @@ def handheld(rng: np.random.Generator, base: Pose, reach: float, width: int, fps
     """A walking camera: drift and shake about every axis."""
     rates = np.array([0.45, 1.3, 2.9, 5.3])[:, None] * rng.uniform(0.85, 1.15, (4, 6))
     phases = rng.uniform(0, 2 * np.pi, (4, 6))
-    sizes = np.array([1.0, 0.55, 0.25, 0.07])[:, None] * np.array([0.09, 0.03, 0.06, 0.04, 0.03, 0.02]) / 1.5
+    sizes = (
+        np.array([1.0, 0.55, 0.25, 0.07])[:, None]
+        * np.array([0.09, 0.03, 0.06, 0.04, 0.03, 0.02])
+        / 1.5
+    )
 
     def at(seconds: float) -> Camera:
         shake = (sizes * np.sin(2 * np.pi * rates * seconds + phases)).sum(0)
@@ -89,7 +103,12 @@ def whip(rng: np.random.Generator, base: Pose, reach: float, width: int, fps: fl
 
     def at(seconds: float) -> Camera:
         wave = np.sin(2 * np.pi * seconds / period + phase)
-        return _camera(base, (0.05 * reach * wave, 0, 0), (size * wave, 0.1 * size * wave, 0.05 * wave), FOCAL * width)
+        return _camera(
+            base,
+            (0.05 * reach * wave, 0, 0),
+            (size * wave, 0.1 * size * wave, 0.05 * wave),
+            FOCAL * width,
+        )
 
     return at
 
@@ -100,7 +119,10 @@ PATHS: dict[str, Callable[[np.random.Generator, Pose, float, int, float], Path]]
 
 
 def _camera(
-    base: Pose, offset: tuple[float, float, float] | np.ndarray, turn: tuple[float, float, float] | np.ndarray, focal: float
+    base: Pose,
+    offset: tuple[float, float, float] | np.ndarray,
+    turn: tuple[float, float, float] | np.ndarray,
+    focal: float,
 ) -> Camera:
     """A camera that is moved by `offset` and rotated by `turn` (yaw, pitch, roll) from its base pose."""
     pose = base @ Pose(facing(*turn), np.asarray(offset, np.float64))

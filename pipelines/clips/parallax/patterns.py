@@ -22,7 +22,14 @@ _CONSONANTS = "bcdfghjklmnprstvwz"
 _VOWELS = "aeiou"
 
 
-def noise(rng: np.random.Generator, height: int, width: int, coarsest: int, octaves: int, gain: float = 0.5) -> np.ndarray:
+def noise(
+    rng: np.random.Generator,
+    height: int,
+    width: int,
+    coarsest: int,
+    octaves: int,
+    gain: float = 0.5,
+) -> np.ndarray:
     """Value noise summed over octaves: (height, width) float32 with mean 0 and standard deviation 1.
 
     Args:
@@ -38,7 +45,9 @@ def noise(rng: np.random.Generator, height: int, width: int, coarsest: int, octa
     return (total - total.mean()) / (total.std() + 1e-6)
 
 
-def _colour(rng: np.random.Generator, saturation: tuple[float, float], value: tuple[float, float]) -> np.ndarray:
+def _colour(
+    rng: np.random.Generator, saturation: tuple[float, float], value: tuple[float, float]
+) -> np.ndarray:
     """A colour of random hue: (3,) float32 in [0, 255]."""
     hsv = np.array([rng.uniform(0, 360), rng.uniform(*saturation), rng.uniform(*value)], np.float32)
     return cv2.cvtColor(hsv[None, None], cv2.COLOR_HSV2RGB)[0, 0] * 255
@@ -55,20 +64,26 @@ def _to_bytes(image: np.ndarray) -> np.ndarray:
 
 def _word(rng: np.random.Generator) -> str:
     syllables = int(rng.choice([1, 2, 2, 3]))
-    word = "".join(_CONSONANTS[rng.integers(18)] + _VOWELS[rng.integers(5)] for _ in range(syllables))
+    word = "".join(
+        _CONSONANTS[rng.integers(18)] + _VOWELS[rng.integers(5)] for _ in range(syllables)
+    )
     return word + (_CONSONANTS[rng.integers(18)] if rng.random() < 0.5 else "")
 
 
 def installed(package: str) -> Path:
     """The folder of an installed package, which is not imported."""
     spec = find_spec(package)
-    assert spec is not None and spec.submodule_search_locations, f"{package} is among the requirements"
+    assert spec is not None and spec.submodule_search_locations, (
+        f"{package} is among the requirements"
+    )
     return Path(spec.submodule_search_locations[0])
 
 
 @functools.lru_cache(maxsize=32)
 def _font(name: str, size: int) -> ImageFont.FreeTypeFont:
-    return ImageFont.truetype(str(installed("matplotlib") / "mpl-data" / "fonts" / "ttf" / f"{name}.ttf"), size)
+    return ImageFont.truetype(
+        str(installed("matplotlib") / "mpl-data" / "fonts" / "ttf" / f"{name}.ttf"), size
+    )
 
 
 def page(rng: np.random.Generator) -> np.ndarray:
@@ -78,7 +93,9 @@ def page(rng: np.random.Generator) -> np.ndarray:
     draw = ImageDraw.Draw(image)
     ink = tuple(int(value) for value in _colour(rng, (0.2, 0.9), (0.1, 0.35)))
     family = str(rng.choice(["DejaVuSerif", "DejaVuSans", "DejaVuSansMono"]))
-    draw.text((30, 22), _word(rng).capitalize() + " " + _word(rng), ink, _font("DejaVuSans-Bold", 46))
+    draw.text(
+        (30, 22), _word(rng).capitalize() + " " + _word(rng), ink, _font("DejaVuSans-Bold", 46)
+    )
     draw.rectangle((30, 86, SIDE - 30, 89), ink)
     size = int(rng.integers(19, 27))
     font, top = _font(family, size), 104
@@ -119,7 +136,9 @@ def chart(rng: np.random.Generator) -> np.ndarray:
     zone = 0.5 + 0.45 * np.cos(rng.uniform(26, 40) * np.pi * radius**2)
     image[16 : 16 + quarter, 16 : 16 + quarter] = np.where(radius < 1, zone, 0.92)
     star = np.sin(np.arctan2(v, u) * int(rng.integers(16, 30))) > 0
-    image[16 : 16 + quarter, -16 - quarter : -16] = np.where((radius < 1) & (radius > 0.06), np.where(star, 0.06, 0.95), 0.92)
+    image[16 : 16 + quarter, -16 - quarter : -16] = np.where(
+        (radius < 1) & (radius > 0.06), np.where(star, 0.06, 0.95), 0.92
+    )
     bars = np.cos(np.pi * (x / 40) ** 2 / 2.2) > 0
     image[SIDE // 2 + 10 : SIDE // 2 + 100, 16:-16] = np.where(bars, 0.06, 0.95)[:90, 16:-16]
     tinted = _paint(np.array([255, 253, 248]), image)
@@ -127,9 +146,16 @@ def chart(rng: np.random.Generator) -> np.ndarray:
     draw = ImageDraw.Draw(picture)
     top = SIDE // 2 + 112
     for size in (34, 26, 20, 16, 13):
-        draw.text((20, top), " ".join(_word(rng) for _ in range(9)).upper(), (20, 20, 24), _font("DejaVuSans-Bold", size))
+        draw.text(
+            (20, top),
+            " ".join(_word(rng) for _ in range(9)).upper(),
+            (20, 20, 24),
+            _font("DejaVuSans-Bold", size),
+        )
         top += round(size * 1.3)
-    draw.rectangle((SIDE - 16, 0, SIDE, SIDE), tuple(int(c) for c in _colour(rng, (0.6, 0.9), (0.5, 0.8))))
+    draw.rectangle(
+        (SIDE - 16, 0, SIDE, SIDE), tuple(int(c) for c in _colour(rng, (0.6, 0.9), (0.5, 0.8)))
+    )
     return np.asarray(picture)
 
 
@@ -144,11 +170,24 @@ def foliage(rng: np.random.Generator) -> np.ndarray:
     light = np.linspace(0.16, 0.55, count) * np.exp(0.16 * rng.standard_normal(count))
     clumps = noise(rng, SIDE, SIDE, 5, 3)
     light *= np.exp(0.22 * clumps[centres[:, 1].astype(int), centres[:, 0].astype(int)])
-    hsv = np.stack([hue + rng.normal(0, 7, count), rng.uniform(0.3, 0.62, count), np.clip(light, 0.08, 0.8)], 1)
+    hsv = np.stack(
+        [hue + rng.normal(0, 7, count), rng.uniform(0.3, 0.62, count), np.clip(light, 0.08, 0.8)], 1
+    )
     colours = cv2.cvtColor(hsv[None].astype(np.float32), cv2.COLOR_HSV2RGB)[0] * 255
     for (x, y), size, angle, colour in zip(centres, sizes, angles, colours, strict=True):
         axes = (round(size * 16), round(size * 6))
-        cv2.ellipse(image, (round(x * 16), round(y * 16)), axes, angle, 0, 360, colour.tolist(), -1, cv2.LINE_AA, 4)
+        cv2.ellipse(
+            image,
+            (round(x * 16), round(y * 16)),
+            axes,
+            angle,
+            0,
+            360,
+            colour.tolist(),
+            -1,
+            cv2.LINE_AA,
+            4,
+        )
     return image
 
 
@@ -161,8 +200,12 @@ def grass(rng: np.random.Generator) -> np.ndarray:
     tips = feet + rng.normal(0, 9, (count, 2)) - (0, 5)
     patches = noise(rng, SIDE, SIDE, 4, 4)
     at = np.clip(feet, 0, SIDE - 1).astype(int)
-    light = np.linspace(0.25, 0.75, count) * np.exp(0.2 * rng.standard_normal(count) + 0.15 * patches[at[:, 1], at[:, 0]])
-    hsv = np.stack([hue + rng.normal(0, 9, count), rng.uniform(0.3, 0.6, count), np.clip(light, 0.05, 0.85)], 1)
+    light = np.linspace(0.25, 0.75, count) * np.exp(
+        0.2 * rng.standard_normal(count) + 0.15 * patches[at[:, 1], at[:, 0]]
+    )
+    hsv = np.stack(
+        [hue + rng.normal(0, 9, count), rng.uniform(0.3, 0.6, count), np.clip(light, 0.05, 0.85)], 1
+    )
     colours = cv2.cvtColor(hsv[None].astype(np.float32), cv2.COLOR_HSV2RGB)[0] * 255
     ends = np.rint(np.concatenate([feet, tips], 1) * 16).astype(int).tolist()
     for (x0, y0, x1, y1), colour in zip(ends, colours, strict=True):
@@ -179,7 +222,9 @@ def pebbles(rng: np.random.Generator) -> np.ndarray:
             x, y = rng.uniform(0, SIDE, 2)
             axes = size * rng.uniform(0.55, 1, 2)
             angle, value = rng.uniform(0, 180), rng.uniform(70, 205)
-            stone = np.clip(np.array([value + warm, value, value - 0.8 * warm]) + rng.normal(0, 2, 3), 0, 255)
+            stone = np.clip(
+                np.array([value + warm, value, value - 0.8 * warm]) + rng.normal(0, 2, 3), 0, 255
+            )
             for shrink, factor, shift in ((1.0, 0.5, 0.0), (0.88, 0.85, -0.04), (0.6, 1.05, -0.1)):
                 centre = (round((x + shift * size) * 16), round((y + shift * size) * 16))
                 extent = (round(axes[0] * shrink * 16), round(axes[1] * shrink * 16))
@@ -198,7 +243,9 @@ def bricks(rng: np.random.Generator) -> np.ndarray:
     shifted = x + (row % 2) * (width // 2)
     shades = rng.normal(1, 0.13, (rows, columns))[row, (shifted // width) % columns]
     rough = noise(rng, SIDE, SIDE, 48, 4, 0.8)
-    edge = np.minimum.reduce([y % height, height - 1 - y % height, shifted % width, width - 1 - shifted % width])
+    edge = np.minimum.reduce(
+        [y % height, height - 1 - y % height, shifted % width, width - 1 - shifted % width]
+    )
     mortar = edge + 0.7 * noise(rng, SIDE, SIDE, 128, 2) < 2.2
     brick = base * (shades + 0.09 * rough)[..., None]
     joint = np.array([188, 180, 168]) * (1 + 0.07 * rough)[..., None]
@@ -215,8 +262,14 @@ def planks(rng: np.random.Generator) -> np.ndarray:
         width = right - left
         cut = int(rng.integers(60, SIDE - 60))
         for top, bottom in ((0, cut), (cut, SIDE)):
-            grain = cv2.resize(noise(rng, 16, width, width // 2, 2, 0.8), (width, bottom - top), interpolation=cv2.INTER_CUBIC)
-            x = np.linspace(-1, 1, width, dtype=np.float32) + 0.35 * noise(rng, bottom - top, width, 2, 2)
+            grain = cv2.resize(
+                noise(rng, 16, width, width // 2, 2, 0.8),
+                (width, bottom - top),
+                interpolation=cv2.INTER_CUBIC,
+            )
+            x = np.linspace(-1, 1, width, dtype=np.float32) + 0.35 * noise(
+                rng, bottom - top, width, 2, 2
+            )
             rings = np.sin(rng.uniform(14, 30) * x + rng.uniform(0, 6))
             fine = noise(rng, bottom - top, width, width, 1)
             tone = rng.normal(1, 0.1) * (1 + 0.07 * grain + 0.06 * rings + 0.025 * fine)
@@ -256,15 +309,29 @@ def facade(rng: np.random.Generator) -> np.ndarray:
             left, top = column * step_x + step_x // 4, row * step_y + step_y // 5
             right, bottom = left + step_x // 2, top + round(step_y * 0.62)
             cv2.rectangle(image, (left - 5, top - 5), (right + 5, bottom + 5), frame, -1)
-            glass = np.linspace(rng.uniform(40, 110), rng.uniform(20, 60), bottom - top)[:, None, None]
-            pane = np.broadcast_to(glass * np.array([0.85, 0.95, 1.1]), (bottom - top, right - left, 3)).copy()
+            glass = np.linspace(rng.uniform(40, 110), rng.uniform(20, 60), bottom - top)[
+                :, None, None
+            ]
+            pane = np.broadcast_to(
+                glass * np.array([0.85, 0.95, 1.1]), (bottom - top, right - left, 3)
+            ).copy()
             if rng.random() < 0.4:  # a blind
-                pane[: int(rng.uniform(0.2, 0.8) * len(pane))] = 150 + 60 * (np.arange(right - left) % 4 < 2)[None, :, None]
+                pane[: int(rng.uniform(0.2, 0.8) * len(pane))] = (
+                    150 + 60 * (np.arange(right - left) % 4 < 2)[None, :, None]
+                )
             image[top:bottom, left:right] = _to_bytes(pane)
             middle = (left + right) // 2
             cv2.line(image, (middle, top), (middle, bottom), frame, 3)
-            cv2.line(image, (left, top + (bottom - top) // 3), (right, top + (bottom - top) // 3), frame, 3)
-            cv2.rectangle(image, (left - 9, bottom + 5), (right + 9, bottom + 11), (base * 0.6).tolist(), -1)
+            cv2.line(
+                image,
+                (left, top + (bottom - top) // 3),
+                (right, top + (bottom - top) // 3),
+                frame,
+                3,
+            )
+            cv2.rectangle(
+                image, (left - 9, bottom + 5), (right + 9, bottom + 11), (base * 0.6).tolist(), -1
+            )
     return image
 
 
@@ -272,7 +339,9 @@ def fabric(rng: np.random.Generator) -> np.ndarray:
     """A checked cloth with a visible weave."""
     colours = [_colour(rng, (0.15, 0.5), (0.4, 0.8)) for _ in range(4)]
     stripes = rng.integers(8, 40, 40)
-    threads = np.concatenate([np.full((n, 3), colours[i % 4]) for i, n in enumerate(stripes)])[:SIDE]
+    threads = np.concatenate([np.full((n, 3), colours[i % 4]) for i, n in enumerate(stripes)])[
+        :SIDE
+    ]
     threads = np.resize(threads, (SIDE, 3))
     y, x = np.mgrid[0:SIDE, 0:SIDE]
     over = ((x + y) // 2 % 2 == 0)[..., None]
@@ -284,7 +353,10 @@ def plaster(rng: np.random.Generator) -> np.ndarray:
     """A painted rough wall."""
     height = noise(rng, SIDE, SIDE, 24, 5, 0.75)
     relief = height - np.pad(height, 1, "edge")[:-2, :-2]  # lit from the upper left
-    return _paint(_colour(rng, (0.05, 0.22), (0.65, 0.85)), 1 + 0.1 * relief + 0.02 * noise(rng, SIDE, SIDE, 3, 3))
+    return _paint(
+        _colour(rng, (0.05, 0.22), (0.65, 0.85)),
+        1 + 0.1 * relief + 0.02 * noise(rng, SIDE, SIDE, 3, 3),
+    )
 
 
 def books(rng: np.random.Generator) -> np.ndarray:
@@ -296,15 +368,27 @@ def books(rng: np.random.Generator) -> np.ndarray:
         while left < 610:
             width, height = int(rng.integers(18, 44)), int(rng.integers(176, 226))
             colour = _colour(rng, (0.15, 0.85), (0.25, 0.85))
-            grain = 1 + 0.05 * noise(rng, height, width, max(width // 2, 2), 2) - 0.22 * np.linspace(-1, 1, width) ** 4
+            grain = (
+                1
+                + 0.05 * noise(rng, height, width, max(width // 2, 2), 2)
+                - 0.22 * np.linspace(-1, 1, width) ** 4
+            )
             spine = Image.fromarray(np.rot90(_paint(colour, grain)).copy())
             draw = ImageDraw.Draw(spine)
             ink = (245, 236, 210) if colour.mean() < 135 else (30, 26, 30)
             title = f"{_word(rng).capitalize()} {_word(rng)}"
-            draw.text((height // 2, width // 2), title, ink, _font("DejaVuSerif-Bold", max(10, width // 2)), anchor="mm")
+            draw.text(
+                (height // 2, width // 2),
+                title,
+                ink,
+                _font("DejaVuSerif-Bold", max(10, width // 2)),
+                anchor="mm",
+            )
             for band in (10, height - 16):
                 draw.rectangle((band, 0, band + 3, width), ink)
-            image.paste(spine.transpose(Image.Transpose.ROTATE_270), (left, top + shelf - 16 - height))
+            image.paste(
+                spine.transpose(Image.Transpose.ROTATE_270), (left, top + shelf - 16 - height)
+            )
             left += width + 1
         board = _paint(np.array([128, 88, 54]), 1 + 0.15 * noise(rng, 16, 640, 320, 3))
         image.paste(Image.fromarray(board), (0, top + shelf - 16))
@@ -323,13 +407,33 @@ def hills(rng: np.random.Generator) -> np.ndarray:
         line = height * (0.5 + 0.1 * ridge) + (26 - 3 * ridge) * noise(rng, 2, width, 4, 7, 0.5)[0]
         near = ridge / 4
         wood = noise(rng, height, width, 48, 4, 0.85)
-        green = np.array([74 - 20 * near, 104 - 12 * near, 66 - 34 * near]) * (1 + (0.1 + 0.2 * near) * wood)[..., None]
+        green = (
+            np.array([74 - 20 * near, 104 - 12 * near, 66 - 34 * near])
+            * (1 + (0.1 + 0.2 * near) * wood)[..., None]
+        )
         haze = 0.6 * (1 - near)
-        image = np.where((y > line)[..., None], green * (1 - haze) + np.array([170, 190, 205]) * haze, image)
+        image = np.where(
+            (y > line)[..., None], green * (1 - haze) + np.array([170, 190, 205]) * haze, image
+        )
     return _to_bytes(image)
 
 
 PATTERNS: dict[str, Pattern] = {
     pattern.__name__: pattern
-    for pattern in (page, sign, chart, foliage, grass, pebbles, bricks, planks, tiles, facade, fabric, plaster, books, hills)
+    for pattern in (
+        page,
+        sign,
+        chart,
+        foliage,
+        grass,
+        pebbles,
+        bricks,
+        planks,
+        tiles,
+        facade,
+        fabric,
+        plaster,
+        books,
+        hills,
+    )
 }

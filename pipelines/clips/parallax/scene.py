@@ -100,7 +100,9 @@ class Polygon:
 
     def contains(self, s: np.ndarray, t: np.ndarray) -> np.ndarray:
         inside = np.zeros(np.broadcast_shapes(s.shape, t.shape), bool)
-        for (s0, t0), (s1, t1) in zip(self.vertices, self.vertices[1:] + self.vertices[:1], strict=True):
+        for (s0, t0), (s1, t1) in zip(
+            self.vertices, self.vertices[1:] + self.vertices[:1], strict=True
+        ):
             if t0 != t1:
                 inside ^= ((t0 > t) != (t1 > t)) & (s < s0 + (t - t0) * ((s1 - s0) / (t1 - t0)))
         return inside
@@ -238,7 +240,14 @@ class Scene:
             normals.append(side * axes[:, 2])
             lamps.append((np.array(self.lamp.position) - pose.origin) @ pose.axes * (1, 1, side))
         projections = np.stack(project)
-        return View(self, projections, np.linalg.inv(projections), np.stack(normals), np.stack(lamps), tuple(turned))
+        return View(
+            self,
+            projections,
+            np.linalg.inv(projections),
+            np.stack(normals),
+            np.stack(lamps),
+            tuple(turned),
+        )
 
     def _principal(self) -> tuple[float, float]:
         return self.principal or ((self.width - 1) / 2, (self.height - 1) / 2)
@@ -293,7 +302,9 @@ class View:
             np.copyto(index[box], np.uint8(number), where=front)
         return index, nearest
 
-    def hides(self, x: np.ndarray, y: np.ndarray, own: np.ndarray, inverse: np.ndarray) -> np.ndarray:
+    def hides(
+        self, x: np.ndarray, y: np.ndarray, own: np.ndarray, inverse: np.ndarray
+    ) -> np.ndarray:
         """Whether other surfaces occlude points of the scene.
 
         Args:
@@ -308,7 +319,10 @@ class View:
         # On an edge where two planes meet, both have the same depth. The tolerance keeps rounding from hiding such points.
         nearer = inverse * (1 + 1e-9)
         # Points come roughly from top to bottom, so those that a surface can hide are a short run of them.
-        lowest_so_far, highest_to_come = np.maximum.accumulate(y), np.minimum.accumulate(y[::-1])[::-1].copy()
+        lowest_so_far, highest_to_come = (
+            np.maximum.accumulate(y),
+            np.minimum.accumulate(y[::-1])[::-1].copy(),
+        )
         for number, surface, (left, right), (top, bottom) in self._facing:
             run = slice(lowest_so_far.searchsorted(top), highest_to_come.searchsorted(bottom))
             m = self.unproject[number]
@@ -338,8 +352,12 @@ class View:
         extent = self.scene.surfaces[number].shape.extent
         if extent is not None:
             a, b = extent
-            corners = self.project[number] @ np.array([[-a, a, -a, a], [-b, -b, b, b], [1, 1, 1, 1]])
-            if (corners[2] > NEAR).all():  # otherwise the projected corners do not bound the surface
+            corners = self.project[number] @ np.array(
+                [[-a, a, -a, a], [-b, -b, b, b], [1, 1, 1, 1]]
+            )
+            if (
+                corners[2] > NEAR
+            ).all():  # otherwise the projected corners do not bound the surface
                 u, v = corners[0] / corners[2], corners[1] / corners[2]
                 return (u.min() - 1e-3, u.max() + 1e-3), (v.min() - 1e-3, v.max() + 1e-3)
         return (-np.inf, np.inf), (-np.inf, np.inf)
@@ -349,4 +367,8 @@ def per_pixel(table: np.ndarray, index: np.ndarray) -> np.ndarray:
     """`table[..., index]` for values of surfaces, (..., S), and the surface of each pixel, (H, W). Faster, as it fills runs of pixels."""
     flat = index.ravel()
     edges = np.concatenate([[0], np.flatnonzero(flat[1:] != flat[:-1]) + 1, [len(flat)]])
-    return table[..., flat[edges[:-1]]].repeat(edges[1:] - edges[:-1], axis=-1).reshape(*table.shape[:-1], *index.shape)
+    return (
+        table[..., flat[edges[:-1]]]
+        .repeat(edges[1:] - edges[:-1], axis=-1)
+        .reshape(*table.shape[:-1], *index.shape)
+    )

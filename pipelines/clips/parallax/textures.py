@@ -18,23 +18,42 @@ from pipelines.params import Split
 from pipelines.support.errors import VSRError
 
 PICTURES: dict[Split, tuple[str, ...]] = {
-    "train": ("astronaut.png", "coffee.png", "motorcycle_left.png", "rocket.jpg", "ihc.png", "page.png"),
+    "train": (
+        "astronaut.png",
+        "coffee.png",
+        "motorcycle_left.png",
+        "rocket.jpg",
+        "ihc.png",
+        "page.png",
+    ),
     "validation": ("flower.jpg", "moon.png", "coins.png"),
     "test": ("china.jpg", "chelsea.png", "camera.png", "text.png"),
 }
 """Photographs on objects."""
 
-GROUNDS: dict[Split, tuple[str, ...]] = {"train": ("gravel.png", "brick.png"), "validation": (), "test": ("grass.png",)}
+GROUNDS: dict[Split, tuple[str, ...]] = {
+    "train": ("gravel.png", "brick.png"),
+    "validation": (),
+    "test": ("grass.png",),
+}
 """Photographs of materials. They are grey, and are tinted here."""
 
-VIEWS: dict[Split, tuple[str, ...]] = {"train": ("rocket.jpg",), "validation": (), "test": ("china.jpg",)}
+VIEWS: dict[Split, tuple[str, ...]] = {
+    "train": ("rocket.jpg",),
+    "validation": (),
+    "test": ("china.jpg",),
+}
 """Photographs for the distant background."""
 
 VARIANTS = 4
 """Number of textures per pattern and split."""
 
 _SCIKIT_LEARN = ("china.jpg", "flower.jpg")
-_TINTS = {"gravel.png": (1.08, 1.0, 0.9), "brick.png": (1.25, 0.92, 0.78), "grass.png": (0.86, 1.08, 0.6)}
+_TINTS = {
+    "gravel.png": (1.08, 1.0, 0.9),
+    "brick.png": (1.25, 0.92, 0.78),
+    "grass.png": (0.86, 1.08, 0.6),
+}
 _MAX_SIDE = 640
 
 
@@ -67,13 +86,17 @@ def load(seed: int, name: str) -> np.ndarray:
 
 
 def _photograph(file: str) -> np.ndarray:
-    package, folder = ("sklearn", "datasets/images") if file in _SCIKIT_LEARN else ("skimage", "data")
+    package, folder = (
+        ("sklearn", "datasets/images") if file in _SCIKIT_LEARN else ("skimage", "data")
+    )
     try:
         with (installed(package) / folder / file).open("rb") as stream, Image.open(stream) as image:
             pixels = np.asarray(image.convert("RGB"))
     except OSError as error:
         wheel = {"sklearn": "scikit-learn", "skimage": "scikit-image"}[package]
-        raise VSRError(f"{file} is missing from the installed {wheel}: install {wheel} again from its wheel.") from error
+        raise VSRError(
+            f"{file} is missing from the installed {wheel}: install {wheel} again from its wheel."
+        ) from error
     factor = _MAX_SIDE / max(pixels.shape)
     if factor < 1:
         pixels = cv2.resize(pixels, None, fx=factor, fy=factor, interpolation=cv2.INTER_AREA)

@@ -9,7 +9,9 @@ from pipelines.clips.parallax.scene import Scene, View, per_pixel
 Points = tuple[np.ndarray, np.ndarray, np.ndarray]
 
 
-def gbuffer(scene: Scene, before: View | None, now: View, after: View | None) -> dict[str, np.ndarray]:
+def gbuffer(
+    scene: Scene, before: View | None, now: View, after: View | None
+) -> dict[str, np.ndarray]:
     """The geometry at the pixel centres of `now`, and its motion to the neighbouring frames.
 
     Returns:
@@ -38,24 +40,36 @@ def gbuffer(scene: Scene, before: View | None, now: View, after: View | None) ->
     }
 
 
-def _points(view: View, index: np.ndarray, inverse: np.ndarray, x: np.ndarray, y: np.ndarray) -> np.ndarray:
+def _points(
+    view: View, index: np.ndarray, inverse: np.ndarray, x: np.ndarray, y: np.ndarray
+) -> np.ndarray:
     """The visible points in the coordinates of their surfaces: (2, H, W)."""
-    rows = [m[0] * x + m[1] * y[:, None] + m[2] for m in per_pixel(view.unproject.transpose(1, 2, 0)[:2], index)]
+    rows = [
+        m[0] * x + m[1] * y[:, None] + m[2]
+        for m in per_pixel(view.unproject.transpose(1, 2, 0)[:2], index)
+    ]
     return np.stack(rows) / inverse
 
 
-def _motion(scene: Scene, index: np.ndarray, points: np.ndarray, other: View | None) -> tuple[np.ndarray, np.ndarray]:
+def _motion(
+    scene: Scene, index: np.ndarray, points: np.ndarray, other: View | None
+) -> tuple[np.ndarray, np.ndarray]:
     """Flow (H, W, 2) to another frame, and whether each point is occluded there, (H, W) bool."""
     height, width = index.shape
     if other is None:
         return np.zeros((height, width, 2), np.float32), np.ones((height, width), bool)
     s, t = points
-    x, y, depth = (p[0] * s + p[1] * t + p[2] for p in per_pixel(other.project.transpose(1, 2, 0), index))
+    x, y, depth = (
+        p[0] * s + p[1] * t + p[2] for p in per_pixel(other.project.transpose(1, 2, 0), index)
+    )
     x, y = x / depth, y / depth
     lost = (x < 0) | (x > width - 1) | (y < 0) | (y > height - 1)
     kept = np.flatnonzero(~lost)
     lost.reshape(-1)[kept] = other.hides(
-        x.reshape(-1)[kept], y.reshape(-1)[kept], index.reshape(-1)[kept], 1 / depth.reshape(-1)[kept]
+        x.reshape(-1)[kept],
+        y.reshape(-1)[kept],
+        index.reshape(-1)[kept],
+        1 / depth.reshape(-1)[kept],
     )
     flow = np.stack([x - np.arange(width), y - np.arange(height)[:, None]], 2)
     return flow.astype(np.float32), lost

@@ -128,13 +128,20 @@ def arrow_array(values: Sequence[object], kind: pa.DataType) -> pa.Array:
         encoded = [str(value).encode() for value in values]
         buffers = [np.cumsum([0, *map(len, encoded)], dtype=np.int32).tobytes(), b"".join(encoded)]
     else:
-        buffers = [np.array(values, {pa.int32(): np.int32, pa.float64(): np.float64}[kind]).tobytes()]
+        buffers = [
+            np.array(values, {pa.int32(): np.int32, pa.float64(): np.float64}[kind]).tobytes()
+        ]
     return pa.Array.from_buffers(kind, len(values), [None, *map(pa.py_buffer, buffers)])
 
 
 def from_row(row: Mapping[str, Any]) -> Clip:
     """The clip of a row of the manifest."""
     attributes = ClipAttributes(
-        row["split"], row["fps"], row["height"], row["width"], row["source"], json.loads(row["parameters"])
+        row["split"],
+        row["fps"],
+        row["height"],
+        row["width"],
+        row["source"],
+        json.loads(row["parameters"]),
     )
     return Clip(row["clip"], row["frames"], attributes, row["sha256"], row["file"], row["first"])

@@ -15,7 +15,15 @@ from types import TracebackType
 import numpy as np
 import pyarrow as pa
 
-from pipelines.clips.storage.layout import MANIFEST, Clip, ClipAttributes, Frame, arrow_array, differences, write_manifest
+from pipelines.clips.storage.layout import (
+    MANIFEST,
+    Clip,
+    ClipAttributes,
+    Frame,
+    arrow_array,
+    differences,
+    write_manifest,
+)
 from pipelines.support.atomic import atomic_folder, file_name, write
 from pipelines.support.errors import VSRError
 
@@ -40,7 +48,14 @@ class ClipWriter:
         compress: compress frames without loss; for clips that are read in whole frames, not in crops.
     """
 
-    def __init__(self, folder: Path, name: str, scales: Mapping[str, float] | None = None, *, compress: bool = False) -> None:
+    def __init__(
+        self,
+        folder: Path,
+        name: str,
+        scales: Mapping[str, float] | None = None,
+        *,
+        compress: bool = False,
+    ) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         self.name = name
         self.path = part_path(folder, name)
@@ -55,7 +70,12 @@ class ClipWriter:
     def __enter__(self) -> ClipWriter:
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
         self.discard()
 
     def append(self, frame: Frame) -> None:
@@ -84,7 +104,9 @@ class ClipWriter:
             stored = differences(raw) if self._predicted(dtype) else raw
             columns += [
                 _binary(stored),
-                pa.ListArray.from_arrays(arrow_array([0, len(shape)], pa.int32()), arrow_array(shape, pa.int32())),
+                pa.ListArray.from_arrays(
+                    arrow_array([0, len(shape)], pa.int32()), arrow_array(shape, pa.int32())
+                ),
             ]
         self._writer.write_batch(pa.record_batch(columns, schema=self._schema))
         self.frames += 1
@@ -96,7 +118,9 @@ class ClipWriter:
             VSRError: the clip has no frames.
         """
         if self._writer is None:
-            raise VSRError(f"clip {self.name!r} has no frames: leave it out with `exclude` in its corpus.")
+            raise VSRError(
+                f"clip {self.name!r} has no frames: leave it out with `exclude` in its corpus."
+            )
         self._writer.close()
         self._writer = None
         clip = Clip(self.name, self.frames, attributes, self._hash.hexdigest())
@@ -171,7 +195,9 @@ def join(shards: Shards) -> None:
     """Write shards, one after the other."""
     for target, paths in shards.items():
         with _new_file(target, _schema(paths[0])) as writer:
-            for path in paths:  # one open file at a time, because there may be thousands of small clips
+            for (
+                path
+            ) in paths:  # one open file at a time, because there may be thousands of small clips
                 with pa.memory_map(str(path)) as source:
                     reader = pa.ipc.open_file(source)
                     for index in range(reader.num_record_batches):

@@ -16,7 +16,14 @@ silently.
 
 from __future__ import annotations
 
-from pipelines.clips.video.decoding import READABLE, check_pixels, colour_notes, decode, lumas, with_colours
+from pipelines.clips.video.decoding import (
+    READABLE,
+    check_pixels,
+    colour_notes,
+    decode,
+    lumas,
+    with_colours,
+)
 from pipelines.clips.video.encoding import CODECS, WRITABLE, Coding, coding, encode
 from pipelines.clips.video.frames import PixelFormat, check_size, rational
 from pipelines.clips.video.planning import Plan, notes_of, plan

@@ -49,7 +49,12 @@ def compare(planned: Plan, file: Path, target: Path) -> dict[str, object]:
             "pixels": info.pixels,
             "size": f"{info.width}x{info.height}",
         },
-        "target": {"file": target.name, "codec": found.codec, "pixels": found.pixels, "size": f"{found.width}x{found.height}"},
+        "target": {
+            "file": target.name,
+            "codec": found.codec,
+            "pixels": found.pixels,
+            "size": f"{found.width}x{found.height}",
+        },
         "frames": found.frames,
         "fps": str(info.fps),
         "variable": info.variable,
@@ -72,22 +77,32 @@ def _picture(planned: Plan, found: VideoInfo) -> list[str]:
         "the range": (found.range or "tv", how.range or "tv"),
         "the depth": (found.depth, how.depth),
     }
-    if abs(found.pixel_aspect - how.aspect) * planned.size[1] > 1:  # Matroska stores the displayed size in whole pixels
+    if (
+        abs(found.pixel_aspect - how.aspect) * planned.size[1] > 1
+    ):  # Matroska stores the displayed size in whole pixels
         compared["the pixel aspect"] = found.pixel_aspect, how.aspect
     if how.codec != "ffv1":
-        compared |= {"the primaries": (found.primaries, how.primaries), "the transfer": (found.transfer, how.transfer)}
+        compared |= {
+            "the primaries": (found.primaries, how.primaries),
+            "the transfer": (found.transfer, how.transfer),
+        }
     if how.codec not in HDR:
         return _differences(compared)
     compared["the content's light level"] = found.hdr.content, info.hdr.content
     actual, expected = (hdr.display or () for hdr in (found.hdr, info.hdr))
-    same = len(actual) == len(expected) and all(abs(a - b) <= Fraction(1, 5000) for a, b in zip(actual, expected, strict=True))
+    same = len(actual) == len(expected) and all(
+        abs(a - b) <= Fraction(1, 5000) for a, b in zip(actual, expected, strict=True)
+    )
     return _differences(compared) + ([] if same else ["the mastering display differs"])
 
 
 def _other_tracks(planned: Plan, found: VideoInfo, suffix: str) -> list[str]:
     """Differences in sound, subtitles, chapters, attachments, cover pictures and tags."""
     info = planned.info
-    sound = [[_SAME_IN_MP4.get(name, name) for name in codecs] for codecs in (found.audio, planned.sound_codecs)]
+    sound = [
+        [_SAME_IN_MP4.get(name, name) for name in codecs]
+        for codecs in (found.audio, planned.sound_codecs)
+    ]
     compared: dict[str, tuple[object, object]] = {
         "the audio": (sound[0], sound[1]),
         "the subtitles": (list(found.extras.subtitles), planned.subtitle_codecs),
@@ -107,7 +122,11 @@ def _other_tracks(planned: Plan, found: VideoInfo, suffix: str) -> list[str]:
 
 def _differences(compared: Mapping[str, tuple[object, object]]) -> list[str]:
     """A phrase for each property whose actual and expected value differ."""
-    return [f"{what} is {actual}, not {expected}" for what, (actual, expected) in compared.items() if actual != expected]
+    return [
+        f"{what} is {actual}, not {expected}"
+        for what, (actual, expected) in compared.items()
+        if actual != expected
+    ]
 
 
 def _time_error(planned: Plan, found: VideoInfo, file: Path) -> Fraction:
@@ -126,7 +145,15 @@ def _time_error(planned: Plan, found: VideoInfo, file: Path) -> Fraction:
     least = min(map(error, shifts))
     if least <= _tolerance(found):
         return least
-    return min([least, *(error(-_packet_shift(planned, found, file, *tracks)) for tracks in _copied(planned, found))])
+    return min(
+        [
+            least,
+            *(
+                error(-_packet_shift(planned, found, file, *tracks))
+                for tracks in _copied(planned, found)
+            ),
+        ]
+    )
 
 
 def _sound_starts(planned: Plan, found: VideoInfo, file: Path) -> list[str]:
@@ -149,7 +176,12 @@ def _copied(planned: Plan, found: VideoInfo) -> list[tuple[int, int]]:
 
 def _packet_shift(planned: Plan, found: VideoInfo, file: Path, new: int, old: int) -> Fraction:
     """How many seconds later the first packet of a audio track is than in the source, both from the start of their file."""
-    return first_packet(file, new) - found.origin - first_packet(planned.source, old) + planned.info.origin
+    return (
+        first_packet(file, new)
+        - found.origin
+        - first_packet(planned.source, old)
+        + planned.info.origin
+    )
 
 
 def _tolerance(info: VideoInfo) -> Fraction:

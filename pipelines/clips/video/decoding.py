@@ -65,7 +65,9 @@ def decode(
     check_pixels(path, info, deep=deep, alpha=alpha)
     with VideoReader(path, info.raw) as file:
         siting = "center" if info.codec in _CENTRED else "left"
-        to_rgb = _RgbConverter(matrix_of(info), siting, raw_format(info.depth > 8, alpha == "keep"), info.range)
+        to_rgb = _RgbConverter(
+            matrix_of(info), siting, raw_format(info.depth > 8, alpha == "keep"), info.range
+        )
         frames = _displayed(file, info, kept)
         for frame in fields.undone(frames) if fields else frames:
             yield rotated(to_rgb(frame), file.rotation)
@@ -106,13 +108,18 @@ def with_colours(info: VideoInfo, matrix: str | None, levels: str | None) -> Vid
     Raises:
         VSRError: a name is unknown.
     """
-    for option, name, known in (("--matrix", matrix, GIVEN_MATRICES), ("--range", levels, GIVEN_RANGES)):
+    for option, name, known in (
+        ("--matrix", matrix, GIVEN_MATRICES),
+        ("--range", levels, GIVEN_RANGES),
+    ):
         if name is not None and name not in known:
             raise unknown(option, name, known)
     if info.rgb:
         return info
     return replace(
-        info, matrix=info.matrix or GIVEN_MATRICES.get(matrix or ""), range=info.range or GIVEN_RANGES.get(levels or "")
+        info,
+        matrix=info.matrix or GIVEN_MATRICES.get(matrix or ""),
+        range=info.range or GIVEN_RANGES.get(levels or ""),
     )
 
 
@@ -123,7 +130,9 @@ def colour_notes(info: VideoInfo, matrix: str | None, levels: str | None) -> lis
     notes = []
     used = SCALE_MATRICES.get(matrix_of(info), matrix_of(info))
     if info.matrix is None:
-        notes.append(f"it has no tag of its colour matrix, and is read as {used}, by its size (set it with --matrix)")
+        notes.append(
+            f"it has no tag of its colour matrix, and is read as {used}, by its size (set it with --matrix)"
+        )
     elif matrix and matrix != used:
         notes.append(f"it is tagged as {used}, which --matrix does not change")
     if info.range is None:
@@ -141,7 +150,9 @@ def check_pixels(path: Path, info: VideoInfo, *, deep: bool, alpha: Alpha) -> No
             converts it. Or its colours are YCgCo, which ffmpeg's filter `scale` cannot convert.
     """
     if info.matrix == "ycgco" and not info.rgb:
-        raise VSRError(f"{path} has colours in YCgCo, which are not supported: encode it again with another colour matrix.")
+        raise VSRError(
+            f"{path} has colours in YCgCo, which are not supported: encode it again with another colour matrix."
+        )
     if info.alpha and alpha == "refuse":
         raise VSRError(
             f"{path} has transparency ({info.pixels}), frames are opaque RGB: drop it, e.g. with "
@@ -178,15 +189,24 @@ class _RgbConverter:
         graph = Graph()
         graph.threads = 1
         source = graph.add_buffer(
-            width=frame.width, height=frame.height, format=frame.format, time_base=frame.time_base or Fraction(1, 1000)
+            width=frame.width,
+            height=frame.height,
+            format=frame.format,
+            time_base=frame.time_base or Fraction(1, 1000),
         )
         matrix = SCALE_MATRICES.get(self._matrix, self._matrix)
         coded = {} if frame.format.is_rgb else {"in_color_matrix": matrix}
-        if coded and self._levels and not frame.color_range:  # the file has no tag, and the user has given one
+        if (
+            coded and self._levels and not frame.color_range
+        ):  # the file has no tag, and the user has given one
             coded["in_range"] = self._levels
         options = {**coded, "in_chroma_loc": self._siting, "out_range": "pc", "flags": SWSCALE}
         last = source
-        for name, given in (("scale", options), ("format", {"pix_fmts": self._pixels}), ("buffersink", {})):
+        for name, given in (
+            ("scale", options),
+            ("format", {"pix_fmts": self._pixels}),
+            ("buffersink", {}),
+        ):
             node = graph.add(name, **given)
             last.link_to(node)
             last = node

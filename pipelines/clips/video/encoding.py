@@ -13,7 +13,14 @@ import ffmpeg
 import numpy as np
 
 from pipelines.clips.video.decoding import matrix_of
-from pipelines.clips.video.frames import SCALE_MATRICES, SWSCALE, check_size, checked_frames, raw_format, raw_input
+from pipelines.clips.video.frames import (
+    SCALE_MATRICES,
+    SWSCALE,
+    check_size,
+    checked_frames,
+    raw_format,
+    raw_input,
+)
 from pipelines.clips.video.probing import HdrMetadata, VideoInfo
 from pipelines.clips.video.process import Sink, arguments_of, check_encoder, start_feeding, url
 from pipelines.support.errors import VSRError, unknown
@@ -57,7 +64,14 @@ CODECS: dict[str, Codec] = {
         _MP4,
         (14, 51),
     ),
-    "av1": Codec("AV1", "libsvtav1", {"preset": 6, "svtav1-params": "lp=1"}, _YUV420, frozenset({".mp4", ".mkv"}), (18, 63)),
+    "av1": Codec(
+        "AV1",
+        "libsvtav1",
+        {"preset": 6, "svtav1-params": "lp=1"},
+        _YUV420,
+        frozenset({".mp4", ".mkv"}),
+        (18, 63),
+    ),
     "ffv1": Codec(
         "FFV1",
         "ffv1",
@@ -145,7 +159,9 @@ class Coding:
         Raises:
             VSRError: a side is odd.
         """
-        instead = "write a .mkv with --codec ffv1 (`vsr restore`) or, from frames, a folder of PNG frames"
+        instead = (
+            "write a .mkv with --codec ffv1 (`vsr restore`) or, from frames, a folder of PNG frames"
+        )
         check_size(size, self.pixels, what, instead)
 
 
@@ -182,7 +198,9 @@ def coding(
     found = CODECS[name]
     suffix = target.suffix.lower()
     if suffix not in WRITABLE:
-        raise VSRError(f"{target} cannot be written: name it with one of {', '.join(sorted(WRITABLE))}.")
+        raise VSRError(
+            f"{target} cannot be written: name it with one of {', '.join(sorted(WRITABLE))}."
+        )
     if alpha and not found.alpha:
         raise VSRError(
             f"{target.name} would lose its transparency in {found.title}: give --codec prores for a .mov, --codec ffv1 for a .mkv, or "
@@ -202,10 +220,14 @@ def coding(
         return replace(chosen, matrix="gbr", range="pc") if name == "ffv1" else chosen
     matrix = matrix_of(info) if name != "ffv1" else "gbr"
     levels = "pc" if name == "ffv1" else "tv" if info.rgb or name == "prores" else info.range
-    return Coding(name, factor, deep, matrix, info.primaries, info.transfer, levels, info.hdr, alpha=alpha)
+    return Coding(
+        name, factor, deep, matrix, info.primaries, info.transfer, levels, info.hdr, alpha=alpha
+    )
 
 
-def encode(frames: Iterable[np.ndarray], path: Path, fps: Fraction | float, how: Coding = UNTAGGED) -> None:
+def encode(
+    frames: Iterable[np.ndarray], path: Path, fps: Fraction | float, how: Coding = UNTAGGED
+) -> None:
     """Write frames as a video without sound. The file appears only when it is complete.
 
     The same frames give the same bytes.
@@ -238,7 +260,12 @@ def encode(frames: Iterable[np.ndarray], path: Path, fps: Fraction | float, how:
 
 
 def start_encoding(
-    frames: Iterable[np.ndarray], path: Path, fps: Fraction | float, how: Coding, title: str, **more: Any
+    frames: Iterable[np.ndarray],
+    path: Path,
+    fps: Fraction | float,
+    how: Coding,
+    title: str,
+    **more: Any,
 ) -> tuple[int, Sink]:
     """Write frames as a video at `path`, and leave a partial file there on failure.
 
@@ -254,29 +281,56 @@ def start_encoding(
     what = f"{title} ({codec.title})"
     checked, (height, width) = checked_frames(frames, what)
     how.check_size((height, width), what)
-    picture = ffmpeg.input("pipe:", **raw_input(height, width, fps, raw_format(how.deep, how.alpha)))
+    picture = ffmpeg.input(
+        "pipe:", **raw_input(height, width, fps, raw_format(how.deep, how.alpha))
+    )
     levels = how.range or "tv"
     if how.matrix != "gbr":
         matrix = SCALE_MATRICES.get(how.matrix, how.matrix)
         siting = "left"  # as players assume
-        picture = picture.filter("scale", out_color_matrix=matrix, out_range=levels, out_chroma_loc=siting, flags=SWSCALE)
+        picture = picture.filter(
+            "scale", out_color_matrix=matrix, out_range=levels, out_chroma_loc=siting, flags=SWSCALE
+        )
     picture = picture.filter("format", how.pixels)
-    tags = {"range": how.range, "colorspace": how.matrix, "color_primaries": how.primaries, "color_trc": how.transfer}
-    picture = picture.filter("setparams", **{key: value or "unknown" for key, value in tags.items()})
+    tags = {
+        "range": how.range,
+        "colorspace": how.matrix,
+        "color_primaries": how.primaries,
+        "color_trc": how.transfer,
+    }
+    picture = picture.filter(
+        "setparams", **{key: value or "unknown" for key, value in tags.items()}
+    )
     if how.aspect != 1:
-        picture = picture.filter("setsar", str(how.aspect), max=65535)  # by default it rounds to terms of up to 100
-    options = {"c:v": codec.encoder, "threads": 1, **codec.options, **more, "fps_mode": "passthrough"}
+        picture = picture.filter(
+            "setsar", str(how.aspect), max=65535
+        )  # by default it rounds to terms of up to 100
+    options = {
+        "c:v": codec.encoder,
+        "threads": 1,
+        **codec.options,
+        **more,
+        "fps_mode": "passthrough",
+    }
     if how.alpha and how.codec == "prores":
         options["profile:v"] = _PRORES_4444
     if how.crf is not None:
         options["crf"] = how.crf
-    options |= {"format": MUXERS[path.suffix.lower()], "flags:v": "+bitexact", "fflags": "+bitexact"}
+    options |= {
+        "format": MUXERS[path.suffix.lower()],
+        "flags:v": "+bitexact",
+        "fflags": "+bitexact",
+    }
     if path.suffix.lower() in {".mp4", ".m4v", ".mov"}:
         options["movflags"] = "+faststart"
     if hdr := _hdr_option(how):
         key, value = hdr
         options[key] = ":".join(part for part in (options.get(key), value) if part)
-    return start_feeding(arguments_of(ffmpeg.output(picture, url(path), **options)), checked, str(path.with_name(title)))
+    return start_feeding(
+        arguments_of(ffmpeg.output(picture, url(path), **options)),
+        checked,
+        str(path.with_name(title)),
+    )
 
 
 def _hdr_option(how: Coding) -> tuple[str, str] | None:
@@ -287,8 +341,13 @@ def _hdr_option(how: Coding) -> tuple[str, str] | None:
     option, display_key, content_key, coordinate, luminance = HDR[how.codec]
     found = []
     if display is not None:
-        red, green, blue, white = (tuple(coordinate(value) for value in display[i : i + 2]) for i in (0, 2, 4, 6))
-        points = "".join(f"{name}({x},{y})" for name, (x, y) in (("G", green), ("B", blue), ("R", red), ("WP", white)))
+        red, green, blue, white = (
+            tuple(coordinate(value) for value in display[i : i + 2]) for i in (0, 2, 4, 6)
+        )
+        points = "".join(
+            f"{name}({x},{y})"
+            for name, (x, y) in (("G", green), ("B", blue), ("R", red), ("WP", white))
+        )
         found.append(f"{display_key}={points}L({luminance(display[9])},{luminance(display[8])})")
     if content is not None:
         found.append(f"{content_key}={content[0]},{content[1]}")

@@ -44,7 +44,10 @@ class Fields:
         graph = None
         for index, frame in enumerate(frames):
             graph = graph or self._graph(frame)
-            frame.pts, frame.time_base = index, Fraction(1, 30)  # the filters need steady times, whichever they are
+            frame.pts, frame.time_base = (
+                index,
+                Fraction(1, 30),
+            )  # the filters need steady times, whichever they are
             graph.push(frame)
             yield from _ready(graph)
         if graph:
@@ -54,13 +57,37 @@ class Fields:
     def _graph(self, frame: av.VideoFrame) -> Graph:
         graph = Graph()
         graph.threads = 1
-        source = {"video_size": f"{frame.width}x{frame.height}", "pix_fmt": frame.format.name, "time_base": "1/30"}
-        source |= {"frame_rate": "30", "colorspace": str(int(frame.colorspace)), "range": str(int(frame.color_range))}
+        source = {
+            "video_size": f"{frame.width}x{frame.height}",
+            "pix_fmt": frame.format.name,
+            "time_base": "1/30",
+        }
+        source |= {
+            "frame_rate": "30",
+            "colorspace": str(int(frame.colorspace)),
+            "range": str(int(frame.color_range)),
+        }
         # Of telecine, only frames are interpolated whose fields have no match, as at a cut.
-        steps = [("bwdif", {"mode": "send_frame", "parity": self.order, "deint": "interlaced" if self.telecine else "all"})]
+        steps = [
+            (
+                "bwdif",
+                {
+                    "mode": "send_frame",
+                    "parity": self.order,
+                    "deint": "interlaced" if self.telecine else "all",
+                },
+            )
+        ]
         if self.telecine:
-            steps = [("fieldmatch", {"order": self.order, "combmatch": "full"}), *steps, ("decimate", {"cycle": str(CYCLE)})]
-        nodes = [graph.add(name, **options) for name, options in [("buffer", source), *steps, ("buffersink", {})]]
+            steps = [
+                ("fieldmatch", {"order": self.order, "combmatch": "full"}),
+                *steps,
+                ("decimate", {"cycle": str(CYCLE)}),
+            ]
+        nodes = [
+            graph.add(name, **options)
+            for name, options in [("buffer", source), *steps, ("buffersink", {})]
+        ]
         graph.link_nodes(*nodes).configure()
         return graph
 
@@ -68,7 +95,11 @@ class Fields:
         """Like `undone`, for (H, W, 3) RGB, uint8 or uint16. The channels pass as the planes of YUV, green as luma, and are not converted."""
 
         def planar(frame: np.ndarray) -> av.VideoFrame:
-            made = av.VideoFrame(frame.shape[1], frame.shape[0], "yuv444p" if frame.dtype == np.uint8 else "yuv444p16le")
+            made = av.VideoFrame(
+                frame.shape[1],
+                frame.shape[0],
+                "yuv444p" if frame.dtype == np.uint8 else "yuv444p16le",
+            )
             for plane, channel in zip(_planes(made), (1, 0, 2), strict=True):
                 plane[:] = frame[..., channel]
             return made
@@ -80,7 +111,10 @@ class Fields:
 
 def _planes(frame: av.VideoFrame) -> list[np.ndarray]:
     kind = np.uint8 if frame.format.components[0].bits == 8 else np.uint16
-    return [np.frombuffer(memoryview(plane), kind).reshape(frame.height, -1)[:, : frame.width] for plane in frame.planes]
+    return [
+        np.frombuffer(memoryview(plane), kind).reshape(frame.height, -1)[:, : frame.width]
+        for plane in frame.planes
+    ]
 
 
 def _ready(graph: Graph) -> Iterator[av.VideoFrame]:
@@ -105,7 +139,9 @@ def detect(lumas: Iterable[np.ndarray], tagged: bool = False) -> Fields | None:
     combs = np.zeros(3)
     cycles: list[bool] = []
     steps: list[list[float]] = []
-    for before, frame in itertools.pairwise(luma[: len(luma) // 2 * 2, ::2].astype(np.float32) for luma in lumas):
+    for before, frame in itertools.pairwise(
+        luma[: len(luma) // 2 * 2, ::2].astype(np.float32) for luma in lumas
+    ):
         if len(frame) < 4 or len(cycles) == _ENOUGH:
             break
         steps.append([float(np.abs(frame[side::2] - before[side::2]).mean()) for side in (0, 1)])
@@ -113,7 +149,11 @@ def detect(lumas: Iterable[np.ndarray], tagged: bool = False) -> Fields | None:
             combs += _comb(frame, frame), _comb(frame, before), _comb(before, frame)
         if len(steps) == CYCLE:
             usual = np.median(steps, axis=0)
-            cycles += [bool((np.min(steps, axis=0) < 0.35 * usual).all())] if usual.min() > _MOVING else []
+            cycles += (
+                [bool((np.min(steps, axis=0) < 0.35 * usual).all())]
+                if usual.min() > _MOVING
+                else []
+            )
             steps = []
     own, top_first, bottom_first = combs
     near, far = sorted((top_first, bottom_first))
@@ -121,7 +161,9 @@ def detect(lumas: Iterable[np.ndarray], tagged: bool = False) -> Fields | None:
         return None
     if far <= 1.15 * near:
         return Fields("auto") if tagged else None
-    return Fields("tff" if top_first < bottom_first else "bff", bool(cycles) and float(np.mean(cycles)) > 0.7)
+    return Fields(
+        "tff" if top_first < bottom_first else "bff", bool(cycles) and float(np.mean(cycles)) > 0.7
+    )
 
 
 def _comb(top: np.ndarray, bottom: np.ndarray) -> float:

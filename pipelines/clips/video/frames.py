@@ -22,7 +22,12 @@ PixelFormat = Literal["yuv420p", "yuv422p", "yuv444p"]
 
 SWSCALE = "bicubic+accurate_rnd+full_chroma_int+full_chroma_inp+bitexact"
 
-SCALE_MATRICES = {"smpte170m": "bt601", "bt470bg": "bt601", "bt2020nc": "bt2020", "bt2020c": "bt2020"}
+SCALE_MATRICES = {
+    "smpte170m": "bt601",
+    "bt470bg": "bt601",
+    "bt2020nc": "bt2020",
+    "bt2020c": "bt2020",
+}
 """The colour matrices that ffmpeg's filter `scale` calls by another name than the rest of ffmpeg."""
 
 
@@ -46,7 +51,9 @@ def check_size(size: tuple[int, int], pixel_format: str, what: str, instead: str
     down, across = subsampling(pixel_format)
     if size[0] % down or size[1] % across:
         odd = "both sides" if down == across else "the width"
-        raise VSRError(f"{what} in {pixel_format} cannot take frames of {size[1]}x{size[0]}, {odd} must be even: {instead}.")
+        raise VSRError(
+            f"{what} in {pixel_format} cannot take frames of {size[1]}x{size[0]}, {odd} must be even: {instead}."
+        )
 
 
 def rational(fps: Fraction | float) -> Fraction:
@@ -56,13 +63,20 @@ def rational(fps: Fraction | float) -> Fraction:
 
 def raw_format(deep: bool, alpha: bool) -> str:
     """ffmpeg's pixel format of frames as arrays: RGB or RGBA, of 8 or, if `deep`, 16 bits."""
-    return {(False, False): "rgb24", (True, False): "rgb48le", (False, True): "rgba", (True, True): "rgba64le"}[deep, alpha]
+    return {
+        (False, False): "rgb24",
+        (True, False): "rgb48le",
+        (False, True): "rgba",
+        (True, True): "rgba64le",
+    }[deep, alpha]
 
 
 # ---------------------------------------------------------------- into ffmpeg
 
 
-def checked_frames(given: Iterable[np.ndarray], what: str) -> tuple[Iterator[np.ndarray], tuple[int, int]]:
+def checked_frames(
+    given: Iterable[np.ndarray], what: str
+) -> tuple[Iterator[np.ndarray], tuple[int, int]]:
     """Check that all frames have the same size while they are read.
 
     Args:
@@ -93,9 +107,16 @@ def checked_frames(given: Iterable[np.ndarray], what: str) -> tuple[Iterator[np.
     return frames(), (height, width)
 
 
-def raw_input(height: int, width: int, fps: Fraction | float, pixels: str = "rgb24") -> dict[str, object]:
+def raw_input(
+    height: int, width: int, fps: Fraction | float, pixels: str = "rgb24"
+) -> dict[str, object]:
     """ffmpeg's options for raw frames on its stdin."""
-    return {"format": "rawvideo", "pix_fmt": pixels, "s": f"{width}x{height}", "framerate": str(rational(fps))}
+    return {
+        "format": "rawvideo",
+        "pix_fmt": pixels,
+        "s": f"{width}x{height}",
+        "framerate": str(rational(fps)),
+    }
 
 
 # ---------------------------------------------------------------- out of ffmpeg
@@ -103,7 +124,9 @@ def raw_input(height: int, width: int, fps: Fraction | float, pixels: str = "rgb
 
 def ppm_arguments(url: str, **options: object) -> list[str]:
     """ffmpeg's arguments to write the first video stream of a file to stdout as PPM, and to stop at the first fault."""
-    source = ffmpeg.input(url, protocol_whitelist="file,pipe", err_detect="explode", threads=1, **options)["v:0"]
+    source = ffmpeg.input(
+        url, protocol_whitelist="file,pipe", err_detect="explode", threads=1, **options
+    )["v:0"]
     rgb = source.filter("scale", out_range="pc", flags=SWSCALE).filter("format", "rgb24")
     output = ffmpeg.output(rgb, "pipe:", format="image2pipe", vcodec="ppm", fps_mode="passthrough")
     # At level info, ffmpeg reports frames that change size, which it rescales to the first.
@@ -143,10 +166,18 @@ def read_ppm(
         process.wait()
         message = log()
     if process.returncode:
-        faults = [line for line in message.splitlines() if re.search(r"\[(?:error|fatal|panic)\] ", line)]
-        raise damaged(path, first_fault(re.sub(r"\[(?:error|fatal|panic)\] ", "", "\n".join(faults))))
+        faults = [
+            line for line in message.splitlines() if re.search(r"\[(?:error|fatal|panic)\] ", line)
+        ]
+        raise damaged(
+            path, first_fault(re.sub(r"\[(?:error|fatal|panic)\] ", "", "\n".join(faults)))
+        )
     for size in re.findall(r"Reconfiguring filter graph because .*?, (\d+)x(\d+)", message):
-        if sorted(map(int, size)) != sorted((height, width)):  # for rotated files, ffmpeg reports swapped sides
-            raise VSRError(f"{path} changes from {width}x{height} to {'x'.join(size)}: cut it there, into two videos.")
+        if sorted(map(int, size)) != sorted(
+            (height, width)
+        ):  # for rotated files, ffmpeg reports swapped sides
+            raise VSRError(
+                f"{path} changes from {width}x{height} to {'x'.join(size)}: cut it there, into two videos."
+            )
     if count != expected:
         raise damaged(path, f"it has {expected} frames, of which {count} can be decoded")

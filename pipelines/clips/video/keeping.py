@@ -33,7 +33,9 @@ class KeptFrames:
         """The index after the last of the frames that are kept from index `first` on."""
         return next(index for index in itertools.count(first) if not self._file(index).exists())
 
-    def resume(self, frames: Callable[[int], Iterable[np.ndarray]], first: int, total: int) -> Iterator[np.ndarray]:
+    def resume(
+        self, frames: Callable[[int], Iterable[np.ndarray]], first: int, total: int
+    ) -> Iterator[np.ndarray]:
         """The frames of a video from index `first` to `total`: those that are kept, then those that `frames` makes from an index on."""
         end = self.end(first)
         for index in range(first, end):

@@ -62,7 +62,10 @@ class Plan:
         found = []
         for kind, tracks in (("a", self.sound), ("s", self.subtitles)):
             kept = [(index, track) for index, track in enumerate(tracks) if track.becomes]
-            found += [(f"{kind}:{index}", f"{kind}:{number}", track) for number, (index, track) in enumerate(kept)]
+            found += [
+                (f"{kind}:{index}", f"{kind}:{number}", track)
+                for number, (index, track) in enumerate(kept)
+            ]
         return found
 
     @property
@@ -73,10 +76,21 @@ class Plan:
 
 
 def _codecs(tracks: Iterable[Track]) -> list[str]:
-    return [track.codec if track.becomes == "copy" else track.becomes for track in tracks if track.becomes]
+    return [
+        track.codec if track.becomes == "copy" else track.becomes
+        for track in tracks
+        if track.becomes
+    ]
 
 
-def plan(source: Path, info: VideoInfo, target: Path, how: Coding, size: tuple[int, int], silent: bool = False) -> Plan:
+def plan(
+    source: Path,
+    info: VideoInfo,
+    target: Path,
+    how: Coding,
+    size: tuple[int, int],
+    silent: bool = False,
+) -> Plan:
     """Plan the remake of a video.
 
     Args:
@@ -94,12 +108,18 @@ def plan(source: Path, info: VideoInfo, target: Path, how: Coding, size: tuple[i
     suffix = target.suffix.lower()
     how = replace(how, aspect=_pixel_aspect(info, size))
     sound = tuple(
-        Track(track.codec, None) if silent else _sound(source, index, track, suffix) for index, track in enumerate(info.sound)
+        Track(track.codec, None) if silent else _sound(source, index, track, suffix)
+        for index, track in enumerate(info.sound)
     )
-    subtitles = tuple(_subtitles(source, index, codec, suffix) for index, codec in enumerate(info.extras.subtitles))
+    subtitles = tuple(
+        _subtitles(source, index, codec, suffix)
+        for index, codec in enumerate(info.extras.subtitles)
+    )
     if info.span:
         sound = tuple(_cut(source, index, track, suffix) for index, track in enumerate(sound))
-        subtitles = tuple(Track(track.codec, None, "a part of a video has none") for track in subtitles)
+        subtitles = tuple(
+            Track(track.codec, None, "a part of a video has none") for track in subtitles
+        )
     notes = ["its transparency is left out"] if info.alpha and not how.alpha else []
     if how.matrix != info.matrix and not (info.rgb or info.grey) and how.matrix != "gbr":
         notes.append(
@@ -107,25 +127,39 @@ def plan(source: Path, info: VideoInfo, target: Path, how: Coding, size: tuple[i
         )
     if info.rgb and how.matrix != "gbr":
         notes.append(f"RGB becomes {how.pixels} ({how.matrix}); --codec ffv1 with a .mkv keeps it")
-    elif not info.grey and any(new > old for new, old in zip(subsampling(how.pixels), subsampling(info.pixels), strict=True)):
-        notes.append(f"chroma of {info.pixels} becomes {how.pixels}; --codec ffv1 with a .mkv keeps it")
+    elif not info.grey and any(
+        new > old
+        for new, old in zip(subsampling(how.pixels), subsampling(info.pixels), strict=True)
+    ):
+        notes.append(
+            f"chroma of {info.pixels} becomes {how.pixels}; --codec ffv1 with a .mkv keeps it"
+        )
     if info.depth > how.depth:
         notes.append(f"{info.depth} bits per colour become {how.depth}")
     if info.range == "pc" and how.codec == "prores":
         notes.append("its full range becomes limited, the only one of ProRes")
     if info.hdr != HdrMetadata() and how.codec not in HDR:
-        notes.append(f"{how.title} holds no HDR metadata; mastering display and light levels are left out")
+        notes.append(
+            f"{how.title} holds no HDR metadata; mastering display and light levels are left out"
+        )
     if how.aspect != info.pixel_aspect:
-        notes.append(f"the pixel aspect changes from {info.pixel_aspect} to {how.aspect}, so that the image keeps its shape")
+        notes.append(
+            f"the pixel aspect changes from {info.pixel_aspect} to {how.aspect}, so that the image keeps its shape"
+        )
     for kind, tracks in (("audio track", sound), ("subtitles", subtitles)):
         for number, track in enumerate(tracks, start=1):
             if track.becomes is None:
-                notes.append(f"{kind} {number} ({track.codec}) is left out" + (f": {track.why}" if track.why else ""))
+                notes.append(
+                    f"{kind} {number} ({track.codec}) is left out"
+                    + (f": {track.why}" if track.why else "")
+                )
             elif track.becomes != "copy":
                 why = track.why or f"it cannot be copied into {suffix}"
                 notes.append(f"{kind} {number} ({track.codec}) becomes {track.becomes}: {why}")
     if info.extras.attachments and suffix != ".mkv":
-        notes.append(f"{info.extras.attachments} attachments are left out: {suffix} does not hold them, .mkv does")
+        notes.append(
+            f"{info.extras.attachments} attachments are left out: {suffix} does not hold them, .mkv does"
+        )
     if info.extras.covers and suffix not in MP4:
         notes.append("its cover image is left out; .mp4 keeps it")
     notes += [f"its {what} is left out" for what in info.extras.others]
@@ -137,15 +171,23 @@ def notes_of(info: VideoInfo) -> list[str]:
     found = [f"it is raw video, read as {info.raw}"] if info.raw else []
     start, end = info.lost
     if start:
-        found.append(f"frames left out at its start, as the recording begins within a group of pictures: {start}")
+        found.append(
+            f"frames left out at its start, as the recording begins within a group of pictures: {start}"
+        )
     if end:
         found.append(f"frames left out at its end, as the recording was cut: {end}")
     if info.repeats is not None:
-        found.append(f"dropped frames, which repeat the frame before: {int(info.repeats.sum()) - len(info.repeats)}")
+        found.append(
+            f"dropped frames, which repeat the frame before: {int(info.repeats.sum()) - len(info.repeats)}"
+        )
     if info.variable:
-        found.append(f"its frame rate varies ({float(info.fps):.3f} per second on average): every frame keeps its own time")
+        found.append(
+            f"its frame rate varies ({float(info.fps):.3f} per second on average): every frame keeps its own time"
+        )
     if info.interlaced:
-        found.append("it is interlaced, and both fields are read as one image: deinterlace it first")
+        found.append(
+            "it is interlaced, and both fields are read as one image: deinterlace it first"
+        )
     return found
 
 
@@ -160,11 +202,17 @@ def _pixel_aspect(info: VideoInfo, size: tuple[int, int]) -> Fraction:
 
 def _sound(source: Path, index: int, track: Sound, suffix: str) -> Track:
     stream = f"a:{index}"
-    if track.codec in _MP4_SOUND if suffix in MP4 else _can_hold(source, stream, track.codec, suffix):
+    if (
+        track.codec in _MP4_SOUND
+        if suffix in MP4
+        else _can_hold(source, stream, track.codec, suffix)
+    ):
         return Track(track.codec, "copy")
     if _can_hold(source, stream, "aac", suffix, encoder="aac"):
         return Track(track.codec, "aac")
-    return Track(track.codec, None, f"{suffix} does not hold it, and ffmpeg cannot convert it to AAC")
+    return Track(
+        track.codec, None, f"{suffix} does not hold it, and ffmpeg cannot convert it to AAC"
+    )
 
 
 def _cut(source: Path, index: int, track: Track, suffix: str) -> Track:
@@ -196,7 +244,9 @@ def _can_hold(source: Path, stream: str, codec: str, suffix: str, encoder: str =
     with tempfile.TemporaryDirectory() as folder:
         copy = Path(folder) / "copy"  # a muxer may have to seek in it
         output = ffmpeg.output(track, url(copy), format=MUXERS[suffix], c=encoder, frames=1)
-        if capture([find_binary(), "-hide_banner", "-v", "error", "-y", *output.get_args()]).returncode:
+        if capture(
+            [find_binary(), "-hide_banner", "-v", "error", "-y", *output.get_args()]
+        ).returncode:
             return False
         try:
             with av.open(url(copy)) as file:

@@ -166,7 +166,9 @@ def probe(path: Path, *, by_packets: bool = False, raw: Raw | None = None) -> Vi
             size = (frame.width, frame.height)
             if sizes and size not in sizes:
                 before = "x".join(map(str, sizes.pop()))
-                raise VSRError(f"{path} changes from {before} to {size[0]}x{size[1]}: cut it there, into two videos.")
+                raise VSRError(
+                    f"{path} changes from {before} to {size[0]}x{size[1]}: cut it there, into two videos."
+                )
             sizes.add(size)
             stamps.append(frame.pts)
             durations.append(frame.duration)
@@ -174,7 +176,9 @@ def probe(path: Path, *, by_packets: bool = False, raw: Raw | None = None) -> Vi
             if opaque and first.alpha:
                 opaque = bool(frame.reformat(format="rgba").to_ndarray()[..., 3].min() == 255)
             if by_packets:
-                stamps, durations = map(list, zip(*packet_times(path, file.stream.index), strict=True))
+                stamps, durations = map(
+                    list, zip(*packet_times(path, file.stream.index), strict=True)
+                )
                 break
         file.check()
         if first is None:
@@ -190,7 +194,9 @@ def probe(path: Path, *, by_packets: bool = False, raw: Raw | None = None) -> Vi
         aspect = file.pixel_aspect()
         extras = file.extras(within)
         last = durations[-1] * base
-        if not last or abs(last - 1 / fps) <= max(_MS, base) or repeats is not None:  # unknown, or rounded
+        if (
+            not last or abs(last - 1 / fps) <= max(_MS, base) or repeats is not None
+        ):  # unknown, or rounded
             last = 1 / fps
         return VideoInfo(
             width=height if transposed else width,
@@ -235,7 +241,10 @@ class _FirstFrame:
         self.matrix = MATRICES.get(int(frame.colorspace))
         self.primaries = PRIMARIES.get(int(frame.color_primaries))
         self.transfer = TRANSFERS.get(int(frame.color_trc))
-        self.interlaced = bool(frame.interlaced_frame) or str(stream.codec_context.field_order or "") in _FIELD_ORDERS
+        self.interlaced = (
+            bool(frame.interlaced_frame)
+            or str(stream.codec_context.field_order or "") in _FIELD_ORDERS
+        )
         self.hdr = _hdr(frame)
 
 
@@ -256,18 +265,28 @@ def _hdr(frame: av.VideoFrame) -> HdrMetadata:
 
 
 def _frame_times(
-    file: VideoReader, stamps: list[int | None], durations: list[int], base: Fraction, reference: Fraction | None
+    file: VideoReader,
+    stamps: list[int | None],
+    durations: list[int],
+    base: Fraction,
+    reference: Fraction | None,
 ) -> tuple[np.ndarray, np.ndarray | None]:
     """The times of all displayed frames, in strictly increasing ticks, and how often each decoded frame is displayed."""
     count = len(stamps)
     slots = file.avi_slots(stamps)
     if slots is not None:
-        slots = slots[:count] + [slots[-1] + 1 + i for i in range(count - len(slots))] if slots else list(range(count))
+        slots = (
+            slots[:count] + [slots[-1] + 1 + i for i in range(count - len(slots))]
+            if slots
+            else list(range(count))
+        )
         if len(set(slots)) == count:
             step = math.gcd(*(b - a for a, b in zip(slots, slots[1:], strict=False))) or 1
             repeats = np.diff(np.array([*slots, slots[-1] + step])) // step
             if repeats.max() < 250:  # a longer gap is a pause, not dropped frames
-                return slots[0] + step * np.arange(int(repeats.sum())), (None if (repeats == 1).all() else repeats)
+                return slots[0] + step * np.arange(int(repeats.sum())), (
+                    None if (repeats == 1).all() else repeats
+                )
     usual = max(1, round(1 / ((reference or 25) * base)))
     ticks = np.empty(count, np.int64)
     for index, pts in enumerate(stamps):
@@ -279,7 +298,9 @@ def _frame_times(
     return ticks, None
 
 
-def _frame_rate(ticks: np.ndarray, base: Fraction, reference: Fraction | None) -> tuple[Fraction, bool]:
+def _frame_rate(
+    ticks: np.ndarray, base: Fraction, reference: Fraction | None
+) -> tuple[Fraction, bool]:
     """The frame rate, and whether it varies, from the times of the frames.
 
     Containers round times to their unit; a file that was remuxed from Matroska has times in milliseconds. So a rate is steady if
@@ -302,7 +323,9 @@ def _frame_rate(ticks: np.ndarray, base: Fraction, reference: Fraction | None) -
         if not rate:
             continue
         tolerance = max(Fraction(1), min(_MS, 1 / rate / 4) / base)
-        errors = np.abs((ticks - ticks[0]).astype(np.float64) - np.arange(len(ticks)) / float(rate * base))
+        errors = np.abs(
+            (ticks - ticks[0]).astype(np.float64) - np.arange(len(ticks)) / float(rate * base)
+        )
         if errors.max() <= float(tolerance) + 1e-6:
             return rate, False
     return mean, True
@@ -311,7 +334,11 @@ def _frame_rate(ticks: np.ndarray, base: Fraction, reference: Fraction | None) -
 def _counts(timecode: str | None, fps: Fraction, variable: bool) -> bool:
     """Whether a timecode (SMPTE ST 12-1) can count these frames. One that drops numbers (`;`) fits multiples of 30000/1001 per second."""
     written = re.fullmatch(r"\d\d:\d\d:\d\d([:;.])\d\d", timecode or "")
-    return written is not None and not variable and (written[1] == ":" or (fps / Fraction(30000, 1001)).denominator == 1)
+    return (
+        written is not None
+        and not variable
+        and (written[1] == ":" or (fps / Fraction(30000, 1001)).denominator == 1)
+    )
 
 
 def _is_rgb(pixels: str) -> bool:

@@ -25,7 +25,10 @@ from pipelines.support.errors import VSRError
 Encoder = Literal["libx264", "mpeg4"]
 """ffmpeg's names of the encoders for degradations: x264 (H.264), and its own MPEG-4 part 2."""
 
-DAMAGE = re.compile(r"^\[.*(?:ended prematurely|corrupt|partial file|moov atom not found)", re.IGNORECASE | re.MULTILINE)
+DAMAGE = re.compile(
+    r"^\[.*(?:ended prematurely|corrupt|partial file|moov atom not found)",
+    re.IGNORECASE | re.MULTILINE,
+)
 """Lines of ffmpeg's log that report a damaged file, whether or not ffmpeg fails."""
 
 WAITING = 2**27
@@ -66,17 +69,25 @@ def find_binary() -> str:
     try:
         return str(imageio_ffmpeg.get_ffmpeg_exe())
     except RuntimeError as error:
-        raise VSRError("there is no ffmpeg: run `pip install imageio-ffmpeg`, or set IMAGEIO_FFMPEG_EXE to one.") from error
+        raise VSRError(
+            "there is no ffmpeg: run `pip install imageio-ffmpeg`, or set IMAGEIO_FFMPEG_EXE to one."
+        ) from error
 
 
 @lru_cache(maxsize=8)
 def _has_encoder(binary: str, encoder: str) -> bool:
-    return f"Encoder {encoder} ".encode() in capture([binary, "-hide_banner", "-h", f"encoder={encoder}"]).stdout
+    return (
+        f"Encoder {encoder} ".encode()
+        in capture([binary, "-hide_banner", "-h", f"encoder={encoder}"]).stdout
+    )
 
 
 @lru_cache(maxsize=8)
 def _has_filter(binary: str, name: str) -> bool:
-    return f"Filter {name}\n".encode() in capture([binary, "-hide_banner", "-h", f"filter={name}"]).stdout
+    return (
+        f"Filter {name}\n".encode()
+        in capture([binary, "-hide_banner", "-h", f"filter={name}"]).stdout
+    )
 
 
 def _lacks(binary: str, part: str) -> VSRError:
@@ -102,7 +113,9 @@ def capture(command: Sequence[str]) -> subprocess.CompletedProcess[bytes]:
 
 
 def _cannot_run(binary: str, error: OSError) -> VSRError:
-    return VSRError(f"{binary} cannot be run ({error.strerror}): unset IMAGEIO_FFMPEG_EXE, or set it to an ffmpeg.")
+    return VSRError(
+        f"{binary} cannot be run ({error.strerror}): unset IMAGEIO_FFMPEG_EXE, or set it to an ffmpeg."
+    )
 
 
 # ---------------------------------------------------------------- running it
@@ -119,16 +132,29 @@ def url(path: Path) -> str:
         found.encode()
     except UnicodeEncodeError:
         shown = os.fsencode(path).decode(errors="replace")
-        raise VSRError(f"the name of {shown} is not UTF-8: rename the file, e.g. with `convmv -f latin1 -t utf8`.") from None
+        raise VSRError(
+            f"the name of {shown} is not UTF-8: rename the file, e.g. with `convmv -f latin1 -t utf8`."
+        ) from None
     return found
 
 
 def arguments_of(output: OutputStream, level: str = "error") -> list[str]:
     """The command line, without the program, of an output that ffmpeg-python describes."""
-    return ["-hide_banner", "-v", level, "-xerror", "-y", "-filter_complex_threads", "1", *output.get_args()]
+    return [
+        "-hide_banner",
+        "-v",
+        level,
+        "-xerror",
+        "-y",
+        "-filter_complex_threads",
+        "1",
+        *output.get_args(),
+    ]
 
 
-def start(arguments: Sequence[str], **options: Any) -> tuple[subprocess.Popen[bytes], Callable[[], str]]:
+def start(
+    arguments: Sequence[str], **options: Any
+) -> tuple[subprocess.Popen[bytes], Callable[[], str]]:
     """Start ffmpeg in a process group of its own, where it survives Ctrl-C and can finish the frames that it has.
 
     A thread reads its log as it is written: a full pipe would block ffmpeg, and a file may not fit on a full disk.
@@ -138,7 +164,9 @@ def start(arguments: Sequence[str], **options: Any) -> tuple[subprocess.Popen[by
     """
     binary = find_binary()
     try:
-        process = subprocess.Popen([binary, *arguments], stderr=subprocess.PIPE, process_group=0, **options)
+        process = subprocess.Popen(
+            [binary, *arguments], stderr=subprocess.PIPE, process_group=0, **options
+        )
     except OSError as error:
         raise _cannot_run(binary, error) from error
     stderr = cast(IO[bytes], process.stderr)
@@ -164,7 +192,9 @@ class Sink:
     """
 
     def __init__(self, arguments: Sequence[str], target: str, folder: Path | None = None) -> None:
-        self._process, self._log = start(arguments, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, cwd=folder)
+        self._process, self._log = start(
+            arguments, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, cwd=folder
+        )
         self._target = target
         self.close = weakref.finalize(self, _stop, self._process, self._log)
 
@@ -235,7 +265,9 @@ def _stop(process: subprocess.Popen[bytes], log: Callable[[], str]) -> None:
     log()
 
 
-def feed(arguments: Sequence[str], frames: Iterable[np.ndarray], target: str, folder: Path | None = None) -> int:
+def feed(
+    arguments: Sequence[str], frames: Iterable[np.ndarray], target: str, folder: Path | None = None
+) -> int:
     """Run ffmpeg on raw frames and return their number. For the arguments and errors, see `Sink`."""
     count, sink = start_feeding(arguments, frames, target, folder)
     sink.finish()
@@ -278,7 +310,9 @@ def check_log(returncode: int, log: str, target: str) -> None:
         VSRError: it failed, or the disk is full.
     """
     if "No space left on device" in log:
-        raise VSRError(f"{target} cannot be written, the disk is full: free some space and run again.")
+        raise VSRError(
+            f"{target} cannot be written, the disk is full: free some space and run again."
+        )
     if returncode:
         raise VSRError(f"{target} failed, ffmpeg says: {first_fault(log)}.")
 
@@ -292,7 +326,9 @@ def first_fault(log: str) -> str:
     damage = DAMAGE.search(log)
     lines = [line for line in log[damage.start() if damage else 0 :].splitlines() if line.strip()]
     # Faults begin with a tag in brackets, the part of ffmpeg that reports; the description of streams does not.
-    fault = next((line for line in lines if line.startswith("[")), lines[0] if lines else "no reason given")
+    fault = next(
+        (line for line in lines if line.startswith("[")), lines[0] if lines else "no reason given"
+    )
     return without_tags(fault)
 
 

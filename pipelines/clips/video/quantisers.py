@@ -58,7 +58,10 @@ class Stream:
     @property
     def gop(self) -> int | None:
         """The maximum distance between key frames; None if there is only one."""
-        return max((after - before for before, after in zip(self.keys, self.keys[1:], strict=False)), default=None)
+        return max(
+            (after - before for before, after in zip(self.keys, self.keys[1:], strict=False)),
+            default=None,
+        )
 
 
 def stream(path: Path, fps: Fraction, frames: int | None = None) -> Stream:
@@ -88,17 +91,57 @@ def stream(path: Path, fps: Fraction, frames: int | None = None) -> Stream:
     with VideoReader(path) as file:
         size = sum(packet.size for packet in islice(file.container.demux(file.stream), frames))
     rate = round(size * 8 * fps / max(len(kinds), 1))
-    coded = [(kind == "I", level) for kind, level in zip(kinds, quantisers, strict=True) if level is not None]
+    coded = [
+        (kind == "I", level)
+        for kind, level in zip(kinds, quantisers, strict=True)
+        if level is not None
+    ]
     coded = _from_headers(path) if codec in ("hevc", "av1") else coded
-    return Stream(name, rate, settings, tuple(kinds), tuple(quantisers), initial, tuple(keys), codec, tuple(coded))
+    return Stream(
+        name,
+        rate,
+        settings,
+        tuple(kinds),
+        tuple(quantisers),
+        initial,
+        tuple(keys),
+        codec,
+        tuple(coded),
+    )
 
 
 def _from_headers(path: Path) -> list[tuple[bool, float]]:
     """The quantisers of the first `TRACED` frames of HEVC (ITU-T H.265, 7.4.7.1) or AV1 (its specification, 5.9.12), see `Stream.coded`."""
-    trace = ["-map", "0:V:0", "-c", "copy", "-bsf:v", "trace_headers", "-frames:v", str(TRACED), "-f", "null", "-"]
-    log = capture([find_binary(), "-hide_banner", "-nostats", "-protocol_whitelist", "file", "-i", url(path), *trace]).stderr
+    trace = [
+        "-map",
+        "0:V:0",
+        "-c",
+        "copy",
+        "-bsf:v",
+        "trace_headers",
+        "-frames:v",
+        str(TRACED),
+        "-f",
+        "null",
+        "-",
+    ]
+    log = capture(
+        [
+            find_binary(),
+            "-hide_banner",
+            "-nostats",
+            "-protocol_whitelist",
+            "file",
+            "-i",
+            url(path),
+            *trace,
+        ]
+    ).stderr
     found, initial, key = [], 26, False
-    for name, text in re.findall(rb"\d +(init_qp_minus26|slice_type|slice_qp_delta|frame_type|base_q_idx) +[01]+ = (-?\d+)", log):
+    for name, text in re.findall(
+        rb"\d +(init_qp_minus26|slice_type|slice_qp_delta|frame_type|base_q_idx) +[01]+ = (-?\d+)",
+        log,
+    ):
         match name, int(text):
             case b"init_qp_minus26", value:
                 initial = 26 + value

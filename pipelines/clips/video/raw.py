@@ -40,14 +40,20 @@ class Raw:
         limits.check_frame((self.height, self.width), path)
         parts = av.VideoFormat(self.pixels, self.width, self.height).components
         frame = sum(part.width * part.height * -(-part.bits // 8) for part in parts)
-        if self.pixels.startswith(("nv", "uyvy", "yuyv")):  # libav gives the sizes of planes, which these do not have
+        if self.pixels.startswith(
+            ("nv", "uyvy", "yuyv")
+        ):  # libav gives the sizes of planes, which these do not have
             frame = self.width * self.height * (3 if self.pixels.startswith("nv") else 4) // 2
         if path.stat().st_size % frame:
             raise VSRError(
                 f"{path} does not hold whole frames of {self}, but {path.stat().st_size / frame:.2f}: correct the format in its "
                 "name or with --raw, or copy it again if it is cut short."
             )
-        return {"video_size": f"{self.width}x{self.height}", "pixel_format": self.pixels, "framerate": str(self.fps)}
+        return {
+            "video_size": f"{self.width}x{self.height}",
+            "pixel_format": self.pixels,
+            "framerate": str(self.fps),
+        }
 
 
 def is_raw(name: str | Path) -> bool:
@@ -60,9 +66,15 @@ def described(text: str) -> Raw:
     Raises:
         VSRError: the text has another form.
     """
-    found = re.fullmatch(rf"([1-9]\d*)x([1-9]\d*)(?::({_PIXELS}))?(?:@([1-9]\d*(?:\.\d+|/[1-9]\d*)?))?", text, re.ASCII)
+    found = re.fullmatch(
+        rf"([1-9]\d*)x([1-9]\d*)(?::({_PIXELS}))?(?:@([1-9]\d*(?:\.\d+|/[1-9]\d*)?))?",
+        text,
+        re.ASCII,
+    )
     if not found:
-        raise VSRError(f"--raw is {text!r}: give WIDTHxHEIGHT:FORMAT@FPS, e.g. 352x288:yuv420p@30 or 1920x1080:yuv422p10le@50.")
+        raise VSRError(
+            f"--raw is {text!r}: give WIDTHxHEIGHT:FORMAT@FPS, e.g. 352x288:yuv420p@30 or 1920x1080:yuv422p10le@50."
+        )
     return Raw(int(found[1]), int(found[2]), found[3] or "yuv420p", Fraction(found[4] or 25))
 
 
@@ -84,7 +96,14 @@ def named(path: Path) -> Raw:
         )
     if stated := re.search(r"(\d+(?:\.\d+)?)(?:fps|hz)", name):
         rate = stated[1]
-    chroma = next((found[1] for word in words if (found := re.fullmatch(r"(?:yuv|[ip])?(420|422|444)p?", word))), "420")
+    chroma = next(
+        (
+            found[1]
+            for word in words
+            if (found := re.fullmatch(r"(?:yuv|[ip])?(420|422|444)p?", word))
+        ),
+        "420",
+    )
     bits = re.search(r"(?<!\d)(1[026])-?b(?:its?)?(?![a-z])", name)
     pixels = re.search(_PIXELS, name)
     pixel_format = pixels[0] if pixels and pixels[0] != "gray" else f"yuv{chroma}p"
@@ -92,4 +111,6 @@ def named(path: Path) -> Raw:
         pixel_format += f"{bits[1]}le"
     fps = Fraction(rate or 25)
     # Larger numbers after the size count frames, or are the chroma format.
-    return Raw(width, height, pixel_format, fps if stated and fps or 0 < fps <= 120 else Fraction(25))
+    return Raw(
+        width, height, pixel_format, fps if stated and fps or 0 < fps <= 120 else Fraction(25)
+    )

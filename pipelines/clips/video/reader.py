@@ -24,7 +24,9 @@ from pipelines.support.errors import VSRError
 
 _BROADCAST = {"mpegts", "mpeg"}
 """Containers of recordings, which may begin and end anywhere."""
-_DAMAGE = re.compile(r"ended prematurely|partial file|moov atom not found|Truncating packet", re.IGNORECASE)
+_DAMAGE = re.compile(
+    r"ended prematurely|partial file|moov atom not found|Truncating packet", re.IGNORECASE
+)
 
 # PyAV fails at a frame whose side data is of a kind that it has no name for, such as EXIF. They pass as one that is not read here.
 SideData._missing_ = classmethod(lambda kinds, value: kinds.VIDEO_HINT)  # type: ignore[method-assign,assignment]
@@ -55,7 +57,11 @@ class Extras:
 
     def without_timecode(self) -> Extras:
         """The same for frames at other times, which have no timecode."""
-        return replace(self, timecode=None, others=(*self.others, "timecode")) if self.timecode else self
+        return (
+            replace(self, timecode=None, others=(*self.others, "timecode"))
+            if self.timecode
+            else self
+        )
 
 
 class VideoReader:
@@ -63,19 +69,27 @@ class VideoReader:
 
     def __init__(self, path: Path, raw: Raw | None = None) -> None:
         if not path.is_file():
-            raise VSRError(f"{path} {'is not a file' if path.exists() else 'does not exist'}: give the path of a video file.")
+            raise VSRError(
+                f"{path} {'is not a file' if path.exists() else 'does not exist'}: give the path of a video file."
+            )
         self.raw = (raw or named(path)) if is_raw(path) else None
         if not self.raw and not _has_complete_boxes(path):
             raise damaged(path, "it ends before its header says")
         self.path = path
         self.rotation: tuple[bool, bool, bool] | None = None
         """How to rotate decoded frames, see `rotated`; None before the first frame."""
-        self._stamps: list[tuple[int | None, int | None]] = []  # (pts, dts) of the packets of displayed frames
+        self._stamps: list[
+            tuple[int | None, int | None]
+        ] = []  # (pts, dts) of the packets of displayed frames
         self._failed_first = self._failed_last = 0
         self._stack = contextlib.ExitStack()
 
     def __enter__(self) -> VideoReader:
-        kind, options = ("rawvideo", self.raw.options(self.path)) if self.raw else (_forced_format(self.path), {})
+        kind, options = (
+            ("rawvideo", self.raw.options(self.path))
+            if self.raw
+            else (_forced_format(self.path), {})
+        )
         # libav decodes a frame to learn about a file, which it must not do with one that is too large.
         options["max_pixels"] = str(min(2 * limits.PIXELS.most + 2**16, 2**31 - 1))
         self._log = self._stack.enter_context(_capture_log())
@@ -94,13 +108,20 @@ class VideoReader:
         self.stream = videos[0]
         self.decoder = self.stream.codec_context
         try:
-            limits.check_frame(_refused_size(self._log) or (self.stream.height, self.stream.width), self.path)
+            limits.check_frame(
+                _refused_size(self._log) or (self.stream.height, self.stream.width), self.path
+            )
         except VSRError:
             self._stack.close()
             raise
         if self.stream.metadata.get("alpha_mode") == "1":
             # VP8 and VP9 store alpha as a second picture, which only libvpx decodes.
-            self.decoder = cast(Any, av.CodecContext.create("libvpx" if self.decoder.name == "vp8" else "libvpx-vp9", "r"))
+            self.decoder = cast(
+                Any,
+                av.CodecContext.create(
+                    "libvpx" if self.decoder.name == "vp8" else "libvpx-vp9", "r"
+                ),
+            )
         self.decoder.thread_count = 1
         self.decoder.options = {"err_detect": "explode"}
         return self
@@ -169,13 +190,18 @@ class VideoReader:
     def lost(self, stamps: list[int | None]) -> tuple[int, int]:
         """The number of frames at the start and the end of a recording that are not decoded."""
         begin = stamps[0]
-        before = sum(1 for pts, _ in self._stamps if pts is not None and begin is not None and pts < begin)
+        before = sum(
+            1 for pts, _ in self._stamps if pts is not None and begin is not None and pts < begin
+        )
         broadcast = self.container.format.name in _BROADCAST
         return (max(before, self._failed_first) if broadcast else 0), self._failed_last
 
     def pixel_aspect(self) -> Fraction:
         """The width of a stored pixel divided by its height: the container's value, or else the stream's."""
-        for found in (self.stream.sample_aspect_ratio, self.stream.codec_context.sample_aspect_ratio):
+        for found in (
+            self.stream.sample_aspect_ratio,
+            self.stream.codec_context.sample_aspect_ratio,
+        ):
             if found and found != 1 and found > 0:
                 return Fraction(found)
         return Fraction(1)
@@ -183,7 +209,11 @@ class VideoReader:
     def sound(self, origin: Fraction) -> tuple[Sound, ...]:
         tracks = []
         for stream in self.container.streams.audio:
-            start = Fraction(0) if stream.start_time is None else stream.start_time * Fraction(stream.time_base or 0) - origin
+            start = (
+                Fraction(0)
+                if stream.start_time is None
+                else stream.start_time * Fraction(stream.time_base or 0) - origin
+            )
             tracks.append(Sound(codec_name(stream), start))
         return tuple(tracks)
 
@@ -193,9 +223,17 @@ class VideoReader:
         attached = sum(1 for stream in streams if stream.type == "attachment")
         tags = _tags(self.container)
         tags["creation_time"] = _utc(tags.get("creation_time", ""))
-        kept = tuple(sorted((key, tags[key]) for key in ("title", "artist", "comment", "creation_time", "date") if tags.get(key)))
+        kept = tuple(
+            sorted(
+                (key, tags[key])
+                for key in ("title", "artist", "comment", "creation_time", "date")
+                if tags.get(key)
+            )
+        )
         covers = tuple(index for index, stream in enumerate(streams.video) if _is_cover(stream))
-        others = within | {f"video track {number}" for number in range(2, len(streams.video) - len(covers) + 1)}
+        others = within | {
+            f"video track {number}" for number in range(2, len(streams.video) - len(covers) + 1)
+        }
         for number, stream in enumerate(streams.data, start=1):
             discarded = stream.discard == Discard.all  # as the chapters of a QuickTime file are
             if not discarded and "timecode" not in stream.metadata:
@@ -203,9 +241,22 @@ class VideoReader:
         tracks = {"v:0": _tags(self.stream)}
         for kind, found in (("a", streams.audio), ("s", streams.subtitles)):
             tracks |= {f"{kind}:{index}": _tags(track) for index, track in enumerate(found)}
-        titles = tuple((name, title) for name, track in tracks.items() if (title := track.get("title") or track.get("name")))
+        titles = tuple(
+            (name, title)
+            for name, track in tracks.items()
+            if (title := track.get("title") or track.get("name"))
+        )
         timecode = tracks["v:0"].get("timecode") or tags.get("timecode")
-        return Extras(names, attached, len(self.container.chapters()), kept, covers, timecode, titles, tuple(sorted(others)))
+        return Extras(
+            names,
+            attached,
+            len(self.container.chapters()),
+            kept,
+            covers,
+            timecode,
+            titles,
+            tuple(sorted(others)),
+        )
 
 
 def first_packet(path: Path, track: int) -> Fraction:
@@ -226,7 +277,11 @@ def packet_sizes(path: Path, container: str) -> list[int]:
 def packet_times(path: Path, stream: int) -> list[tuple[int, int]]:
     """The time and the duration of every displayed packet of the stream with this index, in its ticks and in display order."""
     with av.open(url(path), metadata_errors="replace") as file:
-        packets = (packet for packet in file.demux(file.streams[stream]) if packet.size and not packet.is_discard)
+        packets = (
+            packet
+            for packet in file.demux(file.streams[stream])
+            if packet.size and not packet.is_discard
+        )
         return sorted((packet.pts or 0, packet.duration or 0) for packet in packets)
 
 
@@ -276,7 +331,11 @@ def _utc(written: str) -> str:
         time = datetime.fromisoformat(written.strip())
     except ValueError:
         return ""
-    return (time if time.tzinfo else time.replace(tzinfo=UTC)).astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.000000Z")
+    return (
+        (time if time.tzinfo else time.replace(tzinfo=UTC))
+        .astimezone(UTC)
+        .strftime("%Y-%m-%dT%H:%M:%S.000000Z")
+    )
 
 
 @contextlib.contextmanager
@@ -296,13 +355,18 @@ def _capture_log() -> Iterator[list[tuple[int, str, str]]]:
 def _reason(error: BaseException, log: list[tuple[int, str, str]]) -> str:
     """The first line of libav's log that reports damage, or else the error's own text."""
     last = re.search(r"last error log: (.*)", str(error))
-    line = next((line for _, _, line in log if _DAMAGE.search(line)), None) or (last[1] if last else None)
+    line = next((line for _, _, line in log if _DAMAGE.search(line)), None) or (
+        last[1] if last else None
+    )
     return without_tags(line or getattr(error, "strerror", None) or str(error))
 
 
 def _refused_size(log: list[tuple[int, str, str]]) -> tuple[int, int] | None:
     """The (height, width) of frames that libav found too large, by its log; None if it has none."""
-    found = next((found for _, _, line in log if (found := re.search(r"Picture size (\d+)x(\d+)", line))), None)
+    found = next(
+        (found for _, _, line in log if (found := re.search(r"Picture size (\d+)x(\d+)", line))),
+        None,
+    )
     return (int(found[2]), int(found[1])) if found else None
 
 
@@ -334,7 +398,14 @@ def _has_complete_boxes(path: Path) -> bool:
         while position + 8 <= end:
             file.seek(position)
             header = file.read(16)
-            if position == 0 and header[4:8] not in {b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip"}:
+            if position == 0 and header[4:8] not in {
+                b"ftyp",
+                b"moov",
+                b"mdat",
+                b"wide",
+                b"free",
+                b"skip",
+            }:
                 return True
             size = int.from_bytes(header[:4])
             if position and header[4:8] not in _BOXES:

@@ -23,7 +23,14 @@ from pipelines.clips.video.frames import (
     raw_input,
     read_ppm,
 )
-from pipelines.clips.video.process import Encoder, arguments_of, check_encoder, feed, find_binary, version
+from pipelines.clips.video.process import (
+    Encoder,
+    arguments_of,
+    check_encoder,
+    feed,
+    find_binary,
+    version,
+)
 from pipelines.clips.video.reader import packet_sizes
 from pipelines.support.errors import VSRError
 
@@ -66,7 +73,12 @@ def recompressed(
     check_encoder(encoder)
     _check_settings(encoder, crf, bit_rate, preset, pixel_format)
     checked, (height, width) = checked_frames(frames, encoder)
-    check_size((height, width), pixel_format, encoder, "crop HR so that LR is even, or use a recipe without compression")
+    check_size(
+        (height, width),
+        pixel_format,
+        encoder,
+        "crop HR so that LR is even, or use a recipe without compression",
+    )
     rate = rational(fps)
     # MPEG-4 part 2 (ISO/IEC 14496-2, vop_time_increment_resolution) has 16 bits for the time unit.
     rate = 1 / (1 / rate).limit_denominator(65535) if encoder == "mpeg4" else rate
@@ -76,11 +88,15 @@ def recompressed(
         stream = Path(folder) / f"clip.{container}"
         picture = _to_yuv(ffmpeg.input("pipe:", **raw_input(height, width, rate)), pixel_format)
         coder = arguments_of(ffmpeg.output(picture, stream.name, format=container, **options))
-        count = feed(coder, checked, f"the {encoder} step's temporary file in {stream.parent}", stream.parent)
+        count = feed(
+            coder, checked, f"the {encoder} step's temporary file in {stream.parent}", stream.parent
+        )
         decoder = ppm_arguments(stream.name, format=container, framerate=str(rate))
         sizes = packet_sizes(stream, container)
         if len(sizes) != count:
-            raise VSRError(f"{encoder} encoded {len(sizes)} of {count} frames: use another ffmpeg (IMAGEIO_FFMPEG_EXE).")
+            raise VSRError(
+                f"{encoder} encoded {len(sizes)} of {count} frames: use another ffmpeg (IMAGEIO_FFMPEG_EXE)."
+            )
         size = stream.stat().st_size
         record = {
             "arguments": {"coder": coder, "decoder": decoder},
@@ -96,20 +112,32 @@ def recompressed(
 
 
 def _check_settings(
-    encoder: Encoder, crf: int | None, bit_rate: int | None, preset: str | None, pixel_format: PixelFormat
+    encoder: Encoder,
+    crf: int | None,
+    bit_rate: int | None,
+    preset: str | None,
+    pixel_format: PixelFormat,
 ) -> None:
     """Check that the encoder has these settings."""
     if (crf is None) == (bit_rate is None):
-        raise VSRError(f"{encoder} needs either crf or bit_rate and was given {'neither' if crf is None else 'both'}: give one.")
+        raise VSRError(
+            f"{encoder} needs either crf or bit_rate and was given {'neither' if crf is None else 'both'}: give one."
+        )
     if encoder == "mpeg4" and (crf is not None or preset is not None or pixel_format != "yuv420p"):
-        raise VSRError("mpeg4 has no crf, no preset and no pixel format but yuv420p: give it a bit_rate only, or use x264.")
+        raise VSRError(
+            "mpeg4 has no crf, no preset and no pixel format but yuv420p: give it a bit_rate only, or use x264."
+        )
     if encoder == "libx264" and bit_rate is not None and bit_rate < 1000:
-        raise VSRError(f"x264 cannot aim at {bit_rate} bits per second, it counts in kbit/s: give a bit_rate of 1000 or more.")
+        raise VSRError(
+            f"x264 cannot aim at {bit_rate} bits per second, it counts in kbit/s: give a bit_rate of 1000 or more."
+        )
 
 
 def _to_yuv(picture: FilterableStream, pixel_format: PixelFormat) -> FilterableStream:
     """RGB converted to YUV, BT.601 limited, and tagged as that."""
-    scaled = picture.filter("scale", out_color_matrix="smpte170m", out_range="tv", flags=SWSCALE).filter("format", pixel_format)
+    scaled = picture.filter(
+        "scale", out_color_matrix="smpte170m", out_range="tv", flags=SWSCALE
+    ).filter("format", pixel_format)
     return scaled.filter("setparams", range="tv", colorspace="smpte170m")
 
 

@@ -70,11 +70,15 @@ def remake(
         _open_work(work, planned, identity)
         done = _intact_parts(parts, info.frames, notify)
         if resumed := min(kept.end(done * PART), info.frames):
-            notify(f"resumes after frame {resumed} of {info.frames}, where an interrupted run ended")
+            notify(
+                f"resumes after frame {resumed} of {info.frames}, where an interrupted run ended"
+            )
         if not done:
             _rehearse(parts[0], partial, planned, target)
         if done < len(parts):
-            _encode_parts(planned, kept.resume(frames, done * PART, info.frames), parts, done, kept, target)
+            _encode_parts(
+                planned, kept.resume(frames, done * PART, info.frames), parts, done, kept, target
+            )
         report = _assemble(parts, partial, planned, target)
         os.replace(partial, target)
     except BaseException:
@@ -129,7 +133,12 @@ def _intact_parts(parts: Sequence[Path], frames: int, notify: Callable[[str], No
 
 
 def _encode_parts(
-    planned: Plan, frames: Iterable[np.ndarray], parts: Sequence[Path], done: int, kept: KeptFrames, target: Path
+    planned: Plan,
+    frames: Iterable[np.ndarray],
+    parts: Sequence[Path],
+    done: int,
+    kept: KeptFrames,
+    target: Path,
 ) -> None:
     """Encode all parts from index `done` on; `frames` begin with the first frame of that part."""
     info = planned.info
@@ -141,8 +150,12 @@ def _encode_parts(
                 wanted = min(PART, info.frames - index * PART)
                 partial = parts[index].with_name(f"partial_{parts[index].name}")
                 last = index + 1 == len(parts)
-                given = itertools.islice(iterator, wanted + last)  # one more than wanted is an error, too
-                count, encoder = start_encoding(given, partial, info.fps, planned.coding, target.name, g=PART)
+                given = itertools.islice(
+                    iterator, wanted + last
+                )  # one more than wanted is an error, too
+                count, encoder = start_encoding(
+                    given, partial, info.fps, planned.coding, target.name, g=PART
+                )
                 if count != wanted:
                     encoder.finish()
                     raise VSRError(
@@ -152,7 +165,9 @@ def _encode_parts(
                 if encoded:
                     encoded.result()
                 # While the next part is restored.
-                encoded = pool.submit(_finish_part, encoder, partial, parts[index], kept, (index + 1) * PART)
+                encoded = pool.submit(
+                    _finish_part, encoder, partial, parts[index], kept, (index + 1) * PART
+                )
             if encoded:
                 encoded.result()
     finally:
@@ -192,7 +207,9 @@ def _join(parts: Sequence[Path], target: Path, planned: Plan) -> None:
         order, before = {pts: rank for rank, pts in enumerate(sorted(shown))}, len(ranks)
         ranks += [before + order[pts] for pts in shown]
     if len(ranks) != len(ticks):
-        raise VSRError(f"{parts[0].parent} holds {len(ranks)} frames, not {len(ticks)}: remove it and run again.")
+        raise VSRError(
+            f"{parts[0].parent} holds {len(ranks)} frames, not {len(ticks)}: remove it and run again."
+        )
     delay = max(position - rank for position, rank in enumerate(ranks))
     step = ticks[1] - ticks[0] if len(ticks) > 1 else round(scale / planned.info.fps)
     end = ticks[-1] + max(1, round(planned.info.last * scale))
@@ -204,7 +221,9 @@ def _join(parts: Sequence[Path], target: Path, planned: Plan) -> None:
             with av.open(url(part)) as file:
                 source = file.streams.video[0]
                 if stream is None:
-                    stream = out.add_stream_from_template(source, opaque=True)  # copies packets, without an encoder
+                    stream = out.add_stream_from_template(
+                        source, opaque=True
+                    )  # copies packets, without an encoder
                     stream.time_base = Fraction(1, scale)
                     stream.metadata.clear()
                 for packet in file.demux(source):
@@ -215,7 +234,9 @@ def _join(parts: Sequence[Path], target: Path, planned: Plan) -> None:
                     packet.time_base = Fraction(1, scale)
                     packet.pts = ticks[rank]
                     packet.dts = ticks[before] if before >= 0 else before * step
-                    packet.duration = (ticks[rank + 1] if rank + 1 < len(ticks) else end) - ticks[rank]
+                    packet.duration = (ticks[rank + 1] if rank + 1 < len(ticks) else end) - ticks[
+                        rank
+                    ]
                     out.mux(packet)
                     position += 1
 
@@ -229,11 +250,18 @@ def _rehearse(part: Path, partial: Path, planned: Plan, target: Path) -> None:
     frame = np.zeros((*planned.size, 4 if how.alpha else 3), np.uint16 if how.deep else np.uint8)
     trial = part.with_name(f"trial{part.suffix}")
     start_encoding([frame], trial, info.fps, how, target.name)[1].finish()
-    _assemble([trial], partial, replace(planned, info=replace(info, frames=1, ticks=info.ticks[:1])), target)
+    _assemble(
+        [trial],
+        partial,
+        replace(planned, info=replace(info, frames=1, ticks=info.ticks[:1])),
+        target,
+    )
     partial.unlink()
 
 
-def _assemble(parts: Sequence[Path], partial: Path, planned: Plan, target: Path) -> dict[str, object]:
+def _assemble(
+    parts: Sequence[Path], partial: Path, planned: Plan, target: Path
+) -> dict[str, object]:
     """Make the new video of its parts and of all that the source holds besides frames, and compare it with the source."""
     stream = parts[0].with_name(f"picture{target.suffix.lower()}")
     _join(parts, stream, planned)
@@ -248,11 +276,19 @@ def _add_tracks(stream: Path, target: Path, planned: Plan) -> None:
     start = {"itsoffset": f"{float(info.start):.6f}"} if late else {}
     inputs = [ffmpeg.input(url(stream), **start)["v:0"]]
     source = ffmpeg.input(url(planned.source), protocol_whitelist="file,pipe")
-    options: dict[str, object] = {"f": MUXERS[suffix], "c": "copy", "map_metadata": 1, "map_chapters": -1 if info.span else 1}
+    options: dict[str, object] = {
+        "f": MUXERS[suffix],
+        "c": "copy",
+        "map_metadata": 1,
+        "map_chapters": -1 if info.span else 1,
+    }
     options |= {"fflags": "+bitexact", "flags:a": "+bitexact"}
     options["disposition:v:0"] = "default"  # else ffmpeg marks a track of every kind as default
     how = planned.coding
-    if how.aspect != 1 and how.codec not in ("h264", "hevc"):  # these have it in their stream, more exactly
+    if how.aspect != 1 and how.codec not in (
+        "h264",
+        "hevc",
+    ):  # these have it in their stream, more exactly
         height, width = planned.size
         shape = how.aspect * width / height
         options["aspect:v:0"] = f"{shape.numerator}:{shape.denominator}"
@@ -267,7 +303,10 @@ def _add_tracks(stream: Path, target: Path, planned: Plan) -> None:
             options[f"b:{new}"] = "256k"
     if info.span and planned.sound_codecs:
         begins, ends = (f"{float(time):.6f}" for time in info.span)
-        options |= {"copyts": None, "filter:a": f"atrim=start={begins}:end={ends},asetpts=PTS-({begins})/TB"}
+        options |= {
+            "copyts": None,
+            "filter:a": f"atrim=start={begins}:end={ends},asetpts=PTS-({begins})/TB",
+        }
     if info.extras.attachments and suffix == ".mkv":
         inputs.append(source["t?"])
     if suffix in MP4:
@@ -277,7 +316,9 @@ def _add_tracks(stream: Path, target: Path, planned: Plan) -> None:
         if planned.coding.codec == "hevc":
             options["tag:v:0"] = "hvc1"
     arguments = ["-hide_banner", "-v", "error", "-y"]
-    if len(inputs) == 1:  # ffmpeg-python omits an input without streams, but its chapters and tags are needed
+    if (
+        len(inputs) == 1
+    ):  # ffmpeg-python omits an input without streams, but its chapters and tags are needed
         arguments += ["-i", url(stream), "-i", url(planned.source), "-map", "0:v:0"]
         for key, value in options.items():
             arguments += [f"-{key}", str(value)]

@@ -72,7 +72,9 @@ class Header:
             return self
         rate = self.fps * times
         own = f"F{rate.numerator}:{rate.denominator}"
-        return Header(self.width, self.height, tuple(own if tag[0] == "F" else tag for tag in self.tags))
+        return Header(
+            self.width, self.height, tuple(own if tag[0] == "F" else tag for tag in self.tags)
+        )
 
     def line(self) -> bytes:
         """The header as the first line of a stream."""
@@ -86,7 +88,9 @@ class Header:
     def fps(self) -> Fraction | None:
         """Frames per second; None if the stream does not declare it."""
         rate = re.fullmatch(r"(\d+):(\d+)", self._tag("F", ""))
-        return Fraction(int(rate[1]), int(rate[2])) if rate and int(rate[1]) and int(rate[2]) else None
+        return (
+            Fraction(int(rate[1]), int(rate[2])) if rate and int(rate[1]) and int(rate[2]) else None
+        )
 
     @property
     def full_range(self) -> bool:
@@ -111,7 +115,13 @@ def raw_header(described: str) -> Header:
     """
     found = re.fullmatch(r"(\d+)x(\d+):(\w+)@(\d+(?:\.\d+|/\d+)?)", described, re.ASCII)
     with contextlib.suppress(ZeroDivisionError):
-        if found and found[3] in RAW and int(found[1]) and int(found[2]) and (fps := Fraction(found[4])):
+        if (
+            found
+            and found[3] in RAW
+            and int(found[1])
+            and int(found[2])
+            and (fps := Fraction(found[4]))
+        ):
             rate = f"F{fps.numerator}:{fps.denominator}"
             return Header(int(found[1]), int(found[2]), (rate, "Ip", "A0:0", f"C{RAW[found[3]]}"))
     raise VSRError(
@@ -132,8 +142,19 @@ class Stream:
         VSRError: the stream has another format, or frames that do not fit 8-bit RGB.
     """
 
-    def __init__(self, source: IO[bytes], name: str, headerless: Header | None = None, matrix: Matrix = "bt601") -> None:
-        self._source, self._name, self._has_header, self._matrix = source, name, headerless is None, matrix
+    def __init__(
+        self,
+        source: IO[bytes],
+        name: str,
+        headerless: Header | None = None,
+        matrix: Matrix = "bt601",
+    ) -> None:
+        self._source, self._name, self._has_header, self._matrix = (
+            source,
+            name,
+            headerless is None,
+            matrix,
+        )
         self.header = headerless or self._read_header()
         limits.check_frame((self.header.height, self.header.width), name)
         self.fault: VSRError | None = None
@@ -146,7 +167,9 @@ class Stream:
             VSRError: the first frame is damaged, or ffmpeg fails.
         """
         shape = (self.header.height, self.header.width, 3)
-        with contextlib.closing(Converter(self._to_rgb(), int(np.prod(shape)), f"reading {self._name}")) as to_rgb:
+        with contextlib.closing(
+            Converter(self._to_rgb(), int(np.prod(shape)), f"reading {self._name}")
+        ) as to_rgb:
             header, count = self.header.line(), 0
             while data := self._next(count):
                 yield np.frombuffer(to_rgb(header, b"FRAME\n", data), np.uint8).reshape(shape)
@@ -168,9 +191,14 @@ class Stream:
 
     def _parse(self, line: bytes) -> Header:
         tags = line[len(MAGIC) :].decode("ascii", "replace").split()
-        width, height = (next((int(tag[1:]) for tag in tags if re.fullmatch(rf"{side}\d+", tag, re.ASCII)), 0) for side in "WH")
+        width, height = (
+            next((int(tag[1:]) for tag in tags if re.fullmatch(rf"{side}\d+", tag, re.ASCII)), 0)
+            for side in "WH"
+        )
         if not (width and height):
-            raise VSRError(f"{self._name} does not declare the size of its frames: let ffmpeg write it with `-f yuv4mpegpipe`.")
+            raise VSRError(
+                f"{self._name} does not declare the size of its frames: let ffmpeg write it with `-f yuv4mpegpipe`."
+            )
         header = Header(width, height, tuple(tag for tag in tags if tag[0] not in "WH"))
         for tag in header.tags:
             if tag[0] == "C" and tag[1:] not in CHROMA:
@@ -214,11 +242,19 @@ class Stream:
         source = ffmpeg.input("pipe:", format="yuv4mpegpipe", **SINGLE_THREAD)
         location = self.header.chroma.location
         layout = {"in_chroma_loc": location} if location else {}
-        rgb = source.filter("scale", in_color_matrix=self._matrix, out_range="pc", flags=SWSCALE, **layout)
+        rgb = source.filter(
+            "scale", in_color_matrix=self._matrix, out_range="pc", flags=SWSCALE, **layout
+        )
         return _raw_output(rgb.filter("format", "rgb24"))
 
 
-def write(frames: Iterable[np.ndarray], target: IO[bytes], like: Header, name: str, matrix: Matrix = "bt601") -> int:
+def write(
+    frames: Iterable[np.ndarray],
+    target: IO[bytes],
+    like: Header,
+    name: str,
+    matrix: Matrix = "bt601",
+) -> int:
     """Write a stream, each frame as soon as it arrives.
 
     Args:
@@ -240,7 +276,9 @@ def write(frames: Iterable[np.ndarray], target: IO[bytes], like: Header, name: s
         for frame in frames:
             if converter is None:
                 header = like.resized(*frame.shape[:2])
-                converter = Converter(_to_yuv(header, matrix), header.frame_bytes, f"writing {name}")
+                converter = Converter(
+                    _to_yuv(header, matrix), header.frame_bytes, f"writing {name}"
+                )
                 target.write(header.line())
             target.write(b"FRAME\n")
             target.write(converter(np.ascontiguousarray(frame).data))
@@ -257,9 +295,13 @@ def _to_yuv(header: Header, matrix: Matrix) -> list[str]:
     source = ffmpeg.input("pipe:", **raw_input(header.height, header.width, 25), **SINGLE_THREAD)
     layout = {"out_chroma_loc": header.chroma.location} if header.chroma.location else {}
     levels = "pc" if header.full_range else "tv"
-    picture = source.filter("scale", out_color_matrix=matrix, out_range=levels, flags=SWSCALE, **layout)
+    picture = source.filter(
+        "scale", out_color_matrix=matrix, out_range=levels, flags=SWSCALE, **layout
+    )
     return _raw_output(picture.filter("format", header.chroma.pixels))
 
 
 def _raw_output(picture: FilterableStream) -> list[str]:
-    return arguments_of(ffmpeg.output(picture, "pipe:", format="rawvideo", fps_mode="passthrough", **SINGLE_THREAD))
+    return arguments_of(
+        ffmpeg.output(picture, "pipe:", format="rawvideo", fps_mode="passthrough", **SINGLE_THREAD)
+    )

@@ -51,12 +51,18 @@ class Vmaf:
             self._start(*truth.shape)
         for frame in (restored, truth):
             if frame.shape != self._shape:
-                sizes = " after one of ".join(f"{width}x{height}" for height, width in (frame.shape, self._shape))
-                raise VSRError(f"VMAF was given a frame of {sizes}: all frames must have the same size.")
+                sizes = " after one of ".join(
+                    f"{width}x{height}" for height, width in (frame.shape, self._shape)
+                )
+                raise VSRError(
+                    f"VMAF was given a frame of {sizes}: all frames must have the same size."
+                )
         for plane in (restored, self._chroma, truth, self._chroma):
             if not self._sink.write(plane):
                 self._sink.finish()
-                raise VSRError("VMAF failed, ffmpeg ended early and gave no reason: set IMAGEIO_FFMPEG_EXE to another ffmpeg.")
+                raise VSRError(
+                    "VMAF failed, ffmpeg ended early and gave no reason: set IMAGEIO_FFMPEG_EXE to another ffmpeg."
+                )
         self._frames += 1
 
     def finish(self) -> tuple[list[float], dict[str, str]]:
@@ -72,20 +78,45 @@ class Vmaf:
             log = json.loads((Path(self._folder.name) / _LOG).read_text())
         values = [float(frame["metrics"]["vmaf"]) for frame in log["frames"]]
         if len(values) != self._frames:
-            raise VSRError(f"VMAF scored {len(values)} of {self._frames} frames: set IMAGEIO_FFMPEG_EXE to another ffmpeg.")
-        made = {"model": self._model, "libvmaf": str(log["version"]), "ffmpeg": version(find_binary(), r"ffmpeg version (\S+)")}
+            raise VSRError(
+                f"VMAF scored {len(values)} of {self._frames} frames: set IMAGEIO_FFMPEG_EXE to another ffmpeg."
+            )
+        made = {
+            "model": self._model,
+            "libvmaf": str(log["version"]),
+            "ffmpeg": version(find_binary(), r"ffmpeg version (\S+)"),
+        }
         return values, made
 
     def _start(self, height: int, width: int) -> None:
         size = f"{width}x{height}"
         if min(height, width) < VMAF_SMALLEST:
-            raise VSRError(f"frames of {size} are too small for VMAF: give {VMAF_SMALLEST}x{VMAF_SMALLEST} and larger.")
+            raise VSRError(
+                f"frames of {size} are too small for VMAF: give {VMAF_SMALLEST}x{VMAF_SMALLEST} and larger."
+            )
         self._shape = height, width
-        self._chroma = np.full(2 * ((height + 1) // 2) * ((width + 1) // 2), 128, np.uint8)  # of grey, in 4:2:0
+        self._chroma = np.full(
+            2 * ((height + 1) // 2) * ((width + 1) // 2), 128, np.uint8
+        )  # of grey, in 4:2:0
         # One pipe carries restored and true frames alternately; with two pipes, both ends could wait for each other.
-        pairs = ffmpeg.input("pipe:", format="rawvideo", pix_fmt="yuv420p", s=size).filter_multi_output("split")
-        inputs = [pairs[part].filter("select", f"eq(mod(n,2),{part})").filter("setpts", "N") for part in range(2)]
-        options = {"model": f"version={self._model}", "log_fmt": "json", "log_path": _LOG, "n_threads": 1}
-        output = ffmpeg.output(ffmpeg.filter(inputs, "libvmaf", **options), "pipe:", format="null", fps_mode="passthrough")
+        pairs = ffmpeg.input(
+            "pipe:", format="rawvideo", pix_fmt="yuv420p", s=size
+        ).filter_multi_output("split")
+        inputs = [
+            pairs[part].filter("select", f"eq(mod(n,2),{part})").filter("setpts", "N")
+            for part in range(2)
+        ]
+        options = {
+            "model": f"version={self._model}",
+            "log_fmt": "json",
+            "log_path": _LOG,
+            "n_threads": 1,
+        }
+        output = ffmpeg.output(
+            ffmpeg.filter(inputs, "libvmaf", **options),
+            "pipe:",
+            format="null",
+            fps_mode="passthrough",
+        )
         self._folder = tempfile.TemporaryDirectory(prefix="vsr-vmaf-")
         self._sink = Sink(arguments_of(output), "VMAF", Path(self._folder.name))

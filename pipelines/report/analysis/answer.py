@@ -54,7 +54,11 @@ class Contender:
     def near(self, best: Contender) -> bool:
         """Whether its difference from the best method is not significant: it may be due to the clips or to the seeds."""
         deviation = max((one.seeds.deviation or 0 for one in (self, best) if one.seeds), default=0)
-        return self.behind is None or self.behind.verdict == "not distinguishable" or abs(self.behind.mean) <= deviation
+        return (
+            self.behind is None
+            or self.behind.verdict == "not distinguishable"
+            or abs(self.behind.mean) <= deviation
+        )
 
 
 @dataclass(frozen=True)
@@ -104,8 +108,17 @@ def answers(
         plain = {cell.method for cell in cells if cell.network == "bicubic"}
         reference = next((method for method in methods if method in plain), methods[0])
     for pair in pairs:
-        scored = next((those for protocol, those in tables.scored(pair, methods, cells) if protocol == pair.protocol), [])
-        having = _one_per_method([each for each in scored if metric in each[1].metrics], metric, replicates)
+        scored = next(
+            (
+                those
+                for protocol, those in tables.scored(pair, methods, cells)
+                if protocol == pair.protocol
+            ),
+            [],
+        )
+        having = _one_per_method(
+            [each for each in scored if metric in each[1].metrics], metric, replicates
+        )
         if len(having) < 2 or head.higher is None:
             continue
         same = next((names for names in replicates.values() if reference in names), (reference,))
@@ -113,7 +126,14 @@ def answers(
         having.sort(key=lambda each: each[1].metrics[metric], reverse=head.higher)
         best = having[0][1]
         ranked = (
-            Contender(cell.method, scores.metrics[metric], _from(against, scores, head), _from(best, scores, head), cell, seeds)
+            Contender(
+                cell.method,
+                scores.metrics[metric],
+                _from(against, scores, head),
+                _from(best, scores, head),
+                cell,
+                seeds,
+            )
             for cell, scores, seeds in having
         )
         found.append(Answer(pair, head, reference, tuple(ranked)))
@@ -136,12 +156,20 @@ def _one_per_method(
             continue
         of_clips = {}
         for clip, one in first.clips.items():
-            values = [scores.clips[clip].metrics.get(metric) for _, scores in same if clip in scores.clips]
+            values = [
+                scores.clips[clip].metrics.get(metric) for _, scores in same if clip in scores.clips
+            ]
             known = [value for value in values if value is not None]
             if len(known) == len(same):
                 of_clips[clip] = one.model_copy(update={"metrics": {metric: fmean(known)}})
         seeds = spread(scores.metrics[metric] for _, scores in same)
-        found.append((cell, first.model_copy(update={"metrics": {metric: seeds.mean}, "clips": of_clips}), seeds))
+        found.append(
+            (
+                cell,
+                first.model_copy(update={"metrics": {metric: seeds.mean}, "clips": of_clips}),
+                seeds,
+            )
+        )
     return found
 
 
@@ -153,17 +181,29 @@ def by_metric(params: Params, cells: Sequence[Cell]) -> list[list[Answer]]:
     """The answers on all tested pairs, grouped by metric: PSNR, or where a pair has no ground truth, the first that needs none."""
     pairs: dict[str, list[Pair]] = {"psnr": []}
     for pair in tables.tested_pairs(params):
-        blind = [name for name in params.tests.corpora[pair.corpus].metrics if not metrics.get(name).reference]
-        pairs.setdefault(blind[0] if blind and isinstance(params.corpora[pair.corpus], Unpaired) else "psnr", []).append(pair)
+        blind = [
+            name
+            for name in params.tests.corpora[pair.corpus].metrics
+            if not metrics.get(name).reference
+        ]
+        pairs.setdefault(
+            blind[0] if blind and isinstance(params.corpora[pair.corpus], Unpaired) else "psnr", []
+        ).append(pair)
     methods, repeated = list(params.tested), replicates_of(params)
     return [
-        found for metric, some in pairs.items() if methods and (found := answers(some, methods, cells, metric, None, repeated))
+        found
+        for metric, some in pairs.items()
+        if methods and (found := answers(some, methods, cells, metric, None, repeated))
     ]
 
 
 def caveat(found: Iterable[Answer]) -> str:
     """The first line of answers whose best method or runner-up is one of the small networks; empty for others."""
-    if not any((one.cell.profile or "").startswith("small") for each in found for one in (each.best, each.second)):
+    if not any(
+        (one.cell.profile or "").startswith("small")
+        for each in found
+        for one in (each.best, each.second)
+    ):
         return ""
     return "This answer rests on small networks; `make benchmark` ranks pretrained ones."
 
@@ -231,7 +271,12 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
     ]:
         drawn.add_column(name, no_wrap=True, justify="right" if right else "left")
     drawn.add_column(f"over {first.reference}", no_wrap=True, justify="right")
-    costs = [("a frame", lambda cell: facts.duration(cell.timing.seconds_per_frame) if cell.timing else "–")]
+    costs = [
+        (
+            "a frame",
+            lambda cell: facts.duration(cell.timing.seconds_per_frame) if cell.timing else "–",
+        )
+    ]
     if width >= 120:
         costs += [
             ("delay", lambda cell: facts.duration(cell.timing.delay) if cell.timing else "–"),
@@ -243,7 +288,13 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
     for one in found:
         label = one.pair.degradation if len(corpora) == 1 else one.pair.label
         for place, contender in enumerate((one.best, one.second)):
-            head = label if place == 0 else "  not significant" if contender.method in one.level else "  significant"
+            head = (
+                label
+                if place == 0
+                else "  not significant"
+                if contender.method in one.level
+                else "  significant"
+            )
             drawn.add_row(
                 Text(head, style="" if place == 0 else "dim"),
                 Text(contender.label, style="bold" if place == 0 else ""),
@@ -252,11 +303,16 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
                 *(write(contender.cell) for _, write in costs),
             )
         if others := [method for method in one.level if method != one.second.method]:
-            drawn.add_row(Text("  not significant", style="dim"), others[0] if len(others) == 1 else f"{len(others)} others")
+            drawn.add_row(
+                Text("  not significant", style="dim"),
+                others[0] if len(others) == 1 else f"{len(others)} others",
+            )
     where = sorted({one.best.cell.timing.place for one in found if one.best.cell.timing})
     about = f"±: {LEVEL:.0%} confidence interval over the clips. Significant: the lead of the best method."
     about += f" A frame: time of the network per frame, on {'; '.join(where)}." if where else ""
-    titled = {each.label: each.title for one in found for each in (one.best, one.second) if each.title}
+    titled = {
+        each.label: each.title for one in found for each in (one.best, one.second) if each.title
+    }
     caveats = dict.fromkeys(
         f"{each.label} is {caveat}."
         for one in found
@@ -269,6 +325,9 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
         drawn,
         *map(Text, textwrap.wrap(about, width)),
         *map(Text, textwrap.wrap(" ".join(caveats), width)),
-        *map(Text, textwrap.wrap("; ".join(f"{key}: {title}" for key, title in titled.items()), width)),
+        *map(
+            Text,
+            textwrap.wrap("; ".join(f"{key}: {title}" for key, title in titled.items()), width),
+        ),
     ]
     return Group(*lines)

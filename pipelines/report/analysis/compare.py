@@ -82,26 +82,43 @@ def compare(
     pairs = [
         tables.Pair(pair.corpus, pair.degradation, protocols.get(protocol or pair.protocol).name)
         for pair in tables.tested_pairs(params)
-        if pair.corpus in (corpora or [pair.corpus]) and pair.degradation in (degradations or [pair.degradation])
+        if pair.corpus in (corpora or [pair.corpus])
+        and pair.degradation in (degradations or [pair.degradation])
     ]
     found = tables.find(cells)
     for method in methods:
-        own = [cell for pair in pairs if (cell := found.get((method, pair.corpus, pair.degradation)))]
+        own = [
+            cell for pair in pairs if (cell := found.get((method, pair.corpus, pair.degradation)))
+        ]
         if not any(cell.applicable for cell in own):
             raise _no_result(method, pairs, own)
-    repeated = {name: names for names in statistics.replicates(params).values() for name in names if name in methods}
+    repeated = {
+        name: names
+        for names in statistics.replicates(params).values()
+        for name in names
+        if name in methods
+    }
     compared = []
     for pair in pairs:
         here = [found.get((method, pair.corpus, pair.degradation)) for method in methods]
         able = [cell for cell in here if cell is None or cell.applicable]
         if len(able) > 1 and any(able):
-            seeds = {method: _over_seeds(repeated[method], found, pair) for method in methods if method in repeated}
-            rows = tuple(_row(method, cell, here[0], heads, pair) for method, cell in zip(methods, here, strict=True))
+            seeds = {
+                method: _over_seeds(repeated[method], found, pair)
+                for method in methods
+                if method in repeated
+            }
+            rows = tuple(
+                _row(method, cell, here[0], heads, pair)
+                for method, cell in zip(methods, here, strict=True)
+            )
             compared.append(Comparison(pair, heads, rows, seeds))
     return compared
 
 
-def _check(params: Params, methods: Sequence[str], corpora: Sequence[str], degradations: Sequence[str]) -> None:
+def _check(
+    params: Params, methods: Sequence[str], corpora: Sequence[str], degradations: Sequence[str]
+) -> None:
     """Check that all names are known, and that there are two methods or more."""
     if len(methods) == 1 and methods[0] in params.tested or not methods:
         raise VSRError(
@@ -117,26 +134,38 @@ def _check(params: Params, methods: Sequence[str], corpora: Sequence[str], degra
                 raise unknown(kind, name, known)
 
 
-def _over_seeds(names: Sequence[str], found: Mapping[tuple[str, str, str], Cell], pair: tables.Pair) -> dict[str, Spread]:
+def _over_seeds(
+    names: Sequence[str], found: Mapping[tuple[str, str, str], Cell], pair: tables.Pair
+) -> dict[str, Spread]:
     cells = (cell for name in names if (cell := found.get((name, pair.corpus, pair.degradation))))
     return statistics.over_seeds(cells, pair.protocol)
 
 
 def _no_result(method: str, pairs: Sequence[tables.Pair], cells: Sequence[Cell]) -> VSRError:
-    where = f"{pairs[0].corpus}/{pairs[0].degradation}" + (f" and {len(pairs) - 1} more" if len(pairs) > 1 else "")
+    where = f"{pairs[0].corpus}/{pairs[0].degradation}" + (
+        f" and {len(pairs) - 1} more" if len(pairs) > 1 else ""
+    )
     if len(cells) == len(pairs):
-        return VSRError(f"{method} cannot be tested on {where} ({cells[0].reason}): choose other pairs.")
+        return VSRError(
+            f"{method} cannot be tested on {where} ({cells[0].reason}): choose other pairs."
+        )
     return VSRError(f"{method} has no result on {where}: run `vsr repro {method}`.")
 
 
 def _row(
-    method: str, cell: Cell | None, reference: Cell | None, metrics: Sequence[tables.Heading], pair: tables.Pair
+    method: str,
+    cell: Cell | None,
+    reference: Cell | None,
+    metrics: Sequence[tables.Heading],
+    pair: tables.Pair,
 ) -> Standing:
     missing = tables.why_missing(cell, pair.protocol)
     if cell is None or missing:
         return Standing(method, cell, (), missing)
     scores = cell.protocols[pair.protocol]
-    against = reference.protocols.get(pair.protocol) if reference and reference is not cell else None
+    against = (
+        reference.protocols.get(pair.protocol) if reference and reference is not cell else None
+    )
     if reference and against and not scores.clips.keys() & against.clips.keys():
         raise VSRError(
             f"{method} and {reference.method} have no common clip on {pair.label}: "
@@ -156,7 +185,19 @@ def _value(metric: tables.Heading, scores: Scores, against: Scores | None) -> Va
 # ---------------------------------------------------------------- for the terminal, JSON and CSV
 
 COLUMNS = (
-    *("corpus", "degradation", "protocol", "method", "reference", "metric", "value", "difference", "low", "high", "clips"),
+    *(
+        "corpus",
+        "degradation",
+        "protocol",
+        "method",
+        "reference",
+        "metric",
+        "value",
+        "difference",
+        "low",
+        "high",
+        "clips",
+    ),
     *("verdict", "why", "seeds", "seeds_mean", "seeds_deviation"),
     *("parameters", "gmacs", "seconds_per_frame", "device", "lr_height", "lr_width"),
 )
@@ -184,7 +225,11 @@ def records(compared: Iterable[Comparison]) -> list[dict[str, object]]:
                 if value.difference:
                     filled |= {"difference": value.difference.mean, **asdict(value.difference)}
                 if repeated is not None:
-                    filled |= {"seeds": repeated.n, "seeds_mean": repeated.mean, "seeds_deviation": repeated.deviation}
+                    filled |= {
+                        "seeds": repeated.n,
+                        "seeds_mean": repeated.mean,
+                        "seeds_deviation": repeated.deviation,
+                    }
                 found.append({column: filled.get(column) for column in COLUMNS})
     return found
 
@@ -205,7 +250,9 @@ def as_csv(compared: Iterable[Comparison]) -> str:
     text = io.StringIO()
     writer = csv.DictWriter(text, COLUMNS, lineterminator="\n")
     writer.writeheader()
-    writer.writerows({column: as_text(value) for column, value in row.items()} for row in records(compared))
+    writer.writerows(
+        {column: as_text(value) for column, value in row.items()} for row in records(compared)
+    )
     return text.getvalue()
 
 
@@ -214,26 +261,54 @@ def terminal(compared: Comparison) -> Table:
     pair, reference = compared.pair, compared.rows[0].method
     notes: list[str] = []
     drawn = Table(
-        title=Text(f"{pair.label} ({pair.protocol}), differences from {reference}"), title_justify="left", caption_justify="left"
+        title=Text(f"{pair.label} ({pair.protocol}), differences from {reference}"),
+        title_justify="left",
+        caption_justify="left",
     )
     drawn.add_column("method", no_wrap=True)
     for metric in compared.metrics:
         drawn.add_column(
-            Text(f"{metric.label} {metric.arrow}" + (f"\n{metric.unit}" if metric.unit else "")), justify="right", overflow="fold"
+            Text(f"{metric.label} {metric.arrow}" + (f"\n{metric.unit}" if metric.unit else "")),
+            justify="right",
+            overflow="fold",
         )
     drawn.add_column(Text("parameters,\nper frame"), justify="right", overflow="fold")
     for row in compared.rows:
         marks = tables.footnotes(tables.caveats_of(row.cell) if row.cell else [], notes)
         cells = [Text(row.method + "".join(f" [{number}]" for number in marks))]
         if row.missing:
-            cells += [Text(row.missing, style="dim italic"), *(Text("") for _ in compared.metrics[1:])]
-        cells += [_text(metric, value, notes) for metric, value in zip(compared.metrics, row.values, strict=False)]
+            cells += [
+                Text(row.missing, style="dim italic"),
+                *(Text("") for _ in compared.metrics[1:]),
+            ]
+        cells += [
+            _text(metric, value, notes)
+            for metric, value in zip(compared.metrics, row.values, strict=False)
+        ]
         drawn.add_row(*cells, _costs(row.cell), end_section=True)
     notes += _repeated(compared)
-    counts = sorted({value.difference.clips for row in compared.rows for value in row.values if value.difference})
-    over = f" over {' or '.join(map(str, counts))} {'clip' if counts == [1] else 'clips'}" if counts else ""
+    counts = sorted(
+        {
+            value.difference.clips
+            for row in compared.rows
+            for value in row.values
+            if value.difference
+        }
+    )
+    over = (
+        f" over {' or '.join(map(str, counts))} {'clip' if counts == [1] else 'clips'}"
+        if counts
+        else ""
+    )
     lines = [f"[{number}] {note}" for number, note in enumerate(notes, 1)]
-    drawn.caption = Text("\n".join([f"[…] {statistics.LEVEL:.0%} confidence interval of the paired difference{over}", *lines]))
+    drawn.caption = Text(
+        "\n".join(
+            [
+                f"[…] {statistics.LEVEL:.0%} confidence interval of the paired difference{over}",
+                *lines,
+            ]
+        )
+    )
     return drawn
 
 
@@ -271,12 +346,18 @@ def _repeated(compared: Comparison) -> list[str]:
     lines: list[str] = []
     shown: list[dict[str, Spread]] = []
     for method, spreads in compared.seeds.items():
-        found = {name: one for name, one in spreads.items() if name in heads and one.deviation is not None}
+        found = {
+            name: one
+            for name, one in spreads.items()
+            if name in heads and one.deviation is not None
+        }
         if found and found not in shown:
             shown.append(found)
             values = ", ".join(
                 f"{heads[name].label} {heads[name].write(one.mean)} ± {one.deviation:.{heads[name].decimals + 1}f}"
                 for name, one in found.items()
             )
-            lines.append(f"{method} over {next(iter(found.values())).n} seeds, mean ± deviation: {values}")
+            lines.append(
+                f"{method} over {next(iter(found.values())).n} seeds, mean ± deviation: {values}"
+            )
     return lines

@@ -89,12 +89,28 @@ class Elsewhere:
 
 def costs(methods: Sequence[str], cells: Sequence[Cell]) -> list[CostRow]:
     """One row per method and corpus on whose frames the method was measured."""
-    folders = {(cell.method, cell.corpus): cell.folder.with_name(MEASURED) for cell in cells if cell.applicable}
-    measured = [(method, corpus, *read_measured(folder)) for (method, corpus), folder in folders.items()]
-    rows = [CostRow(method, corpus, cost, timing) for method, corpus, cost, timing in measured if timing]
+    folders = {
+        (cell.method, cell.corpus): cell.folder.with_name(MEASURED)
+        for cell in cells
+        if cell.applicable
+    }
+    measured = [
+        (method, corpus, *read_measured(folder)) for (method, corpus), folder in folders.items()
+    ]
+    rows = [
+        CostRow(method, corpus, cost, timing) for method, corpus, cost, timing in measured if timing
+    ]
     # Results of version 1 have no such folder, but each its own measurement.
-    own = {(cell.method, cell.corpus, cell.lr): cell for cell in cells if cell.timing and cell.timing.frames is None}
-    rows += [CostRow(cell.method, cell.corpus, cell.cost, cell.timing) for cell in own.values() if cell.cost and cell.timing]
+    own = {
+        (cell.method, cell.corpus, cell.lr): cell
+        for cell in cells
+        if cell.timing and cell.timing.frames is None
+    }
+    rows += [
+        CostRow(cell.method, cell.corpus, cell.cost, cell.timing)
+        for cell in own.values()
+        if cell.cost and cell.timing
+    ]
     return sorted(rows, key=lambda row: (methods.index(row.method), row.timing.lr))
 
 
@@ -129,7 +145,11 @@ def elsewhere(params: Params, methods: Sequence[str], cells: Sequence[Cell]) -> 
     for method in methods:
         own = [cell for cell in cells if cell.method == method and cell.applicable]
         chosen = params.tested[method]
-        if not own or isinstance(chosen, External) or any(comparable(cell, params.methods)[0] for cell in own):
+        if (
+            not own
+            or isinstance(chosen, External)
+            or any(comparable(cell, params.methods)[0] for cell in own)
+        ):
             continue
         scale = params.methods[chosen.method][chosen.profile].options.get("scale", 4)
         figures = headline(own[0].network, scale)
@@ -160,7 +180,11 @@ def duration(seconds: float | None) -> str:
     """A time in seconds or milliseconds: 0.23 s, 12 ms. A dash if it was not measured."""
     if seconds is None:
         return "–"
-    return f"{human(seconds)} s" if seconds >= 0.0995 or seconds == 0 else f"{human(1000 * seconds)} ms"
+    return (
+        f"{human(seconds)} s"
+        if seconds >= 0.0995 or seconds == 0
+        else f"{human(1000 * seconds)} ms"
+    )
 
 
 def priors(params: Params) -> list[Prior]:
@@ -170,7 +194,11 @@ def priors(params: Params) -> list[Prior]:
             kind,
             entry.frames,
             *_model(params.priors[entry.prior]),
-            tuple(name for name, experiment in params.experiments.items() if _learns_with(experiment, entry)),
+            tuple(
+                name
+                for name, experiment in params.experiments.items()
+                if _learns_with(experiment, entry)
+            ),
         )
         for kind, entries in (("masks", params.masks), ("flows", params.flows))
         for entry in entries.values()
@@ -186,13 +214,22 @@ def _model(model: Sam | Felzenszwalb | Raft | Dis) -> tuple[str, str | None]:
     match model:
         case Sam():
             kind = "Segment Anything" if model.backend == "sam" else "Segment Anything 2"
-            return f"{kind} ({'a local folder' if weights.is_path(model.weights) else model.weights})", None
+            return (
+                f"{kind} ({'a local folder' if weights.is_path(model.weights) else model.weights})",
+                None,
+            )
         case Felzenszwalb():
             return "Felzenszwalb's graph-based segmentation (scikit-image)", "Segment Anything"
         case Raft():
-            return f"RAFT ({model.weights}, {model.updates} updates, frames upscaled {model.enlarge} times)", None
+            return (
+                f"RAFT ({model.weights}, {model.updates} updates, frames upscaled {model.enlarge} times)",
+                None,
+            )
         case Dis():
-            return f"dense inverse search (OpenCV, preset {model.preset}, frames upscaled {model.enlarge} times)", "RAFT"
+            return (
+                f"dense inverse search (OpenCV, preset {model.preset}, frames upscaled {model.enlarge} times)",
+                "RAFT",
+            )
 
 
 def starts(params: Params) -> list[StartingNetwork]:
@@ -201,8 +238,14 @@ def starts(params: Params) -> list[StartingNetwork]:
         StartingNetwork(
             name,
             start.network,
-            f"trained here on {start.corpus} ({_schedule(start.training)})" if start.training else _pretrained(start),
-            tuple(key for key, experiment in params.experiments.items() if name in _begins_with(params, experiment.start)),
+            f"trained here on {start.corpus} ({_schedule(start.training)})"
+            if start.training
+            else _pretrained(start),
+            tuple(
+                key
+                for key, experiment in params.experiments.items()
+                if name in _begins_with(params, experiment.start)
+            ),
         )
         for name, start in params.starts.items()
     ]
@@ -222,7 +265,9 @@ def _begins_with(params: Params, start: str) -> tuple[str, ...]:
 
 def _schedule(schedule: Schedule) -> str:
     size = f"{schedule.clip_length} × {schedule.crop} × {schedule.crop}"
-    return f"{schedule.iterations:,} steps of {schedule.batch} crops of {size}, seed {schedule.seed}"
+    return (
+        f"{schedule.iterations:,} steps of {schedule.batch} crops of {size}, seed {schedule.seed}"
+    )
 
 
 def trained(params: Params) -> list[Trained]:
@@ -230,7 +275,9 @@ def trained(params: Params) -> list[Trained]:
     rows = []
     for name, experiment in params.experiments.items():
         profile = params.methods[experiment.method][experiment.profile]
-        method = f"{experiment.method}, {experiment.profile}" + (f" ({_settings(profile.options)})" if profile.options else "")
+        method = f"{experiment.method}, {experiment.profile}" + (
+            f" ({_settings(profile.options)})" if profile.options else ""
+        )
         training = experiment.training(profile)
         recipe = _schedule(training) if training else "not trained"
         start = " and ".join(_begins_with(params, experiment.start))
@@ -253,12 +300,18 @@ def _of(experiment: Experiment, training: Training | None) -> str:
 def recipes(params: Params) -> dict[str, str]:
     """The steps of each tested degradation, as text. A degradation without a recipe comes with its corpus."""
     tested = params.tests.degradations
-    return {name: ", then ".join(map(_step, params.recipes.get(name, []))) or "comes with the corpus" for name in tested}
+    return {
+        name: ", then ".join(map(_step, params.recipes.get(name, []))) or "comes with the corpus"
+        for name in tested
+    }
 
 
 def _step(step: Step) -> str:
     if isinstance(step, Choice):
-        ways = (f"in {option.share:.0%} {', then '.join(map(_step, option.steps)) or 'nothing'}" for option in step.of)
+        ways = (
+            f"in {option.share:.0%} {', then '.join(map(_step, option.steps)) or 'nothing'}"
+            for option in step.of
+        )
         return f"[{'; '.join(ways)}]"
     settings = step.model_dump(exclude={"op"}, exclude_none=True)
     return f"{step.op} ({_settings(settings)})" if settings else step.op

@@ -8,7 +8,12 @@ from dataclasses import dataclass
 
 from pydantic import BaseModel
 
-NAMES = {"crf": "CRF", "sigma": "blur, standard deviation in pixels", "scale": "scale", "quality": "JPEG quality"}
+NAMES = {
+    "crf": "CRF",
+    "sigma": "blur, standard deviation in pixels",
+    "scale": "scale",
+    "quality": "JPEG quality",
+}
 """Axis labels for settings whose name is not clear enough."""
 
 
@@ -41,12 +46,22 @@ def families(recipes: Mapping[str, Sequence[BaseModel]], names: Sequence[str]) -
             if isinstance(value, int | float) and not isinstance(value, bool):
                 rest = frozenset(item for item in settings.items() if item[0] != key)
                 groups[key, rest].setdefault(float(value), name)
-    return [Family(key, tuple(sorted(found.items()))) for (key, _), found in groups.items() if len(found) > 1]
+    return [
+        Family(key, tuple(sorted(found.items())))
+        for (key, _), found in groups.items()
+        if len(found) > 1
+    ]
 
 
 def _settings(value: object, place: str = "") -> Iterator[tuple[str, object]]:
     """All scalars inside `value` with their paths."""
-    inside = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list | tuple) else None
+    inside = (
+        value.items()
+        if isinstance(value, dict)
+        else enumerate(value)
+        if isinstance(value, list | tuple)
+        else None
+    )
     if inside is None:
         yield place, value
         return

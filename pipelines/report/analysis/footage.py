@@ -37,7 +37,9 @@ class Clip:
             "–" if value is None else f"{value:{form}}"
             for value, form in ((self.blur, ".2f"), (self.noise, ".1f"), (self.crf, "g"))
         )
-        away = "" if self.distance is None else f"{self.distance:.1f}, {severity.near(self.distance)}"
+        away = (
+            "" if self.distance is None else f"{self.distance:.1f}, {severity.near(self.distance)}"
+        )
         return self.name, _size(self.size), blur, noise, crf, away
 
 
@@ -68,13 +70,23 @@ class Footage:
         """The method to take, and those that may be as good."""
         found, names = self.found, ", ".join(one.name for one in self.clips)
         value = f"{found.metric.write(found.best.value)} {found.metric.unit}"
-        level = f"Its lead over {answer.briefly(found.level)} is not significant" if found.level else "No other method is as good"
+        level = (
+            f"Its lead over {answer.briefly(found.level)} is not significant"
+            if found.level
+            else "No other method is as good"
+        )
         return f"For footage like {names}, {found.best.named} is best, with {value} on {found.pair.label}. {level}."
 
     @property
     def columns(self) -> tuple[str, ...]:
         """The headings of `rows`."""
-        return "Method", f"{self.found.metric.label}, {self.found.metric.unit}", "Behind the best", "Time per frame", "Delay"
+        return (
+            "Method",
+            f"{self.found.metric.label}, {self.found.metric.unit}",
+            "Behind the best",
+            "Time per frame",
+            "Delay",
+        )
 
     def rows(self) -> Iterator[tuple[str, ...]]:
         """The ranked methods as text."""
@@ -82,8 +94,17 @@ class Footage:
         for one in self.found.ranked:
             behind = answer.gained(metric, one.behind) if one.behind else "best"
             timing = one.cell.timing
-            times = (facts.duration(timing.seconds_per_frame), facts.duration(timing.delay)) if timing else ("–", "–")
-            yield one.label, metric.write(one.value), behind + (", not significant" if one.method in level else ""), *times
+            times = (
+                (facts.duration(timing.seconds_per_frame), facts.duration(timing.delay))
+                if timing
+                else ("–", "–")
+            )
+            yield (
+                one.label,
+                metric.write(one.value),
+                behind + (", not significant" if one.method in level else ""),
+                *times,
+            )
 
     def clip_rows(self) -> Iterator[tuple[str, ...]]:
         """The clips and the degraded corpus as text, under `CLIP_COLUMNS`."""
@@ -112,14 +133,22 @@ def answers(params: Params, cells: Sequence[Cell]) -> list[Footage]:
             if pair.corpus in suite.corpora and pair.degradation in suite.degradations
         ]
         for pair in pairs if suite.footage else []:
-            here = [cell for cell in cells if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)]
+            here = [
+                cell
+                for cell in cells
+                if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
+            ]
             size = _largest(suite.footage.values())
-            timed = [cell.model_copy(update={"timing": _timing(cell, cells, size)}) for cell in here]
+            timed = [
+                cell.model_copy(update={"timing": _timing(cell, cells, size)}) for cell in here
+            ]
             for ranked in answer.answers([pair], suite.methods, timed, METRIC, replicates=repeated):
                 made = reproduced(here, params.recipes.get(pair.degradation, []))
                 clips = tuple(_clip(name, one, made) for name, one in suite.footage.items())
                 lr = next((cell.lr for cell in here if cell.lr), None)
-                corpus = Clip(pair.label, lr, made.blur, made.noise, made.crf) if made and lr else None
+                corpus = (
+                    Clip(pair.label, lr, made.blur, made.noise, made.crf) if made and lr else None
+                )
                 found.append(Footage(key, ranked, clips, corpus))
     return found
 
@@ -127,7 +156,11 @@ def answers(params: Params, cells: Sequence[Cell]) -> list[Footage]:
 def terminal(one: Footage, width: int) -> Group:
     """The answer for a terminal of a width."""
     parts: list[RenderableType] = [Text(one.title, style="bold"), _table(one.columns, one.rows())]
-    parts += [Text(line) for text in (one.sentence(), one.about_time()) for line in textwrap.wrap(text, width)]
+    parts += [
+        Text(line)
+        for text in (one.sentence(), one.about_time())
+        for line in textwrap.wrap(text, width)
+    ]
     if one.corpus:
         parts += [_table(CLIP_COLUMNS, one.clip_rows()), *map(Text, textwrap.wrap(DISTANCE, width))]
     return Group(*parts)
@@ -150,7 +183,9 @@ def reproduced(cells: Iterable[Cell], recipe: Sequence[Step]) -> Severity | None
         recipe: of the degradation, which says how it was coded.
     """
     folders = next((found for cell in cells if (found := cell.samples())), {})
-    return severity.of_degraded([samples.read(folder / "lr.png") for folder in folders.values()], recipe)
+    return severity.of_degraded(
+        [samples.read(folder / "lr.png") for folder in folders.values()], recipe
+    )
 
 
 def rate_factor(steps: Sequence[Step]) -> float | None:
@@ -160,7 +195,11 @@ def rate_factor(steps: Sequence[Step]) -> float | None:
 
 def _timing(cell: Cell, cells: Iterable[Cell], size: tuple[int, int]) -> Timing | None:
     """The method's timing at a size under the degradation of a cell, from whichever corpus has it, else that on the corpus of the cell."""
-    known = (other.timing for other in cells if (other.method, other.degradation) == (cell.method, cell.degradation))
+    known = (
+        other.timing
+        for other in cells
+        if (other.method, other.degradation) == (cell.method, cell.degradation)
+    )
     return next((timing for timing in known if timing and timing.lr == size), cell.timing)
 
 

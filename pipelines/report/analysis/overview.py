@@ -33,7 +33,10 @@ class Overview:
 
 
 def overviews(
-    pair: Pair, methods: Sequence[str], cells: Iterable[Cell], replicates: Mapping[str, Sequence[str]]
+    pair: Pair,
+    methods: Sequence[str],
+    cells: Iterable[Cell],
+    replicates: Mapping[str, Sequence[str]],
 ) -> list[Overview]:
     """One overview per protocol, the pair's own first. The first scored method is the reference.
 
@@ -49,7 +52,9 @@ def overviews(
     ]
 
 
-def _overview(pair: Pair, found: Sequence[tuple[Cell, Scores]], replicates: Mapping[str, Sequence[str]]) -> Overview:
+def _overview(
+    pair: Pair, found: Sequence[tuple[Cell, Scores]], replicates: Mapping[str, Sequence[str]]
+) -> Overview:
     scores = [one for _, one in found]
     metrics = tables.headings(name for one in scores for name in (*one.metrics, *one.skipped))
     notes: list[str] = []
@@ -57,20 +62,32 @@ def _overview(pair: Pair, found: Sequence[tuple[Cell, Scores]], replicates: Mapp
     for (cell, one), entries in zip(found, tables.rank_scores(scores, metrics), strict=True):
         explained = tables.explained(entries, one, notes)
         if one is not scores[0]:
-            explained = tuple(replace(entry, difference=difference(one, scores[0], entry.metric)) for entry in explained)
+            explained = tuple(
+                replace(entry, difference=difference(one, scores[0], entry.metric))
+                for entry in explained
+            )
         rows.append(Row(cell.method, "", (Place(explained),)))
     reference = found[0][0].method if len(found) > 1 else None
     seeds = [
-        (name, over_seeds([cell for cell, _ in found if cell.method in same], pair.protocol)) for name, same in replicates.items()
+        (name, over_seeds([cell for cell, _ in found if cell.method in same], pair.protocol))
+        for name, same in replicates.items()
     ]
-    several = [(name, spreads) for name, spreads in seeds if any(spread.n > 1 for spread in spreads.values())]
+    several = [
+        (name, spreads)
+        for name, spreads in seeds
+        if any(spread.n > 1 for spread in spreads.values())
+    ]
     return Overview(pair, reference, metrics, tuple(rows), tuple(notes), tuple(several))
 
 
 def difference(one: Scores, reference: Scores, metric: Heading) -> Difference | None:
     """The difference of two methods in a metric over their common clips; None without such clips, as for metrics of whole sets."""
     ours, others = (
-        {clip: found.metrics[metric.name] for clip, found in each.clips.items() if metric.name in found.metrics}
+        {
+            clip: found.metrics[metric.name]
+            for clip, found in each.clips.items()
+            if metric.name in found.metrics
+        }
         for each in (one, reference)
     )
     if metric.higher is None or not ours.keys() & others.keys():
@@ -95,7 +112,9 @@ COLUMNS = [
 COLUMNS += ["reference", "difference", "low", "high", "published", "comparable", "notes", "verdict"]
 
 
-def long(params: Params, pairs: Iterable[Pair], methods: Sequence[str], cells: Sequence[Cell]) -> pd.DataFrame:
+def long(
+    params: Params, pairs: Iterable[Pair], methods: Sequence[str], cells: Sequence[Cell]
+) -> pd.DataFrame:
     """Every value, one per row: method x corpus x degradation x protocol x metric x clip, `clip` empty for the mean.
 
     `missing` says why there is no value. A method that does not apply to a pair has one row. Rows of means also have the
@@ -105,19 +124,27 @@ def long(params: Params, pairs: Iterable[Pair], methods: Sequence[str], cells: S
     rows = [row for pair in pairs for row in _rows(params, pair, methods, cells)]
     numbers = ["value", "difference", "low", "high", "published"]
     return (
-        pd.DataFrame(rows, columns=COLUMNS).astype(dict.fromkeys(numbers, float)).astype({"frames": "Int64", "lossless": "Int64"})
+        pd.DataFrame(rows, columns=COLUMNS)
+        .astype(dict.fromkeys(numbers, float))
+        .astype({"frames": "Int64", "lossless": "Int64"})
     )
 
 
-def csv(params: Params, pairs: Iterable[Pair], methods: Sequence[str], cells: Sequence[Cell]) -> str:
+def csv(
+    params: Params, pairs: Iterable[Pair], methods: Sequence[str], cells: Sequence[Cell]
+) -> str:
     """`long` as CSV with full precision. No name in it is a formula."""
     table = long(params, pairs, methods, cells)
     texts = {column: table[column].map(as_text) for column in ("clip", "missing", "notes")}
     return table.assign(**texts).to_csv(index=False, lineterminator="\n")
 
 
-def _rows(params: Params, pair: Pair, methods: Sequence[str], cells: Sequence[Cell]) -> Iterator[dict[str, object]]:
-    here = [cell for cell in cells if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)]
+def _rows(
+    params: Params, pair: Pair, methods: Sequence[str], cells: Sequence[Cell]
+) -> Iterator[dict[str, object]]:
+    here = [
+        cell for cell in cells if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
+    ]
     for cell in here:
         if not cell.applicable:
             yield {**_of(cell), "missing": f"not applicable: {cell.reason}"}
@@ -132,14 +159,23 @@ def _rows(params: Params, pair: Pair, methods: Sequence[str], cells: Sequence[Ce
             scores = cell.protocols[table.pair.protocol]
             for entry in row.places[0].entries:
                 key = {**_of(cell), "protocol": table.pair.protocol, "metric": entry.metric.name}
-                mean = {**key, "clip": "", "frames": scores.frames, "lossless": scores.lossless, "value": entry.value}
+                mean = {
+                    **key,
+                    "clip": "",
+                    "frames": scores.frames,
+                    "lossless": scores.lossless,
+                    "value": entry.value,
+                }
                 if entry.value is None:
                     mean["missing"] = "; ".join(table.notes[number - 1] for number in entry.notes)
                 if entry.difference:
                     mean |= {"reference": table.reference, "difference": entry.difference.mean}
                     mean |= {"low": entry.difference.low, "high": entry.difference.high}
                 if beside := tables.beside(params, cell, table.pair.protocol, entry, []):
-                    mean |= {"published": beside.value, "comparable": "yes" if beside.comparable else "no"}
+                    mean |= {
+                        "published": beside.value,
+                        "comparable": "yes" if beside.comparable else "no",
+                    }
                     mean["verdict"] = beside.verdict
                 yield mean
                 for clip, one in sorted(scores.clips.items()):
@@ -154,5 +190,10 @@ def _rows(params: Params, pair: Pair, methods: Sequence[str], cells: Sequence[Ce
 
 
 def _of(cell: Cell) -> dict[str, object]:
-    about = {"method": cell.method, "corpus": cell.corpus, "degradation": cell.degradation, "split": cell.split}
+    about = {
+        "method": cell.method,
+        "corpus": cell.corpus,
+        "degradation": cell.degradation,
+        "split": cell.split,
+    }
     return about | {"trained_on": cell.trained_on, "notes": "; ".join(cell.notes)}

@@ -52,14 +52,24 @@ class Pick:
             f"Its distance is {self.distance:.2f}, {near(self.distance)} (1 is twice the blur or noise, or half the bit rate).",
         ]
         if not self.is_near:
-            return "\n".join([*lines, f"No tested degradation is near, so no method is recommended. Run: {self.tuning}"])
+            return "\n".join(
+                [
+                    *lines,
+                    f"No tested degradation is near, so no method is recommended. Run: {self.tuning}",
+                ]
+            )
         lines += [answer.sentence(self.found), f"To be sure, run: {self.command}"]
         return "\n".join(filter(None, [answer.caveat(self.found), *lines]))
 
     def as_json(self) -> dict[str, object]:
         one = self.found[0]
         gain, timing = one.best.gain, one.best.cell.timing
-        interval = gain and {"mean": gain.mean, "low": gain.low, "high": gain.high, "over": one.reference}
+        interval = gain and {
+            "mean": gain.mean,
+            "low": gain.low,
+            "high": gain.high,
+            "over": one.reference,
+        }
         return {
             "clip": self.clip,
             "degradation": self.degradation,
@@ -77,7 +87,9 @@ class Pick:
         }
 
 
-def pick(one: Diagnosis, params: Params, cells: Sequence[Cell], metric: str, clip: str, scale: int) -> Pick:
+def pick(
+    one: Diagnosis, params: Params, cells: Sequence[Cell], metric: str, clip: str, scale: int
+) -> Pick:
     """Pick the method for a clip.
 
     Args:
@@ -101,7 +113,11 @@ def pick(one: Diagnosis, params: Params, cells: Sequence[Cell], metric: str, cli
         if not reduces(params, pair.degradation, scale):
             continue
         found = answer.answers([pair], list(params.tested), cells, metric, replicates=repeated)
-        on_pair = [cell for cell in cells if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)]
+        on_pair = [
+            cell
+            for cell in cells
+            if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
+        ]
         there = footage.reproduced(on_pair, params.recipes[pair.degradation]) if found else None
         if there:
             options.append((here.distance(there), pair.degradation, there, tuple(found)))
@@ -112,7 +128,11 @@ def pick(one: Diagnosis, params: Params, cells: Sequence[Cell], metric: str, cli
     # A degradation on which only small networks were compared counts only if there is no other.
     real = [option for option in options if any(one.cell.weights for one in option[3][0].ranked)]
     distance, degradation, there, best = min(real or options, key=lambda option: option[:2])
-    name = next(name for number in itertools.count() if (name := f"mine{number or ''}") not in params.recipes)
+    name = next(
+        name
+        for number in itertools.count()
+        if (name := f"mine{number or ''}") not in params.recipes
+    )
     command = f"vsr diagnose {shlex.quote(clip)} --recipe {name} --scale {scale} && vsr repro --suite {name}"
     tuning = f"vsr tune {shlex.quote(clip)} tuned" + f" --scale {scale}" * (scale in (1, 2))
     return Pick(one.name, here, degradation, there, distance, best, command, tuning)

@@ -43,7 +43,10 @@ class Spread:
 
 
 def paired(
-    one: Mapping[str, float], other: Mapping[str, float], higher_is_better: bool = True, resolution: float = 0.0
+    one: Mapping[str, float],
+    other: Mapping[str, float],
+    higher_is_better: bool = True,
+    resolution: float = 0.0,
 ) -> Difference:
     """The mean of `one` minus `other` over their common clips, of which there has to be one.
 
@@ -60,7 +63,11 @@ def paired(
     mean, clips = statistics.fmean(differences), len(differences)
     if clips == 1:
         return Difference(mean, None, None, 1, "not distinguishable")
-    half = float(stdtrit(clips - 1, (1 + LEVEL) / 2)) * statistics.stdev(differences) / math.sqrt(clips)
+    half = (
+        float(stdtrit(clips - 1, (1 + LEVEL) / 2))
+        * statistics.stdev(differences)
+        / math.sqrt(clips)
+    )
     verdict: Verdict = "better" if (mean > 0) == higher_is_better else "worse"
     if clips < FEWEST or abs(mean) <= half or abs(mean) < resolution:
         verdict = "not distinguishable"
@@ -76,7 +83,9 @@ def spread(values: Iterable[float]) -> Spread:
     found = list(values)
     if not found:
         raise VSRError("there are no values to take a mean of: evaluate at least one seed.")
-    return Spread(statistics.fmean(found), statistics.stdev(found) if len(found) > 1 else None, len(found))
+    return Spread(
+        statistics.fmean(found), statistics.stdev(found) if len(found) > 1 else None, len(found)
+    )
 
 
 def seed_of(params: Params, experiment: str) -> int | None:
@@ -95,7 +104,11 @@ def replicates(params: Params) -> dict[str, tuple[str, ...]]:
     for name, experiment in params.experiments.items():
         same = experiment.model_copy(update={"seed": None}).model_dump_json()
         groups.setdefault(same, {}).setdefault(seed_of(params, name), name)
-    return {names[0]: names for names in (tuple(group.values()) for group in groups.values()) if len(names) > 1}
+    return {
+        names[0]: names
+        for names in (tuple(group.values()) for group in groups.values())
+        if len(names) > 1
+    }
 
 
 def over_seeds(cells: Iterable[Cell], protocol: str) -> dict[str, Spread]:
@@ -105,6 +118,10 @@ def over_seeds(cells: Iterable[Cell], protocol: str) -> dict[str, Spread]:
         cells: results of `replicates` on one pair; those without scores by the protocol are ignored.
         protocol: the name of the protocol.
     """
-    scores = [cell.protocols[protocol].metrics for cell in cells if cell.applicable and protocol in cell.protocols]
+    scores = [
+        cell.protocols[protocol].metrics
+        for cell in cells
+        if cell.applicable and protocol in cell.protocols
+    ]
     names = dict.fromkeys(name for score in scores for name in score)
     return {name: spread(score[name] for score in scores if name in score) for name in names}

@@ -161,12 +161,18 @@ class Table:
     @property
     def absent(self) -> str:
         """The methods without values, and the reasons."""
-        return named((row.name, [place.missing for place in row.places]) for row in self.rows if row not in self.shown)
+        return named(
+            (row.name, [place.missing for place in row.places])
+            for row in self.rows
+            if row not in self.shown
+        )
 
     @property
     def published(self) -> bool:
         """Whether any value has a published figure."""
-        return any(entry.published for row in self.rows for place in row.places for entry in place.entries)
+        return any(
+            entry.published for row in self.rows for place in row.places for entry in place.entries
+        )
 
     @property
     def groups(self) -> list[Group]:
@@ -256,8 +262,14 @@ def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
         for degradation in chosen.degradations
     )
     notes: list[str] = []
-    columns = [[known.get((method, pair.corpus, pair.degradation)) for method in chosen.methods] for pair in pairs]
-    reasons = [[why_missing(cell, pair.protocol) for cell in column] for column, pair in zip(columns, pairs, strict=True)]
+    columns = [
+        [known.get((method, pair.corpus, pair.degradation)) for method in chosen.methods]
+        for pair in pairs
+    ]
+    reasons = [
+        [why_missing(cell, pair.protocol) for cell in column]
+        for column, pair in zip(columns, pairs, strict=True)
+    ]
     ranked = [
         rank_scores([_scores(cell, pair.protocol) for cell in column], metrics)
         for column, pair in zip(columns, pairs, strict=True)
@@ -276,14 +288,25 @@ def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
                 continue
             own = [note for note in cell.notes if note not in shared] + _lossless(scores)
             entries = explained(ranked[place][index], scores, notes)
-            entries = tuple(replace(entry, published=beside(params, cell, pair.protocol, entry, notes)) for entry in entries)
+            entries = tuple(
+                replace(entry, published=beside(params, cell, pair.protocol, entry, notes))
+                for entry in entries
+            )
             places.append(Place(entries, None, footnotes(own, notes)))
         partial = any(cell.partial for cell in found if cell)
         caveats = tuple(dict.fromkeys(caveat for cell in found if cell for caveat in cell.caveats))
         tag = "; ".join(filter(None, (PARTIAL if partial else deviations(params, found), *caveats)))
         title = next((titles.title(cell) for cell in found if cell), "")
         rows.append(
-            Row(method, ", ".join(filter(None, (title, _trained_on(found)))), tuple(places), common, tag, partial, caveats)
+            Row(
+                method,
+                ", ".join(filter(None, (title, _trained_on(found)))),
+                tuple(places),
+                common,
+                tag,
+                partial,
+                caveats,
+            )
         )
     return Table(key, chosen.title, metrics, pairs, tuple(rows), tuple(notes))
 
@@ -320,12 +343,19 @@ def missing(params: Params, pair: Pair, cells: Sequence[Cell]) -> str:
     )
 
 
-def rank_scores(scores: Sequence[ClipScores | None], metrics: Sequence[Heading]) -> list[tuple[Entry, ...]]:
+def rank_scores(
+    scores: Sequence[ClipScores | None], metrics: Sequence[Heading]
+) -> list[tuple[Entry, ...]]:
     """The scores of one column as ranked entries, one per metric. Missing scores have no entries."""
-    values = {metric: [score.metrics.get(metric.name) if score else None for score in scores] for metric in metrics}
+    values = {
+        metric: [score.metrics.get(metric.name) if score else None for score in scores]
+        for metric in metrics
+    }
     marks = {metric: rank(values[metric], metric) for metric in metrics}
     return [
-        tuple(Entry(metric, values[metric][index], marks[metric][index]) for metric in metrics) if score else ()
+        tuple(Entry(metric, values[metric][index], marks[metric][index]) for metric in metrics)
+        if score
+        else ()
         for index, score in enumerate(scores)
     ]
 
@@ -333,7 +363,9 @@ def rank_scores(scores: Sequence[ClipScores | None], metrics: Sequence[Heading])
 def explained(entries: Iterable[Entry], scores: Scores, notes: list[str]) -> tuple[Entry, ...]:
     """The entries, with a footnote on each missing value."""
     return tuple(
-        entry if entry.value is not None else replace(entry, notes=footnotes([_why_skipped(entry.metric, scores)], notes))
+        entry
+        if entry.value is not None
+        else replace(entry, notes=footnotes([_why_skipped(entry.metric, scores)], notes))
         for entry in entries
     )
 
@@ -343,9 +375,13 @@ def _why_skipped(metric: Heading, scores: Scores) -> str:
     return f"{metric.label} was skipped: {reason}" if reason else f"{metric.label} was not computed"
 
 
-def beside(params: Params, cell: Cell, protocol: str, entry: Entry, notes: list[str]) -> Beside | None:
+def beside(
+    params: Params, cell: Cell, protocol: str, entry: Entry, notes: list[str]
+) -> Beside | None:
     """The first published figure for a value. A footnote names its source and any other figures."""
-    verdict = None if entry.value is None else verdicts.judge(params, cell, protocol, entry.metric.name)
+    verdict = (
+        None if entry.value is None else verdicts.judge(params, cell, protocol, entry.metric.name)
+    )
     if verdict is None:
         return None
     figure, like = verdict.figure, verdict.kind != "not comparable"
@@ -353,7 +389,14 @@ def beside(params: Params, cell: Cell, protocol: str, entry: Entry, notes: list[
     said += [f"also {other.text} in {other.where}" for other in verdict.others]
     said.append(f"comparable: {verdict.why}" if like else str(verdict))
     difference = None if figure.misprint else verdict.difference
-    return Beside(figure.text, figure.value, difference, like, footnotes(["; ".join(filter(None, said))], notes), verdict.kind)
+    return Beside(
+        figure.text,
+        figure.value,
+        difference,
+        like,
+        footnotes(["; ".join(filter(None, said))], notes),
+        verdict.kind,
+    )
 
 
 def _lossless(score: Scores) -> list[str]:
@@ -390,17 +433,32 @@ def deviations(params: Params, cells: Iterable[Cell | None]) -> str:
     return "; ".join([*sorted(profiles), *sorted(priors)])
 
 
-def scored(pair: Pair, methods: Sequence[str], cells: Iterable[Cell]) -> list[tuple[str, list[tuple[Cell, Scores]]]]:
+def scored(
+    pair: Pair, methods: Sequence[str], cells: Iterable[Cell]
+) -> list[tuple[str, list[tuple[Cell, Scores]]]]:
     """The methods scored on a pair with their scores, by protocol. The pair's own protocol comes first."""
     known = find(cells)
-    found = [cell for method in methods if (cell := known.get((method, pair.corpus, pair.degradation))) and cell.applicable]
-    names = dict.fromkeys([pair.protocol, *(protocol for cell in found for protocol in cell.protocols)])
-    by_protocol = [(name, [(cell, cell.protocols[name]) for cell in found if name in cell.protocols]) for name in names]
+    found = [
+        cell
+        for method in methods
+        if (cell := known.get((method, pair.corpus, pair.degradation))) and cell.applicable
+    ]
+    names = dict.fromkeys(
+        [pair.protocol, *(protocol for cell in found for protocol in cell.protocols)]
+    )
+    by_protocol = [
+        (name, [(cell, cell.protocols[name]) for cell in found if name in cell.protocols])
+        for name in names
+    ]
     return [(name, those) for name, those in by_protocol if those]
 
 
 def clip_tables(
-    pair: Pair, methods: Sequence[str], cells: Iterable[Cell], metrics: Sequence[str] = ("psnr", "ssim"), limit: int = 100
+    pair: Pair,
+    methods: Sequence[str],
+    cells: Iterable[Cell],
+    metrics: Sequence[str] = ("psnr", "ssim"),
+    limit: int = 100,
 ) -> list[ClipTable]:
     """The values of each clip of a pair, one table per protocol, the pair's own first. At most `limit` clips are listed.
 
@@ -409,13 +467,21 @@ def clip_tables(
     tables = []
     for protocol, found in scored(pair, methods, cells):
         scores = [one for _, one in found]
-        heads = tuple(heading(name) for name in metrics if any(name in one.metrics or name in one.skipped for one in scores))
+        heads = tuple(
+            heading(name)
+            for name in metrics
+            if any(name in one.metrics or name in one.skipped for one in scores)
+        )
         notes: list[str] = []
         clips = sorted({clip for one in scores for clip in one.clips})
-        rows = [_clip_row(clip, [one.clips.get(clip) for one in scores], heads) for clip in clips[:limit]]
+        rows = [
+            _clip_row(clip, [one.clips.get(clip) for one in scores], heads)
+            for clip in clips[:limit]
+        ]
         mean = _clip_row("mean over clips", scores, heads)
         places = [
-            replace(place, entries=explained(place.entries, one, notes)) for place, one in zip(mean.places, scores, strict=True)
+            replace(place, entries=explained(place.entries, one, notes))
+            for place, one in zip(mean.places, scores, strict=True)
         ]
         tables.append(
             ClipTable(
@@ -432,5 +498,7 @@ def clip_tables(
 
 def _clip_row(name: str, scores: Sequence[ClipScores | None], metrics: Sequence[Heading]) -> Row:
     frames = sorted({score.frames for score in scores if score is not None})
-    places = [Place(entries, None if entries else "not run") for entries in rank_scores(scores, metrics)]
+    places = [
+        Place(entries, None if entries else "not run") for entries in rank_scores(scores, metrics)
+    ]
     return Row(name, f"{' or '.join(map(str, frames))} frames", tuple(places))

@@ -48,4 +48,6 @@ def title(result: Restored) -> str:
     if result.network not in NETWORKS:
         return ""
     small = (result.profile or "").startswith("small") or result.network.endswith("_mini")
-    return NETWORKS[result.network] + (" (small)" if small else " (pretrained)" if result.weights else "")
+    return NETWORKS[result.network] + (
+        " (small)" if small else " (pretrained)" if result.weights else ""
+    )

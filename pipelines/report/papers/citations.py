@@ -45,14 +45,18 @@ SOURCES: Mapping[str, Source] = {
         "Zheng et al., CVPR 2025",
         "Mingjun Zheng, Long Sun, Jiangxin Dong and Jinshan Pan. Efficient Video Super-Resolution for Real-time Rendering with "
         "Decoupled G-buffer Guidance. IEEE/CVF Conference on Computer Vision and Pattern Recognition (CVPR), 2025.",
-        ("BasicVSR* and BasicVSR++* are smaller than the published networks; what was changed is not said.",),
+        (
+            "BasicVSR* and BasicVSR++* are smaller than the published networks; what was changed is not said.",
+        ),
         _LECTURE,
     ),
     "slides_dap": Source(
         "Fuoli et al., WACV 2023",
         "Dario Fuoli, Martin Danelljan, Radu Timofte and Luc Van Gool. Fast Online Video Super-Resolution with Deformable Attention "
         "Pyramid. IEEE/CVF Winter Conference on Applications of Computer Vision (WACV), 2023. arXiv:2202.01731.",
-        ("Its Vimeo-90K figures are not those of BI: BasicVSR has 37.53 dB here and 37.18 dB under BI.",),
+        (
+            "Its Vimeo-90K figures are not those of BI: BasicVSR has 37.53 dB here and 37.18 dB under BI.",
+        ),
         _LECTURE,
     ),
     "slides_star": Source(
@@ -149,16 +153,32 @@ class Convention:
 _CODED = "the paper states neither how frames were downscaled before compression nor the encoder's preset"
 
 CONVENTIONS: Mapping[str, Convention] = {
-    "bi": Convention("bi_x{scale}", "MATLAB's imresize, bicubic with antialiasing, rounded to 8 bits"),
-    "bd": Convention("bd_x{scale}", "Gaussian blur of sigma 1.6, then every fourth pixel, as for BasicVSR"),
-    "bd_duf": Convention("bd_duf_x{scale}", "Gaussian blur of sigma 1.6, then every fourth pixel from the first, as for DUF"),
-    **{f"crf{crf}": Convention(f"crf{crf}_x4", f"downscaled, then H.264 at CRF {crf}", caveat=_CODED) for crf in (15, 25, 35)},
+    "bi": Convention(
+        "bi_x{scale}", "MATLAB's imresize, bicubic with antialiasing, rounded to 8 bits"
+    ),
+    "bd": Convention(
+        "bd_x{scale}", "Gaussian blur of sigma 1.6, then every fourth pixel, as for BasicVSR"
+    ),
+    "bd_duf": Convention(
+        "bd_duf_x{scale}",
+        "Gaussian blur of sigma 1.6, then every fourth pixel from the first, as for DUF",
+    ),
+    **{
+        f"crf{crf}": Convention(
+            f"crf{crf}_x4", f"downscaled, then H.264 at CRF {crf}", caveat=_CODED
+        )
+        for crf in (15, 25, 35)
+    },
     "aniso_blind": Convention(
         "aniso_x4_t2",
         "anisotropic Gaussian kernels and every second frame, unknown to the method",
         differs="the kernels are random, and those of the paper are not published",
     ),
-    "rendered": Convention("rendered", "LR and HR rendered separately", differs="LR frames are rendered, not made by a recipe"),
+    "rendered": Convention(
+        "rendered",
+        "LR and HR rendered separately",
+        differs="LR frames are rendered, not made by a recipe",
+    ),
     "synthetic": Convention(
         "realworld_x4",
         "the second-order degradation of RealBasicVSR",
@@ -188,7 +208,11 @@ def _clips(name: str) -> frozenset[str] | tuple[int, ...]:
 
 def _length(name: str) -> int:
     clips = testsets.RELEASES[name].clips
-    return clips.count * clips.shape.frames if isinstance(clips, Uniform) else sum(shape.frames for shape in clips.values())
+    return (
+        clips.count * clips.shape.frames
+        if isinstance(clips, Uniform)
+        else sum(shape.frames for shape in clips.values())
+    )
 
 
 _VIMEO = vimeo90k.RELEASE
@@ -198,7 +222,12 @@ TEST_SETS: Mapping[str, TestSet] = {
     "vid4": TestSet("Vid4", _clips("vid4"), ("vid4",), length=_length("vid4")),
     "udm10": TestSet("UDM10", _clips("udm10"), ("udm10",), length=_length("udm10")),
     # Nine test clips are missing from the lists by motion. The papers do not say which set they score.
-    "vimeo90k": TestSet("Vimeo-90K-T", (_VIMEO.test, sum(_VIMEO.motion.values())), ("vimeo90k", "vimeo90k_t"), frames="centre"),
+    "vimeo90k": TestSet(
+        "Vimeo-90K-T",
+        (_VIMEO.test, sum(_VIMEO.motion.values())),
+        ("vimeo90k", "vimeo90k_t"),
+        frames="centre",
+    ),
     "rdg": TestSet("RDG's eight scenes", (8,), ("rdg",)),
     "reds4val": TestSet("REDS4val"),
     "reds30": TestSet("REDS30"),

@@ -52,7 +52,9 @@ def comparable(cell: Cell, methods: Methods, protocol: str | None = None) -> tup
         return False, "; ".join(reasons)
     trained = _trained_on(cell)
     chosen = [why for part, why in UNPRINTED.items() if part in cell.network.split("_")]
-    made = "the published network and recipe" if not chosen else f"the published network, {chosen[0]}"
+    made = (
+        "the published network and recipe" if not chosen else f"the published network, {chosen[0]}"
+    )
     made = f"pretrained weights {cell.weights}" if cell.weights else made
     made = f"{made}, trained on {trained.replace('/', ' under ')}" if trained else "closed form"
     convention = _convention(cell.degradation)
@@ -79,9 +81,19 @@ def _of_the_test_set(cell: Cell, protocol: str) -> list[str]:
         return [f"its {len(clips)} clips are not the {number} of {known.title}"]
     scored, convention = protocols.get(protocol), _convention(cell.degradation)
     # Where the protocol or the degradation drops frames, that is a reason of its own.
-    counted = known.length and not scored.skip and scored.frames == "all" and convention and not convention.differs
+    counted = (
+        known.length
+        and not scored.skip
+        and scored.frames == "all"
+        and convention
+        and not convention.differs
+    )
     frames = sum(clip.frames for clip in cell.protocols[protocol].clips.values())
-    return [f"its {frames} frames are not the {known.length} of {known.title}"] if counted and frames != known.length else []
+    return (
+        [f"its {frames} frames are not the {known.length} of {known.title}"]
+        if counted and frames != known.length
+        else []
+    )
 
 
 def _of_the_degradation(cell: Cell, protocol: str) -> list[str]:
@@ -94,9 +106,13 @@ def _of_the_degradation(cell: Cell, protocol: str) -> list[str]:
 def _of_the_protocol(cell: Cell, protocol: str) -> list[str]:
     key, scored = test_set(cell.corpus), protocols.get(protocol)
     if scored.border or scored.skip:
-        return [f"protocol {protocol} leaves out {scored.border} pixels at the border and {scored.skip} frames at each end"]
+        return [
+            f"protocol {protocol} leaves out {scored.border} pixels at the border and {scored.skip} frames at each end"
+        ]
     if key is not None and scored.frames != TEST_SETS[key].frames:
-        return [f"protocol {protocol} scores {'all frames' if scored.frames == 'all' else 'the centre frame'}, the papers do not"]
+        return [
+            f"protocol {protocol} scores {'all frames' if scored.frames == 'all' else 'the centre frame'}, the papers do not"
+        ]
     return []
 
 
@@ -111,9 +127,17 @@ def _of_the_network(cell: Cell, methods: Methods) -> list[str]:
 def _of_the_training(cell: Cell) -> list[str]:
     known = _trained_on(cell)
     if known is None:
-        return [f"the training data of the parameters {cell.weights} is unknown"] if cell.weights else []
+        return (
+            [f"the training data of the parameters {cell.weights} is unknown"]
+            if cell.weights
+            else []
+        )
     trained, _, degraded = known.partition("/")
-    needed = "reds" if test_set(cell.corpus) == "reds4" or cell.degradation.startswith("crf") else "vimeo90k"
+    needed = (
+        "reds"
+        if test_set(cell.corpus) == "reds4" or cell.degradation.startswith("crf")
+        else "vimeo90k"
+    )
     reasons = [] if trained == needed else [f"trained on {trained}, not on {needed}"]
     given = weights.published(cell.weights) if cell.weights else None
     reasons += [given.differs] if given and given.differs else []
@@ -125,7 +149,9 @@ def _of_the_training(cell: Cell) -> list[str]:
         reasons.append(f"trained under {degraded}")
     if cell.training_precision not in (None, PRECISION):
         reasons.append(f"trained in {cell.training_precision}, not in {PRECISION}")
-    return reasons + [f"its {part} was initialised at random, not with pretrained weights" for part in cell.random]
+    return reasons + [
+        f"its {part} was initialised at random, not with pretrained weights" for part in cell.random
+    ]
 
 
 def _trained_on(cell: Cell) -> str | None:
@@ -165,7 +191,11 @@ def other_prior(cell: Cell) -> list[str]:
         return [f"masks by {masks['backend']}, not by SAM"]
     found, points = masks["weights"], masks["points_per_side"]
     differences = [] if found == SAM else [f"masks by SAM with the weights {found}, not {SAM}"]
-    return differences + ([] if points == POINTS else [f"masks of {points} × {points} points, not of {POINTS} × {POINTS}"])
+    return differences + (
+        []
+        if points == POINTS
+        else [f"masks of {points} × {points} points, not of {POINTS} × {POINTS}"]
+    )
 
 
 _DIFFERENCES: tuple[Callable[[Cell, str], list[str]], ...] = (
@@ -180,7 +210,11 @@ def _convention(degradation: str) -> Convention | None:
     for convention in CONVENTIONS.values():
         start, holds, end = convention.recipe.partition("{scale}")
         middle = degradation[len(start) : len(degradation) - len(end)]
-        matches = degradation.startswith(start) and degradation.endswith(end) and middle.replace("_", "", 1).isdigit()
+        matches = (
+            degradation.startswith(start)
+            and degradation.endswith(end)
+            and middle.replace("_", "", 1).isdigit()
+        )
         if matches if holds else degradation == convention.recipe:
             return convention
     return None

@@ -39,7 +39,15 @@ def of_result(result: Restored, protocol: str, metric: str) -> list[Figure]:
     """
     printed = published.beside(result.network, result.corpus, result.degradation, protocol, metric)
     of_papers = [
-        Figure(one.value, one.text, UNITS.get(one.unit, one.unit), one.where, one.setting, (one.note, one.doubt), one.misprint)
+        Figure(
+            one.value,
+            one.text,
+            UNITS.get(one.unit, one.unit),
+            one.where,
+            one.setting,
+            (one.note, one.doubt),
+            one.misprint,
+        )
         for one in printed
     ]
     known = weights.published(result.weights) if result.weights else None
@@ -49,20 +57,35 @@ def of_result(result: Restored, protocol: str, metric: str) -> list[Figure]:
     if known is None or key is None or value is None or scored.motion or scored.channel != channel:
         return of_papers
     setting = f"{TEST_SETS[key].title}, {result.degradation}, {channel.upper()}"
-    return [Figure(value, _text(value, metric), "dB" * (metric == "psnr"), known.source, setting, of_file=True), *of_papers]
+    return [
+        Figure(
+            value,
+            _text(value, metric),
+            "dB" * (metric == "psnr"),
+            known.source,
+            setting,
+            of_file=True,
+        ),
+        *of_papers,
+    ]
 
 
 def of_weights(name: str) -> dict[str, dict[str, str]]:
     """PSNR and SSIM as published for pretrained weights, by `<test set>/<degradation>`: by their publisher, or else in papers, for the
     network with their training."""
     known = weights.find(name)
-    found = {pair: {metric: _text(value, metric) for metric, value in values.items()} for pair, values in known.reported.items()}
+    found = {
+        pair: {metric: _text(value, metric) for metric, value in values.items()}
+        for pair, values in known.reported.items()
+    }
     if found or known.differs or not known.network or not known.trained_on:
         return found
     corpus, _, degradation = known.trained_on.partition("/")
     for key in {"reds": ("reds4",), "vimeo90k": ("vimeo90k", "vid4", "udm10")}.get(corpus, ()):
         for metric in _DECIMALS:
-            for figure in published.beside(known.network, key, degradation, "rgb" if key in _ON_RGB else "y", metric)[:1]:
+            for figure in published.beside(
+                known.network, key, degradation, "rgb" if key in _ON_RGB else "y", metric
+            )[:1]:
                 found.setdefault(f"{key}/{degradation}", {})[metric] = figure.text
     return found
 

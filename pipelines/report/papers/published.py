@@ -13,12 +13,25 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from pipelines.evaluation import protocols
-from pipelines.report.papers.citations import CONVENTIONS, FAMILIES, QUANTITIES, SOURCES, TEST_SETS, test_set
+from pipelines.report.papers.citations import (
+    CONVENTIONS,
+    FAMILIES,
+    QUANTITIES,
+    SOURCES,
+    TEST_SETS,
+    test_set,
+)
 from pipelines.support.errors import VSRError
 
 FILE = Path(__file__).with_name("published.csv")
 
-HEADLINES = (("reds4", "bi_x"), ("rdg", "rendered"), ("reds4", "crf25_x4"), ("vid4", ""), ("udm10", "realworld_x4"))
+HEADLINES = (
+    ("reds4", "bi_x"),
+    ("rdg", "rendered"),
+    ("reds4", "crf25_x4"),
+    ("vid4", ""),
+    ("udm10", "realworld_x4"),
+)
 """Test set and prefix of the degradation, in the order in which a method's best-known figure is looked up."""
 
 
@@ -84,7 +97,9 @@ class Published:
     def setting(self) -> str:
         """Test set, degradation and channel in words."""
         parts = [
-            TEST_SETS[self.corpus].title + (f" {self.clip}" if self.clip else "") if self.corpus else "",
+            TEST_SETS[self.corpus].title + (f" {self.clip}" if self.clip else "")
+            if self.corpus
+            else "",
             self.degradation or (f"x{self.scale:g}" if self.scale else ""),
             {"rgb": "RGB", "y": "Y", "": ""}[self.channel],
         ]
@@ -115,11 +130,29 @@ def read(path: Path) -> tuple[Published, ...]:
                 figure = _figure(row)
                 _check(figure)
             except (KeyError, TypeError, ValueError) as error:
-                raise VSRError(f"{path.name} line {number} is damaged ({error!s}): restore it from git.") from error
-            setting = (figure.source, figure.table, figure.method, figure.variant, figure.corpus, figure.clip)
-            key = (*setting, figure.scale, figure.time_scale, figure.degradation, figure.channel, figure.metric)
+                raise VSRError(
+                    f"{path.name} line {number} is damaged ({error!s}): restore it from git."
+                ) from error
+            setting = (
+                figure.source,
+                figure.table,
+                figure.method,
+                figure.variant,
+                figure.corpus,
+                figure.clip,
+            )
+            key = (
+                *setting,
+                figure.scale,
+                figure.time_scale,
+                figure.degradation,
+                figure.channel,
+                figure.metric,
+            )
             if key in seen:
-                raise VSRError(f"{path.name} line {number} repeats a figure of an earlier line: remove one.")
+                raise VSRError(
+                    f"{path.name} line {number} repeats a figure of an earlier line: remove one."
+                )
             seen.add(key)
             found.append(figure)
     return tuple(found)
@@ -129,7 +162,11 @@ def _figure(row: Mapping[str, str]) -> Published:
     convention = row["degradation"]
     if convention not in ("", *CONVENTIONS):
         raise ValueError(f"degradation {convention!r} is not known")
-    recipe = CONVENTIONS[convention].recipe.format(scale=row["scale"].replace(".", "_")) if convention else ""
+    recipe = (
+        CONVENTIONS[convention].recipe.format(scale=row["scale"].replace(".", "_"))
+        if convention
+        else ""
+    )
     return Published(
         source=row["source"],
         table=row["table"],
@@ -173,7 +210,9 @@ def _check(figure: Published) -> None:
         raise ValueError(f"doubt is {figure.doubt!r}")
 
 
-def beside(method: str, corpus: str, degradation: str, protocol: str, metric: str) -> list[Published]:
+def beside(
+    method: str, corpus: str, degradation: str, protocol: str, metric: str
+) -> list[Published]:
     """The published means to show beside a measured one, each figure of a paper once.
 
     Args:
@@ -211,14 +250,25 @@ def headline(network: str, scale: float = 4) -> list[Published]:
     own = [
         figure
         for figure in load()
-        if figure.method == network and not figure.variant and not figure.clip and figure.scale in (scale, None)
+        if figure.method == network
+        and not figure.variant
+        and not figure.clip
+        and figure.scale in (scale, None)
     ]
     for corpus, degradation in HEADLINES:
-        here = [figure for figure in own if figure.corpus == corpus and figure.degradation.startswith(degradation)]
+        here = [
+            figure
+            for figure in own
+            if figure.corpus == corpus and figure.degradation.startswith(degradation)
+        ]
         first = next((figure for figure in here if figure.metric == "psnr"), None)
         if first is not None:
             same = _setting_of(first)
-            return [figure for figure in here if figure.metric in ("psnr", "ssim") and _setting_of(figure) == same]
+            return [
+                figure
+                for figure in here
+                if figure.metric in ("psnr", "ssim") and _setting_of(figure) == same
+            ]
     return []
 
 

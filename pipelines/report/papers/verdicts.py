@@ -20,7 +20,9 @@ Kind = Literal["reproduced", "differs", "not comparable"]
 TOLERANCES = {"psnr": 0.02, "ssim": 0.0005}
 """How far a value may be from the published one. A figure with fewer digits gets half a unit of its last digit, as do other metrics."""
 
-TOLERANCE = "A figure is reproduced within 0.02 dB or 0.0005 SSIM, or within half a unit of its last digit."
+TOLERANCE = (
+    "A figure is reproduced within 0.02 dB or 0.0005 SSIM, or within half a unit of its last digit."
+)
 
 COLUMNS = ("Method", "Test pair", "Metric", "Measured", "Published", "Verdict", "Source")
 """The headings of `Verdict.cells`."""
@@ -47,7 +49,11 @@ class Verdict:
     def __str__(self) -> str:
         if self.kind == "differs":
             metric = metrics.get(self.metric)
-            return f"differs by {self.difference:+.{metric.decimals}f} {metric.unit}".rstrip().replace("-", "−")
+            return (
+                f"differs by {self.difference:+.{metric.decimals}f} {metric.unit}".rstrip().replace(
+                    "-", "−"
+                )
+            )
         return self.kind if self.kind == "reproduced" else f"{self.kind}: {self.why}"
 
     def cells(self) -> tuple[str, ...]:
@@ -80,14 +86,30 @@ def judge(params: Params, cell: Cell, protocol: str, metric: str) -> Verdict | N
     if like and figure.misprint:
         like, why = False, "the figure is a misprint"
     within = max(TOLERANCES.get(metric, 0), 0.5 * 10 ** -len(figure.text.partition(".")[2]))
-    kind: Kind = "not comparable" if not like else "reproduced" if abs(value - figure.value) <= within + 1e-12 else "differs"
+    kind: Kind = (
+        "not comparable"
+        if not like
+        else "reproduced"
+        if abs(value - figure.value) <= within + 1e-12
+        else "differs"
+    )
     return Verdict(cell, metric, value, figure, kind, why, tuple(others))
 
 
 def of_results(params: Params, cells: Iterable[Cell]) -> list[Verdict]:
     """The verdicts on the results that params.yaml names, in the order of its methods."""
-    named = [cell for cell in cells if cell.corpus in params.tests.corpora and cell.degradation in params.tests.degradations]
-    return [one for method in params.tested for cell in named if cell.method == method for one in of_result(params, cell)]
+    named = [
+        cell
+        for cell in cells
+        if cell.corpus in params.tests.corpora and cell.degradation in params.tests.degradations
+    ]
+    return [
+        one
+        for method in params.tested
+        for cell in named
+        if cell.method == method
+        for one in of_result(params, cell)
+    ]
 
 
 def of_result(params: Params, cell: Cell) -> list[Verdict]:
@@ -96,7 +118,10 @@ def of_result(params: Params, cell: Cell) -> list[Verdict]:
     for protocol in sorted(cell.protocols, key=lambda name: name != cell.lead_protocol):
         for metric in sorted(cell.protocols[protocol].metrics.keys() & metrics.METRICS):
             one = judge(params, cell, protocol, metric)
-            if one and ((metric, one.figure) not in found or found[metric, one.figure].kind == "not comparable" != one.kind):
+            if one and (
+                (metric, one.figure) not in found
+                or found[metric, one.figure].kind == "not comparable" != one.kind
+            ):
                 found[metric, one.figure] = one
     return list(found.values()) or _on_the_other_channel(cell)
 
@@ -104,13 +129,20 @@ def of_result(params: Params, cell: Cell) -> list[Verdict]:
 def count(found: Sequence[Verdict]) -> str:
     """How many verdicts there are of each kind, as a sentence."""
     counts = Counter(one.kind for one in found)
-    parts = [f"{counts[kind]} {'differ' if kind == 'differs' and counts[kind] != 1 else kind}" for kind in get_args(Kind)]
+    parts = [
+        f"{counts[kind]} {'differ' if kind == 'differs' and counts[kind] != 1 else kind}"
+        for kind in get_args(Kind)
+    ]
     return f"Published figures: {', '.join(parts)}."
 
 
 def _figures(cell: Cell, protocol: str, metric: str) -> list[Figure]:
     known = metrics.METRICS.get(metric)
-    return [figure for figure in figures.of_result(cell, protocol, metric) if known and figure.unit == known.unit]
+    return [
+        figure
+        for figure in figures.of_result(cell, protocol, metric)
+        if known and figure.unit == known.unit
+    ]
 
 
 def _on_the_other_channel(cell: Cell) -> list[Verdict]:

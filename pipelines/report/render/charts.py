@@ -15,7 +15,14 @@ from markupsafe import Markup
 from matplotlib import style
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
-from matplotlib.ticker import FixedLocator, FuncFormatter, LogLocator, MaxNLocator, NullFormatter, NullLocator
+from matplotlib.ticker import (
+    FixedLocator,
+    FuncFormatter,
+    LogLocator,
+    MaxNLocator,
+    NullFormatter,
+    NullLocator,
+)
 
 from pipelines.report.analysis.families import Family
 from pipelines.report.analysis.tables import Heading, Pair, heading
@@ -91,13 +98,18 @@ PERCEIVED = ("lpips_alex", "lpips_vgg", "lpips_squeeze", "dists", "niqe")
 """Perceptual metrics, lower is better. The first one that was measured is drawn."""
 
 COSTS: dict[str, tuple[str, Callable[[Cell], float | None]]] = {
-    "seconds": ("seconds per frame", lambda cell: cell.timing.seconds_per_frame if cell.timing else None),
+    "seconds": (
+        "seconds per frame",
+        lambda cell: cell.timing.seconds_per_frame if cell.timing else None,
+    ),
     "delay": ("seconds of delay", lambda cell: cell.timing.delay if cell.timing else None),
     "parameters": ("parameters", lambda cell: cell.cost.parameters if cell.cost else None),
 }
 
 
-def quality_against_cost(pair: Pair, cells: Sequence[Cell], styles: Sequence[Series], cost: str, name: str) -> Markup | None:
+def quality_against_cost(
+    pair: Pair, cells: Sequence[Cell], styles: Sequence[Series], cost: str, name: str
+) -> Markup | None:
     """PSNR of each method by the pair's protocol against one of `COSTS` on a logarithmic axis; None if fewer than two have both.
 
     A method that costs nothing does not fit on that axis and is drawn as a horizontal line.
@@ -131,7 +143,9 @@ def quality_against_cost(pair: Pair, cells: Sequence[Cell], styles: Sequence[Ser
         return _svg(figure, name, f"{metric.label} against {title} on {pair.label}")
 
 
-def perception_against_distortion(pair: Pair, cells: Sequence[Cell], styles: Sequence[Series], name: str) -> Markup | None:
+def perception_against_distortion(
+    pair: Pair, cells: Sequence[Cell], styles: Sequence[Series], name: str
+) -> Markup | None:
     """PSNR of each method by the pair's protocol against the first of `PERCEIVED` that at least two methods have; None if there is
     none. Better perception is to the right, lower distortion is up.
 
@@ -140,7 +154,12 @@ def perception_against_distortion(pair: Pair, cells: Sequence[Cell], styles: Seq
     look, distortion = {one.method: one for one in styles}, heading("psnr")
     for perceived in map(heading, PERCEIVED):
         found = [
-            (_mean(cell, pair.protocol, perceived), _mean(cell, pair.protocol, distortion), look[cell.method]) for cell in cells
+            (
+                _mean(cell, pair.protocol, perceived),
+                _mean(cell, pair.protocol, distortion),
+                look[cell.method],
+            )
+            for cell in cells
         ]
         points = [(x, y, one) for x, y, one in found if x is not None and y is not None]
         if len(points) > 1:
@@ -177,7 +196,11 @@ def quality_over_frames(
     for one in styles:
         if one.method in frames:
             found = frames[one.method]
-            chosen = (found["clip"] == clip) & (found["protocol"] == pair.protocol) & (found["metric"] == metric.name)
+            chosen = (
+                (found["clip"] == clip)
+                & (found["protocol"] == pair.protocol)
+                & (found["metric"] == metric.name)
+            )
             found = found[chosen & (found["frame"] >= 0)].sort_values("frame")
             if len(found):
                 lines.append((found["frame"].tolist(), found["value"].tolist(), one))
@@ -187,11 +210,19 @@ def quality_over_frames(
         figure, axes = _lines(lines)
         axes.xaxis.set_major_locator(MaxNLocator(6, steps=[1, 2, 5, 10], integer=True))
         _label(axes, "frame", metric)
-        return _svg(figure, name, f"{metric.label} of every frame of the clip {clip} on {pair.label}")
+        return _svg(
+            figure, name, f"{metric.label} of every frame of the clip {clip} on {pair.label}"
+        )
 
 
 def robustness(
-    corpus: str, protocol: str, family: Family, metric: Heading, cells: Sequence[Cell], styles: Sequence[Series], name: str
+    corpus: str,
+    protocol: str,
+    family: Family,
+    metric: Heading,
+    cells: Sequence[Cell],
+    styles: Sequence[Series],
+    name: str,
 ) -> Markup | None:
     """A metric against the setting in which a family of degradations differs, one line per method tested on at least two of them;
     None if there is no such method.
@@ -205,7 +236,11 @@ def robustness(
         styles: the methods' styles.
         name: a prefix that makes the ids of this chart unique.
     """
-    known = {(cell.method, cell.degradation): _mean(cell, protocol, metric) for cell in cells if cell.corpus == corpus}
+    known = {
+        (cell.method, cell.degradation): _mean(cell, protocol, metric)
+        for cell in cells
+        if cell.corpus == corpus
+    }
     lines = []
     for one in styles:
         values = [(x, known.get((one.method, degradation))) for x, degradation in family.of]
@@ -249,13 +284,20 @@ def _lines(lines: Sequence[tuple[Sequence[float], Sequence[float], Series]]) -> 
     axes = figure.add_subplot()
     for x, y, one in lines:
         (line,) = axes.plot(x, y, one.line, color=_mark_colour(one.colour))
-        line.set(marker=one.marker, markersize=5, markevery=max(1, len(x) // 8), gid=_of_method(one.method))
+        line.set(
+            marker=one.marker,
+            markersize=5,
+            markevery=max(1, len(x) // 8),
+            gid=_of_method(one.method),
+        )
     if len(lines) <= MOST:
         height = 72 * figure.get_figheight() * axes.get_position().height
         low, high = axes.get_ylim()
         ends = [(y[-1] - low) / (high - low) for _, y, _ in lines]
         for (_, _, one), end in zip(lines, spread(ends, 1.2 * SMALL / height), strict=True):
-            text = axes.text(1.02, end, one.method, transform=axes.transAxes, va="center", size=SMALL)
+            text = axes.text(
+                1.02, end, one.method, transform=axes.transAxes, va="center", size=SMALL
+            )
             text.set(color=_mark_colour(one.colour), gid=_of_method(one.method))
     return figure, axes
 
@@ -285,11 +327,15 @@ def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float
     scale = figure.dpi / 72
     high, reach = SMALL * scale, 8 * scale
     places = [
-        axes.transData.transform((x, y)) if x > 0 else (frame.x0 + reach, axes.transData.transform((1, y))[1])
+        axes.transData.transform((x, y))
+        if x > 0
+        else (frame.x0 + reach, axes.transData.transform((1, y))[1])
         for x, y, _ in points
     ]
     taken = [
-        (x - reach, y - reach, x + reach, y + reach) for (x, y), (cost, _, _) in zip(places, points, strict=True) if cost > 0
+        (x - reach, y - reach, x + reach, y + reach)
+        for (x, y), (cost, _, _) in zip(places, points, strict=True)
+        if cost > 0
     ]
     for (x, y), (cost, _, one) in zip(places, points, strict=True):
         wide = _width(one.method) * scale
@@ -308,11 +354,17 @@ def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float
             ]
         for left, bottom in sides:
             box = (left, bottom, left + wide, bottom + high)
-            if left < frame.x0 or box[2] > frame.x1 + reach or any(_overlap(box, other) for other in taken):
+            if (
+                left < frame.x0
+                or box[2] > frame.x1 + reach
+                or any(_overlap(box, other) for other in taken)
+            ):
                 continue
             taken.append(box)
             inside = axes.transAxes.inverted().transform((left, bottom + high / 2))
-            text = axes.text(inside[0], inside[1], one.method, transform=axes.transAxes, va="center", size=SMALL)
+            text = axes.text(
+                inside[0], inside[1], one.method, transform=axes.transAxes, va="center", size=SMALL
+            )
             text.set(color=_mark_colour(one.colour), gid=_of_method(one.method))
             break
 
@@ -343,7 +395,12 @@ def _label(axes: Axes, horizontal: str, metric: Heading) -> None:
 def _svg(figure: Figure, name: str, description: str) -> Markup:
     """The figure as an SVG element that takes its colours from the page. `name` prefixes its ids."""
     buffer = io.StringIO()
-    figure.savefig(buffer, format="svg", transparent=True, metadata={"Date": None, "Creator": None, "Format": None, "Type": None})
+    figure.savefig(
+        buffer,
+        format="svg",
+        transparent=True,
+        metadata={"Date": None, "Creator": None, "Format": None, "Type": None},
+    )
     text = buffer.getvalue()
     text = text[text.index("<svg") :]
     text = re.sub(rf'\bid="{_of_method("")}', 'data-method="', text)

@@ -30,7 +30,12 @@ def write(cells: Sequence[Cell], params: Params, out: Path) -> None:
         scores = cell.protocols[cell.lead_protocol].metrics
         kept = {name: scores[name] for name in shown if name in scores}
         by_method.setdefault(cell.method, {}).setdefault(cell.corpus, {})[cell.degradation] = kept
-        row = {"method": cell.method, "pair": f"{cell.corpus}/{cell.degradation}", "protocol": cell.lead_protocol, **scores}
+        row = {
+            "method": cell.method,
+            "pair": f"{cell.corpus}/{cell.degradation}",
+            "protocol": cell.lead_protocol,
+            **scores,
+        }
         if cell.cost:
             row |= {"parameters": cell.cost.parameters, "gmacs": cell.cost.gmacs}
         if cell.timing:
@@ -43,4 +48,6 @@ def write(cells: Sequence[Cell], params: Params, out: Path) -> None:
 
 
 def _write(path: Path, content: object) -> None:
-    path.write_text(json.dumps(content, indent=2, allow_nan=False) + "\n", encoding="utf-8", newline="\n")
+    path.write_text(
+        json.dumps(content, indent=2, allow_nan=False) + "\n", encoding="utf-8", newline="\n"
+    )

@@ -38,10 +38,16 @@ def markdown(table: Table) -> str:
         return f" <sup>{joined}</sup>" if joined else ""
 
     def value(entry: Entry) -> str:
-        text = {"best": f"**{entry.text}**", "second": f"<ins>{entry.text}</ins>", "": entry.text}[entry.mark]
+        text = {"best": f"**{entry.text}**", "second": f"<ins>{entry.text}</ins>", "": entry.text}[
+            entry.mark
+        ]
         if (printed := entry.published) is None:
             return text + notes(entry.notes)
-        less = "" if printed.difference is None else entry.metric.write_difference(printed.difference) + " "
+        less = (
+            ""
+            if printed.difference is None
+            else entry.metric.write_difference(printed.difference) + " "
+        )
         return f"{text}<br>{printed.text} {less}{printed.sign}{notes(printed.notes)}"
 
     header = ["method"] + [
@@ -51,7 +57,11 @@ def markdown(table: Table) -> str:
     ]
     rows = []
     for row in table.shown:
-        cells = [escape(row.name) + notes(row.notes) + "".join(f"<br>{escape(said)}" for said in (row.detail, row.tag) if said)]
+        cells = [
+            escape(row.name)
+            + notes(row.notes)
+            + "".join(f"<br>{escape(said)}" for said in (row.detail, row.tag) if said)
+        ]
         for place in row.places:
             if place.missing:
                 cells += [f"*{escape(place.missing)}*"] + ["–"] * (len(table.metrics) - 1)
@@ -59,9 +69,15 @@ def markdown(table: Table) -> str:
                 texts = [value(entry) for entry in place.entries]
                 cells += [*texts[:-1], texts[-1] + notes(place.notes)]
         rows.append(cells)
-    listed = [f"<sup>{number}</sup> {escape(note)}<br>" for number, note in enumerate(table.notes, 1)]
+    listed = [
+        f"<sup>{number}</sup> {escape(note)}<br>" for number, note in enumerate(table.notes, 1)
+    ]
     listed += [f"Without results: {escape(table.absent)}<br>"] if table.absent else []
-    return "\n".join([grid(header, rows, len(header) - 1), *listed, ""] if listed else [grid(header, rows, len(header) - 1)])
+    return "\n".join(
+        [grid(header, rows, len(header) - 1), *listed, ""]
+        if listed
+        else [grid(header, rows, len(header) - 1)]
+    )
 
 
 def terminal(table: Table, width: int) -> Group:
@@ -71,7 +87,9 @@ def terminal(table: Table, width: int) -> Group:
     """
     heading = Text(table.title, style="bold")
     rows = table.shown
-    pairs = [index for index in range(len(table.pairs)) if any(row.places[index].entries for row in rows)]
+    pairs = [
+        index for index in range(len(table.pairs)) if any(row.places[index].entries for row in rows)
+    ]
     metrics = len(table.metrics)
     columns = _columns(table, rows, pairs, metrics)
     if metrics > 1 and _width(columns) > width:
@@ -83,17 +101,30 @@ def terminal(table: Table, width: int) -> Group:
     heading.append(f" ({labels}; protocol {protocols})", style="not bold")
     drawn, rest = [], columns[1:]
     while rest:
-        count = max([n for n in range(1, len(rest) + 1) if _width([columns[0], *rest[:n]]) <= width], default=1)
+        count = max(
+            [n for n in range(1, len(rest) + 1) if _width([columns[0], *rest[:n]]) <= width],
+            default=1,
+        )
         drawn.append(_drawn([columns[0], *rest[:count]]))
         rest = rest[count:]
     said = [f"[{number}] {table.notes[number - 1]}" for number in _notes_of(rows, pairs, metrics)]
     said += filter(None, [named((row.name, [row.tag]) for row in rows)])
     said += [
-        f"– {line}" for line in filter(None, [named((row.name, [row.places[index].missing for index in pairs]) for row in rows)])
+        f"– {line}"
+        for line in filter(
+            None,
+            [named((row.name, [row.places[index].missing for index in pairs]) for row in rows)],
+        )
     ]
     if left := table.metrics[metrics:]:
-        said.append(f"{', '.join(metric.label for metric in left)}: in a wider terminal, or in report.md.")
-    return Group(heading, *drawn, *(Text(line, style="dim") for note in said for line in textwrap.wrap(note, width)))
+        said.append(
+            f"{', '.join(metric.label for metric in left)}: in a wider terminal, or in report.md."
+        )
+    return Group(
+        heading,
+        *drawn,
+        *(Text(line, style="dim") for note in said for line in textwrap.wrap(note, width)),
+    )
 
 
 Column = tuple[Text, list[Text]]
@@ -104,10 +135,14 @@ def _columns(table: Table, rows: Sequence[Row], pairs: Sequence[int], metrics: i
     """A column of methods, then one per test pair with the values of the first `metrics` metrics."""
     corpora = {table.pairs[index].corpus for index in pairs}
     names = [Text(row.name + _brackets(row.notes)) for row in rows]
-    columns = [(Text("method" if len(corpora) > 1 else f"on {table.pairs[pairs[0]].corpus}"), names)]
+    columns = [
+        (Text("method" if len(corpora) > 1 else f"on {table.pairs[pairs[0]].corpus}"), names)
+    ]
     for index in pairs:
         pair = table.pairs[index]
-        label = Text(pair.degradation if len(corpora) == 1 else f"{pair.corpus}\n{pair.degradation}")
+        label = Text(
+            pair.degradation if len(corpora) == 1 else f"{pair.corpus}\n{pair.degradation}"
+        )
         columns.append((label, [_place(row.places[index], metrics) for row in rows]))
     return columns
 
@@ -122,7 +157,11 @@ def _place(place: Place, metrics: int) -> Text:
 def _entry(entry: Entry) -> Text:
     text = Text(entry.text, {"best": "bold", "second": "underline", "": ""}[entry.mark])
     printed = entry.published
-    beside = f" ({printed.sign} {printed.text}){_brackets(printed.notes)}" if printed else _brackets(entry.notes)
+    beside = (
+        f" ({printed.sign} {printed.text}){_brackets(printed.notes)}"
+        if printed
+        else _brackets(entry.notes)
+    )
     return text.append(beside, style="not bold not underline")
 
 
@@ -132,7 +171,10 @@ def _brackets(numbers: Iterable[int]) -> str:
 
 def _width(columns: Sequence[Column]) -> int:
     """The width of a table of these columns, separated by two spaces."""
-    longest = [max(line.cell_len for text in (head, *cells) for line in text.split("\n")) for head, cells in columns]
+    longest = [
+        max(line.cell_len for text in (head, *cells) for line in text.split("\n"))
+        for head, cells in columns
+    ]
     return sum(longest) + 2 * (len(columns) - 1)
 
 
@@ -151,7 +193,9 @@ def _notes_of(rows: Sequence[Row], pairs: Sequence[int], metrics: int) -> list[i
     for row in rows:
         places = [row.places[index] for index in pairs]
         entries = [entry for place in places for entry in place.entries[:metrics]]
-        found.update(row.notes, *(place.notes for place in places), *(entry.notes for entry in entries))
+        found.update(
+            row.notes, *(place.notes for place in places), *(entry.notes for entry in entries)
+        )
         found.update(*(entry.published.notes for entry in entries if entry.published))
     return sorted(found)
 
@@ -173,14 +217,18 @@ def show_verdicts(params: Params, cells: Sequence[Cell], console: Console) -> No
             drawn.add_column(no_wrap=len(drawn.columns) < 3)
         for one in found:
             method, pair, metric, measured, published, verdict, _ = one.cells()
-            drawn.add_row(*map(Text, (method, pair, f"{metric} {measured}, published {published}", verdict)))
+            drawn.add_row(
+                *map(Text, (method, pair, f"{metric} {measured}, published {published}", verdict))
+            )
         console.print(Text(verdicts.count(found), style="bold"), drawn, "")
 
 
 def show_answers(params: Params, cells: Sequence[Cell], console: Console) -> None:
     """Print the best methods, for your own footage too, fitted to the width of the console."""
     own, groups = footage.answers(params, cells), answer.by_metric(params, cells)
-    if line := answer.caveat([*(one.found for one in own), *(one for found in groups for one in found)]):
+    if line := answer.caveat(
+        [*(one.found for one in own), *(one for found in groups for one in found)]
+    ):
         console.print(Text(line, style="bold"))
     for one in own:
         console.print(footage.terminal(one, console.width))

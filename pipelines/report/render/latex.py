@@ -7,9 +7,29 @@ from pipelines.results import LOSSY, MISALIGNED
 
 _SPECIAL = str.maketrans(
     {character: f"\\{character}" for character in "&%$#_{}"}
-    | {"\\": r"\textbackslash{}", "~": r"\textasciitilde{}", "^": r"\textasciicircum{}", "`": r"\textasciigrave{}"}
-    | {"<": r"\textless{}", ">": r"\textgreater{}", "|": r"\textbar{}", "[": "{[}", "]": "{]}", "*": "{*}"}
-    | {"×": r"$\times$", "·": r"$\cdot$", "σ": r"$\sigma$", "−": "$-$", "–": "--", "⁻": "$^-$", "³": "$^3$"}
+    | {
+        "\\": r"\textbackslash{}",
+        "~": r"\textasciitilde{}",
+        "^": r"\textasciicircum{}",
+        "`": r"\textasciigrave{}",
+    }
+    | {
+        "<": r"\textless{}",
+        ">": r"\textgreater{}",
+        "|": r"\textbar{}",
+        "[": "{[}",
+        "]": "{]}",
+        "*": "{*}",
+    }
+    | {
+        "×": r"$\times$",
+        "·": r"$\cdot$",
+        "σ": r"$\sigma$",
+        "−": "$-$",
+        "–": "--",
+        "⁻": "$^-$",
+        "³": "$^3$",
+    }
 )
 _MARKS = {PARTIAL: r"$^\dagger$", LOSSY: r"$^\ddagger$", MISALIGNED: r"$^\ast$"}
 
@@ -22,21 +42,32 @@ def escape(text: str) -> str:
 def latex(table: Table) -> str:
     """A suite as a `table` environment, without the methods and pairs that have no values. The best value is bold, the second-best
     underlined. The name of a row has the `_MARKS` that apply to it."""
-    pairs = [index for index in range(len(table.pairs)) if any(row.places[index].entries for row in table.shown)]
+    pairs = [
+        index
+        for index in range(len(table.pairs))
+        if any(row.places[index].entries for row in table.shown)
+    ]
     span = len(table.metrics)
     titles = [f"{table.pairs[index].label} ({table.pairs[index].protocol})" for index in pairs]
     lines = [
         r"\toprule",
         _row("", *(rf"\multicolumn{{{span}}}{{c}}{{{escape(title)}}}" for title in titles)),
-        " ".join(rf"\cmidrule(lr){{{2 + span * place}-{1 + span * (place + 1)}}}" for place in range(len(pairs))),
+        " ".join(
+            rf"\cmidrule(lr){{{2 + span * place}-{1 + span * (place + 1)}}}"
+            for place in range(len(pairs))
+        ),
         _row("Method", *[_heading(metric) for metric in table.metrics] * len(pairs)),
         r"\midrule",
     ]
     for row in table.shown:
-        values = [[_value(entry) for entry in row.places[index].entries] or ["--"] * span for index in pairs]
+        values = [
+            [_value(entry) for entry in row.places[index].entries] or ["--"] * span
+            for index in pairs
+        ]
         lines.append(
             _row(
-                escape(row.name) + "".join(map(_MARKS.__getitem__, _caveats(row))), *(text for texts in values for text in texts)
+                escape(row.name) + "".join(map(_MARKS.__getitem__, _caveats(row))),
+                *(text for texts in values for text in texts),
             )
         )
     used = {caveat for row in table.shown for caveat in _caveats(row)}
@@ -58,7 +89,9 @@ def latex(table: Table) -> str:
 
 
 def _caveats(row: Row) -> list[str]:
-    return [caveat for caveat in _MARKS if caveat in row.caveats or (caveat == PARTIAL and row.partial)]
+    return [
+        caveat for caveat in _MARKS if caveat in row.caveats or (caveat == PARTIAL and row.partial)
+    ]
 
 
 def _row(*cells: str) -> str:

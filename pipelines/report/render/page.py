@@ -72,7 +72,11 @@ Titled, Shown = Chart, Section
 
 
 def write(
-    params: Params, results: Iterable[Cell], out: Path, versions: dict[str, str], preview: player.Preview | None = None
+    params: Params,
+    results: Iterable[Cell],
+    out: Path,
+    versions: dict[str, str],
+    preview: player.Preview | None = None,
 ) -> None:
     """Write index.html, report.md, results.csv, `latex/<suite>.tex` and the files for DVC into `out`, from the results that params.yaml names.
 
@@ -88,7 +92,11 @@ def write(
     cells.sort(key=lambda cell: methods.index(cell.method))
     content = _content(params, methods, cells, versions)
     scripts = ("viewer.js.j2", "picker.js.j2", *["player.js.j2"] * bool(preview))
-    page = templates.render("page.html.j2", scripts, content | {"preview": preview, "preview_folder": f"../{player.FOLDER}"})
+    page = templates.render(
+        "page.html.j2",
+        scripts,
+        content | {"preview": preview, "preview_folder": f"../{player.FOLDER}"},
+    )
     out.mkdir(parents=True, exist_ok=True)
     _write(out / "index.html", page)
     _write(out / "report.md", markdown(content))
@@ -99,15 +107,28 @@ def write(
     dvc_metrics.write(cells, params, out / "dvc")
 
 
-def _content(params: Params, methods: Sequence[str], cells: Sequence[Cell], versions: dict[str, str]) -> dict[str, Any]:
+def _content(
+    params: Params, methods: Sequence[str], cells: Sequence[Cell], versions: dict[str, str]
+) -> dict[str, Any]:
     """What the page and the Markdown show, by name."""
     closed_form = {name for name, baseline in params.baselines.items() if not baseline.weights}
     pairs, styles = tables.tested_pairs(params), charts.series(methods, closed_form)
     tested = [
-        (pair, [cell for cell in cells if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation) and cell.applicable])
+        (
+            pair,
+            [
+                cell
+                for cell in cells
+                if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
+                and cell.applicable
+            ],
+        )
         for pair in pairs
     ]
-    found, judged = next(iter(answer.by_metric(params, cells)), []), verdicts.of_results(params, cells)
+    found, judged = (
+        next(iter(answer.by_metric(params, cells)), []),
+        verdicts.of_results(params, cells),
+    )
     costly, costs = _cost_charts(tested, styles), facts.costs(methods, cells)
     return {
         "about": answer.QUESTION,
@@ -139,9 +160,15 @@ def _content(params: Params, methods: Sequence[str], cells: Sequence[Cell], vers
         "robust": _robustness_charts(params, cells, styles),
         "shown": [
             _shown(f"pair-{index}", params, pair, on_pair, cells, styles, album)
-            for index, ((pair, on_pair), album) in enumerate(zip(tested, pictures.albums(tested), strict=True))
+            for index, ((pair, on_pair), album) in enumerate(
+                zip(tested, pictures.albums(tested), strict=True)
+            )
         ],
-        "styles": [one for one in styles if any(cell.method == one.method and cell.applicable for cell in cells)],
+        "styles": [
+            one
+            for one in styles
+            if any(cell.method == one.method and cell.applicable for cell in cells)
+        ],
         "elsewhere": facts.elsewhere(params, methods, cells),
         "costs": costs,
         "real_time": facts.real_time(costs),
@@ -156,11 +183,19 @@ def _content(params: Params, methods: Sequence[str], cells: Sequence[Cell], vers
     }
 
 
-def _choices(pairs: Sequence[tables.Pair], cells: Sequence[Cell]) -> list[tuple[str, str, list[str]]]:
+def _choices(
+    pairs: Sequence[tables.Pair], cells: Sequence[Cell]
+) -> list[tuple[str, str, list[str]]]:
     """The filters of the page: name, label and values of each."""
     found = [cell for cell in cells if cell.applicable]
-    tested = [pair for pair in pairs if any((cell.corpus, cell.degradation) == (pair.corpus, pair.degradation) for cell in found)]
-    metrics = {metric for cell in found for scores in cell.protocols.values() for metric in scores.metrics}
+    tested = [
+        pair
+        for pair in pairs
+        if any((cell.corpus, cell.degradation) == (pair.corpus, pair.degradation) for cell in found)
+    ]
+    metrics = {
+        metric for cell in found for scores in cell.protocols.values() for metric in scores.metrics
+    }
     values = {
         ("corpus", "Footage"): [pair.corpus for pair in tested],
         ("degradation", "Degradations"): [pair.degradation for pair in tested],
@@ -178,7 +213,12 @@ def _highlight(found: Sequence[answer.Answer], cells: Sequence[Cell]) -> picture
     shown = dict.fromkeys((first.reference, first.second.method, first.best.method))
     keys = [(method, first.pair.corpus, first.pair.degradation) for method in shown]
     return pictures.highlight(
-        first.pair, [known[key] for key in keys if key in known and first.pair.protocol in known[key].protocols]
+        first.pair,
+        [
+            known[key]
+            for key in keys
+            if key in known and first.pair.protocol in known[key].protocols
+        ],
     )
 
 
@@ -226,11 +266,19 @@ def _perception_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[
 
 def _leading(found: Sequence[answer.Answer], costly: list[list[Chart]]) -> Chart | None:
     """The chart of quality against the first cost for the first answered pair, removed from `costly`, which is shown further down."""
-    place = next((i for i, each in enumerate(costly[0]) if found and each.of == _of(found[0].pair)), None) if costly else None
+    place = (
+        next(
+            (i for i, each in enumerate(costly[0]) if found and each.of == _of(found[0].pair)), None
+        )
+        if costly
+        else None
+    )
     return None if place is None else costly[0].pop(place)
 
 
-def _robustness_charts(params: Params, cells: Sequence[Cell], styles: Sequence[charts.Series]) -> list[Chart]:
+def _robustness_charts(
+    params: Params, cells: Sequence[Cell], styles: Sequence[charts.Series]
+) -> list[Chart]:
     """The suites' metrics against the setting in which the tested degradations of each family differ."""
     drawn: list[Chart] = []
     for corpus, test in params.tests.corpora.items():
@@ -238,10 +286,14 @@ def _robustness_charts(params: Params, cells: Sequence[Cell], styles: Sequence[c
             metrics = dict.fromkeys(
                 name
                 for _, degradation in family.of
-                for name in tables.shown_metrics(params, tables.Pair(corpus, degradation, test.protocols[0]))
+                for name in tables.shown_metrics(
+                    params, tables.Pair(corpus, degradation, test.protocols[0])
+                )
             )
             for metric in tables.headings(metrics):
-                chart = charts.robustness(corpus, test.protocols[0], family, metric, cells, styles, f"robust-{len(drawn)}")
+                chart = charts.robustness(
+                    corpus, test.protocols[0], family, metric, cells, styles, f"robust-{len(drawn)}"
+                )
                 of = {"corpus": corpus, "metric": metric.name}
                 drawn.append(Chart(corpus, f"{metric.label} against {family.label}", of, chart))
     return _drawn(drawn)
@@ -257,11 +309,18 @@ def _shown(
     album: pictures.Album,
 ) -> Section:
     methods = [one.method for one in styles]
-    clips = pictures.few(sorted({clip for cell in found for scores in cell.protocols.values() for clip in scores.clips}))
+    clips = pictures.few(
+        sorted(
+            {clip for cell in found for scores in cell.protocols.values() for clip in scores.clips}
+        )
+    )
     frames = {cell.method: cell.frames() for cell in found}
     drawn = [
         Chart(
-            clip, "PSNR over the frames", {}, charts.quality_over_frames(pair, clip, frames, styles, f"{anchor}-frames-{place}")
+            clip,
+            "PSNR over the frames",
+            {},
+            charts.quality_over_frames(pair, clip, frames, styles, f"{anchor}-frames-{place}"),
         )
         for place, clip in enumerate(clips)
     ]

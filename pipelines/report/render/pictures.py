@@ -70,7 +70,9 @@ class Album:
     left_out: list[str] = field(default_factory=list)
 
 
-def albums(shown: Sequence[tuple[Pair, Sequence[Cell]]], pictures: int = PICTURES, videos: int = VIDEOS) -> list[Album]:
+def albums(
+    shown: Sequence[tuple[Pair, Sequence[Cell]]], pictures: int = PICTURES, videos: int = VIDEOS
+) -> list[Album]:
     """Viewers for a few clips of each test pair, with the methods in the order of the cells.
 
     The pairs take turns, so each shows its first clips if room runs out.
@@ -91,9 +93,13 @@ def albums(shown: Sequence[tuple[Pair, Sequence[Cell]]], pictures: int = PICTURE
             if place >= len(names):
                 continue
             clip = names[place]
-            folders = {one[clip]: cell for cell, one in zip(cells, found, strict=True) if clip in one}
+            folders = {
+                one[clip]: cell for cell, one in zip(cells, found, strict=True) if clip in one
+            }
             viewer, room = _viewer(pair, clip, folders, videos, place < FILMED)
-            weight = len(viewer.whole) + sum(len(tile.source) for tile in (*viewer.tiles, *viewer.profiles, *viewer.invented))
+            weight = len(viewer.whole) + sum(
+                len(tile.source) for tile in (*viewer.tiles, *viewer.profiles, *viewer.invented)
+            )
             if weight > pictures:
                 album.left_out.append(clip)
                 continue
@@ -120,7 +126,11 @@ def highlight(pair: Pair, cells: Sequence[Cell]) -> Highlight | None:
     scores = [cell.protocols[pair.protocol].clips for cell in cells]
     apart = {}
     for clip in sorted(set.intersection(*(set(one) for one in samples))):
-        values = [one[clip].metrics["psnr"] for one in scores if clip in one and "psnr" in one[clip].metrics]
+        values = [
+            one[clip].metrics["psnr"]
+            for one in scores
+            if clip in one and "psnr" in one[clip].metrics
+        ]
         if len(values) == len(cells):
             apart[clip] = max(values) - min(values)
     if not apart:
@@ -145,16 +155,28 @@ def few(names: Sequence[str], count: int = CLIPS) -> list[str]:
     return [names[round(index * (len(names) - 1) / (count - 1))] for index in range(count)]
 
 
-def _viewer(pair: Pair, clip: str, samples: Mapping[Path, Cell], room: int, filmed: bool) -> tuple[Viewer, int]:
+def _viewer(
+    pair: Pair, clip: str, samples: Mapping[Path, Cell], room: int, filmed: bool
+) -> tuple[Viewer, int]:
     """The viewer of a clip, with videos if `filmed`, and the bytes of `room` that are left for further videos."""
     folders, cells = list(samples), list(samples.values())
-    known = (folders[0] / "truth.png").exists() or any(name in cells[0].lead.metrics for name in ("psnr", "ssim"))
-    truth = read(folders[0] / ("truth.png" if known else "bicubic.png"))  # footage without ground truth has none
+    known = (folders[0] / "truth.png").exists() or any(
+        name in cells[0].lead.metrics for name in ("psnr", "ssim")
+    )
+    truth = read(
+        folders[0] / ("truth.png" if known else "bicubic.png")
+    )  # footage without ground truth has none
     frames: list[tuple[str, Picture, float | None]] = []
     for folder, cell in samples.items():
         scores = cell.protocols.get(pair.protocol)
         score = scores.clips.get(clip) if scores else None
-        frames.append((cell.method, read(folder / "restored.png", truth.shape), score.metrics.get("psnr") if score else None))
+        frames.append(
+            (
+                cell.method,
+                read(folder / "restored.png", truth.shape),
+                score.metrics.get("psnr") if score else None,
+            )
+        )
     if all(cell.network != "bicubic" for cell in cells):
         frames.insert(0, ("bicubic", read(folders[0] / "bicubic.png", truth.shape), None))
     height, width = truth.shape[:2]
@@ -178,7 +200,10 @@ def _viewer(pair: Pair, clip: str, samples: Mapping[Path, Cell], room: int, film
         _thumbnail(truth[rows, columns]),
         (columns.stop - columns.start, rows.stop - rows.start),
         (left - columns.start, top - rows.start, side),
-        tuple(Tile(label, _lossless(picture[rows, columns]), psnr, titles.get(label, "")) for label, picture, psnr in frames),
+        tuple(
+            Tile(label, _lossless(picture[rows, columns]), psnr, titles.get(label, ""))
+            for label, picture, psnr in frames
+        ),
         tuple(_profiles(samples)),
         tuple(_invented(samples, rows, columns)),
         tuple(videos),
@@ -189,7 +214,9 @@ def _viewer(pair: Pair, clip: str, samples: Mapping[Path, Cell], room: int, film
 
 def _profiles(samples: Mapping[Path, Cell]) -> Iterator[Tile]:
     """The saved x-t slices: those of the methods, then that of the ground truth."""
-    found = [(folder, cell) for folder, cell in samples.items() if (folder / "profile.png").is_file()]
+    found = [
+        (folder, cell) for folder, cell in samples.items() if (folder / "profile.png").is_file()
+    ]
     for folder, cell in found:
         yield Tile(cell.method, _lossless(read(folder / "profile.png")), title=title(cell))
     if found:
@@ -202,7 +229,11 @@ def _invented(samples: Mapping[Path, Cell], rows: slice, columns: slice) -> Iter
         if (folder / "invented.png").is_file():
             frame = read(folder / "restored.png")
             doubt = enlarge(read(folder / "invented.png"), *frame.shape[:2])
-            yield Tile(cell.method, _encode(overlay(frame, doubt)[rows, columns], "webp", quality=80), title=title(cell))
+            yield Tile(
+                cell.method,
+                _encode(overlay(frame, doubt)[rows, columns], "webp", quality=80),
+                title=title(cell),
+            )
 
 
 def overlay(frame: Picture, doubt: Picture) -> Picture:
@@ -228,7 +259,9 @@ def crop_side(height: int, width: int) -> int:
 def busiest_window(pictures: Sequence[Picture], side: int) -> tuple[int, int]:
     """(top, left) of the `side` x `side` window in which the pictures, (H, W, 3), differ most, by the variance of luma across them,
     summed over its pixels in integers. The first of equal windows wins."""
-    luma = np.stack([(picture.astype(np.int64) @ np.array([77, 150, 29])) >> 8 for picture in pictures])
+    luma = np.stack(
+        [(picture.astype(np.int64) @ np.array([77, 150, 29])) >> 8 for picture in pictures]
+    )
     spread = len(pictures) * (luma**2).sum(0) - luma.sum(0) ** 2
     total = np.pad(spread.cumsum(0).cumsum(1), ((1, 0), (1, 0)))
     tops = np.arange(0, luma.shape[1] - side + 1, STEP)

@@ -58,5 +58,7 @@ def read(root: Path) -> Preview | None:
 
 def write_page(preview: Preview, folder: Path) -> None:
     """Write `index.html` beside the frames of a preview."""
-    page = templates.render("preview.html.j2", ("viewer.js.j2", "player.js.j2"), {"preview": preview})
+    page = templates.render(
+        "preview.html.j2", ("viewer.js.j2", "player.js.j2"), {"preview": preview}
+    )
     atomic.write(folder / "index.html", page.encode(errors="replace"))

@@ -25,7 +25,9 @@ def render(template: str, scripts: Iterable[str], content: Mapping[str, object])
     environment.filters |= {"typeset": _typeset, "breakable": _breakable}
     script = "".join(environment.get_template(name).render() for name in scripts)
     digest = base64.b64encode(hashlib.sha256(script.encode()).digest()).decode()
-    return environment.get_template(template).render(content, script=Markup(script), script_digest=digest)
+    return environment.get_template(template).render(
+        content, script=Markup(script), script_digest=digest
+    )
 
 
 def _typeset(text: str) -> Markup:

@@ -11,8 +11,12 @@ from pipelines.runtime.dependencies.imports import follow
 PARALLAX = "pipelines.clips.parallax"
 DEGRADATIONS = "pipelines.degradations"
 
-_OF_NETWORKS = "in the fingerprint of each network that uses it; pipelines use it only with such networks"
-_OF_PROFILES = "in the fingerprint of each profile that degrades clips in training or adapts to them"
+_OF_NETWORKS = (
+    "in the fingerprint of each network that uses it; pipelines use it only with such networks"
+)
+_OF_PROFILES = (
+    "in the fingerprint of each profile that degrades clips in training or adapts to them"
+)
 
 WITHOUT_EFFECT: Mapping[str, str] = {
     "models.autoencoder": _OF_NETWORKS,
@@ -70,7 +74,7 @@ step of the LR clips, on which restoring depends anyway."""
 
 
 def modules_of_recipe(steps: Iterable[Step]) -> frozenset[str]:
-    """The modules of the steps of a recipe. They are imported by name, which `follow` cannot see."""
+    """The modules of a recipe's steps. They are imported by name, which `follow` cannot see."""
     modules: set[str] = set()
     for step in steps:
         if isinstance(step, Choice):
@@ -90,11 +94,15 @@ def modules_of_profile(profile: Profile) -> frozenset[str]:
 
 def of_modules(modules: Iterable[str], code: Path) -> dict[str, Path]:
     """The source files of these modules and of all that they use, by module name."""
-    return dict(sorted({item for module in modules for item in follow(module, code, WITHOUT_EFFECT).items()}))
+    return dict(
+        sorted(
+            {item for module in modules for item in follow(module, code, WITHOUT_EFFECT).items()}
+        )
+    )
 
 
 def of_network(name: str, code: Path, own: Path | None = None) -> dict[str, Path]:
-    """The source files of a network by module name. `code` has the packages, `own` the user's networks."""
+    """The source files of a network by module name. `own` is the folder of the user's networks."""
     return follow(f"models.{name}", code, own=own)
 
 
@@ -107,7 +115,9 @@ def of_stage(name: str, code: Path) -> dict[str, Path]:
     """The modules of a stage and the data files in their packages, by dotted name."""
     modules = follow(f"stages.{name}", code, {**WITHOUT_EFFECT, **OF_STAGES.get(name, {})})
     modules.pop("stages", None)  # only starts the stage
-    packages = {module: file.parent for module, file in modules.items() if file.name == "__init__.py"}
+    packages = {
+        module: file.parent for module, file in modules.items() if file.name == "__init__.py"
+    }
     data = {
         f"{package}.{file.name}": file
         for package, folder in packages.items()

@@ -74,7 +74,10 @@ def _degradation_modules(root: Path) -> dict[Path, frozenset[str]]:
         return {}
     loaded = params.load(root / "params.yaml")
     recipes: dict[str, params.Recipe] = {params.GIVEN: [], params.RENDERED: [], **loaded.recipes}
-    return {RECIPES / f"{name}.json": code_deps.modules_of_recipe(steps) for name, steps in recipes.items()} | {
+    return {
+        RECIPES / f"{name}.json": code_deps.modules_of_recipe(steps)
+        for name, steps in recipes.items()
+    } | {
         PROFILES / f"{method}.{name}.json": code_deps.modules_of_profile(profile)
         for method, profiles in loaded.methods.items()
         for name, profile in profiles.items()
@@ -86,7 +89,11 @@ def _hashed(files: Mapping[str, Path], root: Path) -> dict[str, str]:
     return {
         file.relative_to(root if file.is_relative_to(own) else checkout.CODE).as_posix(): digest
         for module, file in files.items()
-        if (digest := imports.analyse(module, file).digest if file.suffix == ".py" else _digest(file))
+        if (
+            digest := imports.analyse(module, file).digest
+            if file.suffix == ".py"
+            else _digest(file)
+        )
     }
 
 
@@ -118,7 +125,10 @@ def _cached(path: Path, root: Path) -> dict[str, str]:
             return fingerprint
     imports.recall(root / _ANALYSES)
     files = _files(path, root)
-    _checked[root / path] = {file: file.read_bytes() for file in files.values()}, _hashed(files, root)
+    _checked[root / path] = (
+        {file: file.read_bytes() for file in files.values()},
+        _hashed(files, root),
+    )
     return _checked[root / path][1]
 
 
@@ -135,12 +145,17 @@ def write(root: Path) -> list[Path]:
     imports.recall(root / _ANALYSES)
     wanted = {path: content(path, root) for path in _paths(root)}
     users = _degradation_modules(root)
-    shared = {modules: _encoded(_hashed(code_deps.of_modules(modules, checkout.CODE), root)) for modules in set(users.values())}
+    shared = {
+        modules: _encoded(_hashed(code_deps.of_modules(modules, checkout.CODE), root))
+        for modules in set(users.values())
+    }
     wanted |= {path: shared[modules] for path, modules in users.items()}
     (root / _LOCK).parent.mkdir(exist_ok=True)
-    with (root / _LOCK).open("w") as lock:  # `vsr repro --dry` writes them without the lock of the workspace
+    with (root / _LOCK).open("w") as lock:  # `vsr repro --dry` does not lock the workspace
         fcntl.flock(lock, fcntl.LOCK_EX)
-        existing = {file.relative_to(root): file.read_bytes() for file in (root / FOLDER).rglob("*.json")}
+        existing = {
+            file.relative_to(root): file.read_bytes() for file in (root / FOLDER).rglob("*.json")
+        }
         changed = sorted({path for path, _ in existing.items() ^ wanted.items()})
         for path in changed:
             if path in wanted:
@@ -173,7 +188,9 @@ def _paths(root: Path) -> Iterator[Path]:
 
 def _modules(folder: Path) -> list[str]:
     return sorted(
-        file.stem for file in folder.glob("*.py") if file.stem != "__init__" and "." not in file.stem and file.is_file()
+        file.stem
+        for file in folder.glob("*.py")
+        if file.stem != "__init__" and "." not in file.stem and file.is_file()
     )
 
 

@@ -26,7 +26,9 @@ _analysed: dict[str, Syntax] = {}
 _used: set[str] = set()
 
 
-def follow(module: str, root: Path, excluded: Collection[str] = (), own: Path | None = None) -> dict[str, Path]:
+def follow(
+    module: str, root: Path, excluded: Collection[str] = (), own: Path | None = None
+) -> dict[str, Path]:
     """A module and all modules of the project that it uses, directly or indirectly, with their packages.
 
     Of a package that only imports names for others, such as `pipelines.clips.video`, those modules count whose names are used.
@@ -56,7 +58,11 @@ def follow(module: str, root: Path, excluded: Collection[str] = (), own: Path | 
                 continue
             seen.add(name)
             package, _, last = name.rpartition(".")
-            queue.extend(f"{source}.{ALL}" for alias, source in exports.get(package, {}).items() if last in (alias, ALL))
+            queue.extend(
+                f"{source}.{ALL}"
+                for alias, source in exports.get(package, {}).items()
+                if last in (alias, ALL)
+            )
             if (file := file_of(name, root, own)) and not within(name, excluded):
                 found[name] = file
                 code = analyse(name, file)
@@ -74,7 +80,15 @@ def file_of(module: str, root: Path, own: Path | None = None) -> Path | None:
         return None
     folders = [f"{root}/{top}", *([str(own)] if own and top == "models" else [])]
     paths = ["/".join((folder, *rest)) for folder in folders]
-    return next((Path(file) for path in paths for file in (f"{path}.py", f"{path}/__init__.py") if os.path.isfile(file)), None)
+    return next(
+        (
+            Path(file)
+            for path in paths
+            for file in (f"{path}.py", f"{path}/__init__.py")
+            if os.path.isfile(file)
+        ),
+        None,
+    )
 
 
 def with_packages(module: str) -> Iterator[str]:
@@ -100,12 +114,16 @@ def analyse(module: str, file: Path) -> Syntax:
         VSRError: it is not valid Python.
     """
     code = file.read_bytes()
-    key = hashlib.sha256(b"\0".join((_ANALYSIS, module.encode(), file.name.encode(), code))).hexdigest()
+    key = hashlib.sha256(
+        b"\0".join((_ANALYSIS, module.encode(), file.name.encode(), code))
+    ).hexdigest()
     if key not in _analysed:
         try:
             _analysed[key] = syntax.read(code, module, file.name == "__init__.py")
         except (SyntaxError, ValueError) as error:
-            raise VSRError(f"{file} is not valid Python ({str(error).replace('<unknown>, ', '')}): correct that line.") from error
+            raise VSRError(
+                f"{file} is not valid Python ({str(error).replace('<unknown>, ', '')}): correct that line."
+            ) from error
     _used.add(key)
     return _analysed[key]
 
@@ -113,7 +131,9 @@ def analyse(module: str, file: Path) -> Syntax:
 def recall(path: Path) -> None:
     """Take over the analyses that `remember` saved, if the file can be read: they only save time."""
     with suppress(OSError, ValueError, TypeError, AttributeError):
-        _analysed.update({key: Syntax(*fields) for key, fields in json.loads(path.read_text()).items()})
+        _analysed.update(
+            {key: Syntax(*fields) for key, fields in json.loads(path.read_text()).items()}
+        )
 
 
 def remember(path: Path) -> None:

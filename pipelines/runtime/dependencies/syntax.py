@@ -49,9 +49,19 @@ def read(code: bytes, module: str, is_package: bool) -> Syntax:
         uses |= {".".join((target, *tail, ALL)) for tail in tails}
     statements = [statement for statement in tree.body if not _is_prose(statement)]
     others = [statement for statement in statements if not isinstance(statement, ast.ImportFrom)]
-    only_exports = is_package and len(others) == 1 and _lists_exports(others[0]) and all(alias != ALL for alias, _, _ in bound)
+    only_exports = (
+        is_package
+        and len(others) == 1
+        and _lists_exports(others[0])
+        and all(alias != ALL for alias, _, _ in bound)
+    )
     digest = hashlib.sha256(_canonical(tree).encode()).hexdigest() if statements else ""
-    return Syntax(digest, sorted(imports), sorted(uses), {alias: target for alias, target, _ in bound} if only_exports else None)
+    return Syntax(
+        digest,
+        sorted(imports),
+        sorted(uses),
+        {alias: target for alias, target, _ in bound} if only_exports else None,
+    )
 
 
 def _bindings(tree: ast.AST, package: str) -> Iterator[tuple[str, str, list[str]]]:
@@ -62,10 +72,16 @@ def _bindings(tree: ast.AST, package: str) -> Iterator[tuple[str, str, list[str]
                 top = alias.name.partition(".")[0]
                 yield alias.asname or top, alias.name if alias.asname else top, [alias.name]
         elif isinstance(node, ast.ImportFrom):
-            above = package.split(".")[: len(package.split(".")) - node.level + 1] if node.level else []
+            above = (
+                package.split(".")[: len(package.split(".")) - node.level + 1] if node.level else []
+            )
             source = ".".join([*above, *([node.module] if node.module else [])])
             for alias in node.names:
-                yield alias.asname or alias.name, f"{source}.{alias.name}", [source, f"{source}.{alias.name}"]
+                yield (
+                    alias.asname or alias.name,
+                    f"{source}.{alias.name}",
+                    [source, f"{source}.{alias.name}"],
+                )
 
 
 def _statements(node: ast.AST) -> Iterator[ast.AST]:
@@ -100,7 +116,11 @@ def _lists_exports(statement: ast.stmt) -> bool:
 
 def _is_prose(node: object) -> bool:
     """Whether a node is a text that stands alone, such as a docstring."""
-    return isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant) and isinstance(node.value.value, str)
+    return (
+        isinstance(node, ast.Expr)
+        and isinstance(node.value, ast.Constant)
+        and isinstance(node.value.value, str)
+    )
 
 
 def _canonical(node: object) -> str:
@@ -110,9 +130,15 @@ def _canonical(node: object) -> str:
     if isinstance(node, list):
         return ",".join(_canonical(each) for each in node if not _is_prose(each))
     if isinstance(node, ast.JoinedStr):
-        parts = [part for part in node.values if not (isinstance(part, ast.Constant) and part.value == "")]
+        parts = [
+            part
+            for part in node.values
+            if not (isinstance(part, ast.Constant) and part.value == "")
+        ]
         return f"JoinedStr({_canonical(parts)})"
     if isinstance(node, ast.AST):
-        fields = ((name, _canonical(value)) for name, value in ast.iter_fields(node) if value is not None)
+        fields = (
+            (name, _canonical(value)) for name, value in ast.iter_fields(node) if value is not None
+        )
         return f"{type(node).__name__}({';'.join(f'{name}=[{text}]' for name, text in fields if text)})"
     return ascii(node)

@@ -93,8 +93,19 @@ class LineDisplay:
         out: TextIO | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._graph, self._times, self._jobs, self._out, self._clock = graph, times, jobs, out, clock
-        self._todo, self._waiting, self._count, self._failed = frozenset(todo), set(todo), len(todo), 0
+        self._graph, self._times, self._jobs, self._out, self._clock = (
+            graph,
+            times,
+            jobs,
+            out,
+            clock,
+        )
+        self._todo, self._waiting, self._count, self._failed = (
+            frozenset(todo),
+            set(todo),
+            len(todo),
+            0,
+        )
         self._expected = times.expected(todo)
         self._running: dict[str, RunningStage] = {}
         self._lock = threading.Lock()  # the output of each stage is read by its own thread
@@ -103,7 +114,12 @@ class LineDisplay:
     def __enter__(self) -> LineDisplay:
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
         pass
 
     def start(self, stage: str) -> None:
@@ -126,7 +142,9 @@ class LineDisplay:
             seconds = self._clock() - row.began
             if succeeded and CACHED not in row.last_line:
                 self._times.record(stage, seconds)
-                self._expected = self._times.expected(self._todo)  # now also of other stages of its kind
+                self._expected = self._times.expected(
+                    self._todo
+                )  # now also of other stages of its kind
             if not succeeded:
                 self._print_last_line(stage)
                 self._failed += 1
@@ -138,7 +156,10 @@ class LineDisplay:
         if self._clock() - self._last_summary >= SUMMARY_SECONDS:
             with self._lock:
                 self._last_summary = self._clock()
-                rows = [f"{stage} ({_shorten(stage, row.last_line) or 'no output yet'})" for stage, row in self._running.items()]
+                rows = [
+                    f"{stage} ({_shorten(stage, row.last_line) or 'no output yet'})"
+                    for stage, row in self._running.items()
+                ]
                 self._print(f"{self._summary()}; running: {', '.join(rows)}")
 
     def _print_last_line(self, stage: str) -> None:
@@ -153,7 +174,9 @@ class LineDisplay:
     def _show_end(self, stage: str, succeeded: bool, seconds: float, result: str) -> None:
         result = f": {_shorten(stage, result)}" if result else ""
         outcome = "done" if succeeded else "failed"
-        self._print(f"[{stage}] {outcome} in {format_clock(seconds)} ({self._ended} of {self._count}){result}")
+        self._print(
+            f"[{stage}] {outcome} in {format_clock(seconds)} ({self._ended} of {self._count}){result}"
+        )
 
     def _print(self, line: str) -> None:
         print(line, file=self._out, flush=True)
@@ -170,12 +193,19 @@ class LineDisplay:
     def _time_left(self) -> str:
         """The estimated time until all stages have ended."""
         now = self._clock()
-        running = {stage: row.remaining(now, self._expected.get(stage)) for stage, row in self._running.items()}
+        running = {
+            stage: row.remaining(now, self._expected.get(stage))
+            for stage, row in self._running.items()
+        }
         known = {stage: seconds for stage, seconds in running.items() if seconds is not None}
-        known |= {stage: self._expected[stage] for stage in self._waiting if stage in self._expected}
+        known |= {
+            stage: self._expected[stage] for stage in self._waiting if stage in self._expected
+        }
         seconds = duration(self._graph, known, self._jobs) if known else 0.0
         complete = len(known) == len(self._waiting) + len(self._running)
-        if round(seconds) == 0 or (not complete and seconds < 60):  # little is known about the waiting stages
+        if round(seconds) == 0 or (
+            not complete and seconds < 60
+        ):  # little is known about the waiting stages
             return ""
         return f", {'about' if complete else 'more than'} {format_duration(seconds)} left"
 
@@ -200,7 +230,12 @@ class TableDisplay(LineDisplay):
         self._live.start()
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
         self._live.stop()
 
     def tick(self) -> None:
@@ -218,7 +253,12 @@ class TableDisplay(LineDisplay):
         short = Text(_shorten(stage, result), style="dim")
         if short.cell_len > room > 20:
             short.truncate(room, overflow="ellipsis")
-        self._console.print(line.append("  ").append(short) if room > 20 else line, no_wrap=True, overflow="ignore", crop=False)
+        self._console.print(
+            line.append("  ").append(short) if room > 20 else line,
+            no_wrap=True,
+            overflow="ignore",
+            crop=False,
+        )
         self._live.update(self._table(), refresh=True)
 
     def _print(self, line: str) -> None:
@@ -229,12 +269,20 @@ class TableDisplay(LineDisplay):
         rows: list[RenderableType] = []
         for stage, row in self._running.items():
             remaining = row.remaining(now, self._expected.get(stage))
-            times = format_clock(now - row.began) + ("" if remaining is None else f", {format_clock(remaining)} left")
+            times = format_clock(now - row.began) + (
+                "" if remaining is None else f", {format_clock(remaining)} left"
+            )
             gap = self._console.width - len(stage) - len(times)
             below = Table.grid(padding=(0, 1))
             below.add_column(width=20)
             below.add_column(no_wrap=True, overflow="ellipsis")
-            bar = ProgressBar(total=1, completed=row.progress or 0, pulse=row.progress is None, width=20, animation_time=now)
+            bar = ProgressBar(
+                total=1,
+                completed=row.progress or 0,
+                pulse=row.progress is None,
+                width=20,
+                animation_time=now,
+            )
             below.add_row(bar, Text(_shorten(stage, row.last_line), style="dim"))
             rows += [Text.assemble((stage, "bold"), " " * max(1, gap), times, no_wrap=True), below]
         return Group(*rows, Text(self._summary(), style="bold", no_wrap=True, overflow="ellipsis"))
@@ -244,7 +292,11 @@ def display(graph: Graph, todo: set[str], times: Times, jobs: int) -> LineDispla
     """A table if standard output is a terminal, else lines."""
     console = Console()
     plain = not console.is_terminal or console.is_dumb_terminal or not sys.stdout.isatty()
-    return LineDisplay(graph, todo, times, jobs) if plain else TableDisplay(graph, todo, times, jobs, console)
+    return (
+        LineDisplay(graph, todo, times, jobs)
+        if plain
+        else TableDisplay(graph, todo, times, jobs, console)
+    )
 
 
 _CLIPS = re.compile(r"(\d+/\d+ clips), (\d+)(?:/\d+)? frames, (\d+) s(?:  [\d:]+ left)?$")
@@ -258,5 +310,7 @@ def _shorten(stage: str, line: str) -> str:
     progress = _CLIPS.search(text)
     if progress:
         clips, frames, seconds = progress[1], int(progress[2]), int(progress[3])
-        return f"{clips}, {frames} frames" + (f", {frames / seconds:.1f} frames/s" if frames and seconds else "")
+        return f"{clips}, {frames} frames" + (
+            f", {frames / seconds:.1f} frames/s" if frames and seconds else ""
+        )
     return " ".join(text.split())

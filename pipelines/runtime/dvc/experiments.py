@@ -101,8 +101,15 @@ def _paths(loaded: params.Params) -> Iterator[tuple[str, str]]:
             yield f"externals.{name}.folder", external.folder
             continue
         key = "results" if external.results else "command"
-        for word in [external.results] if external.results else [word.rpartition("=")[2] for word in external.words]:
-            yield f"externals.{name}.{key}", os.path.dirname(word.partition("{")[0]) if "{" in word else word
+        for word in (
+            [external.results]
+            if external.results
+            else [word.rpartition("=")[2] for word in external.words]
+        ):
+            yield (
+                f"externals.{name}.{key}",
+                os.path.dirname(word.partition("{")[0]) if "{" in word else word,
+            )
 
 
 def _link_outside(root: Path, path: Path, key: str) -> None:
@@ -111,7 +118,9 @@ def _link_outside(root: Path, path: Path, key: str) -> None:
     link = Path(os.path.normpath(root / first))
     target = Path(os.path.normpath(original(root) / first))
     copies = original(root) / _COPIES
-    if link.parent.is_relative_to(copies.parent) and link not in [copies / name for name in _FOLDERS_OF_DVC]:
+    if link.parent.is_relative_to(copies.parent) and link not in [
+        copies / name for name in _FOLDERS_OF_DVC
+    ]:
         with suppress(FileExistsError):
             link.symlink_to(os.path.relpath(target, link.parent))
     if link.resolve() != target.resolve():
@@ -136,7 +145,10 @@ def _link_inside(root: Path, paths: list[Path]) -> None:
             link.symlink_to(original(root) / link.relative_to(root))
             # DVC commits the dependencies that git does not ignore, and `dvc exp apply` would put the link in place of the files.
             with (top / ".git" / "info" / "exclude").open("a", encoding="utf-8") as excluded:
-                print("/" + re.sub(r"([][*?\\ ])", r"\\\1", link.relative_to(top).as_posix()), file=excluded)
+                print(
+                    "/" + re.sub(r"([][*?\\ ])", r"\\\1", link.relative_to(top).as_posix()),
+                    file=excluded,
+                )
 
 
 def _missing(copy: Path, source: Path) -> Iterator[Path]:

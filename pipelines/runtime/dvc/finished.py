@@ -32,7 +32,9 @@ def restore(stage: Stage, out: Path) -> bool:
         return False
     if entry is None or entry.get("params") == stage.params:
         return False
-    recorded = lockfile.by_path(entry, "outs").get(out.relative_to(stage.root).as_posix(), {}).get("md5")
+    recorded = (
+        lockfile.by_path(entry, "outs").get(out.relative_to(stage.root).as_posix(), {}).get("md5")
+    )
     with Repo(str(stage.root)) as repo:
         cache = repo.cache.local
     if not recorded or not cache.exists(recorded):

@@ -90,7 +90,9 @@ def stage(name: str, root: Path) -> Stage:
 
 
 def _edited_code(found: Stage) -> list[str]:
-    return fingerprints.edited(filter(fingerprints.is_fingerprint, map(Path, found.hashes)), found.root)
+    return fingerprints.edited(
+        filter(fingerprints.is_fingerprint, map(Path, found.hashes)), found.root
+    )
 
 
 @cached_params()
@@ -99,7 +101,9 @@ def _as_dvc_sees_it(name: str, root: Path) -> Stage:
     from dvc.stage.exceptions import StageNotFound
 
     try:
-        found = _defined(name, root, b"".join((root / file).read_bytes() for file in ("dvc.yaml", "params.yaml")))
+        found = _defined(
+            name, root, b"".join((root / file).read_bytes() for file in ("dvc.yaml", "params.yaml"))
+        )
         params, hashes, key = _identity(name, found)
         outs = tuple(Path(str(out.fs_path)) for out in found.outs)
     except FileNotFoundError as error:
@@ -107,9 +111,13 @@ def _as_dvc_sees_it(name: str, root: Path) -> Stage:
             f"{name}: {error.filename} is missing: run the stage that makes it, e.g. with `dvc repro {name}`."
         ) from error
     except StageNotFound as error:
-        raise VSRError(f"{name}: dvc.yaml has no such stage: list all stages with `dvc stage list --all`.") from error
+        raise VSRError(
+            f"{name}: dvc.yaml has no such stage: list all stages with `dvc stage list --all`."
+        ) from error
     except DvcException as error:
-        raise VSRError(f"{name}: DVC cannot read the stage ({error}): run `dvc status {name}` for details.") from error
+        raise VSRError(
+            f"{name}: DVC cannot read the stage ({error}): run `dvc status {name}` for details."
+        ) from error
     return Stage(name, root, key, params, hashes, outs, root / ".vsr" / "work" / key)
 
 
@@ -132,11 +140,15 @@ def run_keys(root: Path) -> tuple[set[str], set[str]]:
             except (FileNotFoundError, DvcException):
                 unknown.add(name)
     except DvcException as error:
-        raise VSRError(f"DVC cannot read the pipeline in {root} ({error}): run `dvc dag` for details.") from error
+        raise VSRError(
+            f"DVC cannot read the pipeline in {root} ({error}): run `dvc dag` for details."
+        ) from error
     return keys, unknown
 
 
-def _identity(name: str, found: PipelineStage) -> tuple[dict[str, dict[str, object]], dict[str, str], str]:
+def _identity(
+    name: str, found: PipelineStage
+) -> tuple[dict[str, dict[str, object]], dict[str, str], str]:
     """The params, hashes and run key of a DVC stage."""
     params: dict[str, dict[str, object]] = {}
     hashes: dict[str, str] = {}
@@ -151,7 +163,9 @@ def _identity(name: str, found: PipelineStage) -> tuple[dict[str, dict[str, obje
 
 def run_key(name: str, params: object, hashes: Mapping[str, str]) -> str:
     """The hash of a stage's name, its params and the hashes of its dependencies."""
-    identity = json.dumps({"stage": name, "params": params, "hashes": hashes}, sort_keys=True, default=str)
+    identity = json.dumps(
+        {"stage": name, "params": params, "hashes": hashes}, sort_keys=True, default=str
+    )
     return hashlib.sha256(identity.encode()).hexdigest()[:16]
 
 
@@ -160,7 +174,9 @@ def _effective(params: object) -> object:
     if not isinstance(params, Mapping):
         return params
     decides = params.get("keep") == "best" or params.get("patience") is not None
-    return {key: _effective(value) for key, value in params.items() if decides or key != VALIDATE_EVERY}
+    return {
+        key: _effective(value) for key, value in params.items() if decides or key != VALIDATE_EVERY
+    }
 
 
 def start_work(begun: Stage) -> None:
@@ -212,9 +228,17 @@ def verify(begun: Stage) -> None:
     edits = list(_edits(begun))
     if not edits:
         return
-    shown = ", ".join(edits[:_MAX_EDITS]) + (f" and {len(edits) - _MAX_EDITS} more" if len(edits) > _MAX_EDITS else "")
-    resumable = begun.work.is_dir() and any(path.name != _STAGE_FILE for path in begun.work.iterdir())
-    old = f"resumes the work in {begun.work.relative_to(begun.root)}" if resumable else "runs with the old inputs"
+    shown = ", ".join(edits[:_MAX_EDITS]) + (
+        f" and {len(edits) - _MAX_EDITS} more" if len(edits) > _MAX_EDITS else ""
+    )
+    resumable = begun.work.is_dir() and any(
+        path.name != _STAGE_FILE for path in begun.work.iterdir()
+    )
+    old = (
+        f"resumes the work in {begun.work.relative_to(begun.root)}"
+        if resumable
+        else "runs with the old inputs"
+    )
     raise VSRError(
         f"{begun.name} was edited while it ran, so its outputs are discarded ({shown}): undo the edit and "
         f"`dvc repro {begun.name}` {old}, or keep it and the same command starts with the new inputs."
@@ -255,7 +279,9 @@ def _edits(begun: Stage) -> Iterator[str]:
     old, new = _flat(begun.params), _flat(now.params)
     for key in [*old, *(key for key in new if key not in old)]:
         if old.get(key) != new.get(key):
-            was, is_now = (repr(values[key]) if key in values else "nothing" for values in (old, new))
+            was, is_now = (
+                repr(values[key]) if key in values else "nothing" for values in (old, new)
+            )
             yield f"{key} was {was} and now is {is_now}"
     for path in [*begun.hashes, *(path for path in now.hashes if path not in begun.hashes)]:
         if begun.hashes.get(path) != now.hashes.get(path):

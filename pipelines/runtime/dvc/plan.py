@@ -55,13 +55,18 @@ class Times:
         kinds: dict[str, list[str]] = {}
         for stage in self._seconds:
             kinds.setdefault(kind(stage), []).append(stage)
-        medians = {name: statistics.median(self._seconds[stage] for stage in earlier) for name, earlier in kinds.items()}
+        medians = {
+            name: statistics.median(self._seconds[stage] for stage in earlier)
+            for name, earlier in kinds.items()
+        }
 
         def estimate(stage: str) -> float:
             if stage in self._seconds:
                 return self._scaled(stage, stage)
             if stage in self._work:
-                return statistics.median(self._scaled(earlier, stage) for earlier in kinds[kind(stage)])
+                return statistics.median(
+                    self._scaled(earlier, stage) for earlier in kinds[kind(stage)]
+                )
             return medians[kind(stage)]
 
         return {stage: estimate(stage) for stage in stages if kind(stage) in kinds}
@@ -88,7 +93,9 @@ def duration(graph: Graph, seconds: Mapping[str, float], jobs: int) -> float:
     alone = sum(each for stage, each in seconds.items() if stage.startswith(MEASURE))
     chain: dict[str, float] = {}
     for stage in TopologicalSorter(graph).static_order():
-        chain[stage] = seconds.get(stage, 0.0) + max((chain[need] for need in graph[stage]), default=0.0)
+        chain[stage] = seconds.get(stage, 0.0) + max(
+            (chain[need] for need in graph[stage]), default=0.0
+        )
     return max(alone + (sum(seconds.values()) - alone) / jobs, max(chain.values(), default=0.0))
 
 
@@ -97,7 +104,11 @@ def format_duration(seconds: float) -> str:
     if seconds < 60:
         return f"{seconds:.0f} s"
     minutes = round(seconds / 60)
-    return f"{minutes} min" if minutes < 60 else f"{minutes // 60} h" + (f" {minutes % 60} min" if minutes % 60 else "")
+    return (
+        f"{minutes} min"
+        if minutes < 60
+        else f"{minutes // 60} h" + (f" {minutes % 60} min" if minutes % 60 else "")
+    )
 
 
 def summary(graph: Graph, todo: set[str], times: Times, jobs: int) -> list[str]:
@@ -107,7 +118,11 @@ def summary(graph: Graph, todo: set[str], times: Times, jobs: int) -> list[str]:
     kinds = [f"{counts[name]} {name}" for name in sorted(counts, key=order.index)]
     lines = [f"{len(todo)} stage{'s' if len(todo) > 1 else ''} to run: {', '.join(kinds)}."]
     trained = _methods(todo, ("train",))
-    tested = [name for name in _methods(todo, ("adopt", "restore", "score", MEASURE)) if name not in trained]
+    tested = [
+        name
+        for name in _methods(todo, ("adopt", "restore", "score", MEASURE))
+        if name not in trained
+    ]
     lines += [f"Methods to train and test: {', '.join(trained)}."] if trained else []
     lines += [f"Methods to test: {', '.join(tested)}."] if tested else []
     return [*lines, f"Estimated time: {_estimate(graph, todo, times, jobs)}."]

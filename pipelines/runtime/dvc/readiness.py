@@ -25,9 +25,21 @@ MISSING = "--missing"
 
 def all_stages(loaded: Params) -> list[str]:
     """Stages that together need all that the pipeline needs."""
-    maps: tuple[Iterable[str], ...] = (loaded.masks, loaded.flows, loaded.starts, loaded.baselines, loaded.experiments)
-    scores = [loaded.stage("score", method, corpus) for corpus in loaded.tests.corpora for method in list(loaded.tested)[:1]]
-    return [f"{group}@{name}" for group, entries in zip(KINDS, maps, strict=False) for name in entries] + scores
+    maps: tuple[Iterable[str], ...] = (
+        loaded.masks,
+        loaded.flows,
+        loaded.starts,
+        loaded.baselines,
+        loaded.experiments,
+    )
+    scores = [
+        loaded.stage("score", method, corpus)
+        for corpus in loaded.tests.corpora
+        for method in list(loaded.tested)[:1]
+    ]
+    return [
+        f"{group}@{name}" for group, entries in zip(KINDS, maps, strict=False) for name in entries
+    ] + scores
 
 
 def check(loaded: Params, stages: Iterable[str]) -> None:
@@ -43,9 +55,15 @@ def missing(loaded: Params, stages: Iterable[str]) -> dict[str, str]:
     """`check`, but return the stages whose published weights cannot be had, each with the reason, instead of raising for them."""
     stages = [stage for stage in stages if kind(stage) in KINDS]
     faults = _faults(loaded, stages)
-    lacking = {entry: error for entry, error in faults.items() if isinstance(error, weights.Missing)}
+    lacking = {
+        entry: error for entry, error in faults.items() if isinstance(error, weights.Missing)
+    }
     _raise({entry: error for entry, error in faults.items() if entry not in lacking})
-    return {stage: f"{entry[1]} {lacking[entry].brief}" for stage in stages if (entry := _entry(loaded, stage)) in lacking}
+    return {
+        stage: f"{entry[1]} {lacking[entry].brief}"
+        for stage in stages
+        if (entry := _entry(loaded, stage)) in lacking
+    }
 
 
 def _faults(loaded: Params, stages: Iterable[str]) -> dict[tuple[str, str], VSRError]:
@@ -93,12 +111,16 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
     elif group == "tests.corpora":
         split, there = loaded.tests.corpora[name].split, params.splits(loaded.corpora[name])
         if split not in there:
-            raise VSRError(f"the corpus has no clips in the split {split!r}: set `split` to {' or '.join(sorted(there))}.")
+            raise VSRError(
+                f"the corpus has no clips in the split {split!r}: set `split` to {' or '.join(sorted(there))}."
+            )
         score.available(loaded.tests.corpora[name].metrics, None)
     else:
         given = loaded.starts[name] if group == "starts" else loaded.baselines[name]
         try:
-            registry.network_class(given.network if isinstance(given, params.Start) else given.method)
+            registry.network_class(
+                given.network if isinstance(given, params.Start) else given.method
+            )
         except ValueError as error:
             raise VSRError(str(error)) from error
         if isinstance(given, params.Start) and given.network == PIPELINE:

@@ -32,7 +32,13 @@ from pipelines.runtime.dvc.display import LineDisplay, display
 from pipelines.runtime.dvc.plan import MEASURE, Graph, Times, keys, kind, summary
 from pipelines.runtime.dvc.stage_graph import StageGraph
 from pipelines.runtime.resources import OWN_CLUSTER
-from pipelines.runtime.shortcuts.fork_server import STAGE_MODULES, TRAINING_MODULES, forked_python, forked_workers, preload
+from pipelines.runtime.shortcuts.fork_server import (
+    STAGE_MODULES,
+    TRAINING_MODULES,
+    forked_python,
+    forked_workers,
+    preload,
+)
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError, unknown
 from pipelines.workspace import costs
@@ -84,14 +90,23 @@ def repro(
     """Reproduce outdated stages while holding the lock of the workspace, which `dry` does not need; see `_repro`."""
     if dry:
         return _repro(root, jobs, targets, suites, dry, pull, skip_missing, -1)
-    server = nullcontext() if os.environ.get("RAY_ADDRESS") else forked_workers()  # it gets ready while DVC reads the stages
+    server = (
+        nullcontext() if os.environ.get("RAY_ADDRESS") else forked_workers()
+    )  # it gets ready while DVC reads the stages
     with workspace_lock.hold(root, " ".join(["vsr repro", *targets])) as lock, server:
         preload(STAGE_MODULES)
         return _repro(root, jobs, targets, suites, dry, pull, skip_missing, lock)
 
 
 def _repro(
-    root: Path, jobs: int, targets: Iterable[str], suites: Sequence[Suite], dry: bool, pull: bool, skip_missing: bool, lock: int
+    root: Path,
+    jobs: int,
+    targets: Iterable[str],
+    suites: Sequence[Suite],
+    dry: bool,
+    pull: bool,
+    skip_missing: bool,
+    lock: int,
 ) -> bool:
     """Print what is outdated and how long it will take, then reproduce it.
 
@@ -113,12 +128,18 @@ def _repro(
         VSRError: the pipeline cannot be read or has no such target, or a source file is not valid Python.
     """
     fingerprints.write(root)
-    loaded = params.load(root / "params.yaml") if (root / params.FILES["methods"]).is_file() else None  # other pipelines run, too
+    loaded = (
+        params.load(root / "params.yaml") if (root / params.FILES["methods"]).is_file() else None
+    )  # other pipelines run, too
     if loaded:
         _refresh_inputs(root, loaded)
-    graph, todo, reported, has_remote, missing = _selected(root, targets, suites, pull, skip_missing)
+    graph, todo, reported, has_remote, missing = _selected(
+        root, targets, suites, pull, skip_missing
+    )
     if skip_missing and not pull:
-        missing |= {} if dry else _missing_weights(root, jobs, todo - _outdated(graph, set(missing)))
+        missing |= (
+            {} if dry else _missing_weights(root, jobs, todo - _outdated(graph, set(missing)))
+        )
         for reason in dict.fromkeys(missing.values()):
             print(f"missing: {reason}.")
         reported |= bool(missing) and REPORT in todo
@@ -126,22 +147,37 @@ def _repro(
     if not todo and not reported:
         print("Everything is up to date.")
         return True
-    everything, times = todo | ({REPORT} if reported else set()), Times(root / TIMES, costs.pixels(loaded) if loaded else {})
+    everything, times = (
+        todo | ({REPORT} if reported else set()),
+        Times(root / TIMES, costs.pixels(loaded) if loaded else {}),
+    )
     print(*summary(graph, everything, times, jobs), sep="\n", flush=True)
     if again := sorted(
-        keys(stage)[0] for stage in todo if stage.startswith(TRAIN) and (root / "data/trained" / keys(stage)[0]).is_dir()
+        keys(stage)[0]
+        for stage in todo
+        if stage.startswith(TRAIN) and (root / "data/trained" / keys(stage)[0]).is_dir()
     ):
-        print(f"Trained anew from the first step, if what they depend on has changed: {', '.join(again)}.", flush=True)
+        print(
+            f"Trained anew from the first step, if what they depend on has changed: {', '.join(again)}.",
+            flush=True,
+        )
     if dry:
         return True
     from pipelines.runtime.ray.cluster import preflight
 
     preflight()
-    if not pull and not skip_missing and not _are_ready(root, jobs, todo):  # results from the remote need no weights
+    if (
+        not pull and not skip_missing and not _are_ready(root, jobs, todo)
+    ):  # results from the remote need no weights
         return False
     if not pull and has_remote:
-        print("A DVC remote is configured: `vsr repro --pull` downloads the results that it already has.")
-    with nullcontext() if os.environ.get("RAY_ADDRESS") else _cluster(todo), display(graph, everything, times, jobs) as shown:
+        print(
+            "A DVC remote is configured: `vsr repro --pull` downloads the results that it already has."
+        )
+    with (
+        nullcontext() if os.environ.get("RAY_ADDRESS") else _cluster(todo),
+        display(graph, everything, times, jobs) as shown,
+    ):
         reproduce = partial(_reproduce, root, _environment(jobs), pull, lock, shown)
         failed, skipped = _run(graph, todo, jobs, reproduce, shown)
         if reported:
@@ -169,7 +205,9 @@ def _missing_weights(root: Path, jobs: int, stages: Iterable[str]) -> dict[str, 
     command = _readiness(root, stages, readiness.MISSING)
     if not command:
         return {}
-    done = subprocess.run(command, cwd=root, env=_environment(jobs), stdout=subprocess.PIPE, text=True)
+    done = subprocess.run(
+        command, cwd=root, env=_environment(jobs), stdout=subprocess.PIPE, text=True
+    )
     if done.returncode:
         raise VSRError("nothing was run: correct the errors above.")
     return dict(json.loads(done.stdout.splitlines()[-1]))
@@ -184,7 +222,9 @@ def _are_ready(root: Path, jobs: int, stages: Iterable[str]) -> bool:
 def _readiness(root: Path, stages: Iterable[str], *options: str) -> list[str]:
     """The command that checks stages; empty if none of them has anything to check."""
     checked = sorted(stage for stage in stages if kind(stage) in readiness.KINDS)
-    return [*checkout.python(root).split(), readiness.__name__, *options, *checked] if checked else []
+    return (
+        [*checkout.python(root).split(), readiness.__name__, *options, *checked] if checked else []
+    )
 
 
 @contextmanager
@@ -209,7 +249,13 @@ class _Selection(NamedTuple):
     missing: dict[str, str]
 
 
-def _selected(root: Path, targets: Iterable[str], suites: Sequence[Suite], pull: bool, skip_missing: bool = False) -> _Selection:
+def _selected(
+    root: Path,
+    targets: Iterable[str],
+    suites: Sequence[Suite],
+    pull: bool,
+    skip_missing: bool = False,
+) -> _Selection:
     """Find the stages to run for the targets. DVC's objects, which take much memory, are released afterwards."""
     with closing(StageGraph(root)) as stages:
         graph = stages.needs
@@ -220,11 +266,23 @@ def _selected(root: Path, targets: Iterable[str], suites: Sequence[Suite], pull:
         todo = wanted & (changed | _outdated(graph, changed - {fingerprints.STAGE}))
         if pull:
             todo.discard(CHECK)
-        if not pull and not skip_missing:  # results from the remote do not need the footage that they were made of
+        if (
+            not pull and not skip_missing
+        ):  # results from the remote do not need the footage that they were made of
             stages.check_inputs(todo)
         # The report depends on all results, so no method depends on it.
-        reported = bool(todo or REPORT in changed) and REPORT not in todo and any(target in methods for target in targets)
-        return _Selection(graph, todo, reported, stages.has_remote, stages.missing_inputs(todo) if skip_missing else {})
+        reported = (
+            bool(todo or REPORT in changed)
+            and REPORT not in todo
+            and any(target in methods for target in targets)
+        )
+        return _Selection(
+            graph,
+            todo,
+            reported,
+            stages.has_remote,
+            stages.missing_inputs(todo) if skip_missing else {},
+        )
 
 
 def _outdated(graph: Graph, changed: set[str]) -> set[str]:
@@ -238,13 +296,21 @@ def _outdated(graph: Graph, changed: set[str]) -> set[str]:
 def _methods(graph: Graph, suites: Sequence[Suite]) -> dict[str, list[str]]:
     """The stages of each method, from their names: `train…@NAME`, `adopt@NAME`, `restore…@NAME-…` and so on."""
     listed = {method for suite in suites for method in suite.methods}
-    cells = {cell for suite in suites for cell in product(suite.methods, suite.corpora, suite.degradations)}
-    wanted = cells | {cell[:2] for cell in cells}  # of a stage of a pair, and of a measurement on a corpus
+    cells = {
+        cell
+        for suite in suites
+        for cell in product(suite.methods, suite.corpora, suite.degradations)
+    }
+    wanted = cells | {
+        cell[:2] for cell in cells
+    }  # of a stage of a pair, and of a measurement on a corpus
     methods: dict[str, list[str]] = {}
     for stage in graph:
         group, (method, *pair) = kind(stage), keys(stage)
         tests = group.startswith(("restore", "score", "measure"))
-        if group.startswith(("train", "adopt")) or (tests and (method not in listed or (method, *pair) in wanted)):
+        if group.startswith(("train", "adopt")) or (
+            tests and (method not in listed or (method, *pair) in wanted)
+        ):
             methods.setdefault(method, []).append(stage)
     return methods
 
@@ -333,7 +399,14 @@ def _interrupt(process: subprocess.Popen[str]) -> None:
         os.killpg(process.pid, signal.SIGINT)
 
 
-def _reproduce(root: Path, environment: Mapping[str, str], pull: bool, lock: int, shown: LineDisplay, stage: str) -> int:
+def _reproduce(
+    root: Path,
+    environment: Mapping[str, str],
+    pull: bool,
+    lock: int,
+    shown: LineDisplay,
+    stage: str,
+) -> int:
     """Run one stage and return its exit status."""
     # By default, DVC gives up if another command holds its lock on the repository.
     dvc = DVC if shortcuts.enabled("dvc") else "dvc"
@@ -377,5 +450,7 @@ def _environment(jobs: int) -> dict[str, str]:
     pythons = [python.parent for python in (forked_python(), Path(sys.executable)) if python]
     environment["PATH"] = os.pathsep.join([*map(str, pythons), environment.get("PATH", "")])
     if ray.is_initialized():
-        environment["RAY_ADDRESS"] = environment[OWN_CLUSTER] = ray.get_runtime_context().gcs_address
+        environment["RAY_ADDRESS"] = environment[OWN_CLUSTER] = (
+            ray.get_runtime_context().gcs_address
+        )
     return environment

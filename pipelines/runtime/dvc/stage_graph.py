@@ -34,7 +34,9 @@ class StageGraph:
             self._repo = Repo(str(root), _wait_for_lock=True)  # waits for other commands of DVC
             index = self._repo.index
             self._stages = {_name(stage): stage for stage in index.stages}
-            self.needs = {_name(stage): {*map(_name, index.graph.successors(stage))} for stage in index.graph}
+            self.needs = {
+                _name(stage): {*map(_name, index.graph.successors(stage))} for stage in index.graph
+            }
 
     def changed(self, names: Collection[str]) -> set[str]:
         """The stages whose own dependencies or outputs have changed since their last run.
@@ -46,7 +48,9 @@ class StageGraph:
         with self._translate_errors(), self._repo.lock:
             _remove_damaged_locks(self._repo)
             with read_at_once(self._repo, stages.values()):
-                reasons = {name: stage.status().get(stage.addressing, []) for name, stage in stages.items()}
+                reasons = {
+                    name: stage.status().get(stage.addressing, []) for name, stage in stages.items()
+                }
         # `code`, where the code is installed, and the guides of external methods always count as changed. But `vsr repro` has refreshed
         # their outputs, which would show.
         refreshed = (fingerprints.STAGE, "guide_external")
@@ -70,7 +74,10 @@ class StageGraph:
 
     def missing_inputs(self, names: Collection[str]) -> dict[str, str]:
         """The stages that `check_inputs` would refuse, each with what it lacks and what to do."""
-        return {name: f"{path} does not exist: {how_to_get(path)}" for name, path in self._missing(names)}
+        return {
+            name: f"{path} does not exist: {how_to_get(path)}"
+            for name, path in self._missing(names)
+        }
 
     def _missing(self, names: Collection[str]) -> Iterator[tuple[str, str]]:
         made = {Path(out.fs_path) for stage in self._stages.values() for out in stage.outs}
@@ -79,7 +86,12 @@ class StageGraph:
             for needed in self._stages[name].deps:
                 path = Path(needed.fs_path)
                 local = needed.protocol == "local"
-                if local and path not in around and made.isdisjoint((path, *path.parents)) and not path.exists():
+                if (
+                    local
+                    and path not in around
+                    and made.isdisjoint((path, *path.parents))
+                    and not path.exists()
+                ):
                     yield name, str(needed.def_path)
 
     def close(self) -> None:
@@ -99,11 +111,19 @@ class StageGraph:
         try:
             yield
         except NotDvcRepoError as error:
-            raise VSRError(f"{self._root} is not a DVC repository: run `dvc init` there.") from error
+            raise VSRError(
+                f"{self._root} is not a DVC repository: run `dvc init` there."
+            ) from error
         except (DvcException, OSError) as error:
             home = os.path.expanduser("~")
-            mend = "" if os.path.isdir(home) else f"; set HOME, which is {home}, to a folder that you own"
-            raise VSRError(f"DVC cannot read the stages of {self._root}: {' '.join(str(error).split())}{mend}.") from error
+            mend = (
+                ""
+                if os.path.isdir(home)
+                else f"; set HOME, which is {home}, to a folder that you own"
+            )
+            raise VSRError(
+                f"DVC cannot read the stages of {self._root}: {' '.join(str(error).split())}{mend}."
+            ) from error
 
 
 def _remove_damaged_locks(repo: Repo) -> None:

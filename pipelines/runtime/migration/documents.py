@@ -39,7 +39,9 @@ def parts(node: Any) -> Iterator[Any]:
     """All mappings and lists of a document, those merged by `<<` included; aliased ones repeatedly."""
     if isinstance(node, (CommentedMap, CommentedSeq)):
         yield node
-        for child in [*node.merge, *node.values()] if isinstance(node, CommentedMap) else list(node):
+        for child in (
+            [*node.merge, *node.values()] if isinstance(node, CommentedMap) else list(node)
+        ):
             yield from parts(child)
 
 
@@ -81,7 +83,9 @@ def with_shipped(text: str, shipped: str) -> str:
         if name not in ours:
             _adopt(ours, theirs, name)
             grown = True
-        elif name in before and (lacking := [profile for profile in entry if profile not in before[name]]):
+        elif name in before and (
+            lacking := [profile for profile in entry if profile not in before[name]]
+        ):
             # ruamel.yaml forgets anchors such as `&id001`, which programs write.
             if ours[name].anchor.value or sum(other is ours[name] for other in ours.values()) > 1:
                 ours[name] = _extension(ours[name])
@@ -114,7 +118,9 @@ class _Representer(RoundTripRepresenter):
     """Writes `null` out. It is a class of its own because DVC writes its files with the base class."""
 
 
-_Representer.add_representer(type(None), lambda to, _: to.represent_scalar("tag:yaml.org,2002:null", "null"))
+_Representer.add_representer(
+    type(None), lambda to, _: to.represent_scalar("tag:yaml.org,2002:null", "null")
+)
 
 
 def _yaml() -> YAML:

@@ -24,7 +24,9 @@ def unfinished(root: Path) -> tuple[Plan, Path] | None:
 
 def begin(root: Path, plan: Plan) -> Path:
     """Save the plan and all files that it replaces in a new folder, and return that."""
-    backup = next(folder for number in count(1) if not (folder := root / _BACKUPS / str(number)).exists())
+    backup = next(
+        folder for number in count(1) if not (folder := root / _BACKUPS / str(number)).exists()
+    )
     with atomic.atomic_folder(backup) as building:
         for file in (file for file in (*plan.files, str(LOCK)) if (root / file).is_file()):
             (building / file).parent.mkdir(parents=True, exist_ok=True)

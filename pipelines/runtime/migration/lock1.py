@@ -32,22 +32,39 @@ def renamed(stage: str) -> str:
 def entries_of(entries: Entries) -> Entries:
     """The entries of version 1, except those of stages that ran again under another name."""
     old = lockfile.of_version(entries, 1)
-    return {name: entry for name, entry in old.items() if renamed(name) == name or renamed(name) not in entries}
+    return {
+        name: entry
+        for name, entry in old.items()
+        if renamed(name) == name or renamed(name) not in entries
+    }
 
 
 def unchanged(entries: Entries, tree: Mapping[str, Any]) -> list[str]:
     """Today's names of the stages that ran with the params in `tree`, the content of a params.yaml of version 1."""
     old = entries_of(entries)
-    masks = {path: out["md5"] for entry in old.values() for path, out in lockfile.by_path(entry, "outs").items()}
+    masks = {
+        path: out["md5"]
+        for entry in old.values()
+        for path, out in lockfile.by_path(entry, "outs").items()
+    }
 
     def same(entry: Entry) -> bool:
         # Today a training depends on its masks through its guide, so that their recorded hash has no place.
-        seen = {path: dep["md5"] for path, dep in lockfile.by_path(entry, "deps").items() if path.startswith("data/masks/")}
+        seen = {
+            path: dep["md5"]
+            for path, dep in lockfile.by_path(entry, "deps").items()
+            if path.startswith("data/masks/")
+        }
         return seen.items() <= masks.items() and all(
-            reduce(lambda part, key: part.get(key, {}), keys, tree) == value for _, keys, value in lockfile.values(entry)
+            reduce(lambda part, key: part.get(key, {}), keys, tree) == value
+            for _, keys, value in lockfile.values(entry)
         )
 
-    return [renamed(name) for name, entry in old.items() if renamed(name).partition("@")[0] in _KEPT and same(entry)]
+    return [
+        renamed(name)
+        for name, entry in old.items()
+        if renamed(name).partition("@")[0] in _KEPT and same(entry)
+    ]
 
 
 def moves(loaded: Params, root: Path) -> dict[str, str]:
@@ -57,10 +74,16 @@ def moves(loaded: Params, root: Path) -> dict[str, str]:
         for kind, entries in (("masks", loaded.masks), ("flows", loaded.flows))
         for name, entry in entries.items()
     }
-    return {old: new for old, new in places.items() if (root / old).is_dir() and not (root / new).exists()}
+    return {
+        old: new
+        for old, new in places.items()
+        if (root / old).is_dir() and not (root / new).exists()
+    }
 
 
-def convert(entries: Entries, stages: Mapping[str, PipelineStage], kept: Collection[str]) -> Entries:
+def convert(
+    entries: Entries, stages: Mapping[str, PipelineStage], kept: Collection[str]
+) -> Entries:
     """All entries, with those of version 1 converted or left out. The fingerprints must be up to date.
 
     Args:
@@ -70,14 +93,20 @@ def convert(entries: Entries, stages: Mapping[str, PipelineStage], kept: Collect
     """
     old = {renamed(name): entry for name, entry in entries_of(entries).items()}
     others = {name: entry for name, entry in entries.items() if lockfile.version(entry) != 1}
-    return others | {name: _converted(old[name], stages[name]) for name in kept if name in old and name in stages}
+    return others | {
+        name: _converted(old[name], stages[name]) for name in kept if name in old and name in stages
+    }
 
 
 def complete(entries: Entries, stages: Mapping[str, PipelineStage], kept: Collection[str]) -> None:
     """Add the placeholders, which exist by now, to the dependencies in converted entries."""
     for name in (name for name in kept if name in entries and name in stages):
         recorded = lockfile.by_path(entries[name], "deps")
-        new = [dep for dep in stages[name].deps if _is_placeholder(dep.def_path) and dep.def_path not in recorded and dep.exists]
+        new = [
+            dep
+            for dep in stages[name].deps
+            if _is_placeholder(dep.def_path) and dep.def_path not in recorded and dep.exists
+        ]
         entries[name]["deps"] += map(_as_it_is, new)
 
 

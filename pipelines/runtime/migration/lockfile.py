@@ -37,7 +37,9 @@ def read(root: Path) -> Entries:
     try:
         return parse_yaml((root / LOCK).read_text(encoding="utf-8"), str(LOCK))["stages"]
     except (DvcException, KeyError) as error:
-        raise VSRError(f"{root / LOCK} is damaged ({error}): restore it from git or a backup.") from error
+        raise VSRError(
+            f"{root / LOCK} is damaged ({error}): restore it from git or a backup."
+        ) from error
 
 
 def check_migrated(root: Path) -> None:
@@ -47,7 +49,10 @@ def check_migrated(root: Path) -> None:
         VSRError: an earlier release wrote dvc.lock or dvc.yaml.
     """
     text = (root / LOCK).read_bytes() if (root / LOCK).is_file() else b""  # parsing takes a second
-    third = any(released()[f"data/code/stages/{stage}.json"].encode() in text for stage in ("degrade", "start", "train"))
+    third = any(
+        released()[f"data/code/stages/{stage}.json"].encode() in text
+        for stage in ("degrade", "start", "train")
+    )
     if third or (b"path: stages/" in text and any(map(version, read(root).values()))):
         raise VSRError(
             f"{root / LOCK} was written by an earlier release: run `vsr migrate` first, or all networks are trained again."
@@ -78,7 +83,13 @@ def version(entry: Entry) -> int | None:
     """1 if the stage depended on its source file, 2 if on links; None for today's stages and the user's own."""
     if module := re.match(r"python -m stages\.(\w+)", str(entry["cmd"])):
         paths = by_path(entry, "deps")
-        return 1 if f"stages/{module[1]}.py" in paths else 2 if f"stages/sources/{module[1]}" in paths else None
+        return (
+            1
+            if f"stages/{module[1]}.py" in paths
+            else 2
+            if f"stages/sources/{module[1]}" in paths
+            else None
+        )
     return None
 
 
@@ -90,7 +101,11 @@ def released() -> dict[str, str]:
 
 def released_code(entry: Entry) -> dict[str, str]:
     """The fingerprints of an entry that are those of ec9a12a, with their hashes."""
-    hashes = {path: str(item.get("md5")) for path, item in by_path(entry, "deps").items() if path.startswith("data/code/")}
+    hashes = {
+        path: str(item.get("md5"))
+        for path, item in by_path(entry, "deps").items()
+        if path.startswith("data/code/")
+    }
     return {path: md5 for path, md5 in hashes.items() if released().get(path) == md5}
 
 
@@ -102,7 +117,11 @@ def by_path(entry: Entry, kind: str) -> dict[str, dict[str, object]]:
 def values(entry: Entry) -> Iterator[tuple[str, list[str], Any]]:
     """The params of an entry, each as its file, its keys and its value."""
     recorded: Mapping[str, Mapping[str, object]] = entry.get("params", {})
-    return ((file, key.split("."), value) for file, found in recorded.items() for key, value in found.items())
+    return (
+        (file, key.split("."), value)
+        for file, found in recorded.items()
+        for key, value in found.items()
+    )
 
 
 def item(path: str, md5: str) -> dict[str, object]:

@@ -53,7 +53,9 @@ def convert(text: str, taken: Collection[str] = ()) -> dict[Path, str]:
         VSRError: version 1 would not have read the text either.
     """
     # ruamel.yaml ties a comment to the line above it, so one above a section would move with the section before.
-    headings = {key: lines for lines, key in re.findall(r"^((?:#.*\n|\n)+)(?=(\w+):)", text, re.MULTILINE)}
+    headings = {
+        key: lines for lines, key in re.findall(r"^((?:#.*\n|\n)+)(?=(\w+):)", text, re.MULTILINE)
+    }
     document = documents.load(re.sub(r"^(?:#.*\n|\n)+(?=\w+:)", "", text, flags=re.MULTILINE))
     try:
         _trainings(document)
@@ -66,9 +68,15 @@ def convert(text: str, taken: Collection[str] = ()) -> dict[Path, str]:
             f"params.yaml is not valid in version 1 ({error!r}): correct that, and run `vsr migrate` again."
         ) from error
     texts = {
-        file: headings.get(key, "").lstrip() + documents.dump(document.pop(key)).lstrip() for key, file in params.FILES.items()
+        file: headings.get(key, "").lstrip() + documents.dump(document.pop(key)).lstrip()
+        for key, file in params.FILES.items()
     }
-    rest = re.sub(r"^(\w+):", lambda key: headings.get(key[1], "\n") + key[0], documents.dump(document), flags=re.MULTILINE)
+    rest = re.sub(
+        r"^(\w+):",
+        lambda key: headings.get(key[1], "\n") + key[0],
+        documents.dump(document),
+        flags=re.MULTILINE,
+    )
     written = rest + "".join(texts.values())
     if lost := [comment for comment in documents.comments(text) if comment not in written]:
         rest += "\n".join(["", "# Comments on keys of version 1 that have moved:", *lost, ""])
@@ -78,7 +86,12 @@ def convert(text: str, taken: Collection[str] = ()) -> dict[Path, str]:
 def _trainings(document: CommentedMap) -> None:
     profiles = [profile for method in document["methods"].values() for profile in method.values()]
     trainings = [profile["training"] for profile in profiles if profile.get("training")]
-    for training in (part for each in trainings for part in documents.parts(each) if isinstance(part, CommentedMap)):
+    for training in (
+        part
+        for each in trainings
+        for part in documents.parts(each)
+        if isinstance(part, CommentedMap)
+    ):
         keys = documents.own(training)
         if "parts" in keys:
             replace(training, "parts", "groups", training["parts"])
@@ -87,7 +100,9 @@ def _trainings(document: CommentedMap) -> None:
                 training,
                 "reduction",
                 "losses",
-                inline([{"kind": "charbonnier", "weight": 1, "reduction": str(training["reduction"])}]),
+                inline(
+                    [{"kind": "charbonnier", "weight": 1, "reduction": str(training["reduction"])}]
+                ),
             )
         if "scales" in keys:
             steps = inline([{"op": "bicubic"}])
@@ -102,7 +117,9 @@ def _trainings(document: CommentedMap) -> None:
 
 def _options(methods: CommentedMap) -> None:
     chosen = [profile.get("options") for method in methods.values() for profile in method.values()]
-    for options in (part for each in chosen for part in documents.parts(each) if isinstance(part, CommentedMap)):
+    for options in (
+        part for each in chosen for part in documents.parts(each) if isinstance(part, CommentedMap)
+    ):
         if "tbfm" in documents.own(options):
             replace(options, "tbfm", "range_filter", "similarity" if options["tbfm"] else "none")
         if "lps" in documents.own(options):
@@ -112,22 +129,33 @@ def _options(methods: CommentedMap) -> None:
     # LTE did not clamp the cell. Its profiles are copied because other methods share them.
     for name in ("basicvsr_lte", "basicvsr_plusplus_lte"):
         if name in methods:
-            methods[name] = CommentedMap({key: CommentedMap(profile.items()) for key, profile in methods[name].items()})
+            methods[name] = CommentedMap(
+                {key: CommentedMap(profile.items()) for key, profile in methods[name].items()}
+            )
             for profile in methods[name].values():
-                profile["options"] = CommentedMap({**profile.get("options", {}), "clip_cell": False})
+                profile["options"] = CommentedMap(
+                    {**profile.get("options", {}), "clip_cell": False}
+                )
                 profile["options"].fa.set_flow_style()
 
 
 def _priors(document: CommentedMap, taken: Collection[str]) -> None:
     """Name every model. Entries with the same model get one prior, since a network was tested with all masks by its model."""
     priors, computed = CommentedMap(), set()
-    entries = [(entry, entry["model"]) for entry in (*document["masks"].values(), *document["flows"].values())]
+    entries = [
+        (entry, entry["model"])
+        for entry in (*document["masks"].values(), *document["flows"].values())
+    ]
     for entry, model in entries:
         if model["backend"] in ("sam", "sam2"):
             _write_out(model, {"masks_per_point": 3})
         for number in count(1):
             name = f"{model['backend']}_{number}".removesuffix("_1")
-            if name not in taken and dict(priors.get(name, model)) == dict(model) and (name, entry["frames"]) not in computed:
+            if (
+                name not in taken
+                and dict(priors.get(name, model)) == dict(model)
+                and (name, entry["frames"]) not in computed
+            ):
                 break
         priors[name] = model
         computed.add((name, entry["frames"]))
@@ -140,7 +168,10 @@ def _priors(document: CommentedMap, taken: Collection[str]) -> None:
 
 def _tests(document: CommentedMap) -> None:
     tests = document["tests"]
-    passes = [(test, {key: int(test[key]) for key in ("window", "overlap")}) for test in tests["corpora"].values()]
+    passes = [
+        (test, {key: int(test[key]) for key in ("window", "overlap")})
+        for test in tests["corpora"].values()
+    ]
     for test, values in passes:
         if "window" in documents.own(test):
             replace(test, "window", "passes", inline(values))
@@ -151,7 +182,12 @@ def _tests(document: CommentedMap) -> None:
     for each in (*tests["corpora"].values(), *document["suites"].values()):
         _write_out(each, {"metrics": _METRICS})
     # Baselines were tested under all degradations in use.
-    under = [*tests["degradations"], *tests.pop("guided"), *tests.pop("any_scale"), *document["degradations"]]
+    under = [
+        *tests["degradations"],
+        *tests.pop("guided"),
+        *tests.pop("any_scale"),
+        *document["degradations"],
+    ]
     tests["degradations"] = inline(list(dict.fromkeys(map(str, under))))
 
 

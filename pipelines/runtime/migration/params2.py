@@ -13,7 +13,11 @@ PARALLAX = "pipelines/clips/parallax"
 
 def convert(text: str) -> str:
     """The text with its version as the first key, and with the fingerprint as the source of the embedded corpus."""
-    text = re.sub(rf"""(\bsource:\s+(?:&\S+\s+)?["']?){PARALLAX}/?(?![\w/])""", rf"\g<1>{fingerprints.PARALLAX}", text)
+    text = re.sub(
+        rf"""(\bsource:\s+(?:&\S+\s+)?["']?){PARALLAX}/?(?![\w/])""",
+        rf"\g<1>{fingerprints.PARALLAX}",
+        text,
+    )
     return re.sub(r"^(?=\w+:)", "version: 3\n\n", text, count=1, flags=re.MULTILINE)
 
 

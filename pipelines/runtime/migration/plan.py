@@ -10,7 +10,15 @@ from typing import Any
 import yaml
 
 from pipelines import params
-from pipelines.runtime.migration import documents, lock1, lock2, lockfile, params1, params2, recorded
+from pipelines.runtime.migration import (
+    documents,
+    lock1,
+    lock2,
+    lockfile,
+    params1,
+    params2,
+    recorded,
+)
 from pipelines.runtime.migration.lockfile import GRAPH
 from pipelines.runtime.migration.params1 import PARAMS
 from pipelines.support import checkout
@@ -62,7 +70,8 @@ def make(root: Path) -> Plan | None:
         )
     else:
         texts = {PARAMS: text} | {
-            file: _read(root / file)[0] if (root / file).exists() else shipped[file] for file in params.FILES.values()
+            file: _read(root / file)[0] if (root / file).exists() else shipped[file]
+            for file in params.FILES.values()
         }
     for file in params.FILES.values():
         texts[file] = documents.with_shipped(texts[file], shipped[file])
@@ -72,22 +81,36 @@ def make(root: Path) -> Plan | None:
         changes += lines
     else:
         texts[PARAMS] = params2.convert(texts[PARAMS])
-        changes.append("params.yaml: gets `version: 3`, and the embedded corpus its fingerprint as `source`")
+        changes.append(
+            "params.yaml: gets `version: 3`, and the embedded corpus its fingerprint as `source`"
+        )
     if first and not params1.is_version_1(tree):
         old_tree = recorded.made(first)
-        texts, lines = recorded.add_back(texts, recorded.of_version_1(first, recorded.tree_of(texts)), first, override=True)
+        texts, lines = recorded.add_back(
+            texts, recorded.of_version_1(first, recorded.tree_of(texts)), first, override=True
+        )
         changes += lines
     moves = lock1.moves(editing.check(root, texts), root)
     texts = _other_files(root, shipped) | texts | _own_networks(root)
-    files = {str(file): new for file, new in texts.items() if not (root / file).is_file() or _text(root / file) != new}
+    files = {
+        str(file): new
+        for file, new in texts.items()
+        if not (root / file).is_file() or _text(root / file) != new
+    }
     kept = lock1.unchanged(entries, old_tree)
     changes += [f"{file}: {'rewritten' if (root / file).exists() else 'new'}" for file in files]
     changes += [f"{old}: moves to {new}" for old, new in moves.items()]
     if second or kept:
         changes.append(f"dvc.lock: {len(second) + len(kept)} stages count as made by today's code")
     if len(first) > len(kept):
-        changes.append(f"dvc.lock: {len(first) - len(kept)} stages of version 1 are left out and will run again")
-    edited = [name for name in map(lock1.renamed, first) if name.startswith(lockfile.TRAININGS) and name not in kept]
+        changes.append(
+            f"dvc.lock: {len(first) - len(kept)} stages of version 1 are left out and will run again"
+        )
+    edited = [
+        name
+        for name in map(lock1.renamed, first)
+        if name.startswith(lockfile.TRAININGS) and name not in kept
+    ]
     return Plan(files, moves, kept, edited, changes)
 
 
@@ -97,11 +120,21 @@ def _additions(root: Path, released: int) -> Plan | None:
     `released` is the number of entries of release 0.3 in dvc.lock.
     """
     shipped = templates.files(root)
-    texts = {file: documents.with_shipped(_text(root / file), shipped[file]) for file in params.FILES.values()}
-    new_stages = yaml.load(shipped[GRAPH], yaml.CSafeLoader)["stages"].keys() - _read(root / GRAPH)[1].get("stages", {}).keys()
+    texts = {
+        file: documents.with_shipped(_text(root / file), shipped[file])
+        for file in params.FILES.values()
+    }
+    new_stages = (
+        yaml.load(shipped[GRAPH], yaml.CSafeLoader)["stages"].keys()
+        - _read(root / GRAPH)[1].get("stages", {}).keys()
+    )
     if new_stages or lockfile.has_old_graph(root):
         texts |= _other_files(root, shipped)
-    files = {str(file): new for file, new in texts.items() if not (root / file).is_file() or _text(root / file) != new}
+    files = {
+        str(file): new
+        for file, new in texts.items()
+        if not (root / file).is_file() or _text(root / file) != new
+    }
     changes = [f"{file}: gets what is new" for file in files]
     changes += [f"dvc.lock: {released} stages count as made by today's code"] * bool(released)
     return Plan(files, {}, [], [], changes) if changes else None
@@ -117,7 +150,11 @@ def _other_files(root: Path, shipped: dict[Path, str]) -> dict[Path, str]:
     if GRAPH not in texts:
         graph, (old, tree) = shipped[GRAPH], _read(root / GRAPH)
         known = yaml.load(graph, yaml.CSafeLoader)["stages"]
-        for name in (name for name in tree.get("stages", ()) if name not in known and not _GONE.fullmatch(name)):
+        for name in (
+            name
+            for name in tree.get("stages", ())
+            if name not in known and not _GONE.fullmatch(name)
+        ):
             graph = editing.with_entry(graph, ["stages"], editing.entry_of(old, ["stages", name]))
         texts[GRAPH] = graph
     return texts
@@ -128,7 +165,11 @@ def _own_networks(root: Path) -> dict[Path, str]:
     texts = {}
     for file in sorted((root / "models").glob("*.py")):
         new = checkout.NETWORKS / file.name
-        if not (checkout.CODE / "models" / file.name).exists() and not (root / new).exists() and "@register(" in _text(file):
+        if (
+            not (checkout.CODE / "models" / file.name).exists()
+            and not (root / new).exists()
+            and "@register(" in _text(file)
+        ):
             texts[new] = _text(file)
     return texts
 
@@ -142,7 +183,9 @@ def _read(path: Path) -> tuple[str, dict[str, Any]]:
     try:
         tree = parse_yaml(text, str(path))
     except DvcException as error:
-        raise VSRError(f"{path} is not valid YAML: correct it, and run `vsr migrate` again.") from error
+        raise VSRError(
+            f"{path} is not valid YAML: correct it, and run `vsr migrate` again."
+        ) from error
     if not isinstance(tree, dict):
         raise VSRError(f"{path} is not a mapping: correct it, and run `vsr migrate` again.")
     return text, tree
@@ -152,4 +195,6 @@ def _text(path: Path) -> str:
     try:
         return path.read_text(encoding="utf-8")
     except UnicodeDecodeError as error:
-        raise VSRError(f"{path} is not UTF-8: save it as UTF-8, and run `vsr migrate` again.") from error
+        raise VSRError(
+            f"{path} is not UTF-8: save it as UTF-8, and run `vsr migrate` again."
+        ) from error

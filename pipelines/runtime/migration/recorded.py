@@ -33,10 +33,15 @@ def tree_of(texts: Mapping[Path, str]) -> Tree:
 def made(entries: Entries) -> Tree:
     """The params of all that these entries made, in the form of their version."""
     tree: Tree = {name: {} for name in params1.MAPS}
-    tree |= {"degradations": [], "tests": {"corpora": {}, "degradations": [], "guided": [], "any_scale": []}}
+    tree |= {
+        "degradations": [],
+        "tests": {"corpora": {}, "degradations": [], "guided": [], "any_scale": []},
+    }
     sections = {str(file): [key] for key, file in params.FILES.items()}
     for name, entry in entries.items():
-        if name == "report" or name.startswith("guide"):  # these record whole maps, with entries that never ran
+        if name == "report" or name.startswith(
+            "guide"
+        ):  # these record whole maps, with entries that never ran
             continue
         for file, keys, value in lockfile.values(entry):
             *above, last = *sections.get(file, []), *keys
@@ -45,14 +50,22 @@ def made(entries: Entries) -> Tree:
         if "protocols" not in test:  # restored or measured, but never scored
             test |= {"protocols": ["y"], "metrics": ["psnr", "ssim"]}
     tree["degradations"] = list(tree["recipes"])
-    tree["tests"]["degradations"] = list(dict.fromkeys(degradation for _, _, degradation in _cells(entries)))
-    tree["suites"] = entries.get("report", {}).get("params", {}).get(str(PARAMS), {}).get("suites", {})
+    tree["tests"]["degradations"] = list(
+        dict.fromkeys(degradation for _, _, degradation in _cells(entries))
+    )
+    tree["suites"] = (
+        entries.get("report", {}).get("params", {}).get(str(PARAMS), {}).get("suites", {})
+    )
     return tree
 
 
 def of_version_1(entries: Entries, today: Tree) -> Tree:
     """`made` in today's form. A profile that has other values `today` gets the suffix `_v1`, as other experiments use today's."""
-    tree = tree_of(params1.convert(yaml.safe_dump(made(entries), sort_keys=False), taken=today.get("priors", ())))
+    tree = tree_of(
+        params1.convert(
+            yaml.safe_dump(made(entries), sort_keys=False), taken=today.get("priors", ())
+        )
+    )
     for entry in (*tree["experiments"].values(), *tree["baselines"].values()):
         profiles, name = tree["methods"][entry["method"]], entry["profile"]
         if today["methods"].get(entry["method"], {}).get(name, profiles[name]) != profiles[name]:
@@ -61,7 +74,9 @@ def of_version_1(entries: Entries, today: Tree) -> Tree:
     return tree
 
 
-def add_back(texts: Mapping[Path, str], old: Tree, entries: Entries, *, override: bool) -> tuple[dict[Path, str], list[str]]:
+def add_back(
+    texts: Mapping[Path, str], old: Tree, entries: Entries, *, override: bool
+) -> tuple[dict[Path, str], list[str]]:
     """The texts with what they lack of `old`, and a line for every kind of change.
 
     Args:
@@ -78,15 +93,24 @@ def add_back(texts: Mapping[Path, str], old: Tree, entries: Entries, *, override
     networks = {name: section for section in _NETWORKS for name in today[section]}
     for keys, value in [*_entries(old, today), *_suites(old, today, _cells(entries))]:
         there = reduce(lambda part, key: part[key], keys[:-1], today).get(keys[-1])
-        file, place = (params.FILES[keys[0]], keys[1:]) if keys[0] in params.FILES else (PARAMS, keys)
+        file, place = (
+            (params.FILES[keys[0]], keys[1:]) if keys[0] in params.FILES else (PARAMS, keys)
+        )
         if there is None and (keys[0] not in _NETWORKS or keys[1] not in networks):
             texts[file] = _with_entry(texts[file], place, value)
             added.append(".".join(keys))
         elif override and there not in (None, value) and keys[0] not in ("methods", "suites"):
             texts[file] = _with_value(texts[file], place, value)
             replaced.append(".".join(keys))
-    for keys, names in ((["degradations"], old["degradations"]), (["tests", "degradations"], old["tests"]["degradations"])):
-        added += [".".join([*keys, name]) for name in names if name not in reduce(lambda part, key: part[key], keys, today)]
+    for keys, names in (
+        (["degradations"], old["degradations"]),
+        (["tests", "degradations"], old["tests"]["degradations"]),
+    ):
+        added += [
+            ".".join([*keys, name])
+            for name in names
+            if name not in reduce(lambda part, key: part[key], keys, today)
+        ]
         texts[PARAMS] = editing.with_items(texts[PARAMS], keys, names)
     texts[PARAMS], removed = _without_rendered(texts[PARAMS])
     changes = {
@@ -100,7 +124,9 @@ def add_back(texts: Mapping[Path, str], old: Tree, entries: Entries, *, override
 def _entries(old: Tree, today: Tree) -> Iterator[tuple[list[str], object]]:
     for section in ("corpora", "recipes", "priors", "masks", "flows", *_NETWORKS):
         yield from (([section, name], value) for name, value in old.get(section, {}).items())
-    yield from ((["tests", "corpora", name], test) for name, test in old["tests"]["corpora"].items())
+    yield from (
+        (["tests", "corpora", name], test) for name, test in old["tests"]["corpora"].items()
+    )
     for method, profiles in old["methods"].items():
         if method in today["methods"]:
             yield from ((["methods", method, name], profile) for name, profile in profiles.items())
@@ -108,17 +134,35 @@ def _entries(old: Tree, today: Tree) -> Iterator[tuple[list[str], object]]:
             yield ["methods", method], profiles
 
 
-def _suites(old: Tree, today: Tree, cells: list[tuple[str, ...]]) -> Iterator[tuple[list[str], Any]]:
+def _suites(
+    old: Tree, today: Tree, cells: list[tuple[str, ...]]
+) -> Iterator[tuple[list[str], Any]]:
     """The suites of the last report that have a result which no suite shows today, cut down to what was tested."""
     axes = ("methods", "corpora", "degradations")
-    shown = {cell for suite in today["suites"].values() for cell in product(*(suite[axis] for axis in axes))}
+    shown = {
+        cell
+        for suite in today["suites"].values()
+        for cell in product(*(suite[axis] for axis in axes))
+    }
     everything = {axis: [cell[index] for cell in cells] for index, axis in enumerate(axes)}
-    taken = {*today["suites"], *(name for study in studies.shipped().values() for name in study.tree["suites"])}
-    suites = old["suites"] or {"earlier": {"title": "Tested before the upgrade", **everything, "metrics": ["psnr"]}}
+    taken = {
+        *today["suites"],
+        *(name for study in studies.shipped().values() for name in study.tree["suites"]),
+    }
+    suites = old["suites"] or {
+        "earlier": {"title": "Tested before the upgrade", **everything, "metrics": ["psnr"]}
+    }
     for name, suite in suites.items():
-        tested = [cell for cell in product(*(dict.fromkeys(suite[axis]) for axis in axes)) if cell in cells]
+        tested = [
+            cell
+            for cell in product(*(dict.fromkeys(suite[axis]) for axis in axes))
+            if cell in cells
+        ]
         if not shown.issuperset(tested):
-            cut = {axis: list(dict.fromkeys(cell[index] for cell in tested)) for index, axis in enumerate(axes)}
+            cut = {
+                axis: list(dict.fromkeys(cell[index] for cell in tested))
+                for index, axis in enumerate(axes)
+            }
             yield ["suites", f"{name}_earlier" if name in taken else name], suite | cut
 
 
@@ -128,7 +172,9 @@ def _cells(stages: Iterable[str]) -> list[tuple[str, ...]]:
 
 
 def _with_entry(text: str, keys: list[str], value: object) -> str:
-    if len(keys) == 2 and keys[0] not in params1.MAPS + ("priors",):  # a profile, of a method that may share its mapping
+    if len(keys) == 2 and keys[0] not in params1.MAPS + (
+        "priors",
+    ):  # a profile, of a method that may share its mapping
         return documents.with_shipped(text, f"{keys[0]}:\n  {keys[1]}: {editing.flow(value)}\n")
     line = f"{keys[-1]}: {editing.flow(value)}"
     return editing.with_entry(text, keys[:-1], line) if keys[:-1] else f"{text.rstrip()}\n{line}\n"
@@ -143,7 +189,11 @@ def _with_value(text: str, keys: list[str], value: object) -> str:
 def _without_rendered(text: str) -> tuple[str, list[str]]:
     """Remove the experiments on rendered clips of a corpus that has its values of version 1 again, which rendered none."""
     document = documents.load(text)
-    plain = [name for name, corpus in document["corpora"].items() if corpus["kind"] == "parallax" and not corpus.get("rendered")]
+    plain = [
+        name
+        for name, corpus in document["corpora"].items()
+        if corpus["kind"] == "parallax" and not corpus.get("rendered")
+    ]
     gone = [
         name
         for name, each in document["experiments"].items()

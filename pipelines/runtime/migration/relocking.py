@@ -43,12 +43,23 @@ def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> l
         stages, needs = _stages(repo), repo.index.graph
         entries = lock1.convert(entries, stages, kept)
         lockfile.write(root, entries)
-        trainings = [stages[name] for name in (*entries, *interrupted) if name in stages and name.startswith(lockfile.TRAININGS)]
+        trainings = [
+            stages[name]
+            for name in (*entries, *interrupted)
+            if name in stages and name.startswith(lockfile.TRAININGS)
+        ]
         needed = {name for training in trainings for name in _upstream(needs, training)}
-        placeholders = [name for kind in _PLACEHOLDERS for name in stages if name in needed and name.partition("@")[0] == kind]
+        placeholders = [
+            name
+            for kind in _PLACEHOLDERS
+            for name in stages
+            if name in needed and name.partition("@")[0] == kind
+        ]
         # A guide is left out if its prior is still on a remote.
         runnable = [
-            name for name in placeholders if all(dep.exists or dep.def_path.endswith("/none") for dep in stages[name].deps)
+            name
+            for name in placeholders
+            if all(dep.exists or dep.def_path.endswith("/none") for dep in stages[name].deps)
         ]
     with _repository(root) as repo:
         _cache_outputs(repo)
@@ -61,7 +72,11 @@ def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> l
     with _repository(root) as repo:
         stages = _stages(repo)
         changed = {name for name in needed - {fingerprints.STAGE} if stages[name].changed()}
-        return sorted(each.name for each in trainings if each.name in entries and changed & _upstream(needs, each))
+        return sorted(
+            each.name
+            for each in trainings
+            if each.name in entries and changed & _upstream(needs, each)
+        )
 
 
 def _stages(repo: Repo) -> dict[str, PipelineStage]:
@@ -77,18 +92,29 @@ def _upstream(graph: DiGraph, stage: PipelineStage) -> set[str]:
 def _cache_outputs(repo: Repo) -> None:
     """Put outputs into DVC's cache if they are as recorded and missing there, for which DVC would run their stages again."""
     for out in (out for stage in repo.index.stages for out in stage.outs):
-        if out.use_cache and out.hash_info and out.exists and out.changed_cache() and not out.changed_checksum():
+        if (
+            out.use_cache
+            and out.hash_info
+            and out.exists
+            and out.changed_cache()
+            and not out.changed_checksum()
+        ):
             out.save()
             out.commit()
 
 
 def _reproduce(root: Path, stages: list[str]) -> None:
     """Run those of the stages that are outdated, in this order and without their dependencies."""
-    environment = {**os.environ, "PATH": os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])}
+    environment = {
+        **os.environ,
+        "PATH": os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()]),
+    }
     command = [sys.executable, "-P", "-m", "dvc", "repro", "--single-item", *stages]
     done = subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True)
     if done.returncode:
-        raise VSRError(f"DVC failed ({' '.join(done.stderr.split())[-400:]}): correct that, and run `vsr migrate` again.")
+        raise VSRError(
+            f"DVC failed ({' '.join(done.stderr.split())[-400:]}): correct that, and run `vsr migrate` again."
+        )
 
 
 @contextmanager

@@ -16,8 +16,13 @@ from pipelines.support.errors import VSRError
 
 def interrupted(root: Path) -> dict[Path, str]:
     """The stages of unfinished trainings, by their work folders."""
-    stages = {folder: lineage.stage_of(folder) or "" for folder in sorted((root / ".vsr" / "work").glob("*"))}
-    return {folder: stage for folder, stage in stages.items() if stage.startswith(("train@", "start@"))}
+    stages = {
+        folder: lineage.stage_of(folder) or ""
+        for folder in sorted((root / ".vsr" / "work").glob("*"))
+    }
+    return {
+        folder: stage for folder, stage in stages.items() if stage.startswith(("train@", "start@"))
+    }
 
 
 def carry_over(root: Path, before: Entries) -> Iterator[str]:
@@ -36,8 +41,14 @@ def carry_over(root: Path, before: Entries) -> Iterator[str]:
         except VSRError as error:
             yield f"the interrupted training in {folder.relative_to(root)} cannot resume: {error}"
             continue
-        if folder != stage.work and not stage.work.exists() and folder.name in _old_keys(stage, before):
-            for run in tracking.find_runs("vsr/methods", f"tags.`{tracking.RUN_KEY}` = '{folder.name}'"):
+        if (
+            folder != stage.work
+            and not stage.work.exists()
+            and folder.name in _old_keys(stage, before)
+        ):
+            for run in tracking.find_runs(
+                "vsr/methods", f"tags.`{tracking.RUN_KEY}` = '{folder.name}'"
+            ):
                 run.tag({tracking.RUN_KEY: stage.run_key})
             folder.rename(stage.work)
         resumes = folder == stage.work or not folder.exists()
@@ -51,14 +62,26 @@ def _old_keys(stage: lineage.Stage, before: Entries) -> Iterator[str]:
     from dvc.stage import Stage
 
     known: set[tuple[str, object]] = {*lockfile.released().items()}
-    known |= {(path, dep.get("md5")) for entry in before.values() for path, dep in lockfile.by_path(entry, "deps").items()}
+    known |= {
+        (path, dep.get("md5"))
+        for entry in before.values()
+        for path, dep in lockfile.by_path(entry, "deps").items()
+    }
     with Repo(str(stage.root)) as repo:
         for links in stage.root.glob("*/sources/*"):
             path = links.relative_to(stage.root).as_posix()
-            if str(lock2.fingerprint(path)) in stage.hashes and all(link.exists() for link in links.iterdir()):
-                known.add((path, Dependency(Stage(repo, wdir=str(stage.root)), path).get_hash().value))
+            if str(lock2.fingerprint(path)) in stage.hashes and all(
+                link.exists() for link in links.iterdir()
+            ):
+                known.add(
+                    (path, Dependency(Stage(repo, wdir=str(stage.root)), path).get_hash().value)
+                )
     code = [Path(path) for path in stage.hashes if fingerprints.is_fingerprint(Path(path))]
     data = {path: value for path, value in stage.hashes.items() if Path(path) not in code}
     code = [path for path in code if path.parent != fingerprints.PROFILES]  # new in release 0.4
-    for hashes in product(*([pair for pair in known if lock2.fingerprint(pair[0]) == path] for path in code)):
-        yield lineage.run_key(stage.name, stage.params, data | {path: str(md5) for path, md5 in hashes})
+    for hashes in product(
+        *([pair for pair in known if lock2.fingerprint(pair[0]) == path] for path in code)
+    ):
+        yield lineage.run_key(
+            stage.name, stage.params, data | {path: str(md5) for path, md5 in hashes}
+        )

@@ -37,11 +37,18 @@ def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
     shown = address.rpartition("@")[2]  # without keys
     try:
         store, folder = fs.FileSystem.from_uri(address)
-        store.create_dir(f"{folder}/{checkpoint.parent.name}")  # fails now if nothing can be written
+        store.create_dir(
+            f"{folder}/{checkpoint.parent.name}"
+        )  # fails now if nothing can be written
         copy = f"{folder}/{checkpoint.parent.name}/{checkpoint.name}"
         if not checkpoint.is_file() and store.get_file_info(copy).type == fs.FileType.File:
             partial = checkpoint.with_name(checkpoint.name + ".partial")
-            fs.copy_files(copy, str(partial), source_filesystem=store, destination_filesystem=fs.LocalFileSystem())
+            fs.copy_files(
+                copy,
+                str(partial),
+                source_filesystem=store,
+                destination_filesystem=fs.LocalFileSystem(),
+            )
             os.replace(partial, checkpoint)
             say(f"fetched the checkpoint from {shown}")
     except (OSError, ValueError) as error:  # ValueError: not an address
@@ -58,9 +65,16 @@ def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
         if (version := _version(checkpoint)) == uploaded:
             return
         try:
-            fs.copy_files(str(checkpoint), copy, source_filesystem=fs.LocalFileSystem(), destination_filesystem=store)
+            fs.copy_files(
+                str(checkpoint),
+                copy,
+                source_filesystem=fs.LocalFileSystem(),
+                destination_filesystem=store,
+            )
         except OSError as error:
-            say(f"the checkpoint cannot be copied to {shown} ({_reason(error)}); the training continues")
+            say(
+                f"the checkpoint cannot be copied to {shown} ({_reason(error)}); the training continues"
+            )
         uploaded = version
 
     with repeating(upload, _SECONDS):

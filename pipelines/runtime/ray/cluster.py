@@ -23,7 +23,9 @@ from pipelines.runtime.ray import gpus
 from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.ray.loopback import on_loopback
 from pipelines.runtime.resources import cores
-from pipelines.runtime.resources import parallel_stages as parallel_stages  # offered here by earlier releases
+from pipelines.runtime.resources import (
+    parallel_stages as parallel_stages,  # offered here by earlier releases
+)
 from pipelines.runtime.resources import positive_integer as positive_integer
 from pipelines.runtime.shortcuts.fork_server import ADDRESS as FORK_SERVER
 from pipelines.runtime.shortcuts.fork_server import forked_workers
@@ -37,7 +39,9 @@ _SERVICES = ("raylet", "gcs_server")
 
 # CPU tasks keep CUDA_VISIBLE_DEVICES, the default of future Ray versions.
 os.environ.setdefault("RAY_ACCEL_ENV_VAR_OVERRIDE_ON_ZERO", "0")
-os.environ.setdefault("RAY_agent_register_timeout_ms", "120000")  # a busy machine needs more than 30 seconds
+os.environ.setdefault(
+    "RAY_agent_register_timeout_ms", "120000"
+)  # a busy machine needs more than 30 seconds
 
 
 @contextmanager
@@ -51,10 +55,27 @@ def connect() -> Iterator[None]:
     address = os.environ.get("RAY_ADDRESS")
     preflight()
     # "local" always starts a new cluster, even if another one is running on this machine.
-    local = {} if address else {"address": "local", "num_cpus": cores(), "include_dashboard": False, "labels": {gpus.LOCAL: "1"}}
+    local = (
+        {}
+        if address
+        else {
+            "address": "local",
+            "num_cpus": cores(),
+            "include_dashboard": False,
+            "labels": {gpus.LOCAL: "1"},
+        }
+    )
     code = {} if local or FORK_SERVER in os.environ else {"runtime_env": _code()}
     with on_loopback() if local else nullcontext(), forked_workers() if local else nullcontext():
-        _init({"address": address, "logging_level": logging.ERROR, "log_to_driver": False, **local, **code})
+        _init(
+            {
+                "address": address,
+                "logging_level": logging.ERROR,
+                "log_to_driver": False,
+                **local,
+                **code,
+            }
+        )
         try:
             with _watched() if local else nullcontext():
                 yield
@@ -93,7 +114,9 @@ def _watched() -> Iterator[None]:
         while not over.wait(1.0):
             dead.extend(name for process, name in services.items() if not _is_running(process))
             if dead:
-                os.kill(os.getpid(), signal.SIGUSR2)  # repeated until the block ends, since Ray may swallow an exception
+                os.kill(
+                    os.getpid(), signal.SIGUSR2
+                )  # repeated until the block ends, since Ray may swallow an exception
 
     def end(number: int, frame: FrameType | None) -> None:
         if not over.is_set():
@@ -137,9 +160,13 @@ def _init(options: dict[str, Any]) -> None:
         with chdir(CODE if Path.cwd() == CODE else sys.prefix), _shortcuts(address):
             ray.init(**options)
     except Exception as error:  # Ray raises plain ones
-        if isinstance(error, OSError) and not isinstance(error, ConnectionError):  # `translate_errors` names its file
+        if isinstance(error, OSError) and not isinstance(
+            error, ConnectionError
+        ):  # `translate_errors` names its file
             raise
-        raise (_not_started(error) if address == "local" else _not_joined(address, error)) from error
+        raise (
+            _not_started(error) if address == "local" else _not_joined(address, error)
+        ) from error
     finally:
         if threading.current_thread() is threading.main_thread():
             signal.signal(signal.SIGTERM, handler)

@@ -14,4 +14,7 @@ def note(work: Path, device: str) -> None:
 
 def of(work: Path) -> str | None:
     """`cpu`, `cuda` or `cpu+cuda`; None if all the work was done by a release that did not note its device."""
-    return "+".join(sorted(path.name.removeprefix(_PREFIX) for path in work.glob(f"{_PREFIX}*"))) or None
+    return (
+        "+".join(sorted(path.name.removeprefix(_PREFIX) for path in work.glob(f"{_PREFIX}*")))
+        or None
+    )

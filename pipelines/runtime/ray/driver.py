@@ -76,7 +76,11 @@ class Driver:
         Raises:
             VSRError: raised by the function, or the node is lost.
         """
-        return function(*args, **named) if self.here else self._result(self._submit(function, *args, **named))
+        return (
+            function(*args, **named)
+            if self.here
+            else self._result(self._submit(function, *args, **named))
+        )
 
     def read(self, path: Path, size: int, start: int = 0) -> Iterator[bytes]:
         """Read a file of `size` bytes on the driver's node, in chunks, from byte `start` on.
@@ -85,11 +89,16 @@ class Driver:
             VSRError: the node is lost.
             OSError: the file cannot be read.
         """
-        calls = (self._submit(_read_chunk, path, position) for position in range(start, size, CHUNK_BYTES))
+        calls = (
+            self._submit(_read_chunk, path, position)
+            for position in range(start, size, CHUNK_BYTES)
+        )
         for call in ahead(calls, _MAX_CHUNKS):
             yield self._result(call)
 
-    def _submit(self, function: Callable[..., object], *args: object, **named: object) -> ray.ObjectRef:
+    def _submit(
+        self, function: Callable[..., object], *args: object, **named: object
+    ) -> ray.ObjectRef:
         return _server(_job(), self.node).call.remote(function, args, named)
 
     def _result(self, call: ray.ObjectRef) -> Any:
@@ -161,7 +170,9 @@ def _read_chunk(path: Path, start: int) -> bytes:
 class _Server:
     """Actor on the driver's node that runs functions for workers on other nodes."""
 
-    def call(self, function: Callable[..., T], args: tuple[object, ...], named: dict[str, object]) -> T:
+    def call(
+        self, function: Callable[..., T], args: tuple[object, ...], named: dict[str, object]
+    ) -> T:
         return function(*args, **named)
 
 

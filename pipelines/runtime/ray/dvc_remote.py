@@ -71,7 +71,10 @@ def download(address: str, size: int) -> Iterator[bytes]:
     """
     with ThreadPoolExecutor(_CONNECTIONS) as pool:
         starts = range(0, size, CHUNK_BYTES)
-        for chunk in ahead((pool.submit(_get, address, start, min(start + CHUNK_BYTES, size)) for start in starts), _CONNECTIONS):
+        for chunk in ahead(
+            (pool.submit(_get, address, start, min(start + CHUNK_BYTES, size)) for start in starts),
+            _CONNECTIONS,
+        ):
             yield chunk.result()
 
 

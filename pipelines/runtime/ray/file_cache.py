@@ -65,7 +65,9 @@ class RemoteFiles:
     @property
     def key(self) -> str:
         """Name of the cache entry, which changes when a file does."""
-        return hashlib.sha256(repr((str(self.path), sorted(self.files.items()))).encode()).hexdigest()[:32]
+        return hashlib.sha256(
+            repr((str(self.path), sorted(self.files.items()))).encode()
+        ).hexdigest()[:32]
 
 
 @dataclass(frozen=True)
@@ -98,7 +100,9 @@ class Cache:
         except (ValueError, OverflowError):
             capacity = 0
         if capacity <= 0:
-            raise VSRError(f"{VARIABLE} is {setting!r}: set it to the size of the file cache on a node in GB, above 0.")
+            raise VSRError(
+                f"{VARIABLE} is {setting!r}: set it to the size of the file cache on a node in GB, above 0."
+            )
         return Cache(folder, capacity)
 
     def get(self, remote: RemoteFiles, fetch: Fetch) -> Path:
@@ -125,7 +129,9 @@ class Cache:
                     for chunk in fetch(remote.path / name, size):
                         file.write(chunk)
                 if target.stat().st_size != size:
-                    raise VSRError(f"{remote.path / name} changed while it was copied to {self.folder}: run the command again.")
+                    raise VSRError(
+                        f"{remote.path / name} changed while it was copied to {self.folder}: run the command again."
+                    )
             partial.rename(entry)
         except OSError as error:
             raise VSRError(

@@ -29,7 +29,11 @@ def present() -> int:
     """The number of GPUs on the nodes that are alive, busy or not. Those of a local cluster count only if PyTorch can use them: Ray also
     counts Apple's GPU, and NVIDIA's under a driver that is too old."""
     nodes = [node for node in ray.nodes() if node["Alive"] and node["Resources"].get("GPU")]
-    return sum(int(node["Resources"]["GPU"]) for node in nodes if LOCAL not in node.get("Labels", {}) or cuda.usable())
+    return sum(
+        int(node["Resources"]["GPU"])
+        for node in nodes
+        if LOCAL not in node.get("Labels", {}) or cuda.usable()
+    )
 
 
 def _report(line: str) -> None:
@@ -69,7 +73,9 @@ def _wait(count: int, seconds: int, say: Callable[[str], None]) -> None:
     with asking(count):
         while (found := present()) < count and (waited := time.monotonic() - began) < seconds:
             if waited >= reminder:
-                say(f"waiting for nodes with GPUs: the cluster has {found} of {count}, {seconds - waited:.0f} s left")
+                say(
+                    f"waiting for nodes with GPUs: the cluster has {found} of {count}, {seconds - waited:.0f} s left"
+                )
                 reminder += _REMINDER_SECONDS
             time.sleep(_POLL_SECONDS)
     if not found:

@@ -29,7 +29,9 @@ def join(shards: writing.Shards, nodes: Sequence[str], drafts: Path, label: str)
         while waiting and idle:
             shard, draft, node = waiting.popleft(), drafts / f"{uuid4().hex}.arrow", idle.pop()
             there = NodeAffinitySchedulingStrategy(node, soft=False)
-            call = task.options(num_cpus=0, max_retries=0, scheduling_strategy=there).remote({draft: shards[shard]})
+            call = task.options(num_cpus=0, max_retries=0, scheduling_strategy=there).remote(
+                {draft: shards[shard]}
+            )
             running[call] = shard, draft, node
         (call,), _ = ray.wait(list(running))
         shard, draft, node = running.pop(call)
@@ -38,7 +40,10 @@ def join(shards: writing.Shards, nodes: Sequence[str], drafts: Path, label: str)
         except RayError as error:
             if isinstance(error, RayTaskError) and isinstance(error.cause, OSError):
                 raise error.cause from error
-            print(f"{label}: a worker was lost ({type(error).__name__}): writing {shard.name} again", file=sys.stderr)
+            print(
+                f"{label}: a worker was lost ({type(error).__name__}): writing {shard.name} again",
+                file=sys.stderr,
+            )
             draft.unlink(missing_ok=True)
             waiting.append(shard)
         else:

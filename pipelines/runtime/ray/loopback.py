@@ -20,7 +20,9 @@ def on_loopback() -> Iterator[None]:
         return
     os.environ[JOINABLE] = "0"
     try:
-        with patch.object(ray_constants, "ENABLE_RAY_CLUSTER", False, create=True):  # this process read the variable at import
+        with patch.object(
+            ray_constants, "ENABLE_RAY_CLUSTER", False, create=True
+        ):  # this process read the variable at import
             yield
     finally:
         del os.environ[JOINABLE]

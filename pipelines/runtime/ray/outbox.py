@@ -55,7 +55,9 @@ class Outbox:
             self._send_stored()
         except VSRError as error:
             left = len(self._stored())
-            raise VSRError(f"{left} metrics and images are stored in {self.folder}, as they cannot be sent: {error}") from error
+            raise VSRError(
+                f"{left} metrics and images are stored in {self.folder}, as they cannot be sent: {error}"
+            ) from error
         if stored:
             self.say(f"MLflow answers again: sent {stored} stored metrics and images")
 

@@ -80,7 +80,9 @@ class _Count:
     def __call__(self, frames: int) -> None:
         self._frames = max(self._frames, frames)
         if time.monotonic() - self._noted >= _COUNT_SECONDS:
-            with suppress(OSError, VSRError):  # a full disk or a lost driver is reported for the clip's results
+            with suppress(
+                OSError, VSRError
+            ):  # a full disk or a lost driver is reported for the clip's results
                 self._driver.call(write, self._path, str(self._frames).encode())
             self._noted = time.monotonic()
 
@@ -89,7 +91,11 @@ class _Actor(Generic[Job, Result]):
     """Runs one worker, which is built for the first clip, so that an error in building it is reported like any other."""
 
     def __init__(
-        self, factory: Callable[[], Worker[Job, Result]], direct: Direct[Job, Result] | None, driver: Driver, cores: int
+        self,
+        factory: Callable[[], Worker[Job, Result]],
+        direct: Direct[Job, Result] | None,
+        driver: Driver,
+        cores: int,
     ) -> None:
         import cv2  # imported here to keep the driver's start short
         import torch
@@ -129,7 +135,11 @@ class _Actor(Generic[Job, Result]):
             return self._writer(clip, job)
 
     def _counting(self, attempt: int) -> AbstractContextManager[None]:
-        return listening(_Count(_count_file(self._direct.folder, attempt), self._driver)) if self._direct else nullcontext()
+        return (
+            listening(_Count(_count_file(self._direct.folder, attempt), self._driver))
+            if self._direct
+            else nullcontext()
+        )
 
 
 if TYPE_CHECKING:
@@ -182,11 +192,15 @@ def run(
         return
     size = _pool_size(len(jobs), gpus)
     cores = _cores_each(size) if native and not gpus else 1
-    with Progress(label, len(jobs), sum(lengths[clip] for clip in jobs) if lengths else None) as progress:
+    with Progress(
+        label, len(jobs), sum(lengths[clip] for clip in jobs) if lengths else None
+    ) as progress:
         pool = _Pool(jobs, factory, sink, progress, size, gpus, cores, lengths or {}, direct)
         while pool.running or pool.waiting:
             pool.start_actors()
-            ready, _ = ray.wait([*pool.starting, *pool.running], num_returns=1, timeout=1.0, fetch_local=True)
+            ready, _ = ray.wait(
+                [*pool.starting, *pool.running], num_returns=1, timeout=1.0, fetch_local=True
+            )
             for each in ready:
                 if each in pool.starting:
                     pool.actor_started(each)
@@ -242,7 +256,9 @@ class _Pool(Generic[Job, Result]):
         self.failures: dict[str, str] = {}
         self._jobs, self._factory, self._sink, self._progress = jobs, factory, sink, progress
         self._lengths, self._direct = lengths, direct
-        self._actor_class = ray.remote(_Actor).options(num_cpus=cores, num_gpus=gpus, max_restarts=0)
+        self._actor_class = ray.remote(_Actor).options(
+            num_cpus=cores, num_gpus=gpus, max_restarts=0
+        )
         self._driver, self._cores = Driver.this(), cores
         self._max_actors = size
         self._share = max(1, int(ray.cluster_resources().get("CPU", 0)) // parallel_stages())
@@ -312,7 +328,9 @@ class _Pool(Generic[Job, Result]):
         self._counts_read = time.monotonic()
         for attempt in self.running.values():
             with suppress(FileNotFoundError):
-                attempt.count.reach(int(_count_file(self._direct.folder, attempt.number).read_bytes()))
+                attempt.count.reach(
+                    int(_count_file(self._direct.folder, attempt.number).read_bytes())
+                )
 
     def _finish(self, attempt: _Attempt) -> None:
         self._sink.done(attempt.clip)
@@ -335,7 +353,10 @@ class _Pool(Generic[Job, Result]):
     def _start_actor(self) -> None:
         for attempt in self.running.values():
             attempt.alone = False
-        actor = cast("_Handle", self._actor_class.remote(self._factory, self._direct, self._driver, self._cores))
+        actor = cast(
+            "_Handle",
+            self._actor_class.remote(self._factory, self._direct, self._driver, self._cores),
+        )
         self.starting[actor.started.remote()] = actor
 
     def _assign(self, actor: _Handle, writes: bool) -> None:
@@ -348,7 +369,9 @@ class _Pool(Generic[Job, Result]):
             if writes:
                 call = actor.write.remote(attempt.clip, job, attempt.number)
             else:
-                stream = actor.stream.options(num_returns="streaming", _generator_backpressure_num_objects=_MAX_BUFFERED)
+                stream = actor.stream.options(
+                    num_returns="streaming", _generator_backpressure_num_objects=_MAX_BUFFERED
+                )
                 call = stream.remote(job, attempt.number)
             self.running[call] = attempt
 
@@ -398,14 +421,18 @@ class _Pool(Generic[Job, Result]):
         """Continue with the actors that are left."""
         before, self._max_actors = self._max_actors, max(1, self._actors())
         if not self._memory_reported and self._max_actors < before:
-            self._progress.note(f"memory is low: continuing with {self._max_actors} instead of {before} workers")
+            self._progress.note(
+                f"memory is low: continuing with {self._max_actors} instead of {before} workers"
+            )
             self._memory_reported = True
 
 
 def _pool_size(jobs: int, gpus: float) -> int:
     resources = ray.cluster_resources()
     size = min(jobs, int(resources.get("CPU", 0)))
-    if gpus and (count := wanted()):  # actors that wait for a GPU make the autoscaler add nodes, which bring their cores
+    if gpus and (
+        count := wanted()
+    ):  # actors that wait for a GPU make the autoscaler add nodes, which bring their cores
         size = min(jobs, int(count / gpus))
     elif gpus:
         size = min(size, int(resources.get("GPU", 0) / gpus))
@@ -422,7 +449,14 @@ def _cores_each(workers: int) -> int:
     nodes = [int(node["Resources"].get("CPU", 0)) for node in ray.nodes() if node["Alive"]]
     busy = sum(nodes) - int(ray.available_resources().get("CPU", 0))
     within_share = range(sum(nodes) // parallel_stages() // workers, 1, -1)
-    return next((cores for cores in within_share if sum(max(0, node - busy) // cores for node in nodes) >= workers), 1)
+    return next(
+        (
+            cores
+            for cores in within_share
+            if sum(max(0, node - busy) // cores for node in nodes) >= workers
+        ),
+        1,
+    )
 
 
 def _raised_by_worker(error: RayError) -> bool:
@@ -440,7 +474,11 @@ def _summary(error: RayError) -> str:
     """The name of Ray's error, or what the constructor of an actor raised."""
     died = _cause(error, ActorDiedError)
     lines = [line.strip() for line in str(error).splitlines() if line.strip()]
-    return lines[-1] if isinstance(died, ActorDiedError) and died.actor_init_failed else type(error).__name__
+    return (
+        lines[-1]
+        if isinstance(died, ActorDiedError) and died.actor_init_failed
+        else type(error).__name__
+    )
 
 
 def _out_of_memory(message: str) -> str:
@@ -455,5 +493,9 @@ def _out_of_memory(message: str) -> str:
 
 def _reason(error: RayError) -> str:
     """The message that the worker raised, without Ray's traceback."""
-    cause = error.cause if isinstance(error, RayTaskError) and isinstance(error.cause, Exception) else error
+    cause = (
+        error.cause
+        if isinstance(error, RayTaskError) and isinstance(error.cause, Exception)
+        else error
+    )
     return reason(cause, str(error))

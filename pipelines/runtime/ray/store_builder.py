@@ -67,8 +67,12 @@ def build(
         OSError: a file cannot be written, by the driver or by a worker.
     """
     work = work.absolute()  # workers have another working directory
-    stores = _Stores({name: columns for name, (_, columns) in outputs.items()}, scales or {}, compress)
-    todo = {clip: job for clip, job in jobs.items() if not writing.is_finished(work / stores.main, clip)}
+    stores = _Stores(
+        {name: columns for name, (_, columns) in outputs.items()}, scales or {}, compress
+    )
+    todo = {
+        clip: job for clip, job in jobs.items() if not writing.is_finished(work / stores.main, clip)
+    }
     drafts = work / _DRAFTS / uuid4().hex
     sink = _StoreSink(stores, work, drafts)
     shutil.rmtree(drafts.parent, ignore_errors=True)  # of a run that was killed
@@ -81,14 +85,29 @@ def build(
         else:
             from pipelines.runtime.ray import joining, pool  # Ray takes a second to import
 
-            direct = pool.Direct[Job, Part | _Draft | OSError](drafts, partial(_Drafter, factory, stores, drafts))
-            pool.run(todo, factory, sink, label=label, gpus=gpus, lengths=lengths, direct=direct, native=native)
-            join = partial(joining.join, nodes=list(sink.nodes.values()), drafts=drafts, label=label)
+            direct = pool.Direct[Job, Part | _Draft | OSError](
+                drafts, partial(_Drafter, factory, stores, drafts)
+            )
+            pool.run(
+                todo,
+                factory,
+                sink,
+                label=label,
+                gpus=gpus,
+                lengths=lengths,
+                direct=direct,
+                native=native,
+            )
+            join = partial(
+                joining.join, nodes=list(sink.nodes.values()), drafts=drafts, label=label
+            )
         if verify is not None:
             verify()
         for name, (out, _) in outputs.items():
             folder = work / name
-            clips = [clip for clip in jobs if name == stores.main or writing.is_finished(folder, clip)]
+            clips = [
+                clip for clip in jobs if name == stores.main or writing.is_finished(folder, clip)
+            ]
             writing.assemble(folder, clips, out, about, join=join)
     finally:
         sink.close()
@@ -118,9 +137,12 @@ class _Writers:
     def __init__(self, stores: _Stores, folder: Path, clip: str) -> None:
         self.finished: list[str] = []
         self._stores = stores
-        self._named = {column for columns in stores.columns.values() if columns for column in columns}
+        self._named = {
+            column for columns in stores.columns.values() if columns for column in columns
+        }
         self._writers = {
-            name: ClipWriter(folder / name, clip, stores.scales, compress=stores.compress) for name in stores.columns
+            name: ClipWriter(folder / name, clip, stores.scales, compress=stores.compress)
+            for name in stores.columns
         }
 
     def take(self, part: Part) -> int:
@@ -133,7 +155,11 @@ class _Writers:
             return 0
         for frame in part:
             for name, columns in self._stores.columns.items():
-                own = {key: array for key, array in frame.items() if (key in columns if columns else key not in self._named)}
+                own = {
+                    key: array
+                    for key, array in frame.items()
+                    if (key in columns if columns else key not in self._named)
+                }
                 if own:
                     self._writers[name].append(own)
         return len(part)
@@ -157,7 +183,9 @@ class _Draft:
 class _Drafter(Generic[Job]):
     """Runs a worker and writes its clips to a folder of its own in `drafts`."""
 
-    def __init__(self, factory: Callable[[], Worker[Job, Part]], stores: _Stores, drafts: Path) -> None:
+    def __init__(
+        self, factory: Callable[[], Worker[Job, Part]], stores: _Stores, drafts: Path
+    ) -> None:
         import ray
 
         self._worker, self._stores, self._drafts = factory(), stores, drafts

@@ -55,7 +55,15 @@ most, those of papers at least 8 * 10^9."""
 _CHECKPOINT = "last.pt"
 _FINAL = "final.pt"
 _LOG = "progress.log"
-_ERRORS_IN_CODE = (ArithmeticError, AssertionError, AttributeError, LookupError, NameError, TypeError, ValueError)
+_ERRORS_IN_CODE = (
+    ArithmeticError,
+    AssertionError,
+    AttributeError,
+    LookupError,
+    NameError,
+    TypeError,
+    ValueError,
+)
 UNSENT = "unsent"
 """Folder in the run's folder for data that the tracker has not accepted yet, see `pipelines.runtime.ray.outbox`."""
 
@@ -84,10 +92,15 @@ class Workers:
             VSRError: a variable is not a positive whole number, the cluster is too small, or as `gpus.available`.
         """
         wanted = gpus.wanted()
-        count = positive_integer("VSR_TRAIN_WORKERS") or _most_workers(batch, gpus.present() if wanted is None else wanted)
+        count = positive_integer("VSR_TRAIN_WORKERS") or _most_workers(
+            batch, gpus.present() if wanted is None else wanted
+        )
         gpu = gpus.available(count, say)
         nodes = [node for node in _alive() if node.get("GPU") or not gpu]
-        shares = [int(node.get("CPU", 0)) // (min(count, int(node["GPU"])) if gpu else count) for node in nodes]
+        shares = [
+            int(node.get("CPU", 0)) // (min(count, int(node["GPU"])) if gpu else count)
+            for node in nodes
+        ]
         share = (min(shares) if gpu else max(shares)) // parallel_stages()
         cpus = positive_integer("VSR_TRAIN_CPUS") or max(1, share)
         workers = Workers(count, cpus, gpu, positive_integer("VSR_TRAIN_SHARDED") is not None)
@@ -115,7 +128,9 @@ class Workers:
         """Whether a training with `running` of these workers can continue with more, without waiting for others to finish. It has
         `reserved` GPUs besides those of its workers."""
         free = ray.available_resources()
-        more = int(free.get("GPU", 0)) + reserved if self.gpu else int(free.get("CPU", 0)) // self.cpus
+        more = (
+            int(free.get("GPU", 0)) + reserved if self.gpu else int(free.get("CPU", 0)) // self.cpus
+        )
         return _most_workers(batch, min(self.count, self.room(), running + more)) > running
 
 
@@ -232,11 +247,17 @@ def run(
         "checkpoint": checkpoint,
     }
     with _following(folder / _LOG, say), copying(checkpoint, say) if copies else nullcontext():
-        running = workers.remaining(schedule.batch) if config["grows"] and workers.room() < workers.count else workers
+        running = (
+            workers.remaining(schedule.batch)
+            if config["grows"] and workers.room() < workers.count
+            else workers
+        )
         failures, before = 0, None
         while (failure := _attempt(config, running, name, storage)) is not None:
             _remove_reservations()
-            if isinstance(failure, TooLarge):  # all workers start anew, because the others may be in the middle of an exchange
+            if isinstance(
+                failure, TooLarge
+            ):  # all workers start anew, because the others may be in the middle of an exchange
                 config["microbatch"] = half = math.ceil(failure.samples / 2)
                 say(
                     f"the GPU ran out of memory with {failure.samples} samples at a time: resuming with {half}; the batch stays the same"
@@ -255,7 +276,11 @@ def run(
             stopped, running = running, workers.remaining(schedule.batch)
             failed = f"a training worker failed ({_last_line(failure)})"
             reason = "more workers fit" if isinstance(failure, _MoreWorkersFit) else failed
-            change = f" with {running.count} instead of {stopped.count} workers" if running != stopped else ""
+            change = (
+                f" with {running.count} instead of {stopped.count} workers"
+                if running != stopped
+                else ""
+            )
             say(f"{reason}: resuming from the last checkpoint{change}")
     os.replace(checkpoint, final)
     return final
@@ -271,9 +296,15 @@ def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exc
     try:
         _fit(
             train_loop_config=config,
-            scaling_config=ScalingConfig(num_workers=workers.count, use_gpu=workers.gpu, resources_per_worker=resources),
+            scaling_config=ScalingConfig(
+                num_workers=workers.count, use_gpu=workers.gpu, resources_per_worker=resources
+            ),
             # Retried by `run` and not by Ray, which would also retry errors that only the user can fix.
-            run_config=RunConfig(name=name, storage_path=str(storage.resolve()), failure_config=FailureConfig(max_failures=0)),
+            run_config=RunConfig(
+                name=name,
+                storage_path=str(storage.resolve()),
+                failure_config=FailureConfig(max_failures=0),
+            ),
         )
     except TrainingFailedError as error:
         return _worker_error(error)
@@ -310,7 +341,12 @@ def _find_dead_nodes() -> None:
     nodes = [node["NodeID"] for node in ray.nodes() if node["Alive"]]
     if len(nodes) > 1:
         ask = ray.remote(num_cpus=0)(_answer)
-        answers = [ask.options(scheduling_strategy=NodeAffinitySchedulingStrategy(node, soft=False)).remote() for node in nodes]
+        answers = [
+            ask.options(
+                scheduling_strategy=NodeAffinitySchedulingStrategy(node, soft=False)
+            ).remote()
+            for node in nodes
+        ]
         ray.wait(answers, num_returns=len(answers), timeout=60)  # includes those that failed
 
 
@@ -322,7 +358,9 @@ def _remove_reservations() -> None:
     """Release the resources of a dead controller and end its workers."""
     job = ray.get_runtime_context().get_job_id()
     for group, found in placement_group_table().items():
-        if group.endswith(job) and found["state"] != "REMOVED":  # the id of a placement group ends with that of its job
+        if (
+            group.endswith(job) and found["state"] != "REMOVED"
+        ):  # the id of a placement group ends with that of its job
             remove_placement_group(PlacementGroup(ray.PlacementGroupID(bytes.fromhex(group))))
 
 
@@ -342,8 +380,14 @@ def _work(given: dict[str, object]) -> None:
     checkpoint = config["checkpoint"]
     append = partial(_append, config["log"])
     say = partial(driver.call, append)
-    outbox = Outbox(config["tracker"], checkpoint.with_name(UNSENT), append) if config["tracker"] else None
-    progress = TrainingLog(schedule.iterations, say, _DriverTracker(driver, outbox) if outbox else None, schedule.batch)
+    outbox = (
+        Outbox(config["tracker"], checkpoint.with_name(UNSENT), append)
+        if config["tracker"]
+        else None
+    )
+    progress = TrainingLog(
+        schedule.iterations, say, _DriverTracker(driver, outbox) if outbox else None, schedule.batch
+    )
 
     def save_checkpoint(step: int, state: State) -> None:
         if driver.here:
@@ -440,7 +484,9 @@ def _worker_error(error: TrainingFailedError) -> Exception:
                 "larger GPU."
             ) from error
         if isinstance(failure, _ERRORS_IN_CODE):
-            raise VSRError(f"the training met an error in the code: {mistake(failure, str(error))}.") from error
+            raise VSRError(
+                f"the training met an error in the code: {mistake(failure, str(error))}."
+            ) from error
     return next((failure for failure in failures if isinstance(failure, _MoreWorkersFit)), error)
 
 

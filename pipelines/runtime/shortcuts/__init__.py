@@ -34,7 +34,9 @@ def enabled(library: str) -> bool:
     """
     setting = os.environ.get(VARIABLE) or "1"
     if setting not in ("0", "1"):
-        raise VSRError(f"{VARIABLE} is {setting!r}: set it to 0 to run DVC and Ray unpatched, or unset it.")
+        raise VSRError(
+            f"{VARIABLE} is {setting!r}: set it to 0 to run DVC and Ray unpatched, or unset it."
+        )
     return setting == "1" and _is_known(library, KNOWN[library])
 
 

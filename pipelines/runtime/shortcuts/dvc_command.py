@@ -51,9 +51,17 @@ def with_entries(text: str, entries: Mapping[str, object]) -> str | None:
 def _blocks(text: str) -> dict[str, str] | None:
     """The entries in the text of dvc.lock by their first line, or None if it is not formatted as DVC formats it."""
     head, body = text[: len(HEADER)] or HEADER, text[len(HEADER) :]
-    if head != HEADER or re.search(r"^(?!  \S|   )", body.removesuffix("\n"), re.MULTILINE) and body:
+    if (
+        head != HEADER
+        or re.search(r"^(?!  \S|   )", body.removesuffix("\n"), re.MULTILINE)
+        and body
+    ):
         return None
-    return {block.partition("\n")[0]: block for block in re.split(r"^(?=  \S)", body, flags=re.MULTILINE) if block}
+    return {
+        block.partition("\n")[0]: block
+        for block in re.split(r"^(?=  \S)", body, flags=re.MULTILINE)
+        if block
+    }
 
 
 def _unshared(value: object) -> object:
@@ -91,7 +99,9 @@ _dump_all, _load_all = Lockfile.dump_stages, Lockfile.load
 
 if __name__ == "__main__":
     Lockfile.dump_stages = _dump_stages
-    if "--single-item" in sys.argv and "--pull" not in sys.argv:  # else other stages are looked up too
+    if (
+        "--single-item" in sys.argv and "--pull" not in sys.argv
+    ):  # else other stages are looked up too
         Lockfile.load = partialmethod(_load_entry, sys.argv[-1])
     with cached_params():
         sys.exit(cli.main())

@@ -69,9 +69,21 @@ def read_at_once(repo: Repo, stages: Iterable[PipelineStage]) -> Iterator[None]:
             hashes[place] = hashed(output)
         return hashes[place]
 
-    files = {file.fs_path for stage in stages for file in (*stage.deps, *stage.outs) if file.protocol == "local"}
+    files = {
+        file.fs_path
+        for stage in stages
+        for file in (*stage.deps, *stage.outs)
+        if file.protocol == "local"
+    }
     with (
-        rwlock.rwlock(repo.tmp_dir, repo.fs, "vsr repro", [*files], [], repo.config["core"].get("hardlink_lock", False)),
+        rwlock.rwlock(
+            repo.tmp_dir,
+            repo.fs,
+            "vsr repro",
+            [*files],
+            [],
+            repo.config["core"].get("hardlink_lock", False),
+        ),
         patch.object(rwlock, "rwlock", lambda *paths: nullcontext()),
         patch.object(Output, "get_hash", get_hash),
         cached_params(),

@@ -5,8 +5,12 @@ It runs for every worker and every stage, so it imports very little. If no serve
 
 import sys
 
-if __name__ == "__main__":  # Ctrl-C ends this process without a traceback, also during the next imports
-    sys.excepthook = lambda kind, *error: None if kind is KeyboardInterrupt else sys.__excepthook__(kind, *error)
+if (
+    __name__ == "__main__"
+):  # Ctrl-C ends this process without a traceback, also during the next imports
+    sys.excepthook = lambda kind, *error: (
+        None if kind is KeyboardInterrupt else sys.__excepthook__(kind, *error)
+    )
 
 import contextlib
 import io
@@ -24,10 +28,14 @@ _PR_SET_PDEATHSIG = 1
 
 def request_process(arguments: list[str]) -> socket.socket | None:
     """Send a request; returns its connection, or None if no server answers."""
-    request = json.dumps({"arguments": arguments, "environment": dict(os.environ), "folder": os.getcwd()}).encode()
+    request = json.dumps(
+        {"arguments": arguments, "environment": dict(os.environ), "folder": os.getcwd()}
+    ).encode()
     try:
         job = os.environ.get("RAY_JOB_ID", "")  # counted anew in each cluster
-        server = connect(os.environ["VSR_FORK_SERVER"], job and f"{job}-{os.environ.get('RAY_RAYLET_PID', '')}")
+        server = connect(
+            os.environ["VSR_FORK_SERVER"], job and f"{job}-{os.environ.get('RAY_RAYLET_PID', '')}"
+        )
         server.sendall(request[socket.send_fds(server, [request], [0, 1, 2]) :])
         server.shutdown(socket.SHUT_WR)
     except (KeyError, OSError):
@@ -54,11 +62,15 @@ def connect(address: str, job: str) -> socket.socket:
 
 def worker() -> None:
     """Start a Ray worker, given the arguments of Ray's `setup_worker.py`."""
-    plain = [argument for argument in sys.argv[1:] if not argument.startswith(("--language", CONTEXT))]
+    plain = [
+        argument for argument in sys.argv[1:] if not argument.startswith(("--language", CONTEXT))
+    ]
     if not set_variables() or not request_process(plain):
         import ray
 
-        script = os.path.join(os.path.dirname(ray.__file__), "_private", "workers", "setup_worker.py")
+        script = os.path.join(
+            os.path.dirname(ray.__file__), "_private", "workers", "setup_worker.py"
+        )
         os.execv(sys.executable, [sys.executable, script, *sys.argv[1:]])
 
 
@@ -68,8 +80,14 @@ def set_variables() -> bool:
     Returns:
         Whether the runtime environment contains nothing else, which only Ray's own script can set up.
     """
-    context: dict = next((json.loads(word.partition("=")[2]) for word in sys.argv[1:] if word.startswith(CONTEXT)), {})
-    variables = {name: os.path.expandvars(value) for name, value in (context.pop("env_vars", None) or {}).items()}
+    context: dict = next(
+        (json.loads(word.partition("=")[2]) for word in sys.argv[1:] if word.startswith(CONTEXT)),
+        {},
+    )
+    variables = {
+        name: os.path.expandvars(value)
+        for name, value in (context.pop("env_vars", None) or {}).items()
+    }
     other_python = context.pop("py_executable", sys.executable) != sys.executable
     if other_python or any(context.values()) or any("${" in value for value in variables.values()):
         return False
@@ -80,12 +98,18 @@ def set_variables() -> bool:
 def module() -> None:
     """Run `python -m MODULE …`: forward signals to it and exit with its status."""
     forwarded = [
-        number for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP) if signal.getsignal(number) != signal.SIG_IGN
+        number
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+        if signal.getsignal(number) != signal.SIG_IGN
     ]
-    signal.pthread_sigmask(signal.SIG_BLOCK, forwarded)  # until the process that they are forwarded to exists
+    signal.pthread_sigmask(
+        signal.SIG_BLOCK, forwarded
+    )  # until the process that they are forwarded to exists
     import ctypes  # takes longer than all other imports, and workers do not need it
 
-    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGINT)  # so that no stage outlives a killed `vsr repro`
+    ctypes.CDLL(None).prctl(
+        _PR_SET_PDEATHSIG, signal.SIGINT
+    )  # so that no stage outlives a killed `vsr repro`
     server = request_process(sys.argv[1:])
     replies = server.makefile() if server else None
     process = _read_line(replies)

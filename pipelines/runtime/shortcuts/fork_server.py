@@ -105,7 +105,9 @@ def forked_workers() -> Iterator[None]:
     python = Path(folder, "python")
     client, plain = shlex.join([sys.executable, "-IS", str(CLIENT)]), shlex.quote(sys.executable)
     safe = 'test "$1 $2" = "-P -m" && shift && export PYTHONSAFEPATH=1'
-    python.write_text(f'#!/bin/sh\n{safe}\ntest "$1" = -m && exec {client} "$@"\nexec {plain} "$@"\n')
+    python.write_text(
+        f'#!/bin/sh\n{safe}\ntest "$1" = -m && exec {client} "$@"\nexec {plain} "$@"\n'
+    )
     python.chmod(0o700)
     os.environ[ADDRESS] = address
     try:
@@ -138,11 +140,20 @@ def _start(address: str) -> subprocess.Popen[bytes]:
         environment = {**ENVIRONMENT, **os.environ, "OMP_NUM_THREADS": "1"}
         command = [sys.executable, "-P", __file__, address, str(listener.fileno())]
         return subprocess.Popen(
-            command, stdin=subprocess.PIPE, pass_fds=[listener.fileno()], env=environment, start_new_session=True
+            command,
+            stdin=subprocess.PIPE,
+            pass_fds=[listener.fileno()],
+            env=environment,
+            start_new_session=True,
         )
 
 
-def serve(address: str, listener: socket.socket, modules: Iterable[str] = WORKER_MODULES, idle: float | None = None) -> None:
+def serve(
+    address: str,
+    listener: socket.socket,
+    modules: Iterable[str] = WORKER_MODULES,
+    idle: float | None = None,
+) -> None:
     """Fork a child for each request until standard input is closed, which happens however the parent process ends, or no request has come for
     `idle` seconds.
 
@@ -193,7 +204,9 @@ def serve(address: str, listener: socket.socket, modules: Iterable[str] = WORKER
     os.environ.clear()
     os.environ.update(program["environment"])
     if "ray" in sys.modules:
-        sys.modules["ray"]._raylet.Config.initialize("")  # with this environment, not that of the job's first worker
+        sys.modules["ray"]._raylet.Config.initialize(
+            ""
+        )  # with this environment, not that of the job's first worker
     sys.argv = program["arguments"]
 
 
@@ -201,7 +214,9 @@ def _serve_job(address: str, listener: socket.socket, environment: dict[str, str
     """Serve the workers of a job; see `serve`."""
     os.environ.clear()
     os.environ.update(environment)
-    training = any(name.startswith("RAY_TRAIN_") for name in environment)  # Ray Train has several processes beside its workers
+    training = any(
+        name.startswith("RAY_TRAIN_") for name in environment
+    )  # Ray Train has several processes beside its workers
     with _without_random_ids():
         _preload(["ray.train.torch" if training else "ray"])
     serve(address, listener, [], JOB_IDLE_SECONDS)
@@ -216,7 +231,9 @@ def _without_random_ids() -> Iterator[None]:
     from ray import actor
 
     ids = actor.ActorClassID
-    with patch.object(actor, "ActorClassID", SimpleNamespace(from_random=lambda: ids(os.urandom(ids.size())))):
+    with patch.object(
+        actor, "ActorClassID", SimpleNamespace(from_random=lambda: ids(os.urandom(ids.size())))
+    ):
         yield
 
 
@@ -236,7 +253,9 @@ def _preload(modules: Iterable[str]) -> None:
         with suppress(ImportError):
             importlib.import_module(name)
     if orm := sys.modules.get("sqlalchemy.orm"):
-        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):  # they concern MLflow
+        with warnings.catch_warnings(
+            action="ignore", category=DeprecationWarning
+        ):  # they concern MLflow
             orm.configure_mappers()  # of its tables, which every stage would do at its first query
     gc.freeze()  # otherwise garbage collection would copy the memory into every child
     gc.enable()
@@ -311,7 +330,9 @@ def _exit(code: object) -> NoReturn:
     if code is not None and not isinstance(code, int):
         print(code, file=sys.stderr)
         code = 1
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # a second Ctrl-C would end Ray's shutdown with a traceback
+    signal.signal(
+        signal.SIGINT, signal.SIG_IGN
+    )  # a second Ctrl-C would end Ray's shutdown with a traceback
     threading._shutdown()  # type: ignore[attr-defined]
     atexit._run_exitfuncs()
     for stream in (sys.stdout, sys.stderr):
@@ -322,7 +343,9 @@ def _exit(code: object) -> NoReturn:
 
 if __name__ == "__main__":
     # From Python 3.12 on, the background thread of pyarrow's allocator causes this warning, although jemalloc prepares for forks.
-    warnings.filterwarnings("ignore", "This process .* is multi-threaded", DeprecationWarning, "__main__")
+    warnings.filterwarnings(
+        "ignore", "This process .* is multi-threaded", DeprecationWarning, "__main__"
+    )
     try:
         serve(sys.argv[1], socket.socket(fileno=int(sys.argv[2])))
     except KeyboardInterrupt:

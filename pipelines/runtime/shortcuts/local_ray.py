@@ -18,7 +18,11 @@ from pipelines.runtime.shortcuts.fork_server import ADDRESS, CLIENT
 
 _ports: Any = _raylet  # its stub lacks these names
 
-UNUSED = (_ports.METRICS_AGENT_PORT_NAME, _ports.METRICS_EXPORT_PORT_NAME, _ports.DASHBOARD_AGENT_LISTEN_PORT_NAME)
+UNUSED = (
+    _ports.METRICS_AGENT_PORT_NAME,
+    _ports.METRICS_EXPORT_PORT_NAME,
+    _ports.DASHBOARD_AGENT_LISTEN_PORT_NAME,
+)
 """Ports of the agent for metrics."""
 
 
@@ -26,7 +30,11 @@ UNUSED = (_ports.METRICS_AGENT_PORT_NAME, _ports.METRICS_EXPORT_PORT_NAME, _port
 def local_ray() -> Iterator[None]:
     """Within the block, `ray.init` starts no monitors of logs and load, no dashboard and no agent for metrics, and forks workers if
     there is a fork server."""
-    settings: dict[str, Any] = {"include_log_monitor": False, "no_monitor": True, "runtime_env_agent_port": _free_port()}
+    settings: dict[str, Any] = {
+        "include_log_monitor": False,
+        "no_monitor": True,
+        "runtime_env_agent_port": _free_port(),
+    }
     if ADDRESS in os.environ:
         settings["setup_worker_path"] = str(CLIENT)
 
@@ -53,14 +61,20 @@ def _start_raylet(start: Callable[..., object], *values: object, **named: object
     given = inspect.signature(start).bind(*values, **named).arguments
     for name in UNUSED:
         _ports.persist_port(given["session_dir"], given["node_id"], name, -1)
-    with patch.object(services, "start_ray_process", partial(_with_idle_agent, services.start_ray_process)):
+    with patch.object(
+        services, "start_ray_process", partial(_with_idle_agent, services.start_ray_process)
+    ):
         return start(*values, **named)
 
 
-def _with_idle_agent(start: Callable[..., object], command: list[str], *values: object, **named: object) -> object:
+def _with_idle_agent(
+    start: Callable[..., object], command: list[str], *values: object, **named: object
+) -> object:
     """Start `raylet` with `cat` as its agent, as it wants one: `cat` waits for its input, which ends with `raylet`."""
     option = "--dashboard_agent_command="
-    return start([f"{option}cat" if word.startswith(option) else word for word in command], *values, **named)
+    return start(
+        [f"{option}cat" if word.startswith(option) else word for word in command], *values, **named
+    )
 
 
 def _free_port() -> int:

@@ -13,7 +13,11 @@ class LeanTrainer(TorchTrainer):
 
     def _create_default_callbacks(self) -> list[object]:
         callbacks = super()._create_default_callbacks()  # type: ignore[misc]
-        return [callback for callback in callbacks if not isinstance(callback, (DatasetsCallback, PlacementGroupCleanerCallback))]
+        return [
+            callback
+            for callback in callbacks
+            if not isinstance(callback, (DatasetsCallback, PlacementGroupCleanerCallback))
+        ]
 
     def _register_sigint_handler(self, controller: object) -> None:
         pass

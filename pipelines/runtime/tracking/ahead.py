@@ -61,11 +61,17 @@ def importing_ahead() -> Iterator[Call]:
 
 def _serve(connection: Connection, other_end: Connection) -> None:
     other_end.close()  # so that the connection ends with the stage, even if that is killed
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):  # the stage reports them, and ends this process
+    for number in (
+        signal.SIGINT,
+        signal.SIGTERM,
+        signal.SIGHUP,
+    ):  # the stage reports them, and ends this process
         signal.signal(number, signal.SIG_IGN)
     gc.disable()
     importlib.import_module(_MODULE)
-    with warnings.catch_warnings(action="ignore", category=DeprecationWarning):  # they concern MLflow
+    with warnings.catch_warnings(
+        action="ignore", category=DeprecationWarning
+    ):  # they concern MLflow
         importlib.import_module("sqlalchemy.orm").configure_mappers()  # or the first query would
     try:
         function, arguments = connection.recv()
@@ -73,7 +79,11 @@ def _serve(connection: Connection, other_end: Connection) -> None:
         os._exit(0)
     try:
         function(*arguments)
-    except (VSRError, OSError, MemoryError) as error:  # others are mistakes in the code, whose traceback is printed here
+    except (
+        VSRError,
+        OSError,
+        MemoryError,
+    ) as error:  # others are mistakes in the code, whose traceback is printed here
         connection.send(error)
     else:
         sys.stdout.flush()

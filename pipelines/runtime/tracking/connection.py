@@ -63,8 +63,13 @@ def preflight() -> None:
             database cannot be used.
     """
     store = uri()
-    defaults = {name: os.environ[name] for name in ("MLFLOW_HTTP_REQUEST_MAX_RETRIES", "MLFLOW_HTTP_REQUEST_TIMEOUT")}
-    os.environ.update(MLFLOW_HTTP_REQUEST_MAX_RETRIES="0", MLFLOW_HTTP_REQUEST_TIMEOUT=_PREFLIGHT_SECONDS)
+    defaults = {
+        name: os.environ[name]
+        for name in ("MLFLOW_HTTP_REQUEST_MAX_RETRIES", "MLFLOW_HTTP_REQUEST_TIMEOUT")
+    }
+    os.environ.update(
+        MLFLOW_HTTP_REQUEST_MAX_RETRIES="0", MLFLOW_HTTP_REQUEST_TIMEOUT=_PREFLIGHT_SECONDS
+    )
     try:
         with translate_errors(store), exclusive(store):
             connect(store, create=True).search_experiments(max_results=1)
@@ -160,7 +165,9 @@ def translate_errors(store: str) -> Iterator[None]:
 
 def sqlite_file(store: str) -> Path | None:
     """The file of a SQLite address, None for a server."""
-    return Path(store.removeprefix("sqlite:///")).resolve() if store.startswith("sqlite:///") else None
+    return (
+        Path(store.removeprefix("sqlite:///")).resolve() if store.startswith("sqlite:///") else None
+    )
 
 
 def _create_database(path: Path) -> None:
@@ -181,9 +188,16 @@ def _relocate_artifacts(path: Path) -> None:
         suppress(sqlite3.Error),
         database,
     ):  # MLflow reports a damaged file
-        for name, location in database.execute("SELECT name, artifact_location FROM experiments").fetchall():
-            current, ending = _artifacts(path, name), _artifacts(Path("/mlflow.db"), name).removeprefix("file://")
-            if location == current or not (location.startswith("file:") and location.endswith(ending)):
+        for name, location in database.execute(
+            "SELECT name, artifact_location FROM experiments"
+        ).fetchall():
+            current, ending = (
+                _artifacts(path, name),
+                _artifacts(Path("/mlflow.db"), name).removeprefix("file://"),
+            )
+            if location == current or not (
+                location.startswith("file:") and location.endswith(ending)
+            ):
                 continue  # up to date, or chosen by someone else
             for table, column in (
                 ("experiments", "artifact_location"),

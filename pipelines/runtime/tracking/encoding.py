@@ -30,4 +30,8 @@ def finite(name: str, value: float) -> float:
 def redact(text: str) -> str:
     """The text without the passwords and signatures in its addresses."""
     text = re.sub(r"(\w://)[^/\s]+@", r"\1", str(text))
-    return re.sub(r"([?&](?:X-Amz-[A-Za-z-]+|AWSAccessKeyId|Signature|sig|token|access_token)=)[^&\s]+", r"\1…", text)
+    return re.sub(
+        r"([?&](?:X-Amz-[A-Za-z-]+|AWSAccessKeyId|Signature|sig|token|access_token)=)[^&\s]+",
+        r"\1…",
+        text,
+    )

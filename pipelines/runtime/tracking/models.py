@@ -15,7 +15,9 @@ if TYPE_CHECKING:  # importing mlflow takes seconds
     from mlflow import MlflowClient
 
 
-def register_model(run: Run, name: str, path: str, sha256: str, *, registered: str | None = None) -> None:
+def register_model(
+    run: Run, name: str, path: str, sha256: str, *, registered: str | None = None
+) -> None:
     """Log the network that a run trained, once, by the path and SHA-256 of its file.
 
     Args:
@@ -30,7 +32,11 @@ def register_model(run: Run, name: str, path: str, sha256: str, *, registered: s
     """
     from mlflow.entities import LoggedModelStatus
 
-    tags = {"vsr.model.path": redact(path), "vsr.model.sha256": sha256, "mlflow.model.isExternal": "true"}
+    tags = {
+        "vsr.model.path": redact(path),
+        "vsr.model.sha256": sha256,
+        "mlflow.model.isExternal": "true",
+    }
     with translate_errors(run.uri), exclusive(run.uri):
         client = connect(run.uri)
         known = client.get_run(run.id)
@@ -43,7 +49,9 @@ def register_model(run: Run, name: str, path: str, sha256: str, *, registered: s
             source = f"models:/{model.model_id}"
             named = {**tags, "vsr.model.name": name}
             with _as_default_store(run.uri):
-                client.create_model_version(registered, source, run.id, tags=named, model_id=model.model_id)
+                client.create_model_version(
+                    registered, source, run.id, tags=named, model_id=model.model_id
+                )
         # These tags mark the steps above as done, so they come last.
         log_texts(client, run.id, {}, {**tags, "vsr.model.id": model.model_id})
 

@@ -14,7 +14,9 @@ def run_name(subject: str, corpus: str, degradation: str | None, corpora: Collec
         degradation: None if the run is not about one.
         corpora: all those that runs of the experiment can be about.
     """
-    return " ".join(part for part in (subject, degradation, corpus if len(corpora) > 1 else None) if part)
+    return " ".join(
+        part for part in (subject, degradation, corpus if len(corpora) > 1 else None) if part
+    )
 
 
 def device_tags(**devices: str | None) -> dict[str, str]:

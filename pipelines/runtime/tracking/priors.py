@@ -28,7 +28,11 @@ def learnt_with(name: str, store: Path, params: Params) -> saved_network.PriorRe
 
 @contextmanager
 def tracked(
-    stage: Stage, kind: str, entry: params.FramesPrior, provenance: Mapping[str, Any], corpora: Collection[str]
+    stage: Stage,
+    kind: str,
+    entry: params.FramesPrior,
+    provenance: Mapping[str, Any],
+    corpora: Collection[str],
 ) -> Iterator[tracking.Run]:
     """Context with the MLflow run of a prior, which is found by its run key or created.
 
@@ -43,7 +47,12 @@ def tracked(
         VSRError: MLflow does not answer, or rejects the run.
     """
     tracking.preflight()
-    tags = {"prior": kind, "backend": provenance["backend"], "corpus": entry.corpus, "degradation": entry.degradation}
+    tags = {
+        "prior": kind,
+        "backend": provenance["backend"],
+        "corpus": entry.corpus,
+        "degradation": entry.degradation,
+    }
     run = tracking.Run.find_or_create(
         name=tracking.run_name(entry.prior, entry.corpus, entry.degradation or "hr", corpora),
         run_key=stage.run_key,

@@ -33,7 +33,9 @@ def provenance_tags() -> dict[str, str]:
     if commit:
         tags |= {
             "mlflow.source.git.commit": commit,
-            "git.dirty": str(bool(_git(root, "status", "--porcelain", "--untracked-files=no"))).lower(),
+            "git.dirty": str(
+                bool(_git(root, "status", "--porcelain", "--untracked-files=no"))
+            ).lower(),
         }
     return tags
 
@@ -49,7 +51,9 @@ def dataset_inputs(inputs: Sequence[tuple[str, str, str]]) -> list[DatasetInput]
     contexts: dict[tuple[str, str], list[str]] = {}
     for name, digest, context in inputs:
         if len(digest) > _MAX_DIGEST:
-            raise ValueError(f"the digest of the dataset {name!r} has {len(digest)} characters; MLflow accepts {_MAX_DIGEST}.")
+            raise ValueError(
+                f"the digest of the dataset {name!r} has {len(digest)} characters; MLflow accepts {_MAX_DIGEST}."
+            )
         contexts.setdefault((name, digest), []).append(context)
     return [
         DatasetInput(
@@ -71,7 +75,9 @@ def _version(package: str) -> str | None:
 def _git(root: Path, *arguments: str) -> str | None:
     """The output of a git command, None if git, the repository or the commit is missing."""
     try:
-        done = subprocess.run(["git", "-C", str(root), *arguments], capture_output=True, text=True, timeout=30)
+        done = subprocess.run(
+            ["git", "-C", str(root), *arguments], capture_output=True, text=True, timeout=30
+        )
     except (OSError, subprocess.TimeoutExpired):
         return None
     return done.stdout.strip() if done.returncode == 0 else None

@@ -12,7 +12,13 @@ from typing import TYPE_CHECKING, Literal
 
 import numpy as np
 
-from pipelines.runtime.tracking.connection import connect, exclusive, experiment_id, translate_errors, uri
+from pipelines.runtime.tracking.connection import (
+    connect,
+    exclusive,
+    experiment_id,
+    translate_errors,
+    uri,
+)
 from pipelines.runtime.tracking.encoding import finite, image_key, redact, valid_key
 from pipelines.runtime.tracking.provenance import dataset_inputs, provenance_tags
 from pipelines.support.errors import VSRError
@@ -57,19 +63,29 @@ class Run:
             ValueError: a digest is too long for MLflow.
         """
         store = uri()
-        all_tags = {valid_key(key): redact(value) for key, value in {**provenance_tags(), **tags, RUN_KEY: run_key}.items()}
+        all_tags = {
+            valid_key(key): redact(value)
+            for key, value in {**provenance_tags(), **tags, RUN_KEY: run_key}.items()
+        }
         with translate_errors(store), exclusive(store):
             client = connect(store, create=True)
             identifier = experiment_id(client, store, experiment)
             found = client.search_runs(
-                [identifier], f"tags.`{RUN_KEY}` = '{run_key}'", max_results=1, order_by=["attributes.start_time"]
+                [identifier],
+                f"tags.`{RUN_KEY}` = '{run_key}'",
+                max_results=1,
+                order_by=["attributes.start_time"],
             )
             if found:
                 run = found[0]
                 client.update_run(run.info.run_id, status="RUNNING", name=name)
             else:
                 run = client.create_run(identifier, tags=all_tags, run_name=name)
-            new = {valid_key(key): redact(str(value)) for key, value in params.items() if valid_key(key) not in run.data.params}
+            new = {
+                valid_key(key): redact(str(value))
+                for key, value in params.items()
+                if valid_key(key) not in run.data.params
+            }
             log_texts(client, run.info.run_id, new, all_tags)
             if inputs:
                 client.log_inputs(run.info.run_id, datasets=dataset_inputs(inputs))
@@ -91,7 +107,9 @@ class Run:
 
         now = int(time.time() * 1000)
         with self._connect() as client:
-            reached = {point.key: point.step for point in client.get_run(self.id).data.to_proto().metrics}
+            reached = {
+                point.key: point.step for point in client.get_run(self.id).data.to_proto().metrics
+            }
             new = [
                 Metric(valid_key(key), finite(key, value), now, step)
                 for step, values in points.items()
@@ -108,7 +126,11 @@ class Run:
             VSRError: MLflow does not answer or reports an error.
         """
         with self._connect() as client:
-            last = {point.key: point for point in client.get_run(self.id).data.to_proto().metrics if point.key in values}
+            last = {
+                point.key: point
+                for point in client.get_run(self.id).data.to_proto().metrics
+                if point.key in values
+            }
         if values != {key: point.value for key, point in last.items()}:
             self.metrics(max((point.step for point in last.values()), default=-1) + 1, values)
 
@@ -125,9 +147,14 @@ class Run:
             for key, image in images.items():
                 name = image_key(key)
                 # MLflow's file name starts like this; a time stamp follows.
-                if any(path.startswith(f"images/{name.replace('/', '~')}+step+{step}+") for path in paths):
+                if any(
+                    path.startswith(f"images/{name.replace('/', '~')}+step+{step}+")
+                    for path in paths
+                ):
                     continue
-                client.log_image(self.id, np.ascontiguousarray(image), key=name, step=step, synchronous=True)
+                client.log_image(
+                    self.id, np.ascontiguousarray(image), key=name, step=step, synchronous=True
+                )
 
     def artifact(self, path: Path) -> None:
         """Log a file or folder under its own name, replacing an earlier one.
@@ -148,7 +175,9 @@ class Run:
             VSRError: MLflow does not answer or reports an error.
         """
         with self._connect() as client:
-            log_texts(client, self.id, {}, {valid_key(key): redact(value) for key, value in tags.items()})
+            log_texts(
+                client, self.id, {}, {valid_key(key): redact(value) for key, value in tags.items()}
+            )
 
     def finish(self, status: Status) -> None:
         """End the run with that status.
@@ -199,17 +228,23 @@ def find_runs(experiment: str, where: str = "") -> dict[Run, dict[str, str]]:
         known = client.get_experiment_by_name(experiment)
         token: str | None = None
         while known and token != "":
-            page = client.search_runs([known.experiment_id], where, max_results=1000, page_token=token)
+            page = client.search_runs(
+                [known.experiment_id], where, max_results=1000, page_token=token
+            )
             found |= {Run(store, run.info.run_id): dict(run.data.tags) for run in page}
             token = page.token or ""
     return found
 
 
-def log_texts(client: MlflowClient, run_id: str, params: Mapping[str, str], tags: Mapping[str, str]) -> None:
+def log_texts(
+    client: MlflowClient, run_id: str, params: Mapping[str, str], tags: Mapping[str, str]
+) -> None:
     """Log params and tags in batches of the size that MLflow accepts."""
     from mlflow.entities import Param, RunTag
 
     all_params = [Param(key, value) for key, value in params.items()]
     all_tags = [RunTag(key, value) for key, value in tags.items()]
     for first in range(0, max(len(all_params), len(all_tags)), 100):
-        client.log_batch(run_id, params=all_params[first : first + 100], tags=all_tags[first : first + 100])
+        client.log_batch(
+            run_id, params=all_params[first : first + 100], tags=all_tags[first : first + 100]
+        )

@@ -70,7 +70,10 @@ def training(record: Record, inputs: Mapping[str, str], params: Params) -> track
 def outcome_tags(record: Record, iterations: int) -> dict[str, str]:
     """The tags of a finished training of `iterations` steps: the step whose weights were kept, and the model card's notes as its description."""
     step = record["kept"]["step"] if "kept" in record else iterations
-    return {"vsr.kept_step": str(step), "mlflow.note.content": "\n".join(f"- {note}" for note in record["notes"])}
+    return {
+        "vsr.kept_step": str(step),
+        "mlflow.note.content": "\n".join(f"- {note}" for note in record["notes"]),
+    }
 
 
 def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
@@ -86,9 +89,18 @@ def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
         VSRError: MLflow does not answer, or rejects the run.
     """
     corpus, degradation = result.corpus, result.degradation
-    tags = {"name": result.method, "method": result.network, "profile": result.profile, "corpus": corpus}
+    tags = {
+        "name": result.method,
+        "method": result.network,
+        "profile": result.profile,
+        "corpus": corpus,
+    }
     tags |= {"degradation": degradation, "trained_on": result.trained_on}
-    known = {name: str(value) for name, value in {**tags, "seed": result.seed}.items() if value is not None}
+    known = {
+        name: str(value)
+        for name, value in {**tags, "seed": result.seed}.items()
+        if value is not None
+    }
     run = tracking.Run.find_or_create(
         name=tracking.run_name(result.method, corpus, degradation, params.tests.corpora),
         run_key=stage.run_key,
@@ -97,7 +109,10 @@ def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
             **{f"vsr.{name}": value for name, value in known.items()},
             **tracking.device_tags(device=result.device, scoring_device=result.scoring_device),
             "vsr.suite": _suites(params, result.method, corpus, degradation),
-            "vsr.skipped": "; ".join(f"{name}: {reason}" for name, reason in result.lead.skipped.items()) or "nothing",
+            "vsr.skipped": "; ".join(
+                f"{name}: {reason}" for name, reason in result.lead.skipped.items()
+            )
+            or "nothing",
             "vsr.network": str(result.run_key),
             "mlflow.note.content": "\n".join(f"- {note}" for note in result.notes),
         },
@@ -106,7 +121,9 @@ def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
     )
     run.metrics(0, _values(result))
     for clip in list(results.samples(folder).values())[:1]:  # the report has the others
-        files = [file for name in _SAMPLES if (file := clip / f"{name}.png").exists()]  # footage may have no truth
+        files = [
+            file for name in _SAMPLES if (file := clip / f"{name}.png").exists()
+        ]  # footage may have no truth
         run.images(0, {f"{corpus}/{clip.name}/{file.stem}": read_picture(file) for file in files})
     table = stage.work / "clips.csv"
     _clips(result).to_csv(table, index=False)
@@ -114,7 +131,9 @@ def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
     run.finish("FINISHED")
 
 
-def measurement(stage: Stage, record: Record, corpus: str, cost: Cost | None, timing: Timing, params: Params) -> None:
+def measurement(
+    stage: Stage, record: Record, corpus: str, cost: Cost | None, timing: Timing, params: Params
+) -> None:
     """Log the cost of a method. Calling it again with the same cost changes nothing.
 
     Args:
@@ -128,7 +147,9 @@ def measurement(stage: Stage, record: Record, corpus: str, cost: Cost | None, ti
         VSRError: MLflow does not answer, or rejects the run.
     """
     tags = _tags(record, corpus=corpus, degradation=None)
-    where = timing.model_dump(include={"device", "hardware", "threads", "precision", "window", "frames", "fps"})
+    where = timing.model_dump(
+        include={"device", "hardware", "threads", "precision", "window", "frames", "fps"}
+    )
     run = tracking.Run.find_or_create(
         name=tracking.run_name(record["name"], corpus, None, params.tests.corpora),
         run_key=stage.run_key,
@@ -156,7 +177,10 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
         VSRError: MLflow does not answer, or rejects the run.
     """
     measured = [cell.model_dump(mode="json", exclude={"timing", "folder"}) for cell in cells]
-    identity = json.dumps([{key: suite.model_dump() for key, suite in params.suites.items()}, measured], sort_keys=True)
+    identity = json.dumps(
+        [{key: suite.model_dump() for key, suite in params.suites.items()}, measured],
+        sort_keys=True,
+    )
     run = tracking.Run.find_or_create(
         name="report",
         run_key=hashlib.sha256(identity.encode()).hexdigest()[:16],
@@ -167,7 +191,11 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
     )
     for path in sorted(folder.iterdir()):
         run.artifact(path)
-    costs = {(str(cell.run_key), cell.corpus, cell.degradation): _costs(cell.cost, cell.timing) for cell in cells if cell.timing}
+    costs = {
+        (str(cell.run_key), cell.corpus, cell.degradation): _costs(cell.cost, cell.timing)
+        for cell in cells
+        if cell.timing
+    }
     judged = _verdicts(run, cells, params)
     networks = {cell.method: str(cell.run_key) for cell in cells}
     trainings: dict[str, tracking.Run] = {}
@@ -178,7 +206,11 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
                 continue  # of another recipe, or of someone else on the same server
             if experiment == METHODS:
                 trainings[network] = other
-            pair = (tags.get("vsr.corpus"), tags.get("vsr.degradation")) if experiment == EVALUATIONS else (None, None)
+            pair = (
+                (tags.get("vsr.corpus"), tags.get("vsr.degradation"))
+                if experiment == EVALUATIONS
+                else (None, None)
+            )
             suites = _suites(params, tags["vsr.name"], *pair)
             if suites != tags.get("vsr.suite"):
                 other.tag({"vsr.suite": suites})
@@ -190,23 +222,31 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
             if cost and tags.get("vsr.measured") != digest:  # for charts of quality against cost
                 other.update(cost)
                 other.tag({"vsr.measured": digest})
-    temporary = experiments.original(workspace()) != workspace()  # its networks are not at the path that an alias gives
+    temporary = (
+        experiments.original(workspace()) != workspace()
+    )  # its networks are not at the path that an alias gives
     for key, suite in params.suites.items():
         _view(key, suite, cells, params)
         if not temporary and (leader := best(suite, cells, params)):
             training = trainings.get(networks[leader])
             if not (training and tracking.set_alias(MODEL, f"best-{key}", training)):
-                print(f"MLflow has no model of {leader}, the best of {key}: it was trained with another MLflow server.")
+                print(
+                    f"MLflow has no model of {leader}, the best of {key}: it was trained with another MLflow server."
+                )
     run.finish("FINISHED")
 
 
-def _verdicts(report: tracking.Run, cells: list[Cell], params: Params) -> dict[tuple[str, str, str], dict[str, str]]:
+def _verdicts(
+    report: tracking.Run, cells: list[Cell], params: Params
+) -> dict[tuple[str, str, str], dict[str, str]]:
     """Tag the report with the count of verdicts on published figures; returns the tags of evaluations by network and pair."""
     from pipelines.report.papers import verdicts  # only this stage needs the published figures
 
     found = verdicts.of_results(params, cells)
     if found:
-        report.tag({"vsr.verdicts": verdicts.count(found), "mlflow.note.content": verdicts.count(found)})
+        report.tag(
+            {"vsr.verdicts": verdicts.count(found), "mlflow.note.content": verdicts.count(found)}
+        )
     tags: dict[tuple[str, str, str], dict[str, str]] = {}
     for one in reversed(found):  # those of the lead protocol last
         of_run = tags.setdefault((str(one.cell.run_key), one.cell.corpus, one.cell.degradation), {})
@@ -227,12 +267,16 @@ def best(suite: Suite, cells: list[Cell], params: Params) -> str | None:
 
     Only experiments with that metric on every pair are compared, and the first wins a tie. None if there is no such experiment.
     """
-    pairs = {(corpus, degradation) for corpus in suite.corpora for degradation in suite.degradations}
+    pairs = {
+        (corpus, degradation) for corpus in suite.corpora for degradation in suite.degradations
+    }
     metric = metrics.get(suite.metrics[0])
     means: dict[str, float] = {}
     for method in suite.methods:
         values = {
-            (cell.corpus, cell.degradation): cell.protocols[cell.lead_protocol].metrics.get(metric.name)
+            (cell.corpus, cell.degradation): cell.protocols[cell.lead_protocol].metrics.get(
+                metric.name
+            )
             for cell in cells
             if cell.method == method and cell.applicable and cell.lead_protocol
         }
@@ -241,7 +285,9 @@ def best(suite: Suite, cells: list[Cell], params: Params) -> str | None:
             means[method] = sum(of_pairs) / len(of_pairs)
     if not means:
         return None
-    return max(means, key=lambda method: means[method] if metric.higher_is_better else -means[method])
+    return max(
+        means, key=lambda method: means[method] if metric.higher_is_better else -means[method]
+    )
 
 
 def _is_trained(method: str, params: Params) -> bool:
@@ -263,7 +309,11 @@ def _view(key: str, suite: Suite, cells: list[Cell], params: Params) -> None:
         params=["corpus", "degradation"],
         metrics=list(shown),
         against="cost/parameters",
-        images=[f"{corpus}/{clips[0].name}/restored" for corpus in suite.corpora if (clips := found.get(corpus))],
+        images=[
+            f"{corpus}/{clips[0].name}/restored"
+            for corpus in suite.corpora
+            if (clips := found.get(corpus))
+        ],
     )
 
 
@@ -286,7 +336,9 @@ def _tags(record: Record, *, corpus: str | None, degradation: str | None) -> dic
     return {f"vsr.{key}": str(value) for key, value in tags.items() if value is not None}
 
 
-def _suites(params: Params, name: str, corpus: str | None = None, degradation: str | None = None) -> str:
+def _suites(
+    params: Params, name: str, corpus: str | None = None, degradation: str | None = None
+) -> str:
     """The suites with a method and, if given, a pair. The names are enclosed in bars, so that a search matches whole names."""
     names = [
         key
@@ -313,10 +365,23 @@ def _values(result: Result) -> dict[str, float]:
 
 def _costs(cost: Cost | None, timing: Timing) -> dict[str, float]:
     """The cost of a method. Values that depend on the machine are prefixed with the device."""
-    timed = timing.model_dump(include={"seconds_per_frame", "seconds_p95", "seconds_p99", "throughput", "delay", "peak_memory"})
+    timed = timing.model_dump(
+        include={
+            "seconds_per_frame",
+            "seconds_p95",
+            "seconds_p99",
+            "throughput",
+            "delay",
+            "peak_memory",
+        }
+    )
     return {
         **({"cost/parameters": float(cost.parameters), "cost/gmacs": cost.gmacs} if cost else {}),
-        **{f"cost/{timing.device}_{name}": float(value) for name, value in timed.items() if value is not None},
+        **{
+            f"cost/{timing.device}_{name}": float(value)
+            for name, value in timed.items()
+            if value is not None
+        },
     }
 
 
@@ -325,7 +390,13 @@ def _clips(result: Result) -> pd.DataFrame:
     import pandas as pd
 
     return pd.DataFrame(
-        {"clip": as_text(clip), "protocol": protocol, **one.metrics, "frames": one.frames, "lossless": one.lossless}
+        {
+            "clip": as_text(clip),
+            "protocol": protocol,
+            **one.metrics,
+            "frames": one.frames,
+            "lossless": one.lossless,
+        }
         for protocol, means in result.protocols.items()
         for clip, one in means.clips.items()
     )

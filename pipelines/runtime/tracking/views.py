@@ -11,7 +11,13 @@ import time
 import zlib
 from collections.abc import Sequence
 
-from pipelines.runtime.tracking.connection import connect, exclusive, experiment_id, translate_errors, uri
+from pipelines.runtime.tracking.connection import (
+    connect,
+    exclusive,
+    experiment_id,
+    translate_errors,
+    uri,
+)
 from pipelines.runtime.tracking.encoding import image_key
 
 _TAG = "mlflow.sharedViewState."
@@ -51,15 +57,28 @@ def save_view(
         VSRError: MLflow does not answer or reports an error.
     """
     charts: list[dict[str, object]] = [
-        {"type": "BAR", "uuid": f"{name}-{metric}", "metricKey": metric, "displayName": metric} for metric in metrics
+        {"type": "BAR", "uuid": f"{name}-{metric}", "metricKey": metric, "displayName": metric}
+        for metric in metrics
     ]
-    axes = {"xaxis": {"type": "METRIC", "key": against}, "yaxis": {"type": "METRIC", "key": metrics[0]}}
+    axes = {
+        "xaxis": {"type": "METRIC", "key": against},
+        "yaxis": {"type": "METRIC", "key": metrics[0]},
+    }
     charts.append({"type": "SCATTER", "uuid": f"{name}-{against}", **axes})
     charts += [
-        {"type": "IMAGE", "uuid": f"{name}-{key}", "imageKeys": [key], "step": 0, "showRunParams": False}
+        {
+            "type": "IMAGE",
+            "uuid": f"{name}-{key}",
+            "imageKeys": [key],
+            "step": 0,
+            "showRunParams": False,
+        }
         for key in map(image_key, images)
     ]
-    columns = [*(f"metrics.`{key}`" for key in [*metrics, against]), *(f"params.`{key}`" for key in params)]
+    columns = [
+        *(f"metrics.`{key}`" for key in [*metrics, against]),
+        *(f"params.`{key}`" for key in params),
+    ]
     state = {
         "searchFilter": where,
         "orderByKey": f"params.`{params[-1]}`",
@@ -72,8 +91,13 @@ def save_view(
         "columnWidths": {_RUN_NAME: _NAME_WIDTH},
         "runsHiddenMode": "FIRST_20_RUNS",
         "isAccordionReordered": True,
-        "compareRunSections": [{"uuid": name, "name": title, "display": True, "isReordered": False}],
-        "compareRunCharts": [{**chart, "metricSectionId": name, "runsCountToCompare": 20, "deleted": False} for chart in charts],
+        "compareRunSections": [
+            {"uuid": name, "name": title, "display": True, "isReordered": False}
+        ],
+        "compareRunCharts": [
+            {**chart, "metricSectionId": name, "runsCountToCompare": 20, "deleted": False}
+            for chart in charts
+        ],
     }
     packed = "deflate;" + base64.b64encode(zlib.compress(json.dumps(state).encode())).decode()
     key = f"{_TAG}{name}"

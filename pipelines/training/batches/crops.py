@@ -52,7 +52,13 @@ class Orientation:
 
     def turn_prior(self, kind: Kind, planes: np.ndarray) -> np.ndarray:
         """A prior (..., C, H, W) in this orientation. Vectors change direction too, see `kinds.flip`."""
-        return kinds.flip(kind, planes, horizontal=self.horizontal, vertical=self.vertical, transpose=self.transpose)
+        return kinds.flip(
+            kind,
+            planes,
+            horizontal=self.horizontal,
+            vertical=self.vertical,
+            transpose=self.transpose,
+        )
 
 
 UPRIGHT = Orientation(False, False, False)
@@ -87,7 +93,12 @@ class Window:
     def read_prior(self, prior: str, store: Store) -> np.ndarray:
         """The crop of a prior, (T, C, h, w), see `kinds.planes`."""
         rows, columns = self._slices(1)
-        return np.stack([kinds.frame_planes(kinds.get(prior), store, self.clip, t, rows, columns) for t in self.frames])
+        return np.stack(
+            [
+                kinds.frame_planes(kinds.get(prior), store, self.clip, t, rows, columns)
+                for t in self.frames
+            ]
+        )
 
     def _slices(self, scale: int) -> tuple[slice, slice]:
         return (
@@ -101,13 +112,18 @@ class _WindowSampler:
 
     def __init__(self, clips: Sequence[Clip], clip_length: int) -> None:
         self._clips, self._length = clips, clip_length
-        self._ends = np.cumsum([clip.frames - clip_length + 1 for clip in clips])  # possible first frames up to each clip's end
+        self._ends = np.cumsum(
+            [clip.frames - clip_length + 1 for clip in clips]
+        )  # possible first frames up to each clip's end
 
     def draw(self, rng: np.random.Generator, side: int) -> Window:
         position = int(rng.integers(0, self._ends[-1]))
         index = int(np.searchsorted(self._ends, position, side="right"))
         clip, first = self._clips[index], position - (int(self._ends[index - 1]) if index else 0)
-        top, left = (int(rng.integers(0, length - side + 1)) for length in (clip.attributes.height, clip.attributes.width))
+        top, left = (
+            int(rng.integers(0, length - side + 1))
+            for length in (clip.attributes.height, clip.attributes.width)
+        )
         return Window(clip.name, range(first, first + self._length), top, left, side, side)
 
 
@@ -171,8 +187,11 @@ class PairCrops:
         hr_frames = fit.spanned(self._lr.clip(window.clip), window.frames)
         clips = {"lr": window.read(self._lr), "hr": window.read(self._hr, self.scale, hr_frames)}
         priors = {name: window.read_prior(name, store) for name, store in self._priors.items()}
-        return {name: _compact_frames(orientation.turn(frames)) for name, frames in clips.items()} | {
-            name: _compact_prior(orientation.turn_prior(kinds.get(name), planes)) for name, planes in priors.items()
+        return {
+            name: _compact_frames(orientation.turn(frames)) for name, frames in clips.items()
+        } | {
+            name: _compact_prior(orientation.turn_prior(kinds.get(name), planes))
+            for name, planes in priors.items()
         }
 
     def batch(self, step: int, indices: Iterable[int]) -> Batch:
@@ -237,9 +256,13 @@ class FlowCrops:
         self.clip_set = clip_set(hr, split, crop, 2)
         self._clips = [clip for clip in self.clip_set.clips if clip.name in with_flow]
         if not self._clips:
-            raise VSRError(f"no {split} clip of {hr.path} with exact flow fits `crop` {crop}: lower it, or add larger clips.")
+            raise VSRError(
+                f"no {split} clip of {hr.path} with exact flow fits `crop` {crop}: lower it, or add larger clips."
+            )
         smallest = min(min(clip.attributes.height, clip.attributes.width) for clip in self._clips)
-        self._scale = next(scale for scale in (FLOW_SCALE, FLOW_SCALE // 2, 1) if crop * scale <= smallest)
+        self._scale = next(
+            scale for scale in (FLOW_SCALE, FLOW_SCALE // 2, 1) if crop * scale <= smallest
+        )
 
     def sample(self, step: int, index: int) -> Batch:
         """Crop `index` of the global batch of `step`.
@@ -253,11 +276,19 @@ class FlowCrops:
         first = int(rng.integers(0, clip.frames - 1))
         forward = bool(rng.integers(0, 2))
         scale, side = self._scale, self._crop * self._scale
-        top, left = (int(rng.integers(0, length - side + 1)) for length in (clip.attributes.height, clip.attributes.width))
+        top, left = (
+            int(rng.integers(0, length - side + 1))
+            for length in (clip.attributes.height, clip.attributes.width)
+        )
         orientation = Orientation.draw(rng)
         pair = flow_pair(self._hr, self._truth, clip.name, first, forward)
-        first_frame, second_frame, vectors, shown = (array[top : top + side, left : left + side] for array in pair)
-        ref, supp, visible = (reduce(to_tensor(orientation.turn(image)), scale) for image in (first_frame, second_frame, shown))
+        first_frame, second_frame, vectors, shown = (
+            array[top : top + side, left : left + side] for array in pair
+        )
+        ref, supp, visible = (
+            reduce(to_tensor(orientation.turn(image)), scale)
+            for image in (first_frame, second_frame, shown)
+        )
         turned = orientation.turn_prior(KINDS["motion"], np.moveaxis(vectors, -1, 0))
         flow = reduce(as_tensor(turned), scale) / scale
         return {"ref": ref, "supp": supp, "flow": flow, "visible": visible * _lands_inside(flow)}
@@ -272,7 +303,11 @@ def _compact_frames(frames: np.ndarray) -> Tensor:
 
 
 def _compact_prior(planes: np.ndarray) -> Tensor:
-    return torch.from_numpy(np.ascontiguousarray(planes)) if planes.dtype == np.bool_ else as_tensor(planes)
+    return (
+        torch.from_numpy(np.ascontiguousarray(planes))
+        if planes.dtype == np.bool_
+        else as_tensor(planes)
+    )
 
 
 def stack(samples: Iterable[Batch]) -> Batch:
@@ -293,7 +328,9 @@ def flow_clips(hr: Store, truth: Store, split: str) -> list[Clip]:
         )
     clips = [clip for clip in hr.split(split) if clip.name in truth.clips]
     if not clips:
-        raise VSRError(f"{truth.path} has none of the {split} clips of {hr.path}: ingest the corpus again.")
+        raise VSRError(
+            f"{truth.path} has none of the {split} clips of {hr.path}: ingest the corpus again."
+        )
     return clips
 
 
@@ -310,7 +347,9 @@ def flow_pair(
         ref, supp (H, W, 3) uint8, flow (H, W, 2) float32 in pixels with ref(p) ~ supp(p + flow(p)),
         visible (H, W, 1) float32, 0 where a pixel of ref is occluded in supp.
     """
-    ref, supp, direction = (first, first + 1, "forward") if forward else (first + 1, first, "backward")
+    ref, supp, direction = (
+        (first, first + 1, "forward") if forward else (first + 1, first, "backward")
+    )
     flow = truth.frame(clip, ref, f"flow_{direction}").astype(np.float32)
     hidden = truth.frame(clip, ref, f"occlusion_{direction}")
     visible = 1.0 - hidden.reshape(*flow.shape[:2], 1).astype(np.float32)
@@ -343,7 +382,9 @@ def common_scale(hr: Store, clips: Sequence[Clip], lr: str) -> tuple[int, int]:
     scales = set()
     for clip in clips:
         if clip.name not in hr.clips:
-            raise VSRError(f"clip {clip.name!r} of {lr} is not in {hr.path}: degrade the corpus again.")
+            raise VSRError(
+                f"clip {clip.name!r} of {lr} is not in {hr.path}: degrade the corpus again."
+            )
         original = hr.clips[clip.name]
         if fit.differs_in_time(original, clip):
             raise VSRError(
@@ -360,7 +401,9 @@ def common_scale(hr: Store, clips: Sequence[Clip], lr: str) -> tuple[int, int]:
         scales.add((scale, fit.time_factor(clip)))
     if len(scales) > 1:
         found = sorted({scale for scale, _ in scales})
-        raise VSRError(f"the clips of {lr} have the scales {found}: training needs a degradation with one integer scale.")
+        raise VSRError(
+            f"the clips of {lr} have the scales {found}: training needs a degradation with one integer scale."
+        )
     return scales.pop()
 
 
@@ -373,11 +416,15 @@ def check_prior(name: str, prior: Store, lr: Store, clip: Clip) -> None:
     found = prior.clips.get(clip.name)
     expected = clip.frames, clip.attributes.height, clip.attributes.width
     if found is None or (found.frames, found.attributes.height, found.attributes.width) != expected:
-        raise VSRError(f"{prior.path} does not match the frames of clip {clip.name!r} of {lr.path}: compute the prior again.")
+        raise VSRError(
+            f"{prior.path} does not match the frames of clip {clip.name!r} of {lr.path}: compute the prior again."
+        )
     columns = prior.columns(clip.name)
     missing = [column for column in kinds.get(name).columns if column not in columns]
     if missing:
-        raise VSRError(f"{prior.path} has no {name} ({', '.join(missing)}), only {', '.join(columns)}: choose a prior that has.")
+        raise VSRError(
+            f"{prior.path} has no {name} ({', '.join(missing)}), only {', '.join(columns)}: choose a prior that has."
+        )
 
 
 def _check_axes(normals: Store) -> None:

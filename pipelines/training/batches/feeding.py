@@ -21,7 +21,9 @@ def to_device(batch: Batch, device: torch.device) -> Batch:
     """Copy a batch from the CPU to a device, without waiting for the copy."""
     if gpu_module(device) is None:
         return {name: tensor.to(device) for name, tensor in batch.items()}
-    return {name: tensor.pin_memory().to(device, non_blocking=True) for name, tensor in batch.items()}
+    return {
+        name: tensor.pin_memory().to(device, non_blocking=True) for name, tensor in batch.items()
+    }
 
 
 def send(batch: Batch, device: torch.device) -> Batch:
@@ -40,7 +42,9 @@ class Uploads:
         self._device, self._gpu = device, gpu_module(device)
         if self._gpu is not None:
             self._stream = self._gpu.Stream(device)
-            self._stream.wait_stream(self._gpu.current_stream(device))  # a task may use what it has already put on the device
+            self._stream.wait_stream(
+                self._gpu.current_stream(device)
+            )  # a task may use what it has already put on the device
 
     def begin(self, make: Callable[[], Batch]) -> tuple[Batch, Any]:
         """Make a batch on the stream, in any thread. Returns the arguments of `finish`: the batch, and the event of its arrival."""

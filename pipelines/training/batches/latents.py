@@ -46,7 +46,9 @@ def two_stages(network: Network) -> TwoStages:
         VSRError: it has none.
     """
     if not isinstance(network, TwoStages):
-        raise VSRError(f"{network.name} has no decoder to train on stored latents: use `latents` only with sdatc or sdatc_mini.")
+        raise VSRError(
+            f"{network.name} has no decoder to train on stored latents: use `latents` only with sdatc or sdatc_mini."
+        )
     return network
 
 
@@ -68,14 +70,26 @@ class Sampler:
         """Yield the latents of the frames of a clip, then its attributes, see `store_builder.build`."""
         clip = self._lr.clip(name)
         for part, keep in chunks(clip.frames, self._network.chunk, 0):
-            window = Window(name, range(part.start, part.stop), 0, 0, clip.attributes.height, clip.attributes.width)
+            window = Window(
+                name,
+                range(part.start, part.stop),
+                0,
+                0,
+                clip.attributes.height,
+                clip.attributes.width,
+            )
             yield [{LATENTS: frame} for frame in self._sample(window)[keep]]
         yield replace(clip.attributes, parameters={})
 
     @torch.inference_mode()
     def _sample(self, window: Window) -> np.ndarray:
-        priors = {name: as_tensor(window.read_prior(name, self._prior))[None].to(self._device) for name in self._network.priors}
-        latents = two_stages(self._network).sample_latents(to_tensor(window.read(self._lr))[None].to(self._device), **priors)
+        priors = {
+            name: as_tensor(window.read_prior(name, self._prior))[None].to(self._device)
+            for name in self._network.priors
+        }
+        latents = two_stages(self._network).sample_latents(
+            to_tensor(window.read(self._lr))[None].to(self._device), **priors
+        )
         return latents[0].half().cpu().contiguous().numpy()
 
 
@@ -92,13 +106,23 @@ class WithLatents(Stored):
     """
 
     def __init__(
-        self, training: Training, hr: Store, lr: Store, priors: Mapping[str, Store], latents: Store, network: Network
+        self,
+        training: Training,
+        hr: Store,
+        lr: Store,
+        priors: Mapping[str, Store],
+        latents: Store,
+        network: Network,
     ) -> None:
         super().__init__(training, hr, lr, priors)
         if two_stages(network).stage != "decoder":
-            raise VSRError("stored latents only train the decoder: choose a profile with `stage: decoder`, or another start.")
+            raise VSRError(
+                "stored latents only train the decoder: choose a profile with `stage: decoder`, or another start."
+            )
         if not training.upright or training.mirror:
-            raise VSRError("latents cannot be flipped like frames: set `upright: true` and `mirror: false` in the recipe.")
+            raise VSRError(
+                "latents cannot be flipped like frames: set `upright: true` and `mirror: false` in the recipe."
+            )
         self._latents, self._reduction = latents, two_stages(network).reduction
         self._clips = self._crops.clip_set.clips
         self._ends = np.cumsum([clip.frames - training.clip_length + 1 for clip in self._clips])
@@ -110,19 +134,29 @@ class WithLatents(Stored):
         scale, side = self._crops.scale, self._training.crop
         cell = max(1, self._reduction // scale)  # LR pixels per latent
         rng = generator(self._training.seed, step, index)
-        clip = self._clips[int(np.searchsorted(self._ends, rng.integers(self._ends[-1]), side="right"))]
+        clip = self._clips[
+            int(np.searchsorted(self._ends, rng.integers(self._ends[-1]), side="right"))
+        ]
         first = int(rng.integers(clip.frames - self._training.clip_length + 1))
         top, left = (
-            cell * int(rng.integers((whole - side) // cell + 1)) for whole in (clip.attributes.height, clip.attributes.width)
+            cell * int(rng.integers((whole - side) // cell + 1))
+            for whole in (clip.attributes.height, clip.attributes.width)
         )
-        window = Window(clip.name, range(first, first + self._training.clip_length), top, left, side, side)
+        window = Window(
+            clip.name, range(first, first + self._training.clip_length), top, left, side, side
+        )
         rows, columns = (
-            slice(edge * scale // self._reduction, -(-(edge + side) * scale // self._reduction)) for edge in (top, left)
+            slice(edge * scale // self._reduction, -(-(edge + side) * scale // self._reduction))
+            for edge in (top, left)
         )
-        latents = np.stack([self._latents.frame(clip.name, t, LATENTS)[:, rows, columns] for t in window.frames])
+        latents = np.stack(
+            [self._latents.frame(clip.name, t, LATENTS)[:, rows, columns] for t in window.frames]
+        )
         sample = {
             "lr": to_planes(window.read(self._lr)),
             "hr": to_planes(window.read(self._hr, scale)),
             LATENTS: as_tensor(latents),
         }
-        return sample | {name: as_tensor(window.read_prior(name, store)) for name, store in self._priors.items()}
+        return sample | {
+            name: as_tensor(window.read_prior(name, store)) for name, store in self._priors.items()
+        }

@@ -51,7 +51,9 @@ def divide(batch: int, rank: int, world: int, most: int | None) -> list[range]:
         VSRError: there are more ranks than samples.
     """
     if world > batch:
-        raise VSRError(f"{world} workers cannot share a batch of {batch}: lower VSR_TRAIN_WORKERS to {batch}.")
+        raise VSRError(
+            f"{world} workers cannot share a batch of {batch}: lower VSR_TRAIN_WORKERS to {batch}."
+        )
     share = range(rank * batch // world, (rank + 1) * batch // world)
     size = most or len(share)
     return [share[first : first + size] for first in range(0, len(share), size)]
@@ -69,11 +71,19 @@ class Feeder:
     """
 
     def __init__(
-        self, make: Callable[[int, range], Batch], steps: range, parts: Sequence[range], device: torch.device = CPU
+        self,
+        make: Callable[[int, range], Batch],
+        steps: range,
+        parts: Sequence[range],
+        device: torch.device = CPU,
     ) -> None:
         self._count, self._uploads = len(parts), Uploads(device)
         self._threads = ThreadPoolExecutor(_AHEAD, thread_name_prefix="batches")
-        self._later = (self._threads.submit(self._uploads.begin, partial(make, step, part)) for step in steps for part in parts)
+        self._later = (
+            self._threads.submit(self._uploads.begin, partial(make, step, part))
+            for step in steps
+            for part in parts
+        )
         self._upcoming: deque[Future[tuple[Batch, object]]] = deque(islice(self._later, _AHEAD))
         self.waited = 0.0
         """Seconds that the current step has waited for its samples."""

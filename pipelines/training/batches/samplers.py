@@ -90,7 +90,9 @@ class Stored:
         VSRError: the stores do not belong together, or do not fit the recipe.
     """
 
-    def __init__(self, training: Training, hr: Store, lr: Store, priors: Mapping[str, Store] | None = None) -> None:
+    def __init__(
+        self, training: Training, hr: Store, lr: Store, priors: Mapping[str, Store] | None = None
+    ) -> None:
         self._hr, self._lr, self._priors, self._training = hr, lr, priors or {}, training
         self._crops = PairCrops(
             hr,
@@ -108,11 +110,16 @@ class Stored:
         self.scale: float | None = self._crops.scale
         self.time_scale = self._crops.time_scale
         if common_scale(hr, clips, str(lr.path)) != (self.scale, self.time_scale):
-            raise VSRError(f"the clips of {lr.path} have several scales: training needs a degradation with one integer scale.")
+            raise VSRError(
+                f"the clips of {lr.path} have several scales: training needs a degradation with one integer scale."
+            )
         for clip in clips:
             for name, prior in self._priors.items():
                 check_prior(name, prior, lr, clip)
-        self.views = [View(clip, self._crops.scale, index < validation.SHOWN) for index, clip in enumerate(clips)]
+        self.views = [
+            View(clip, self._crops.scale, index < validation.SHOWN)
+            for index, clip in enumerate(clips)
+        ]
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
         batch = send(stack(self._crops.compact(step, index) for index in indices), device)
@@ -120,10 +127,17 @@ class Stored:
 
     def middle(self, view: View, device: torch.device = CPU) -> Batch:
         chosen = self._training.validate_on
-        window = Window.middle(view.clip, self._training.validated_frames, chosen.crop if chosen else validation.SIDE)
+        window = Window.middle(
+            view.clip, self._training.validated_frames, chosen.crop if chosen else validation.SIDE
+        )
         hr_frames = fit.spanned(view.clip, window.frames)
-        clip = {"lr": to_tensor(window.read(self._lr)), "hr": to_tensor(window.read(self._hr, self._crops.scale, hr_frames))}
-        clip |= {name: as_tensor(window.read_prior(name, store)) for name, store in self._priors.items()}
+        clip = {
+            "lr": to_tensor(window.read(self._lr)),
+            "hr": to_tensor(window.read(self._hr, self._crops.scale, hr_frames)),
+        }
+        clip |= {
+            name: as_tensor(window.read_prior(name, store)) for name, store in self._priors.items()
+        }
         return to_device(clip, device)
 
 
@@ -151,7 +165,9 @@ class Degraded:
         self._steps, self._training, self._hr = training.degradation, training, hr
         self._range, self._cores = training.scales, torch.get_num_threads()
         recipes.check(self._steps)
-        low, high = (self._range.low, self._range.high) if self._range else (_scale(self._steps),) * 2
+        low, high = (
+            (self._range.low, self._range.high) if self._range else (_scale(self._steps),) * 2
+        )
         self.scale = None if self._range else low
         self.time_scale = time_scale_of(self._steps)
         side, frames = self._hr_side(high), hr_frames_needed(self._steps, training.clip_length)
@@ -168,7 +184,9 @@ class Degraded:
         black = torch.zeros(frames, 3, side, side, dtype=torch.uint8)
         trial, _ = self._pair(np.random.default_rng(0), black, side / training.crop, 25)
         if trial["lr"].shape[-1] != training.crop:
-            raise VSRError("a `degradation` with a range of scales may have no other step that resizes frames: remove that step.")
+            raise VSRError(
+                "a `degradation` with a range of scales may have no other step that resizes frames: remove that step."
+            )
         self.notes = self._crops.clip_set.notes
         clips = self._crops.clip_set.held_out or validation.clips(hr)
         scales = _integer_scales(self._range) if self._range else [low]
@@ -184,30 +202,36 @@ class Degraded:
             assert self.scale is not None
             return self._hr_side(self.scale)
         # The fourth number separates this draw from those of the crops, which use three.
-        drawn = generator(self._training.seed, step, 0, 1).uniform(self._range.low, self._range.high)
+        drawn = generator(self._training.seed, step, 0, 1).uniform(
+            self._range.low, self._range.high
+        )
         return round(self._training.crop * drawn)
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
         return send(stack(pair for pair, _ in self._compacts(step, indices, device)), device)
 
-    def sample(self, step: int, index: int, device: torch.device = CPU) -> tuple[Batch, recipes.DrawnRecipe]:
+    def sample(
+        self, step: int, index: int, device: torch.device = CPU
+    ) -> tuple[Batch, recipes.DrawnRecipe]:
         """Sample `index` of the global batch of `step`, without N, and its degradation as drawn."""
         pair, drawn = self._compact(step, index)
         return send(pair, device), drawn
 
-    def _compacts(self, step: int, indices: Iterable[int], device: torch.device) -> Iterable[tuple[Batch, recipes.DrawnRecipe]]:
+    def _compacts(
+        self, step: int, indices: Iterable[int], device: torch.device
+    ) -> Iterable[tuple[Batch, recipes.DrawnRecipe]]:
         """`_compact` of every index; side by side unless the training itself needs the cores."""
         each = partial(self._compact, step)
-        return map(each, indices) if device.type == "cpu" else _threads(self._cores).map(each, indices)
+        return (
+            map(each, indices) if device.type == "cpu" else _threads(self._cores).map(each, indices)
+        )
 
     def _compact(self, step: int, index: int) -> tuple[Batch, recipes.DrawnRecipe]:
         """`sample` in the types of `_pair`."""
         clip, hr = self._crops.sample(step, index)
         random = generator(self._training.seed, step, index, 2)
         scale = hr.shape[-1] / self._training.crop
-        if (
-            self._training.mirror
-        ):  # before the degradation, whose parameters keep changing over the reversed half (RealBasicVSR, Sec. 5)
+        if self._training.mirror:  # before the degradation, whose parameters keep changing over the reversed half (RealBasicVSR, Sec. 5)
             hr = torch.cat([hr, hr.flip(0)])
         return self._pair(random, hr, scale, self._hr.clips[clip].attributes.fps)
 
@@ -215,10 +239,17 @@ class Degraded:
         multiple = int(view.scale) if view.scale.is_integer() else 1
         frames = hr_frames_needed(self._steps, self._training.validated_frames)
         chosen = self._training.validate_on
-        window = Window.middle(view.clip, frames, round(chosen.crop * view.scale) if chosen else validation.SIDE, multiple)
+        window = Window.middle(
+            view.clip,
+            frames,
+            round(chosen.crop * view.scale) if chosen else validation.SIDE,
+            multiple,
+        )
         hr = torch.from_numpy(window.read(self._hr)).permute(0, 3, 1, 2)
         random, fps = rng("validation", view.clip.name), view.clip.attributes.fps
-        return send(self._pair(random, hr, view.scale, fps, self._training.validated_frames)[0], device)
+        return send(
+            self._pair(random, hr, view.scale, fps, self._training.validated_frames)[0], device
+        )
 
     def _hr_side(self, scale: float) -> int:
         """The side of the HR crops at a scale, rounded up so that they cover the LR crop, or to the nearest pixel for drawn scales."""
@@ -226,7 +257,12 @@ class Degraded:
         return round(side) if self._range else math.ceil(side - 1e-9)
 
     def _pair(
-        self, random: np.random.Generator, hr: Tensor, scale: float, fps: float, frames: int | None = None
+        self,
+        random: np.random.Generator,
+        hr: Tensor,
+        scale: float,
+        fps: float,
+        frames: int | None = None,
     ) -> tuple[Batch, recipes.DrawnRecipe]:
         """Degrade an HR clip (T, 3, H, W) uint8 RGB; returns the sample, for `send`, and the degradation as drawn.
         The sample has at most `frames` LR frames, by default those of a training crop.
@@ -236,19 +272,28 @@ class Degraded:
         """
         height, width = hr.shape[-2:]
         drawn = draw(_with_scale(self._steps, scale), random, len(hr), (height, width), fps)
-        kept = recipes.hr_indices(drawn)[: frames or self._training.clip_length * (1 + self._training.mirror)]
+        kept = recipes.hr_indices(drawn)[
+            : frames or self._training.clip_length * (1 + self._training.mirror)
+        ]
         spanned = hr[kept[0] : kept[-1] + 1]
         height, width = drawn["crop"]
         pair = {"hr": spanned[..., :height, :width]}
         if self._training.sharpened:
             sharpen, *rest = drawn["steps"]
-            sharp = unsharp(hr[..., :height, :width].double(), sharpen["weight"], sharpen["radius"], sharpen["threshold"])
+            sharp = unsharp(
+                hr[..., :height, :width].double(),
+                sharpen["weight"],
+                sharpen["radius"],
+                sharpen["threshold"],
+            )
             pair[SHARPENED] = sharp[kept[0] : kept[-1] + 1].float() / 255
             pair["lr"] = _levels({**drawn, "steps": rest}, sharp)[: len(kept)]
         else:
             pair["lr"] = _levels(drawn, hr)[: len(kept)]
         if self.time_scale > 1:
-            pair["between"] = _levels(recipes.spatial_steps(drawn, (hr.shape[-2], hr.shape[-1])), spanned)
+            pair["between"] = _levels(
+                recipes.spatial_steps(drawn, (hr.shape[-2], hr.shape[-1])), spanned
+            )
         return pair, drawn
 
 
@@ -271,7 +316,9 @@ def _levels(drawn: recipes.DrawnRecipe, clip: Tensor) -> Tensor:
 def mirrored(batch: Batch) -> Batch:
     """Clips and priors (N, T, ...), each followed by its reverse, (N, 2T, ...)."""
     return {
-        name: mirror_in_time(name, clips) if name in KINDS else torch.cat([clips, clips.flip(1)], dim=1)
+        name: mirror_in_time(name, clips)
+        if name in KINDS
+        else torch.cat([clips, clips.flip(1)], dim=1)
         for name, clips in batch.items()
     }
 
@@ -289,7 +336,11 @@ class MetaTasks(Degraded):
 
     def __init__(self, training: Training, hr: Store) -> None:
         super().__init__(training, hr)
-        if self.scale is None or self.scale != round(self.scale) or training.crop % round(self.scale):
+        if (
+            self.scale is None
+            or self.scale != round(self.scale)
+            or training.crop % round(self.scale)
+        ):
             raise VSRError(
                 f"meta-learning downscales LR crops of `crop` {training.crop} a second time: set `crop` to a multiple of the scale of the "
                 "`degradation`, which must be a single integer."
@@ -330,14 +381,18 @@ def source(training: Training, hr: Store, lr: Store | None, priors: Mapping[str,
             )
         return MetaTasks(training, hr) if training.meta else Degraded(training, hr)
     if lr is None:
-        raise VSRError("there are no LR clips and the recipe has no `degradation`: add one, or train on a pair.")
+        raise VSRError(
+            "there are no LR clips and the recipe has no `degradation`: add one, or train on a pair."
+        )
     return Stored(training, hr, lr, priors)
 
 
 def _with_scale(steps: Recipe, scale: float) -> Recipe:
     """The degradation with `scale` in place of its range of scales."""
     return [
-        step.model_copy(update={"scale": scale}) if isinstance(step, Bicubic) and isinstance(step.scale, Range) else step
+        step.model_copy(update={"scale": scale})
+        if isinstance(step, Bicubic) and isinstance(step.scale, Range)
+        else step
         for step in steps
     ]
 
@@ -354,7 +409,9 @@ def _scale(steps: Recipe) -> float:
 
 def _integer_scales(scales: Range) -> list[float]:
     """The integer scales in a range, which are validated."""
-    found = [float(scale) for scale in range(max(2, math.ceil(scales.low)), math.floor(scales.high) + 1)]
+    found = [
+        float(scale) for scale in range(max(2, math.ceil(scales.low)), math.floor(scales.high) + 1)
+    ]
     if not found:
         raise VSRError(
             f"the range of scales from {scales.low:g} to {scales.high:g} has no integer to validate at: include one of at least 2."

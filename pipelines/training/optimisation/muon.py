@@ -27,7 +27,9 @@ class Muon(torch.optim.Optimizer):
         weight_decay: decoupled, as in AdamW.
     """
 
-    def __init__(self, params: Any, betas: tuple[float, float], weight_decay: float, lr: float = 1e-3) -> None:
+    def __init__(
+        self, params: Any, betas: tuple[float, float], weight_decay: float, lr: float = 1e-3
+    ) -> None:
         super().__init__(params, {"lr": lr, "betas": betas, "weight_decay": weight_decay})
 
     @torch.no_grad()
@@ -37,19 +39,28 @@ class Muon(torch.optim.Optimizer):
             for parameter in group["params"]:
                 if parameter.grad is not None:
                     parameter.mul_(1 - group["lr"] * group["weight_decay"])
-                    parameter.sub_(self._direction(parameter, parameter.grad, *group["betas"]), alpha=group["lr"])
+                    parameter.sub_(
+                        self._direction(parameter, parameter.grad, *group["betas"]),
+                        alpha=group["lr"],
+                    )
 
     def _direction(self, parameter: Tensor, gradient: Tensor, beta1: float, beta2: float) -> Tensor:
         state = self.state[parameter]
         if not state:
             moments = ("exp_avg",) if parameter.dim() > 1 else ("exp_avg", "exp_avg_sq")
-            state.update({name: torch.zeros_like(parameter) for name in moments}, step=torch.zeros(()))
+            state.update(
+                {name: torch.zeros_like(parameter) for name in moments}, step=torch.zeros(())
+            )
         state["step"] += 1
         momentum = state["exp_avg"].lerp_(gradient, 1 - beta1)
         if parameter.dim() > 1:
             matrix = gradient.lerp(momentum, beta1).flatten(1)
-            return orthogonalise(matrix).reshape(parameter.shape) * (_ADAM_RMS * max(matrix.shape) ** 0.5)
-        variance = state["exp_avg_sq"].lerp_(gradient.square(), 1 - beta2) / (1 - beta2 ** state["step"])
+            return orthogonalise(matrix).reshape(parameter.shape) * (
+                _ADAM_RMS * max(matrix.shape) ** 0.5
+            )
+        variance = state["exp_avg_sq"].lerp_(gradient.square(), 1 - beta2) / (
+            1 - beta2 ** state["step"]
+        )
         return momentum / (1 - beta1 ** state["step"]) / (variance.sqrt() + 1e-8)
 
 

@@ -67,7 +67,9 @@ class Selection:
 
     def finish(self, validate: Callable[[], float]) -> None:
         """Choose the weights to keep. `validate` returns the PSNR of the network's current weights, which are unchanged afterwards."""
-        if 0 not in self._psnrs:  # nothing was validated, or the training resumed from a state of an earlier release
+        if (
+            0 not in self._psnrs
+        ):  # nothing was validated, or the training resumed from a state of an earlier release
             return
         last = max(self._psnrs)
         step, blend, psnr = last, 1.0, self._psnrs[last]
@@ -96,7 +98,11 @@ class Selection:
 
     def restore(self, state: Mapping[str, Any]) -> None:
         """Continue from a `state`."""
-        self._psnrs, self._best, self._outcome = dict(state["psnrs"]), state["best"], state["outcome"]
+        self._psnrs, self._best, self._outcome = (
+            dict(state["psnrs"]),
+            state["best"],
+            state["outcome"],
+        )
 
     def _trained(self) -> dict[int, float]:
         return {step: psnr for step, psnr in self._psnrs.items() if step}
@@ -107,7 +113,9 @@ def mix(first: Mapping[str, Tensor], second: Mapping[str, Tensor], share: float)
     nearer = second if share >= 0.5 else first
     exact = share in (0, 1)
     return {
-        name: torch.lerp(first[name], second[name], share) if value.is_floating_point() and not exact else value
+        name: torch.lerp(first[name], second[name], share)
+        if value.is_floating_point() and not exact
+        else value
         for name, value in nearer.items()
     }
 
@@ -116,16 +124,28 @@ def describe(outcome: Outcome, iterations: int, keep_best: bool) -> list[str]:
     """Notes for the model card: the kept step, an early stop, a collapse. None for an ordinary training that keeps its last weights."""
     notes = []
     if outcome["highest_psnr"] - outcome["last_psnr"] > COLLAPSE:
-        advice = "lower `rate`" if keep_best else "these last weights were kept; lower `rate`, or set `keep: best`"
-        notes.append(f"the validation collapsed from {outcome['highest_psnr']:.2f} to {outcome['last_psnr']:.2f} dB: {advice}")
+        advice = (
+            "lower `rate`"
+            if keep_best
+            else "these last weights were kept; lower `rate`, or set `keep: best`"
+        )
+        notes.append(
+            f"the validation collapsed from {outcome['highest_psnr']:.2f} to {outcome['last_psnr']:.2f} dB: {advice}"
+        )
     if outcome["steps"] < iterations:
-        notes.append(f"stopped early, at step {outcome['steps']} of {iterations}, because the validation no longer improved")
+        notes.append(
+            f"stopped early, at step {outcome['steps']} of {iterations}, because the validation no longer improved"
+        )
     if keep_best and not outcome["step"]:
         notes.append(
             f"nothing was gained: no step beat the initial weights ({outcome['psnr']:.2f} dB in validation), so they were kept"
         )
     elif keep_best:
-        blend = f", blended at {outcome['blend']:.0%} with the initial weights" if outcome["blend"] < 1 else ""
+        blend = (
+            f", blended at {outcome['blend']:.0%} with the initial weights"
+            if outcome["blend"] < 1
+            else ""
+        )
         gain = outcome["psnr"] - outcome["initial_psnr"]
         notes.append(
             f"kept step {outcome['step']}{blend}: {outcome['psnr']:.2f} dB in validation, {gain:+.2f} dB over the initial weights"
@@ -139,4 +159,6 @@ def _best_step(psnrs: Mapping[int, float]) -> int:
 
 
 def _copy(network: nn.Module) -> Weights:
-    return {name: value.detach().to("cpu", copy=True) for name, value in network.state_dict().items()}
+    return {
+        name: value.detach().to("cpu", copy=True) for name, value in network.state_dict().items()
+    }

@@ -25,15 +25,25 @@ from tests.support.checkpoint_files import in_mmagic, same
 from tests.support.networks.small_basicvsr import small
 
 
-@pytest.mark.parametrize("network", [small(base="bicubic"), models.create("spynet"), models.create("bicubic", scale=2)])
+@pytest.mark.parametrize(
+    "network", [small(base="bicubic"), models.create("spynet"), models.create("bicubic", scale=2)]
+)
 def test_saved_networks_come_back(network: Network, tmp_path: Path) -> None:
     models.save(network, tmp_path / "new" / "model.safetensors")
     loaded = models.load(tmp_path / "new" / "model.safetensors")
-    assert (loaded.name, loaded.options) == (network.name, network.options) and same(network, loaded)
+    assert (loaded.name, loaded.options) == (network.name, network.options) and same(
+        network, loaded
+    )
     assert not loaded.training
     models.save(loaded, tmp_path / "again.safetensors")
-    assert (tmp_path / "again.safetensors").read_bytes() == (tmp_path / "new" / "model.safetensors").read_bytes()
-    assert {path.name for path in tmp_path.rglob("*")} == {"new", "model.safetensors", "again.safetensors"}
+    assert (tmp_path / "again.safetensors").read_bytes() == (
+        tmp_path / "new" / "model.safetensors"
+    ).read_bytes()
+    assert {path.name for path in tmp_path.rglob("*")} == {
+        "new",
+        "model.safetensors",
+        "again.safetensors",
+    }
     (tmp_path / "other").touch()  # whoever shares the folder reads both
     assert (tmp_path / "again.safetensors").stat().st_mode == (tmp_path / "other").stat().st_mode
 
@@ -48,7 +58,14 @@ def test_checkpoints_of_basicsr(wrapper: str | None, tmp_path: Path) -> None:
     torch.save(content, tmp_path / "net.pth")
     loaded = models.load(tmp_path / "net.pth", expect="basicvsr")
     assert same(network, loaded)
-    assert loaded.options == {"channels": 4, "blocks": 2, "upsample_channels": 3, "base": "bilinear", "flow": "own", "scale": 4}
+    assert loaded.options == {
+        "channels": 4,
+        "blocks": 2,
+        "upsample_channels": 3,
+        "base": "bilinear",
+        "flow": "own",
+        "scale": 4,
+    }
 
 
 def before(prefix: str, state: Mapping[str, Tensor]) -> dict[str, Tensor]:
@@ -64,10 +81,19 @@ class History(list[int]):
 
 
 WRAPPED: dict[str, Callable[[dict[str, Tensor], dict[str, Tensor]], object]] = {
-    "training": lambda state, other: {"model": state, "optimizer": {"state": {0: {"exp_avg": torch.zeros(3)}}}, "epoch": 7},
+    "training": lambda state, other: {
+        "model": state,
+        "optimizer": {"state": {0: {"exp_avg": torch.zeros(3)}}},
+        "epoch": 7,
+    },
     "averaged": lambda state, other: {"ema": state, "model": other},
-    "averaged_in_names": lambda state, other: {**before("params.", other), **before("params_ema.", state)},
-    "mmagic_averaged": lambda state, other: {"state_dict": {**before("generator.", other), **before("generator_ema.", state)}},
+    "averaged_in_names": lambda state, other: {
+        **before("params.", other),
+        **before("params_ema.", state),
+    },
+    "mmagic_averaged": lambda state, other: {
+        "state_dict": {**before("generator.", other), **before("generator_ema.", state)}
+    },
     "adversarial": lambda state, other: {
         "state_dict": {
             **before("generator.", state),
@@ -77,17 +103,27 @@ WRAPPED: dict[str, Callable[[dict[str, Tensor], dict[str, Tensor]], object]] = {
     },
     "compiled": lambda state, other: before("_orig_mod.", state),
     "distributed": lambda state, other: {"params": before("module._orig_mod.", state)},
-    "lightning": lambda state, other: {"state_dict": before("model.", state), "hyper_parameters": {"rate": 1e-4}},
+    "lightning": lambda state, other: {
+        "state_dict": before("model.", state),
+        "hyper_parameters": {"rate": 1e-4},
+    },
     "net_g": lambda state, other: {"state_dict": before("net_g.", state)},
     "own_key": lambda state, other: {
         "checkpoint": {"vsr_net": state},
         "D": {"conv.weight": torch.zeros(2)},
         "model": {"depth": 2},
     },
-    "own_prefix": lambda state, other: {"state_dict": {**before("vsr.", state), "lpips.net.weight": torch.zeros(2)}},
+    "own_prefix": lambda state, other: {
+        "state_dict": {**before("vsr.", state), "lpips.net.weight": torch.zeros(2)}
+    },
     "own_averaged": lambda state, other: {"G": other, "G_ema": state},
     "list": lambda state, other: [state, 7],
-    "numbers": lambda state, other: {"model": state, "best": np.float64(31.2), "history": np.arange(3), "folder": Path("runs")},
+    "numbers": lambda state, other: {
+        "model": state,
+        "best": np.float64(31.2),
+        "history": np.arange(3),
+        "folder": Path("runs"),
+    },
     "objects": lambda state, other: {
         "state_dict": state,
         "args": Namespace(mode=Mode.TRAIN),
@@ -120,7 +156,10 @@ def test_checkpoints_of_mmagic(tmp_path: Path) -> None:
     state = {f"generator.{in_mmagic(key)}": value for key, value in network.state_dict().items()}
     assert "generator.spynet.basic_module.5.basic_module.4.conv.weight" in state
     assert "generator.backward_resblocks.main.2.1.conv2.bias" in state
-    torch.save({"meta": {"iter": 3}, "state_dict": {**state, "generator.step_counter": torch.zeros(1)}}, tmp_path / "net.pth")
+    torch.save(
+        {"meta": {"iter": 3}, "state_dict": {**state, "generator.step_counter": torch.zeros(1)}},
+        tmp_path / "net.pth",
+    )
     assert same(network, models.load(tmp_path / "net.pth"))
     flow = {in_mmagic(key): value for key, value in network.spynet.state_dict().items()}
     torch.save(flow, tmp_path / "spynet.pth")
@@ -130,15 +169,25 @@ def test_checkpoints_of_mmagic(tmp_path: Path) -> None:
 def test_a_flow_network_without_its_constants(tmp_path: Path) -> None:
     """As in BasicSR's released file of SPyNet."""
     network = models.create("spynet")
-    torch.save({"params": {name: value.detach() for name, value in network.named_parameters()}}, tmp_path / "spynet.pth")
+    torch.save(
+        {"params": {name: value.detach() for name, value in network.named_parameters()}},
+        tmp_path / "spynet.pth",
+    )
     assert same(network, models.load(tmp_path / "spynet.pth", expect="spynet"))
 
 
 def test_checkpoint_of_another_network(tmp_path: Path) -> None:
     models.save(models.create("spynet"), tmp_path / "flow.safetensors")
-    with pytest.raises(ValueError, match=r"looks like a checkpoint of spynet, not of basicvsr: it lacks .* and has unexpected"):
+    with pytest.raises(
+        ValueError,
+        match=r"looks like a checkpoint of spynet, not of basicvsr: it lacks .* and has unexpected",
+    ):
         models.load(tmp_path / "flow.safetensors", expect="basicvsr")
-    iconvsr = {**small().state_dict(), "edvr.conv_first.weight": torch.zeros(1), "forward_fusion.weight": torch.zeros(1)}
+    iconvsr = {
+        **small().state_dict(),
+        "edvr.conv_first.weight": torch.zeros(1),
+        "forward_fusion.weight": torch.zeros(1),
+    }
     del iconvsr["fusion.weight"]
     torch.save({"params": iconvsr}, tmp_path / "icon.pth")
     with pytest.raises(
@@ -157,7 +206,9 @@ def test_checkpoint_of_another_network(tmp_path: Path) -> None:
 def test_published_checkpoints_of_others(shared_weights: Path) -> None:
     found = [path for path in shared_weights.glob("*.pth")]
     for path in found:
-        with pytest.raises(ValueError, match="lacks .* and has unexpected .*; give a checkpoint of basicvsr"):
+        with pytest.raises(
+            ValueError, match="lacks .* and has unexpected .*; give a checkpoint of basicvsr"
+        ):
             models.load(path, expect="basicvsr")
 
 
@@ -178,17 +229,26 @@ def test_damaged_checkpoints(tmp_path: Path) -> None:
     with pytest.raises(ValueError, match="not a PyTorch checkpoint"):
         models.load(tmp_path / "text.pth")
     for content, told in (
-        ({"epoch": 3, "optimizers": []}, "contains no parameters but a mapping of 'epoch' and 1 more"),
+        (
+            {"epoch": 3, "optimizers": []},
+            "contains no parameters but a mapping of 'epoch' and 1 more",
+        ),
         ([1, 2], "contains no parameters but a list"),
         (Namespace(rate=1), "contains no parameters but a pickled argparse.Namespace"),
-        ({"iter": 9, "optimizers": [{"state": {0: {"exp_avg": torch.zeros(3)}}}]}, "saved with this training state"),
+        (
+            {"iter": 9, "optimizers": [{"state": {0: {"exp_avg": torch.zeros(3)}}}]},
+            "saved with this training state",
+        ),
     ):
         torch.save(content, tmp_path / "other.pth")
         with pytest.raises(ValueError, match=told):
             models.load(tmp_path / "other.pth")
     for text, told in (
         ("", "is empty"),
-        ("version https://git-lfs.github.com/spec/v1\noid sha256:0\nsize 25\n", "a Git LFS pointer"),
+        (
+            "version https://git-lfs.github.com/spec/v1\noid sha256:0\nsize 25\n",
+            "a Git LFS pointer",
+        ),
         ("\n<!DOCTYPE html><html><body>Quota exceeded</body></html>", "a web page"),
     ):
         (tmp_path / "other.pth").write_text(text)
@@ -197,22 +257,32 @@ def test_damaged_checkpoints(tmp_path: Path) -> None:
     state = network.state_dict()
     del state["conv_last.bias"]
     torch.save({"params": state}, tmp_path / "partial.pth")
-    with pytest.raises(ValueError, match="looks like a checkpoint of basicvsr, but it lacks 'conv_last.bias'"):
+    with pytest.raises(
+        ValueError, match="looks like a checkpoint of basicvsr, but it lacks 'conv_last.bias'"
+    ):
         models.load(tmp_path / "partial.pth")
     state = {**network.state_dict(), "fusion.weight": torch.zeros(4, 9, 1, 1)}
     torch.save({"params": state}, tmp_path / "shape.pth")
-    with pytest.raises(ValueError, match=r"has 'fusion.weight' of shape \(4, 9, 1, 1\) instead of \(4, 8, 1, 1\)"):
+    with pytest.raises(
+        ValueError, match=r"has 'fusion.weight' of shape \(4, 9, 1, 1\) instead of \(4, 8, 1, 1\)"
+    ):
         models.load(tmp_path / "shape.pth")
 
 
-@pytest.mark.parametrize("how", [{}, {"pickle_protocol": 4}, {"_use_new_zipfile_serialization": False}])
+@pytest.mark.parametrize(
+    "how", [{}, {"pickle_protocol": 4}, {"_use_new_zipfile_serialization": False}]
+)
 def test_no_object_of_a_checkpoint_is_run(tmp_path: Path, how: dict[str, Any]) -> None:
     class MakesFolder:
         def __reduce__(self) -> tuple[object, tuple[str]]:
             return os.mkdir, (str(tmp_path / "ran"),)
 
     network = small()
-    for content in ({"params": network.state_dict(), "hook": MakesFolder()}, {"model": network, "hook": MakesFolder()}, network):
+    for content in (
+        {"params": network.state_dict(), "hook": MakesFolder()},
+        {"model": network, "hook": MakesFolder()},
+        network,
+    ):
         torch.save(content, tmp_path / "net.pth", **how)
         assert same(network, models.load(tmp_path / "net.pth"))
     assert [path.name for path in tmp_path.iterdir()] == ["net.pth"]
@@ -223,7 +293,9 @@ def test_neither_a_part_nor_one_of_two_networks_is_taken_for_the_whole(tmp_path:
     torch.save({"student": state, "teacher": small(seed=1).state_dict()}, tmp_path / "two.pth")
     with pytest.raises(ValueError, match="holds several networks, under student and teacher"):
         models.load(tmp_path / "two.pth")
-    torch.save({**before("backbone.", state), "refine.weight": torch.zeros(1)}, tmp_path / "larger.pth")
+    torch.save(
+        {**before("backbone.", state), "refine.weight": torch.zeros(1)}, tmp_path / "larger.pth"
+    )
     with pytest.raises(ValueError, match="no known network"):
         models.load(tmp_path / "larger.pth")
 
@@ -247,5 +319,7 @@ def test_sound_files_of_other_kinds_are_named(tmp_path: Path) -> None:
 
 
 def test_a_misspelt_network_gets_the_nearest_names() -> None:
-    with pytest.raises(ValueError, match=r"did you mean 'basicvsr'\? Known: (\w+, ){3}and \d\d others\.$"):
+    with pytest.raises(
+        ValueError, match=r"did you mean 'basicvsr'\? Known: (\w+, ){3}and \d\d others\.$"
+    ):
         models.create("basicvrs")

@@ -28,12 +28,22 @@ def test_deformable_convolution_is_the_plain_one(groups: int, height: int, width
         found = layer.sample(x, offset, mask).numpy()
     state = as_arrays(layer)
     for index in range(2):
-        expected = plain_deform(x[index].numpy(), offset[index].numpy(), mask[index].numpy(), state["weight"], state["bias"])
+        expected = plain_deform(
+            x[index].numpy(),
+            offset[index].numpy(),
+            mask[index].numpy(),
+            state["weight"],
+            state["bias"],
+        )
         np.testing.assert_allclose(found[index], expected, atol=1e-12)
 
 
-@pytest.mark.parametrize(("inputs", "groups", "height", "width"), [(4, 2, 5, 6), (6, 1, 1, 4), (4, 4, 3, 1)])
-def test_sampling_by_grid_is_the_operator(inputs: int, groups: int, height: int, width: int) -> None:
+@pytest.mark.parametrize(
+    ("inputs", "groups", "height", "width"), [(4, 2, 5, 6), (6, 1, 1, 4), (4, 4, 3, 1)]
+)
+def test_sampling_by_grid_is_the_operator(
+    inputs: int, groups: int, height: int, width: int
+) -> None:
     """Values and gradients equal torchvision's, also far outside the frame, and match finite differences."""
     torch.manual_seed(0)
     shapes = (
@@ -49,7 +59,9 @@ def test_sampling_by_grid_is_the_operator(inputs: int, groups: int, height: int,
     torch.testing.assert_close(found, wanted)
     direction = torch.randn_like(wanted)
     for ours, theirs in zip(
-        torch.autograd.grad(found, given, direction), torch.autograd.grad(wanted, given, direction), strict=True
+        torch.autograd.grad(found, given, direction),
+        torch.autograd.grad(wanted, given, direction),
+        strict=True,
     ):
         torch.testing.assert_close(ours, theirs)
     assert torch.autograd.gradcheck(by_grid, given, fast_mode=True)
@@ -57,7 +69,11 @@ def test_sampling_by_grid_is_the_operator(inputs: int, groups: int, height: int,
 
 def test_deformable_convolution_starts_as_half_a_convolution() -> None:
     layer, x, guide = GuidedDeformConv(6, 3), torch.randn(2, 6, 5, 8), torch.randn(2, 6, 5, 8)
-    assert not layer.conv_offset.weight.any() and not layer.conv_offset.bias.any() and not layer.bias.any()
+    assert (
+        not layer.conv_offset.weight.any()
+        and not layer.conv_offset.bias.any()
+        and not layer.bias.any()
+    )
     assert 0.9 * 54**-0.5 < layer.weight.abs().max().item() <= 54**-0.5
     assert torch.allclose(layer(x, guide), F.conv2d(x, layer.weight / 2, padding=1), atol=1e-6)
 
@@ -81,7 +97,9 @@ def test_gradients_of_deformable_convolution() -> None:
     parameters = dict(layer.named_parameters())
 
     def run(x: Tensor, guide: Tensor, *values: Tensor) -> Tensor:
-        return torch.func.functional_call(layer, dict(zip(parameters, values, strict=True)), (x, guide))
+        return torch.func.functional_call(
+            layer, dict(zip(parameters, values, strict=True)), (x, guide)
+        )
 
     assert torch.autograd.gradcheck(run, (x, guide, *parameters.values()), fast_mode=True)
 
@@ -93,7 +111,9 @@ def test_samples_keep_their_places_under_autocast() -> None:
         assert torch.equal(layer.sample(x, offset, mask), layer.sample(x, offset, mask).float())
         low = layer.sample(x.bfloat16(), offset, mask)
     assert low.dtype == torch.bfloat16
-    assert torch.allclose(low.float(), layer.sample(x.bfloat16().float(), offset, mask), rtol=1e-2, atol=1e-2)
+    assert torch.allclose(
+        low.float(), layer.sample(x.bfloat16().float(), offset, mask), rtol=1e-2, atol=1e-2
+    )
     network, window = small(), torch.rand(1, 3, 3, 8, 8)
     with torch.no_grad():
         exact = network(window)

@@ -48,7 +48,9 @@ pytestmark = pytest.mark.skipif(not supported(), reason="needs a processor with 
 LAYOUTS: dict[str, Callable[[Tensor], Tensor]] = {
     "planes": lambda x: x,
     "channels-last": lambda x: x.contiguous(memory_format=torch.channels_last),
-    "cropped": lambda x: LAYOUTS["channels-last"](nn.functional.pad(x, [1] * 6, value=np.nan))[:, 1:-1, 1:-1, 1:-1],
+    "cropped": lambda x: LAYOUTS["channels-last"](nn.functional.pad(x, [1] * 6, value=np.nan))[
+        :, 1:-1, 1:-1, 1:-1
+    ],
 }
 
 
@@ -74,22 +76,31 @@ def with_gradients(function: Callable[..., Tensor], *inputs: Tensor) -> list[Ten
 
 def assert_close(found: Sequence[Tensor], exact: Sequence[Tensor]) -> None:
     for ours, theirs in zip(found, exact, strict=True):
-        torch.testing.assert_close(ours.double(), theirs.double(), rtol=0, atol=3e-5 * theirs.abs().max().item())
+        torch.testing.assert_close(
+            ours.double(), theirs.double(), rtol=0, atol=3e-5 * theirs.abs().max().item()
+        )
 
 
 @pytest.mark.parametrize("size", winograd.TILE)
 def test_the_matrices_correlate(size: int) -> None:
     inputs, kernels, outputs = winograd.matrices(size)
     signal, kernel = np.sin(np.arange(len(inputs))), np.sqrt(np.arange(size) + 1)
-    np.testing.assert_allclose(outputs @ ((kernels @ kernel) * (inputs @ signal)), np.correlate(signal, kernel), atol=1e-12)
+    np.testing.assert_allclose(
+        outputs @ ((kernels @ kernel) * (inputs @ signal)), np.correlate(signal, kernel), atol=1e-12
+    )
 
 
 @pytest.mark.parametrize(
-    "size, inputs, outputs", [(3, 3, 8), (3, 19, 40), (3, 64, 3), (3, 32, 81), (3, 67, 48), (7, 8, 32), (7, 17, 2)]
+    "size, inputs, outputs",
+    [(3, 3, 8), (3, 19, 40), (3, 64, 3), (3, 32, 81), (3, 67, 48), (7, 8, 32), (7, 17, 2)],
 )
-@pytest.mark.parametrize("frames, height, width", [(1, 16, 16), (2, 37, 30), (1, 1, 300), (1, 130, 2)])
+@pytest.mark.parametrize(
+    "frames, height, width", [(1, 16, 16), (2, 37, 30), (1, 1, 300), (1, 130, 2)]
+)
 @pytest.mark.parametrize("layout", LAYOUTS)
-def test_convolution(size: int, inputs: int, outputs: int, frames: int, height: int, width: int, layout: str) -> None:
+def test_convolution(
+    size: int, inputs: int, outputs: int, frames: int, height: int, width: int, layout: str
+) -> None:
     plain = nn.Conv2d(inputs, outputs, size, padding=size // 2, bias=layout != "cropped")
     plain.weight.data = LAYOUTS[layout](plain.weight.data)
     ours, x = native(plain), LAYOUTS[layout](torch.randn(frames, inputs, height, width))
@@ -100,14 +111,21 @@ def test_convolution(size: int, inputs: int, outputs: int, frames: int, height: 
 @pytest.mark.parametrize("frames, height, width", [(2, 9, 13), (1, 1, 7), (1, 6, 1)])
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_warping_a_packed_plane(frames, height, width, layout):
-    packed, flow = (LAYOUTS[layout](2 * torch.randn(frames, channels, height, width)) for channels in (16, 2))
+    packed, flow = (
+        LAYOUTS[layout](2 * torch.randn(frames, channels, height, width)) for channels in (16, 2)
+    )
 
     def unpacked(x):
         fine = nn.functional.interpolate(4 * flow.double(), scale_factor=4, mode="bilinear")
-        return nn.functional.pixel_unshuffle(flow_warp(nn.functional.pixel_shuffle(x, 4), fine, "border"), 4)
+        return nn.functional.pixel_unshuffle(
+            flow_warp(nn.functional.pixel_shuffle(x, 4), fine, "border"), 4
+        )
 
     assert phases.fits(packed, flow) and not phases.fits(packed, flow.clone().requires_grad_())
-    assert_close(with_gradients(partial(phases.warp, flow=flow), packed), with_gradients(unpacked, packed.double()))
+    assert_close(
+        with_gradients(partial(phases.warp, flow=flow), packed),
+        with_gradients(unpacked, packed.double()),
+    )
     assert phases.warp(packed, torch.full_like(flow, np.nan)).isnan().all()
     assert phases.warp(packed, torch.full_like(flow, 1e30)).isfinite().all()
 
@@ -116,7 +134,10 @@ def test_warping_a_packed_plane(frames, height, width, layout):
 def test_a_residual_block(side: int) -> None:
     plain, x = ResidualBlockNoBN(12), torch.randn(2, 12, side, side)
     ours = native(plain)
-    assert isinstance(ours, convolution.FusedResidualBlock) and ours.state_dict().keys() == plain.state_dict().keys()
+    assert (
+        isinstance(ours, convolution.FusedResidualBlock)
+        and ours.state_dict().keys() == plain.state_dict().keys()
+    )
     assert_close(with_gradients(ours, x), with_gradients(plain.double(), x.double()))
     ours.conv1.bias.data[0] = np.nan
     assert ours(x).isnan().all()
@@ -138,9 +159,14 @@ def test_fusing_leaves_out_no_hook(name: str) -> None:
     assert called(ours) == called(plain) != []
 
 
-@pytest.mark.parametrize("outputs, shuffle, in_one", [(19, False, True), (8, True, True), (24, True, True), (6, True, False)])
+@pytest.mark.parametrize(
+    "outputs, shuffle, in_one",
+    [(19, False, True), (8, True, True), (24, True, True), (6, True, False)],
+)
 @pytest.mark.parametrize("frames, height, width", [(2, 17, 19), (1, 1, 300), (2, 300, 1)])
-def test_leaky_relu_and_pixel_shuffle(outputs: int, shuffle: bool, in_one: bool, frames: int, height: int, width: int) -> None:
+def test_leaky_relu_and_pixel_shuffle(
+    outputs: int, shuffle: bool, in_one: bool, frames: int, height: int, width: int
+) -> None:
     plain, x = LeakyConv2d(5, outputs, shuffle), torch.randn(frames, 5, height, width)
     ours = native(plain)
     assert (ours(x).grad_fn.name() == "ConvolutionBackward") == in_one
@@ -148,10 +174,14 @@ def test_leaky_relu_and_pixel_shuffle(outputs: int, shuffle: bool, in_one: bool,
     assert_close(with_gradients(ours, x), with_gradients(plain.double(), x.double()))
 
 
-@pytest.mark.parametrize("channels, outputs", [((3,), 5), ((9, 9, 9, 9), 36), ((18, 54), 72), ((191, 1), 192)])
+@pytest.mark.parametrize(
+    "channels, outputs", [((3,), 5), ((9, 9, 9, 9), 36), ((18, 54), 72), ((191, 1), 192)]
+)
 @pytest.mark.parametrize("layout", LAYOUTS)
 @torch.no_grad()
-def test_a_1x1_convolution_with_what_is_around_it(channels: tuple[int, ...], outputs: int, layout: str) -> None:
+def test_a_1x1_convolution_with_what_is_around_it(
+    channels: tuple[int, ...], outputs: int, layout: str
+) -> None:
     def random(count: int, *size: int) -> Tensor:
         return LAYOUTS[layout](torch.randn(2, count, *size))
 
@@ -160,21 +190,43 @@ def test_a_1x1_convolution_with_what_is_around_it(channels: tuple[int, ...], out
     parts = [random(count, 5, 29) for count in channels[:2]]
     coarse = [random(count, 2, 7 * index + 1) for index, count in enumerate(channels[2:])]
     parts[0][:, :, 0, 0] = 0
-    others = {"gate": random(outputs, 5, 29), "skip": random(outputs, 5, 29), "skip_gate": random(outputs, 3, 4)}
+    others = {
+        "gate": random(outputs, 5, 29),
+        "skip": random(outputs, 5, 29),
+        "skip_gate": random(outputs, 3, 4),
+    }
     assert isinstance(ours, convolution.PointwiseConv2d) and ours.is_native(*parts, *coarse)
     for names in ((), ("normalise", "skip"), ("gelu", "gate"), ("normalise", "gelu", *others)):
-        found = fused(ours, *parts, coarse=coarse, **{name: others.get(name, True) for name in names})
+        found = fused(
+            ours, *parts, coarse=coarse, **{name: others.get(name, True) for name in names}
+        )
         options = {name: others[name].double() if name in others else True for name in names}
-        assert_close([found], [fused(exact, *map(Tensor.double, parts), coarse=[*map(Tensor.double, coarse)], **options)])
+        assert_close(
+            [found],
+            [
+                fused(
+                    exact,
+                    *map(Tensor.double, parts),
+                    coarse=[*map(Tensor.double, coarse)],
+                    **options,
+                )
+            ],
+        )
 
 
 @torch.no_grad()
 def test_gelu() -> None:
-    x = torch.cat([torch.linspace(-20, 20, 40001), torch.tensor([-1e30, 1e30, np.nan])]).view(1, 1, 1, -1)
+    x = torch.cat([torch.linspace(-20, 20, 40001), torch.tensor([-1e30, 1e30, np.nan])]).view(
+        1, 1, 1, -1
+    )
     found = pointwise.convolve([x], torch.ones(1, 1, 1, 1), None, gelu=True)
-    torch.testing.assert_close(found.double(), nn.functional.gelu(x.double()), rtol=1e-7, atol=2e-6, equal_nan=True)
+    torch.testing.assert_close(
+        found.double(), nn.functional.gelu(x.double()), rtol=1e-7, atol=2e-6, equal_nan=True
+    )
     plain, x = nn.Conv2d(5, 70, 3, padding=1), torch.randn(1, 5, 17, 19)
-    assert_close([fused(native(plain), x, gelu=True)], [nn.functional.gelu(plain.double()(x.double()))])
+    assert_close(
+        [fused(native(plain), x, gelu=True)], [nn.functional.gelu(plain.double()(x.double()))]
+    )
 
 
 @torch.no_grad()
@@ -191,15 +243,23 @@ def test_a_1x1_convolution_leaves_other_shapes_to_pytorch() -> None:
 @pytest.mark.parametrize("inputs, repeats", [(9, 1), (36, 2), (5, 2)])
 @pytest.mark.parametrize("height, width", [(1, 1), (4, 67)])
 @pytest.mark.parametrize("layout", LAYOUTS)
-def test_depthwise_convolution(inputs: int, repeats: int, height: int, width: int, layout: str) -> None:
-    plain = nn.Conv2d(inputs, repeats * inputs, 3, padding=1, groups=inputs, bias=layout != "cropped")
+def test_depthwise_convolution(
+    inputs: int, repeats: int, height: int, width: int, layout: str
+) -> None:
+    plain = nn.Conv2d(
+        inputs, repeats * inputs, 3, padding=1, groups=inputs, bias=layout != "cropped"
+    )
     ours, x = native(plain), LAYOUTS[layout](torch.randn(2, inputs, height, width))
-    assert isinstance(ours, convolution.DepthwiseConv2d) and torch.equal(ours(x), plain(x))  # with gradients, it is PyTorch's
+    assert isinstance(ours, convolution.DepthwiseConv2d) and torch.equal(
+        ours(x), plain(x)
+    )  # with gradients, it is PyTorch's
     with torch.no_grad():
         assert_close([ours(x)], [plain.double()(x.double())])
 
 
-@pytest.mark.parametrize("height, width, size", [(1, 1, (1, 1)), (19, 33, (2, 4)), (8, 6, (4, 3)), (2, 3, (5, 4))])
+@pytest.mark.parametrize(
+    "height, width, size", [(1, 1, (1, 1)), (19, 33, (2, 4)), (8, 6, (4, 3)), (2, 3, (5, 4))]
+)
 @torch.no_grad()
 def test_pooling(height: int, width: int, size: tuple[int, int]) -> None:
     x = LAYOUTS["cropped"](torch.randn(2, 19, height, width) - 100)
@@ -207,7 +267,9 @@ def test_pooling(height: int, width: int, size: tuple[int, int]) -> None:
         assert_close([statistic(x)], [statistic(x.double())])
     x[0, 0, -1, -1] = x[1, 0, 0, 0] = np.nan
     expected = nn.functional.adaptive_max_pool2d(x, size)
-    torch.testing.assert_close(pooling.adaptive_max_pool(x, size), expected, rtol=0, atol=0, equal_nan=True)
+    torch.testing.assert_close(
+        pooling.adaptive_max_pool(x, size), expected, rtol=0, atol=0, equal_nan=True
+    )
 
 
 @torch.no_grad()
@@ -226,16 +288,31 @@ def test_pixel_shuffle(scale: int) -> None:
 
 def test_gradients_of_gradients() -> None:
     def second(block: nn.Module, x: Tensor) -> Sequence[Tensor]:
-        first = torch.autograd.grad(block(x).square().sum(), [*block.parameters()], create_graph=True)
-        return torch.autograd.grad(sum(each.square().sum() for each in first), [*block.parameters()])
+        first = torch.autograd.grad(
+            block(x).square().sum(), [*block.parameters()], create_graph=True
+        )
+        return torch.autograd.grad(
+            sum(each.square().sum() for each in first), [*block.parameters()]
+        )
 
-    plain, x = nn.Sequential(ResidualBlockNoBN(8), LeakyConv2d(8, 8, shuffle=True)), torch.randn(1, 8, 16, 16)
+    plain, x = (
+        nn.Sequential(ResidualBlockNoBN(8), LeakyConv2d(8, 8, shuffle=True)),
+        torch.randn(1, 8, 16, 16),
+    )
     assert_close(second(native(plain), x), second(plain.double(), x.double()))
 
 
 def test_what_is_left_to_pytorch() -> None:
-    others = [{"padding": 0}, {"stride": 2}, {"groups": 2}, {"dilation": 2}, {"padding_mode": "reflect"}]
-    assert {type(native(nn.Conv2d(8, 8, 3, **{"padding": 1, **how}))) for how in others} == {nn.Conv2d}
+    others = [
+        {"padding": 0},
+        {"stride": 2},
+        {"groups": 2},
+        {"dilation": 2},
+        {"padding_mode": "reflect"},
+    ]
+    assert {type(native(nn.Conv2d(8, 8, 3, **{"padding": 1, **how}))) for how in others} == {
+        nn.Conv2d
+    }
     plain, x = nn.Conv2d(8, 8, 3, padding=1), torch.randn(1, 8, 16, 16)
     ours = native(plain)
     with torch.autocast("cpu"):
@@ -245,7 +322,9 @@ def test_what_is_left_to_pytorch() -> None:
     assert counter.get_total_flops() == 2 * 9 * 8 * x.numel()
     with pytest.raises(RuntimeError, match="to have 8 channels"):
         ours(x[:, :7])
-    assert torch.equal(ours(x[0]), plain(x[0])) and torch.equal(ours.double()(x.double()), plain.double()(x.double()))
+    assert torch.equal(ours(x[0]), plain(x[0])) and torch.equal(
+        ours.double()(x.double()), plain.double()(x.double())
+    )
 
 
 @pytest.mark.parametrize("padding", ["zeros", "border"])
@@ -260,15 +339,33 @@ def test_warping(padding: str, layout: str, channels: int, height: int, width: i
 
 @pytest.mark.parametrize("channels, rows_of_phases", [(3, 1), (16, 7), (37, 7)])
 def test_the_spatial_filter(channels: int, rows_of_phases: int) -> None:
-    candidates, weights, filters = torch.randn(7, 5, channels), torch.randn(7, 4, 5).mT, torch.randn(4, channels, 6).mT
+    candidates, weights, filters = (
+        torch.randn(7, 5, channels),
+        torch.randn(7, 4, 5).mT,
+        torch.randn(4, channels, 6).mT,
+    )
     phases, centre = torch.randint(6, (rows_of_phases, 4)), candidates[:, 1]
-    factors = filters[[0, 1, 2, 2, 0]][:, phases.expand(7, -1)], weights, candidates - centre[:, None]
+    factors = (
+        filters[[0, 1, 2, 2, 0]][:, phases.expand(7, -1)],
+        weights,
+        candidates - centre[:, None],
+    )
     exact = torch.einsum("jlpc,ljp,ljc->lpc", *(each.double() for each in factors))
-    assert_close([filtering.filter_candidates(candidates, centre, weights, filters, phases, [[0, 4], [1], [2, 3]])], [exact])
+    assert_close(
+        [
+            filtering.filter_candidates(
+                candidates, centre, weights, filters, phases, [[0, 4], [1], [2, 3]]
+            )
+        ],
+        [exact],
+    )
 
 
 def deformable(inputs: int, groups: int, height: int, width: int, layout: str) -> list[Tensor]:
-    x, offset, mask = (LAYOUTS[layout](torch.randn(2, count, height, width)) for count in (inputs, 18 * groups, 9 * groups))
+    x, offset, mask = (
+        LAYOUTS[layout](torch.randn(2, count, height, width))
+        for count in (inputs, 18 * groups, 9 * groups)
+    )
     return [x, offset.mul_(3), mask, torch.randn(3, inputs, 3, 3), torch.randn(3)]
 
 
@@ -276,22 +373,31 @@ def deformable(inputs: int, groups: int, height: int, width: int, layout: str) -
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_deformable_convolution(shape: tuple[int, int, int, int], layout: str) -> None:
     given = deformable(*shape, layout)
-    assert_close(with_gradients(by_gather, *given), with_gradients(by_operator, *(each.double() for each in given)))
+    assert_close(
+        with_gradients(by_gather, *given),
+        with_gradients(by_operator, *(each.double() for each in given)),
+    )
 
 
 @torch.no_grad()
 def test_deformable_convolution_in_bands_with_wild_offsets() -> None:
     x, offset, *others = deformable(16, 2, 70, 130, "channels-last")
     offset[:, :, 0, 0], offset[:, :, -1, -1] = 1e9, -np.inf
-    torch.testing.assert_close(by_gather(x, offset, *others), by_operator(x, offset, *others), rtol=1e-5, atol=1e-5)
+    torch.testing.assert_close(
+        by_gather(x, offset, *others), by_operator(x, offset, *others), rtol=1e-5, atol=1e-5
+    )
     offset[1, 0, 0, 0] = np.nan
     assert not by_gather(x, offset, *others)[1, :, 0, 0].isfinite().any()
 
 
-@pytest.mark.parametrize("offset, mask", [((1, 2), (1, 1)), ((2, 3), (2, 1)), ((2, 2), (2, 2)), ((2, 4), (2, 2))])
+@pytest.mark.parametrize(
+    "offset, mask", [((1, 2), (1, 1)), ((2, 3), (2, 1)), ((2, 2), (2, 2)), ((2, 4), (2, 2))]
+)
 def test_shapes_that_do_not_fit(offset: tuple[int, int], mask: tuple[int, int]) -> None:
     with pytest.raises(ValueError, match="do not fit a kernel of 1x1"):
-        sampling.sample(torch.zeros(2, 8, 4, 4), torch.zeros(*offset, 4, 4), torch.zeros(*mask, 4, 4))
+        sampling.sample(
+            torch.zeros(2, 8, 4, 4), torch.zeros(*offset, 4, 4), torch.zeros(*mask, 4, 4)
+        )
 
 
 def guarded(x: Tensor, at_end: bool) -> Tensor:
@@ -301,7 +407,12 @@ def guarded(x: Tensor, at_end: bool) -> Tensor:
     for guard in (memory[:page], memory[-page:]):
         assert ctypes.CDLL(None).mprotect(ctypes.c_void_p(guard.data_ptr()), page, 0) == 0
     inner = memory[-page - x.nbytes : -page] if at_end else memory[page : page + x.nbytes]
-    return inner.view(torch.float32).view(x.movedim(min(1, x.dim() - 1), -1).shape).movedim(-1, min(1, x.dim() - 1)).copy_(x)
+    return (
+        inner.view(torch.float32)
+        .view(x.movedim(min(1, x.dim() - 1), -1).shape)
+        .movedim(-1, min(1, x.dim() - 1))
+        .copy_(x)
+    )
 
 
 def digest(place: Callable[[Tensor], Tensor] = torch.clone) -> str:
@@ -311,7 +422,9 @@ def digest(place: Callable[[Tensor], Tensor] = torch.clone) -> str:
     def random(*shape: int) -> Tensor:
         return place(torch.from_numpy(3 * draw.standard_normal(shape, np.float32)))
 
-    found = with_gradients(partial(sampling.sample, size=3), *(random(2, channels, 7, 13) for channels in (16, 36, 18)))
+    found = with_gradients(
+        partial(sampling.sample, size=3), *(random(2, channels, 7, 13) for channels in (16, 36, 18))
+    )
     for size, inputs in (3, 19), (3, 35), (7, 19):
         conv = native(nn.Conv2d(inputs, 70, size, padding=size // 2))
         for parameter in conv.parameters():
@@ -320,10 +433,24 @@ def digest(place: Callable[[Tensor], Tensor] = torch.clone) -> str:
     found += with_gradients(partial(phases.warp, flow=random(2, 2, 5, 7)), random(2, 16, 5, 7))
     x, small = random(2, 19, 5, 37), random(2, 70, 2, 3)
     wide = pointwise.convolve([x], random(70, 19, 1, 1), random(70), normalise=True, gelu=True)
-    found += [pointwise.convolve([x, small], random(70, 89, 1, 1), None, gate=wide, skip=wide, skip_gate=small)]
-    found += [channelwise.convolve(x, random(19 * repeats, 1, 3, 3), None) for repeats in channelwise.REPEATS]
-    found += [channelwise.gated(x, x), channelwise.max_pool(x, (2, 5)), *(moment.float() for moment in channelwise.moments(x))]
-    found += [moving.shift(x, {(2, -3): range(0, 19, 2), (-1, 1): range(1, 19, 2)}), moving.pixel_shuffle(random(2, 27, 5, 7), 3)]
+    found += [
+        pointwise.convolve(
+            [x, small], random(70, 89, 1, 1), None, gate=wide, skip=wide, skip_gate=small
+        )
+    ]
+    found += [
+        channelwise.convolve(x, random(19 * repeats, 1, 3, 3), None)
+        for repeats in channelwise.REPEATS
+    ]
+    found += [
+        channelwise.gated(x, x),
+        channelwise.max_pool(x, (2, 5)),
+        *(moment.float() for moment in channelwise.moments(x)),
+    ]
+    found += [
+        moving.shift(x, {(2, -3): range(0, 19, 2), (-1, 1): range(1, 19, 2)}),
+        moving.pixel_shuffle(random(2, 27, 5, 7), 3),
+    ]
     return hashlib.sha256(b"".join(each.numpy().tobytes() for each in found)).hexdigest()
 
 
@@ -399,9 +526,13 @@ def test_threads_change_no_bit() -> None:
         assert {digest()} == {*pool.map(run, [1, 2, 5])}
 
 
-def test_machine_code_is_kept_until_it_is_stale_or_damaged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_machine_code_is_kept_until_it_is_stale_or_damaged(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def run(number: int) -> int:
-        address = compiler.load("constant", lambda: f"define i32 @run() {{ ret i32 {number} }}", "haswell", {})
+        address = compiler.load(
+            "constant", lambda: f"define i32 @run() {{ ret i32 {number} }}", "haswell", {}
+        )
         return ctypes.cast(address, ctypes.CFUNCTYPE(ctypes.c_int))()
 
     monkeypatch.setattr(compiler, "CACHE", tmp_path)
@@ -418,7 +549,9 @@ def test_machine_code_is_kept_until_it_is_stale_or_damaged(tmp_path: Path, monke
 def on_older_processor(capability: str, expression: str) -> str:
     environment = {**os.environ, "ATEN_CPU_CAPABILITY": capability}
     program = f"from {__name__} import *; print({expression})"
-    return subprocess.check_output([sys.executable, "-c", program], env=environment, text=True).strip()
+    return subprocess.check_output(
+        [sys.executable, "-c", program], env=environment, text=True
+    ).strip()
 
 
 @pytest.mark.slow

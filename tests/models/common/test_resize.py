@@ -52,7 +52,9 @@ def matlab(image: np.ndarray, scale: float) -> np.ndarray:
 def test_is_matlabs(height: int, width: int, scale: float, seed: int) -> None:
     image = np.random.default_rng(seed).random((height, width))
     expected = matlab(image, scale)
-    np.testing.assert_allclose(imresize(torch.from_numpy(image), scale).numpy(), expected, atol=1e-12)
+    np.testing.assert_allclose(
+        imresize(torch.from_numpy(image), scale).numpy(), expected, atol=1e-12
+    )
     single = imresize(torch.from_numpy(image).float(), scale)
     assert single.dtype == torch.float32
     np.testing.assert_allclose(single.numpy(), expected, atol=3e-6)
@@ -74,7 +76,9 @@ def test_weights_sum_to_one_and_are_symmetric(size: int, scale: float) -> None:
     matrix = weight_matrix(size, scale)
     assert matrix.shape == (math.ceil(size * scale), size)
     np.testing.assert_allclose(matrix.sum(axis=1), 1, atol=1e-12)
-    if math.isclose(size * scale, round(size * scale)):  # else the output's pixels reach beyond one end
+    if math.isclose(
+        size * scale, round(size * scale)
+    ):  # else the output's pixels reach beyond one end
         np.testing.assert_allclose(matrix, matrix[::-1, ::-1], atol=1e-9)
 
 
@@ -85,13 +89,17 @@ def test_shrinking_by_four_has_sixteen_taps() -> None:
 
 def test_enlarging_by_a_whole_number_is_the_plain_cubic() -> None:
     row = weight_matrix(12, 4.0)[4 * 5]  # 3/8 of a pixel left of input pixel 5
-    np.testing.assert_allclose(row[3:7], [cubic(1.625), cubic(0.625), cubic(0.375), cubic(1.375)], atol=1e-15)
+    np.testing.assert_allclose(
+        row[3:7], [cubic(1.625), cubic(0.625), cubic(0.375), cubic(1.375)], atol=1e-15
+    )
     assert np.count_nonzero(row) == 4
 
 
 @pytest.mark.parametrize("scale", [0.25, 0.4, 4.0])
 def test_constant_stays_constant(scale: float) -> None:
-    assert torch.allclose(imresize(torch.full((3, 19, 23), 0.7), scale), torch.tensor(0.7), atol=1e-6)
+    assert torch.allclose(
+        imresize(torch.full((3, 19, 23), 0.7), scale), torch.tensor(0.7), atol=1e-6
+    )
 
 
 def test_interior_agrees_with_torchs_antialiased_bicubic() -> None:
@@ -135,7 +143,10 @@ def test_keeps_full_precision_under_autocast() -> None:
 
 def test_non_contiguous_input() -> None:
     frames = torch.rand(2, 12, 16, 3)
-    assert torch.equal(imresize(frames.permute(0, 3, 1, 2), 0.25), imresize(frames.permute(0, 3, 1, 2).contiguous(), 0.25))
+    assert torch.equal(
+        imresize(frames.permute(0, 3, 1, 2), 0.25),
+        imresize(frames.permute(0, 3, 1, 2).contiguous(), 0.25),
+    )
 
 
 @pytest.mark.parametrize("scale", [0, -1.0, math.inf, math.nan])

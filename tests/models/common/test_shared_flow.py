@@ -19,7 +19,9 @@ from pipelines.restoring.restore import restore, windows
 pytestmark = pytest.mark.usefixtures("one_thread", "narrow_flow_network")
 
 
-def by_pass(clip: Tensor, window: int, overlap: int, skipped: int = 0) -> Iterator[tuple[Tensor, tuple[Tensor, Tensor], int]]:
+def by_pass(
+    clip: Tensor, window: int, overlap: int, skipped: int = 0
+) -> Iterator[tuple[Tensor, tuple[Tensor, Tensor], int]]:
     """The frames of each pass, its flow, and the number of pairs that were estimated for it. The flow is the pair's first and second frame,
     and tells the length of its batch in its last decimals."""
     shared, pairs = SharedFlow(), []
@@ -41,7 +43,12 @@ def test_every_pair_is_estimated_once() -> None:
 
 
 @settings(max_examples=200, deadline=None)
-@given(st.lists(st.integers(0, 2), min_size=2, max_size=40), st.integers(2, 12), st.integers(0, 5), st.integers(0, 3))
+@given(
+    st.lists(st.integers(0, 2), min_size=2, max_size=40),
+    st.integers(2, 12),
+    st.integers(0, 5),
+    st.integers(0, 3),
+)
 def test_flow_belongs_to_its_frames_and_is_the_same_after_an_interruption(
     values: list[int], window: int, overlap: int, skipped: int
 ) -> None:
@@ -49,7 +56,9 @@ def test_flow_belongs_to_its_frames_and_is_the_same_after_an_interruption(
     whole = [*by_pass(clip, window, overlap)]
     for frames, (earlier, later), _ in whole:
         assert torch.equal(earlier.floor(), frames[:, :-1]) and torch.equal(later, frames[:, 1:])
-    for (_, flows, _), (_, resumed, _) in zip(whole[skipped:], by_pass(clip, window, overlap, skipped), strict=True):
+    for (_, flows, _), (_, resumed, _) in zip(
+        whole[skipped:], by_pass(clip, window, overlap, skipped), strict=True
+    ):
         assert torch.equal(flows[0], resumed[0])
 
 
@@ -59,7 +68,9 @@ def test_a_network_restores_what_it_does_pass_by_pass(flow: str, estimator: str)
     torch.manual_seed(0)
     network = models.create("basicvsr", channels=8, blocks=1, upsample_channels=8, flow=flow).eval()
     network.conv_last.weight.data *= 20
-    texture = np.random.default_rng(0).integers(0, 256, (12, 20, 3), np.uint8).repeat(2, 0).repeat(2, 1)
+    texture = (
+        np.random.default_rng(0).integers(0, 256, (12, 20, 3), np.uint8).repeat(2, 0).repeat(2, 1)
+    )
     clip = [np.roll(texture, index**2 // 8, axis=1) for index in range(20)]
     estimated: list[int] = []
     getattr(network, estimator).register_forward_hook(
@@ -69,5 +80,8 @@ def test_a_network_restores_what_it_does_pass_by_pass(flow: str, estimator: str)
     assert sum(estimated) == 19 * 2 * 2 * 24 * 40
     assert np.array_equal(frames[11:], [*restore(network, clip, window=8, overlap=2, begin=11)])
     with torch.inference_mode():
-        passes = [network(to_tensor(inputs)[None])[0, first:last] for inputs, first, last in windows(clip, 8, 2)]
+        passes = [
+            network(to_tensor(inputs)[None])[0, first:last]
+            for inputs, first, last in windows(clip, 8, 2)
+        ]
     assert np.abs(frames.astype(int) - [*map(to_frame, torch.cat(passes))]).max() <= 1

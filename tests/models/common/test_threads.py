@@ -41,8 +41,12 @@ def test_both_run_at_the_same_time(threads: int) -> None:
     assert list(second) == 3 * [("second", (half, True, True, torch.float16))]
 
 
-@pytest.mark.parametrize(("inference", "threads", "device"), [(False, 2, "cpu"), (True, 1, "cpu"), (True, 2, "meta")])
-def test_otherwise_the_second_runs_as_it_is_read(inference: bool, threads: int, device: str) -> None:
+@pytest.mark.parametrize(
+    ("inference", "threads", "device"), [(False, 2, "cpu"), (True, 1, "cpu"), (True, 2, "meta")]
+)
+def test_otherwise_the_second_runs_as_it_is_read(
+    inference: bool, threads: int, device: str
+) -> None:
     rest = iter([3, 4])
     with torch.inference_mode(inference), limit_threads(threads):
         first, second = run_both(iter([1, 2]), rest, torch.device(device))

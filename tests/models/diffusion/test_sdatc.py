@@ -42,7 +42,9 @@ def tiny(**options: object) -> Any:
 
 def clip(frames: int = 3, count: int = 1) -> tuple[Tensor, Tensor]:
     torch.manual_seed(1)
-    return torch.rand(count, frames, 3, 8, 12).double(), torch.randn(count, frames, 4, 8, 12).double()
+    return torch.rand(count, frames, 3, 8, 12).double(), torch.randn(
+        count, frames, 4, 8, 12
+    ).double()
 
 
 # ---------------------------------------------------------------- published numbers
@@ -52,7 +54,10 @@ def test_published_size() -> None:
     """135.1 M trained parameters (Table VI), and the published parameter counts of Stable Diffusion 2.1."""
     with torch.device("meta"):
         network = models.create("sdatc")
-    counts = {name: sum(parameter.numel() for parameter in part.parameters()) for name, part in network.named_children()}
+    counts = {
+        name: sum(parameter.numel() for parameter in part.parameters())
+        for name, part in network.named_children()
+    }
     assert (counts["unet"], counts["vae"]) == (865_910_724, 83_653_863)
     learning = sum(count for name, count in counts.items() if name not in ("unet", "vae"))
     assert learning == pytest.approx(135.1e6, rel=0.02)
@@ -62,7 +67,9 @@ def test_schedule() -> None:
     from diffusers import DDPMScheduler
 
     theirs = DDPMScheduler(beta_schedule="scaled_linear", beta_start=0.00085, beta_end=0.012)
-    assert torch.allclose(noise.scaled_linear().alpha.square(), theirs.alphas_cumprod.double(), atol=1e-6)
+    assert torch.allclose(
+        noise.scaled_linear().alpha.square(), theirs.alphas_cumprod.double(), atol=1e-6
+    )
 
 
 # ---------------------------------------------------------------- nothing at first
@@ -80,7 +87,11 @@ def test_untrained_it_samples_as_stable_diffusion(guided: bool) -> None:
     torch.manual_seed(2)
     condition = torch.randn(1, 3, 4, 8, 12).double()
     scheduler = DDPMScheduler(
-        beta_schedule="scaled_linear", beta_start=0.00085, beta_end=0.012, timestep_spacing="linspace", clip_sample=False
+        beta_schedule="scaled_linear",
+        beta_start=0.00085,
+        beta_end=0.012,
+        timestep_spacing="linspace",
+        clip_sample=False,
     )
     scheduler.set_timesteps(3)
     generator = torch.Generator().manual_seed(1)
@@ -90,12 +101,17 @@ def test_untrained_it_samples_as_stable_diffusion(guided: bool) -> None:
             found = network.unet(latents, time, network.prompt.expand(3, -1, -1)).sample
             # Its own noise is not of this generator: the mean, and the variance by its formula.
             variance = scheduler._get_variance(time)
-            mean = scheduler.step(found, time, latents, generator=torch.Generator().manual_seed(0)).prev_sample
+            mean = scheduler.step(
+                found, time, latents, generator=torch.Generator().manual_seed(0)
+            ).prev_sample
             if time:
                 mean = mean - variance**0.5 * torch.randn(
                     latents.shape, generator=torch.Generator().manual_seed(0), dtype=latents.dtype
                 )
-                latents = mean + variance**0.5 * torch.randn(1, 3, 4, 8, 12, generator=generator)[0].double()
+                latents = (
+                    mean
+                    + variance**0.5 * torch.randn(1, 3, 4, 8, 12, generator=generator)[0].double()
+                )
             else:
                 latents = mean
         ours = network.sample(condition, flow)[0]
@@ -103,7 +119,9 @@ def test_untrained_it_samples_as_stable_diffusion(guided: bool) -> None:
         _, features = network.vae.encode(network.dcm(frames[0]))
         raw = latents * network.vae.deviation + network.vae.mean
         plain = network.vae.kl.decode(raw).sample + imresize_to(raw[:, :3], (32, 48))
-        assert torch.allclose(network.decode(latents, features, 3, 1.0), (plain + 1) / 2, atol=1e-10)
+        assert torch.allclose(
+            network.decode(latents, features, 3, 1.0), (plain + 1) / 2, atol=1e-10
+        )
 
 
 def test_an_untrained_residual_leaves_the_condition_as_it_is() -> None:
@@ -148,18 +166,25 @@ def test_swin_layer() -> None:
                 (i, j)
                 for i in range(8)
                 for j in range(8)
-                if all(moved(a) // 4 == moved(b) // 4 and (a < 2) == (b < 2) for a, b in ((r, i), (c, j)))
+                if all(
+                    moved(a) // 4 == moved(b) // 4 and (a < 2) == (b < 2)
+                    for a, b in ((r, i), (c, j))
+                )
             ]
             for head in range(2):
                 part = slice(2 * head, 2 * head + 2)
                 scores = torch.stack(
                     [
                         query[0, r, c, part] @ key[0, i, j, part] / 2**0.5
-                        + layer.attn.relative_position_bias_table[(moved(r) - moved(i) + 3) * 7 + moved(c) - moved(j) + 3, head]
+                        + layer.attn.relative_position_bias_table[
+                            (moved(r) - moved(i) + 3) * 7 + moved(c) - moved(j) + 3, head
+                        ]
                         for i, j in together
                     ]
                 ).softmax(0)
-                out[0, r, c, part] = sum(s * value[0, i, j, part] for s, (i, j) in zip(scores, together, strict=True))
+                out[0, r, c, part] = sum(
+                    s * value[0, i, j, part] for s, (i, j) in zip(scores, together, strict=True)
+                )
     x1 = x + layer.attn.proj(out)
     assert torch.allclose(layer(x), x1 + layer.mlp(layer.norm2(x1)), atol=1e-10)
 
@@ -167,7 +192,9 @@ def test_swin_layer() -> None:
 def test_distortion_control_begins_with_its_base() -> None:
     module = DistortionControl("sdatc", 4, 2, 2, 2, 4, 4, "bilinear")
     frames = torch.rand(2, 3, 8, 4)
-    assert torch.allclose(module(frames), F.interpolate(frames, scale_factor=4, mode="bilinear"), atol=1e-6)
+    assert torch.allclose(
+        module(frames), F.interpolate(frames, scale_factor=4, mode="bilinear"), atol=1e-6
+    )
     assert DistortionControl("sdatc", 4, 2, 2, 2, 4, 4, "none")(frames).shape == (2, 3, 32, 16)
 
 
@@ -178,8 +205,12 @@ def test_compression_prompts() -> None:
     x = torch.rand(2, 8, 6, 6).double()
     expected = []
     for sample in x:
-        inner = F.silu(F.conv2d(sample[None], module.encoder[0].weight, module.encoder[0].bias, padding=1))
-        inner = F.silu(F.conv2d(inner, module.encoder[2].weight, module.encoder[2].bias, padding=1, stride=2))
+        inner = F.silu(
+            F.conv2d(sample[None], module.encoder[0].weight, module.encoder[0].bias, padding=1)
+        )
+        inner = F.silu(
+            F.conv2d(inner, module.encoder[2].weight, module.encoder[2].bias, padding=1, stride=2)
+        )
         weights = module.weigh(inner[0].mean((1, 2)))
         prompt = sum(weight * plane for weight, plane in zip(weights, module.prompts, strict=True))
         prompt = module.conv(F.interpolate(prompt[None], size=(6, 6), mode="bilinear"))
@@ -187,7 +218,8 @@ def test_compression_prompts() -> None:
         block = module.block
         normed = torch.stack(
             [
-                block.norm1.weight * ((p - p.mean()) / (p.var(correction=0) + 1e-5).sqrt()) + block.norm1.bias
+                block.norm1.weight * ((p - p.mean()) / (p.var(correction=0) + 1e-5).sqrt())
+                + block.norm1.bias
                 for p in joined[0].flatten(1).T
             ]
         ).T.view_as(joined[0])[None]
@@ -215,11 +247,21 @@ def test_spatio_temporal_attention() -> None:
         for place in np.ndindex(2, 2):
             series = x[n * frames : (n + 1) * frames, :, *place]
             padded = F.pad(series, (0, 0, 1, 1))
-            mixed = torch.stack([sum(kernel[..., k] @ padded[t + k] for k in range(3)) + bias for t in range(frames)])
+            mixed = torch.stack(
+                [
+                    sum(kernel[..., k] @ padded[t + k] for k in range(3)) + bias
+                    for t in range(frames)
+                ]
+            )
             blended = module.alpha * mixed + (1 - module.alpha) * series
             query, key, value = module.tab.qkv(module.tab.norm(blended)).chunk(3, -1)
-            heads = [(query[:, h : h + 1] @ key[:, h : h + 1].T).softmax(-1) @ value[:, h : h + 1] for h in range(8)]
-            expected[n * frames : (n + 1) * frames, :, *place] = blended + module.beta * module.tab.proj(torch.cat(heads, 1))
+            heads = [
+                (query[:, h : h + 1] @ key[:, h : h + 1].T).softmax(-1) @ value[:, h : h + 1]
+                for h in range(8)
+            ]
+            expected[n * frames : (n + 1) * frames, :, *place] = (
+                blended + module.beta * module.tab.proj(torch.cat(heads, 1))
+            )
     assert torch.allclose(module(x, frames), expected, atol=1e-10)
 
 
@@ -229,7 +271,10 @@ def test_feature_warping_is_linear_in_its_strength() -> None:
     decoded, encoded = torch.rand(2, 2, 8, 5, 5).double().unbind()
     corrected = module(decoded, encoded, 1.0) - decoded
     assert torch.equal(module(decoded, encoded, 0.0), decoded)
-    assert torch.allclose(module(decoded, encoded, 0.75), decoded + 0.75 * corrected) and corrected.abs().mean() > 0.01
+    assert (
+        torch.allclose(module(decoded, encoded, 0.75), decoded + 0.75 * corrected)
+        and corrected.abs().mean() > 0.01
+    )
 
 
 # ---------------------------------------------------------------- sampling
@@ -255,12 +300,17 @@ def test_motion_error() -> None:
     still = torch.zeros(1, 3, 4, 6, 6).double()
     latents = torch.rand(1, 1, 2, 6, 6).double().expand(1, 3, 2, 6, 6)
     assert MotionError(still)(latents) == 0
-    error, latents = MotionError(torch.randn(1, 3, 4, 6, 6).double()), torch.rand(1, 3, 2, 6, 6).double()
+    error, latents = (
+        MotionError(torch.randn(1, 3, 4, 6, 6).double()),
+        torch.rand(1, 3, 2, 6, 6).double(),
+    )
     gradient, step = error.gradient(latents), 1e-7
     for place in [(0, 0, 0, 1, 2), (0, 1, 1, 3, 3), (0, 2, 0, 5, 0)]:
         more = latents.clone()
         more[place] += step
-        assert float((error(more) - error(latents)) / step) == pytest.approx(float(gradient[place]), abs=1e-4)
+        assert float((error(more) - error(latents)) / step) == pytest.approx(
+            float(gradient[place]), abs=1e-4
+        )
     with torch.inference_mode():
         assert torch.equal(error.gradient(latents.clone()), gradient)
 
@@ -304,7 +354,9 @@ def test_mean_colours_are_those_of_the_lr_frames() -> None:
     frames, like = 0.4 + 0.02 * torch.randn(2, 3, 3, 32, 48), 0.5 + 0.1 * torch.rand(2, 3, 3, 8, 12)
     found = adain(frames, like)
     assert torch.allclose(found.mean((-2, -1)), like.mean((-2, -1)), atol=0.5 / 255)
-    assert torch.allclose(found.std((-2, -1), correction=0), like.std((-2, -1), correction=0), atol=1e-3)
+    assert torch.allclose(
+        found.std((-2, -1), correction=0), like.std((-2, -1), correction=0), atol=1e-3
+    )
 
 
 @pytest.mark.parametrize("frames", range(1, 15))
@@ -328,7 +380,9 @@ def test_long_clips_are_restored_in_chunks() -> None:
     frames, flow = clip(5)
     with torch.inference_mode():
         whole = network(frames, flow=flow)
-        first, second, last = (network(frames[:, i : i + 3], flow=flow[:, i : i + 3]) for i in range(3))
+        first, second, last = (
+            network(frames[:, i : i + 3], flow=flow[:, i : i + 3]) for i in range(3)
+        )
     expected = torch.cat([first[:, :2], second[:, 1:2], last[:, 1:]], dim=1)
     assert torch.allclose(whole, expected, atol=1e-12)
 
@@ -344,7 +398,10 @@ def test_stages_learn_their_own_side() -> None:
     losses = network.learn(frames, truth=truth, flow=flow)
     assert set(losses) == {"residual", "cleaned"} and losses["cleaned"].shape == truth.shape
     losses["residual"].backward()
-    assert network.unet.conv_out.weight.grad is not None and network.control.out[0].weight.grad.abs().sum() > 0
+    assert (
+        network.unet.conv_out.weight.grad is not None
+        and network.control.out[0].weight.grad.abs().sum() > 0
+    )
     decoder = tiny()
     assert same(tiny(stage="denoiser").unet, decoder.unet)
     liven(decoder)
@@ -361,11 +418,14 @@ def test_ablations_lack_their_module_and_begin_the_same() -> None:
     for module in prefixes:
         network = tiny(modules=[other for other in prefixes if other != module])
         names = [name for name, _ in network.named_parameters()]
-        assert {other: any(name.startswith(start) for name in names) for other, start in prefixes.items()} == {
-            other: other != module for other in prefixes
-        }
+        assert {
+            other: any(name.startswith(start) for name in names)
+            for other, start in prefixes.items()
+        } == {other: other != module for other in prefixes}
         torch.testing.assert_close(network(frames, flow=flow), untrained)
-    with pytest.raises(ValueError, match="unknown value in modules of sdatc_mini 'dmc': did you mean 'dcm'"):
+    with pytest.raises(
+        ValueError, match="unknown value in modules of sdatc_mini 'dmc': did you mean 'dcm'"
+    ):
         tiny(modules=["dmc"])
 
 
@@ -380,10 +440,13 @@ def test_noise_is_half_learnt_by_a_denoiser_that_says_nothing() -> None:
     assert loss.item() == pytest.approx(1, abs=5 * math.sqrt(2 / (12 * 4 * 96)))
 
 
-def test_without_diffusers_it_says_what_to_install(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_without_diffusers_it_says_what_to_install(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     monkeypatch.setitem(sys.modules, "diffusers", None)
     with pytest.raises(
-        ValueError, match=r"^latent diffusion needs diffusers, which is not installed: `pip install diffusers`\.$"
+        ValueError,
+        match=r"^latent diffusion needs diffusers, which is not installed: `pip install diffusers`\.$",
     ):
         models.create("autoencoder")
     torch.save({"a": torch.zeros(1)}, tmp_path / "other.pth")

@@ -24,7 +24,15 @@ from tests.support.networks.tiny_networks import TINY
 pytest.importorskip("diffusers")
 torch.set_num_threads(1)
 
-SMALL = {"channels": [4, 8], "attention": [False, True], "blocks": 1, "head": 4, "first_heads": 1, "context": 4, "groups": 2}
+SMALL = {
+    "channels": [4, 8],
+    "attention": [False, True],
+    "blocks": 1,
+    "head": 4,
+    "first_heads": 1,
+    "context": 4,
+    "groups": 2,
+}
 
 
 def tiny(**options: object) -> Any:
@@ -44,7 +52,9 @@ def test_the_published_denoiser() -> None:
         network = models.create("star")
     state = network.state_dict()
     assert (len(state), sum(value.numel() for value in state.values())) == (2247, 2_041_121_910)
-    assert sum(parameter.numel() for parameter in network.VideoControlNet.parameters()) == 629_886_414
+    assert (
+        sum(parameter.numel() for parameter in network.VideoControlNet.parameters()) == 629_886_414
+    )
     gates = [key for key in state if ".local" in key]
     assert (len(gates), sum(state[key].numel() for key in gates)) == (73, 2354)
     assert sum(key.startswith("VideoControlNet.") for key in gates) == 23
@@ -123,7 +133,9 @@ def test_released_gates_are_taken_away_by_the_normalisation(length: int | None) 
         block.load_state_dict(blocks["none"].state_dict(), strict=False)
     blocks["paper"].local1.load_state_dict(blocks["released"].local1.state_dict())
     x, text = torch.randn(2, 12, 16).double(), torch.rand(2, 3, 4).double() if length else None
-    plain, released, paper = (blocks[form](x, text, (3, 4)) for form in ("none", "released", "paper"))
+    plain, released, paper = (
+        blocks[form](x, text, (3, 4)) for form in ("none", "released", "paper")
+    )
     assert (released - plain).abs().max() < 1e-3 < 1e-1 < (paper - plain).abs().max()
 
 
@@ -142,7 +154,8 @@ def test_dynamic_frequency_loss() -> None:
         return {
             (v, u): complex(
                 sum(
-                    complex(frame[y, x]) * complex(math.cos(a := -2 * math.pi * (v * y / 4 + u * x / 6)), math.sin(a))
+                    complex(frame[y, x])
+                    * complex(math.cos(a := -2 * math.pi * (v * y / 4 + u * x / 6)), math.sin(a))
                     for y, x in np.ndindex(4, 6)
                 )
             )
@@ -163,19 +176,29 @@ def test_dynamic_frequency_loss() -> None:
                 fast += [(1 - low) * abs(apart.real), (1 - low) * abs(apart.imag)]
         weight = float(times[n]) ** 2
         expected = weight * float(np.mean(slow)) + (1 - weight) * float(np.mean(fast))
-        assert dynamic_frequency(found, truth, times, "paper")[n].item() == pytest.approx(expected, rel=1e-4)
+        assert dynamic_frequency(found, truth, times, "paper")[n].item() == pytest.approx(
+            expected, rel=1e-4
+        )
 
 
 def test_the_released_loss_takes_small_coefficients_for_low_and_has_no_gradient() -> None:
     torch.manual_seed(0)
     found, truth = (torch.randn(1, 1, 1, 8, 8) + 3).requires_grad_(), torch.randn(1, 1, 1, 8, 8)
     loss = dynamic_frequency(found, truth, torch.tensor([1.0]), "released")
-    assert not loss.requires_grad and dynamic_frequency(found, truth, torch.tensor([1.0]), "paper").requires_grad
+    assert (
+        not loss.requires_grad
+        and dynamic_frequency(found, truth, torch.tensor([1.0]), "paper").requires_grad
+    )
     one, other = (np.fft.rfft2(x.detach().numpy()[0, 0, 0], norm="ortho") for x in (found, truth))
     parts = [np.stack([x.real, x.imag], -1) for x in (one, other)]
     borders = [np.sort(np.abs(x).ravel())[round(0.8 * x.size) - 1] for x in parts]
-    masks = [1 / (1 + np.exp(np.minimum(50, -10 * (border - np.abs(x))))) for border, x in zip(borders, parts, strict=True)]
-    assert loss.item() == pytest.approx(np.abs(masks[0] * parts[0] - masks[1] * parts[1]).mean(), rel=1e-4)
+    masks = [
+        1 / (1 + np.exp(np.minimum(50, -10 * (border - np.abs(x)))))
+        for border, x in zip(borders, parts, strict=True)
+    ]
+    assert loss.item() == pytest.approx(
+        np.abs(masks[0] * parts[0] - masks[1] * parts[1]).mean(), rel=1e-4
+    )
     assert masks[0][0, 0, 0] < 1e-6  # the mean of the frame, the lowest frequency
 
 
@@ -189,7 +212,9 @@ def test_schedule() -> None:
 
     def plain(index: int) -> float:
         clean = 1 - index / 999
-        angle = math.atan(math.exp(7.5)) + clean * (math.atan(math.exp(-7.5)) - math.atan(math.exp(7.5)))
+        angle = math.atan(math.exp(7.5)) + clean * (
+            math.atan(math.exp(-7.5)) - math.atan(math.exp(7.5))
+        )
         ratio = -2 * math.log(math.tan(angle))
         ratio = clean * (ratio - 2 * math.log(2)) + (1 - clean) * (ratio - 2 * math.log(4))
         return math.sqrt(1 / (1 + math.exp(ratio)))
@@ -218,7 +243,9 @@ def test_two_steps_are_exact_where_the_clean_latent_is_a_line() -> None:
     ratio = torch.log(schedule.alpha / schedule.sigma)
     line, two = (lambda r: 3 * r - 1), noise.SecondOrder(schedule)
     assert two(899, 600, line(ratio[899])) == line(ratio[899])
-    assert two(600, 300, line(ratio[600])).item() == pytest.approx(line((ratio[600] + ratio[300]) / 2).item())
+    assert two(600, 300, line(ratio[600])).item() == pytest.approx(
+        line((ratio[600] + ratio[300]) / 2).item()
+    )
     assert two(300, None, ratio[300]) == ratio[300]
 
 
@@ -228,7 +255,9 @@ def test_what_is_learnt_is_nothing_for_the_exact_denoiser() -> None:
     lr, truth = torch.rand(2, 3, 3, 8, 12).double(), torch.rand(2, 3, 3, 32, 48).double()
     latents = network.vae.encode(truth.flatten(0, 1))[0].unflatten(0, (2, 3))
     losses = network.learn(lr, truth=truth)
-    assert set(losses) == {"velocity", "frequency"} and set(tiny(frequency="none").learn(lr, truth=truth)) == {"residual"}
+    assert set(losses) == {"velocity", "frequency"} and set(
+        tiny(frequency="none").learn(lr, truth=truth)
+    ) == {"residual"}
 
     def exact(noisy: Tensor, hint: Tensor, times: Tensor, text: Tensor) -> Tensor:
         alpha, sigma = network.schedule.at(times, noisy)
@@ -236,7 +265,10 @@ def test_what_is_learnt_is_nothing_for_the_exact_denoiser() -> None:
 
     network.denoiser.predict = exact
     learnt = network.learn(lr, truth=truth)
-    assert learnt["velocity"].item() < 1e-12 < losses["velocity"].item() and learnt["frequency"].item() < 1e-5
+    assert (
+        learnt["velocity"].item() < 1e-12 < losses["velocity"].item()
+        and learnt["frequency"].item() < 1e-5
+    )
 
 
 def test_an_untrained_residual_leaves_the_lr_clip_as_it_is() -> None:
@@ -262,7 +294,9 @@ def test_restored_twice_is_the_same_and_in_chunks() -> None:
         whole = network(clip)
         assert torch.equal(network(clip), whole) and whole.shape == (1, 5, 3, 28, 36)
         first, second, last = (network(clip[:, i : i + 3]) for i in range(3))
-        assert torch.allclose(whole, torch.cat([first[:, :2], second[:, 1:2], last[:, 1:]], dim=1), atol=1e-12)
+        assert torch.allclose(
+            whole, torch.cat([first[:, :2], second[:, 1:2], last[:, 1:]], dim=1), atol=1e-12
+        )
         network.seed = 2
         assert not torch.equal(network(clip), whole)
 

@@ -30,7 +30,9 @@ def parts(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_half_precision_keeps_to_the_picture_and_learns(parts: Path) -> None:
     network = lively(parts)
     exact, rough = (
-        np.stack(list(restore(network, CLIP, window=4, overlap=1, speed=Speed(precision=precision)))).astype(int)
+        np.stack(
+            list(restore(network, CLIP, window=4, overlap=1, speed=Speed(precision=precision)))
+        ).astype(int)
         for precision in ("float32", "bfloat16")
     )
     assert 0 < np.abs(rough - exact).mean() < 0.1 * exact.std()

@@ -26,7 +26,19 @@ from tests.released.write import flags as commands
 from tests.support import choices
 from tests.support.front_door import VSR, Vsr, error, film, moving, pngs, put, resized, tree
 
-CRUEL = ["-dash", "it's", 'a "b"', "semi;colon", "$(touch x)", "`touch x`", "two\nlines", "per%20cent", "%08d", "grün", "[red]"]
+CRUEL = [
+    "-dash",
+    "it's",
+    'a "b"',
+    "semi;colon",
+    "$(touch x)",
+    "`touch x`",
+    "two\nlines",
+    "per%20cent",
+    "%08d",
+    "grün",
+    "[red]",
+]
 
 
 # ---------------------------------------------------------------- help
@@ -41,23 +53,34 @@ def panels(shown: str) -> dict[str, list[str]]:
 def test_help_is_quick_to_load() -> None:
     heavy = "torch", "ray", "mlflow", "cv2", "numpy", "pandas", "pyarrow", "pydantic", "ffmpeg"
     program = f"import sys, pipelines.cli; print([name for name in {heavy} if name in sys.modules])"
-    found = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
+    found = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, check=True
+    )
     assert found.stdout.strip() == "[]"
     shown = subprocess.run([VSR, "--help"], capture_output=True, text=True, check=True)
     assert shown.stderr == "" and "Traceback" not in shown.stdout
     listed = panels(shown.stdout)
-    assert listed.pop("Options") == ["--version", "--install-completion", "--show-completion", "--help"]
+    assert listed.pop("Options") == [
+        "--version",
+        "--install-completion",
+        "--show-completion",
+        "--help",
+    ]
     assert sorted(name for names in listed.values() for name in names) == sorted(commands())
     assert listed["A remote cluster"] == ["submit", "jobs"] and "<bool>" not in shown.stdout
 
 
 def test_a_shell_completes_commands() -> None:
     asked = {"_VSR_COMPLETE": "complete_bash", "COMP_WORDS": "vsr re", "COMP_CWORD": "1"}
-    shown = subprocess.run([VSR], capture_output=True, text=True, check=True, env={**os.environ, **asked})
+    shown = subprocess.run(
+        [VSR], capture_output=True, text=True, check=True, env={**os.environ, **asked}
+    )
     assert sorted(shown.stdout.split()) == ["report", "repro", "restore"]
 
 
-def test_every_command_has_help_that_only_the_terminal_wraps(vsr: Vsr, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_command_has_help_that_only_the_terminal_wraps(
+    vsr: Vsr, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(rich_utils, "MAX_WIDTH", 1000)
     for command in commands():
         done = vsr(command, "--help")
@@ -70,7 +93,9 @@ def test_every_command_has_help_that_only_the_terminal_wraps(vsr: Vsr, monkeypat
 def test_every_option_of_restore_is_under_a_heading(vsr: Vsr) -> None:
     listed = panels(vsr("restore", "--help").out)
     assert (listed.pop("Arguments"), listed.pop("Options")) == (["*", "*"], ["--help"])
-    assert {heading: set(options) for heading, options in listed.items()} == {key: set(PANELS[key]) for key in PANELS}
+    assert {heading: set(options) for heading, options in listed.items()} == {
+        key: set(PANELS[key]) for key in PANELS
+    }
 
 
 @pytest.mark.parametrize(
@@ -95,7 +120,9 @@ def test_every_option_of_restore_is_under_a_heading(vsr: Vsr) -> None:
         ["ui", "--port", "70000"],
     ],
 )
-def test_misuse_shows_the_usage(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, words: list[str]) -> None:
+def test_misuse_shows_the_usage(
+    vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, words: list[str]
+) -> None:
     monkeypatch.chdir(tmp_path)
     done = vsr(*words)
     assert done.code == 2 and "Usage: vsr" in done.err and "Traceback" not in done.err
@@ -119,14 +146,32 @@ def _project(folder: Path, old: str, new: str) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "told"),
     [
-        ("bi_x4: [{op: bicubic, scale: 4}]", "bi_x4: [{op: bicubic, scale: 0}]", "'bi_x4.0.scale' is 0"),
-        ("bi_x4: [{op: bicubic, scale: 4}]", "bi_x4: [{op: bicubic, scale: -4}]", "'bi_x4.0.scale' is -4"),
-        ("bi_x4: [{op: bicubic, scale: 4}]", "bi_x4: [{op: bicubik, scale: 4}]", "unknown op 'bicubik': did you mean 'bicubic'?"),
-        ("bi_x4: [{op: bicubic, scale: 4}]", "bi_x4: [{op: bicubic, scal: 4}]", "did you mean 'scale'?"),
+        (
+            "bi_x4: [{op: bicubic, scale: 4}]",
+            "bi_x4: [{op: bicubic, scale: 0}]",
+            "'bi_x4.0.scale' is 0",
+        ),
+        (
+            "bi_x4: [{op: bicubic, scale: 4}]",
+            "bi_x4: [{op: bicubic, scale: -4}]",
+            "'bi_x4.0.scale' is -4",
+        ),
+        (
+            "bi_x4: [{op: bicubic, scale: 4}]",
+            "bi_x4: [{op: bicubik, scale: 4}]",
+            "unknown op 'bicubik': did you mean 'bicubic'?",
+        ),
+        (
+            "bi_x4: [{op: bicubic, scale: 4}]",
+            "bi_x4: [{op: bicubic, scal: 4}]",
+            "did you mean 'scale'?",
+        ),
         ("bi_x4: [{op: bicubic, scale: 4}]", "bi_x4: [", "not valid YAML"),
     ],
 )
-def test_bad_params(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, old: str, new: str, told: str) -> None:
+def test_bad_params(
+    vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, old: str, new: str, told: str
+) -> None:
     """The command uses the params.yaml of its working directory."""
     source = put(tmp_path / "hr", moving(2))
     _project(tmp_path, old, new)
@@ -138,11 +183,15 @@ def test_bad_params(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, o
     assert tree(tmp_path) == before
 
 
-def test_targets_must_be_methods_of_the_suite(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_targets_must_be_methods_of_the_suite(
+    vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     choices.put(tmp_path, choices.shipped())
     (tmp_path / "dvc.yaml").touch()
     monkeypatch.chdir(tmp_path)
-    assert "unknown suite 'onlin': did you mean 'online'?" in error(vsr("repro", "--suite", "onlin"))
+    assert "unknown suite 'onlin': did you mean 'online'?" in error(
+        vsr("repro", "--suite", "onlin")
+    )
     said = error(vsr("repro", "--suite", "online", "--suite", "rendering", "dap_bi", "edvr_l_bi"))
     assert (
         said == "error: edvr_l_bi is not a method of the suite online or rendering: "
@@ -165,17 +214,30 @@ def test_own_params_are_used(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.Monke
 @pytest.mark.slow
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", CRUEL)
-def test_names_are_only_names(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+def test_names_are_only_names(
+    vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
     """File names are never interpreted by a shell or as a pattern, option or markup."""
     monkeypatch.chdir(tmp_path)
     film(Path(f"{name}.mp4"), 3)
     put(Path(f"{name} in"), moving(2))
     before = tree(tmp_path)
-    assert vsr("restore", "--method", "bicubic", "--scale", 2, "--", f"{name}.mp4", f"{name} x.mp4").code == 0
+    assert (
+        vsr(
+            "restore", "--method", "bicubic", "--scale", 2, "--", f"{name}.mp4", f"{name} x.mp4"
+        ).code
+        == 0
+    )
     assert vsr("degrade", "--recipe", "bi_x4", "--", f"{name} in", f"{name} lr").code == 0
     done = vsr("score", "--json", "--", f"{name}.mp4", f"{name}.mp4")
     assert list(json.loads(done.out)["clips"]) == [name]
-    made = {f"{name} x.mp4", f"{name} lr", f"{name} lr/000.png", f"{name} lr/001.png", f"{name} lr.json"}
+    made = {
+        f"{name} x.mp4",
+        f"{name} lr",
+        f"{name} lr/000.png",
+        f"{name} lr/001.png",
+        f"{name} lr.json",
+    }
     assert tree(tmp_path) - before == made
     assert video.probe(tmp_path / f"{name} x.mp4").frames == 3
 
@@ -186,7 +248,9 @@ def test_a_name_in_no_encoding(tmp_path: Path) -> None:
     name = os.fsdecode(b"caf\xe9")
     source = put(tmp_path / name, moving(2))
     environment = {**os.environ, "PYTHONIOENCODING": "utf-8:strict"}
-    shown = subprocess.run([VSR, "score", source, source], capture_output=True, text=True, env=environment)
+    shown = subprocess.run(
+        [VSR, "score", source, source], capture_output=True, text=True, env=environment
+    )
     assert shown.returncode == 0 and r"caf\udce9: psnr 100.0000" in shown.stdout
 
 
@@ -216,7 +280,9 @@ def test_progress_of_frames_shows_the_time_that_is_left(
         progress.frames(150)
         progress.clip()
     assert re.match(r"film.mp4: 0/1 clips, 150/300 frames, [67] s  0:(18|19|2\d) left\n", line)
-    assert re.fullmatch(r"(.*\n)*film.mp4: 1/1 clips, 300/300 frames, [67] s\n", capsys.readouterr().err)
+    assert re.fullmatch(
+        r"(.*\n)*film.mp4: 1/1 clips, 300/300 frames, [67] s\n", capsys.readouterr().err
+    )
 
 
 # ---------------------------------------------------------------- interruptions
@@ -232,10 +298,14 @@ def test_progress_of_frames_shows_the_time_that_is_left(
     ],
     ids=["ctrl-c", "kill"],
 )
-def test_an_interrupted_run(tmp_path: Path, words: tuple[str, ...], stop: signal.Signals, code: int) -> None:
+def test_an_interrupted_run(
+    tmp_path: Path, words: tuple[str, ...], stop: signal.Signals, code: int
+) -> None:
     film(tmp_path / "film.mp4", 1500, size="256x192", rate=Fraction(25))
     before = tree(tmp_path)
-    process = subprocess.Popen([VSR, *words], cwd=tmp_path, stderr=subprocess.PIPE, text=True, start_new_session=True)
+    process = subprocess.Popen(
+        [VSR, *words], cwd=tmp_path, stderr=subprocess.PIPE, text=True, start_new_session=True
+    )
     try:
         while not list(tmp_path.glob("new/.out*")):
             assert process.poll() is None, process.stderr and process.stderr.read()

@@ -49,20 +49,33 @@ def params() -> Params:
 def _result(root: Path, method: str, degradation: str = "bi_x4", **changes: Any) -> None:
     """A result as the evaluation writes it. `clips` maps clips to their values by metric, `protocols` names the protocols."""
     clips: Mapping[str, dict[str, float]] = changes.pop(
-        "clips", {clip: {"psnr": psnr, "ssim": psnr / 40} for clip, psnr in zip(CLIPS, PSNR[method], strict=True)}
+        "clips",
+        {
+            clip: {"psnr": psnr, "ssim": psnr / 40}
+            for clip, psnr in zip(CLIPS, PSNR[method], strict=True)
+        },
     )
     names = dict.fromkeys(name for values in clips.values() for name in values)
     scores = {
-        "metrics": {name: sum(values[name] for values in clips.values()) / len(clips) for name in names},
+        "metrics": {
+            name: sum(values[name] for values in clips.values()) / len(clips) for name in names
+        },
         "frames": 7 * len(clips),
         "lossless": 0,
         "skipped": changes.pop("skipped", {}),
-        "clips": {clip: {"metrics": values, "frames": 7, "lossless": 0} for clip, values in clips.items()},
+        "clips": {
+            clip: {"metrics": values, "frames": 7, "lossless": 0} for clip, values in clips.items()
+        },
     }
     scores["metrics"] |= changes.pop("of_the_set", {})
     protocols = changes.pop("protocols", ("y",))
     metrics = {
-        **{"method": method, "network": method.partition("_")[0], "corpus": "parallax", "degradation": degradation},
+        **{
+            "method": method,
+            "network": method.partition("_")[0],
+            "corpus": "parallax",
+            "degradation": degradation,
+        },
         **{
             "split": "test",
             "lr": [54, 96],
@@ -115,7 +128,9 @@ def test_differences_and_intervals_are_those_of_the_clips(root: Path, params: Pa
     reference, better, same = found.rows
     assert [value.difference for value in reference.values] == [None, None]
     for row in (better, same):
-        expected = scipy.stats.ttest_rel(PSNR[row.method], PSNR["bicubic"]).confidence_interval(0.95)
+        expected = scipy.stats.ttest_rel(PSNR[row.method], PSNR["bicubic"]).confidence_interval(
+            0.95
+        )
         difference = row.values[0].difference
         assert difference is not None
         assert (difference.low, difference.high) == pytest.approx(tuple(expected))
@@ -131,50 +146,94 @@ def test_costs_at_another_scale_are_left_out(root: Path, params: Params) -> None
     """Networks for any scale are measured on LR frames of one size."""
     for method in ("bicubic", "basicvsr_bi"):
         _result(root, method, "crf25_x4", lr=[108, 192])
-    here, there = (compare.records([one])[1] for one in _compare(root, params, "bicubic", "basicvsr_bi", metrics=["psnr"]))
+    here, there = (
+        compare.records([one])[1]
+        for one in _compare(root, params, "bicubic", "basicvsr_bi", metrics=["psnr"])
+    )
     assert (here["lr_height"], here["gmacs"], here["seconds_per_frame"]) == (54, 376.71, 0.0123)
     assert (there["lr_height"], there["gmacs"], there["seconds_per_frame"]) == (108, None, None)
-    rows = facts.costs(["bicubic", "basicvsr_bi"], [cell for cell in results.load(root / "results") if cell.lr == (108, 192)])
+    rows = facts.costs(
+        ["bicubic", "basicvsr_bi"],
+        [cell for cell in results.load(root / "results") if cell.lr == (108, 192)],
+    )
     assert [row.cost.lr for row in rows] == [(54, 96)] * 2  # the table of costs names the size
 
 
-def test_a_metric_whose_low_values_are_good_is_judged_the_other_way(root: Path, params: Params) -> None:
+def test_a_metric_whose_low_values_are_good_is_judged_the_other_way(
+    root: Path, params: Params
+) -> None:
     for method, gain in (("bicubic", 0.0), ("basicvsr_bi", -0.1)):
         clips = {clip: {"dists": 0.3 + 0.01 * place + gain} for place, clip in enumerate(CLIPS)}
         _result(root, method, "crf25_x4", clips=clips)
-    (found,) = _compare(root, params, "bicubic", "basicvsr_bi", metrics=["dists"], degradations=["crf25_x4"])
+    (found,) = _compare(
+        root, params, "bicubic", "basicvsr_bi", metrics=["dists"], degradations=["crf25_x4"]
+    )
     assert _verdict(found) == "better"
 
 
 @pytest.mark.parametrize(("gained", "verdict"), [(0.004, "not distinguishable"), (0.008, "better")])
-def test_a_difference_that_reads_as_zero_is_none(root: Path, params: Params, gained: float, verdict: str) -> None:
+def test_a_difference_that_reads_as_zero_is_none(
+    root: Path, params: Params, gained: float, verdict: str
+) -> None:
     for method, gain in (("bicubic", 0.0), ("basicvsr_bi", gained)):
-        _result(root, method, "crf25_x4", clips={clip: {"psnr": 20.0 + place + gain} for place, clip in enumerate(CLIPS)})
-    (found,) = _compare(root, params, "bicubic", "basicvsr_bi", metrics=["psnr"], degradations=["crf25_x4"])
+        _result(
+            root,
+            method,
+            "crf25_x4",
+            clips={clip: {"psnr": 20.0 + place + gain} for place, clip in enumerate(CLIPS)},
+        )
+    (found,) = _compare(
+        root, params, "bicubic", "basicvsr_bi", metrics=["psnr"], degradations=["crf25_x4"]
+    )
     assert _verdict(found) == verdict
-    (one,) = answer.answers([found.pair], ["bicubic", "basicvsr_bi"], results.load(root / "results"))
+    (one,) = answer.answers(
+        [found.pair], ["bicubic", "basicvsr_bi"], results.load(root / "results")
+    )
     assert (one.level == ()) == (verdict == "better")
 
 
 def test_what_is_missing_says_why(root: Path, params: Params) -> None:
     _result(root, "bicubic", "crf25_x4", skipped={"vmaf": "ffmpeg has no libvmaf"})
-    _result(root, "basicvsr_crf25", "crf25_x4", applicable=False, reason="it enlarges 2 times", lead_protocol=None, protocols={})
-    found = _compare(root, params, "bicubic", "basicvsr_bi", "basicvsr_crf25", metrics=["psnr", "vmaf"])
+    _result(
+        root,
+        "basicvsr_crf25",
+        "crf25_x4",
+        applicable=False,
+        reason="it enlarges 2 times",
+        lead_protocol=None,
+        protocols={},
+    )
+    found = _compare(
+        root, params, "bicubic", "basicvsr_bi", "basicvsr_crf25", metrics=["psnr", "vmaf"]
+    )
     first, second = found
-    assert [row.missing for row in second.rows] == [None, "not run", "not applicable: it enlarges 2 times"]
+    assert [row.missing for row in second.rows] == [
+        None,
+        "not run",
+        "not applicable: it enlarges 2 times",
+    ]
     assert second.rows[0].values[1].why == "skipped, ffmpeg has no libvmaf"
     assert first.rows[0].values[1].why == "not computed"
     text = _printed(second)
     assert "– [1]" in text and "VMAF: skipped, ffmpeg has no libvmaf" in text and "not run" in text
-    assert [row.missing for row in _compare(root, params, "bicubic", "basicvsr_bi", protocol="rgb")[0].rows] == [
-        "not scored by protocol rgb"
-    ] * 2
+    assert [
+        row.missing
+        for row in _compare(root, params, "bicubic", "basicvsr_bi", protocol="rgb")[0].rows
+    ] == ["not scored by protocol rgb"] * 2
 
 
 def test_a_metric_of_the_whole_set_has_no_interval(root: Path, params: Params) -> None:
     for method, fid in (("bicubic", 50.0), ("basicvsr_bi", 40.0)):
-        _result(root, method, "crf25_x4", clips={clip: {"psnr": 20.0} for clip in CLIPS}, of_the_set={"fid": fid})
-    (found,) = _compare(root, params, "bicubic", "basicvsr_bi", metrics=["fid"], degradations=["crf25_x4"])
+        _result(
+            root,
+            method,
+            "crf25_x4",
+            clips={clip: {"psnr": 20.0} for clip in CLIPS},
+            of_the_set={"fid": fid},
+        )
+    (found,) = _compare(
+        root, params, "bicubic", "basicvsr_bi", metrics=["fid"], degradations=["crf25_x4"]
+    )
     (value,) = found.rows[1].values
     assert (value.value, value.difference) == (40.0, None)
     assert "40" in _printed(found)
@@ -183,7 +242,9 @@ def test_a_metric_of_the_whole_set_has_no_interval(root: Path, params: Params) -
 def test_few_clips_are_not_enough(root: Path, params: Params) -> None:
     for method in ("bicubic", "basicvsr_bi"):
         _result(root, method, "crf25_x4", clips={"city": {"psnr": PSNR[method][0]}})
-    (found,) = _compare(root, params, "bicubic", "basicvsr_bi", metrics=["psnr"], degradations=["crf25_x4"])
+    (found,) = _compare(
+        root, params, "bicubic", "basicvsr_bi", metrics=["psnr"], degradations=["crf25_x4"]
+    )
     assert _verdict(found) == "not distinguishable"
     (_, record) = compare.records([found])
     assert (record["clips"], record["low"], record["high"]) == (1, None, None)
@@ -201,7 +262,9 @@ def test_seeds_of_a_repeated_experiment_are_summarised(root: Path, params: Param
     assert "basicvsr_bi over 2 seeds, mean ± deviation: PSNR 24.23 ± 0.035" in _printed(found)
 
 
-def test_the_terminal_shows_values_differences_verdicts_and_cost(root: Path, params: Params) -> None:
+def test_the_terminal_shows_values_differences_verdicts_and_cost(
+    root: Path, params: Params
+) -> None:
     (found,) = _compare(root, params, "bicubic", "basicvsr_bi")
     text = _printed(found)
     for part in (
@@ -219,13 +282,19 @@ def test_the_terminal_shows_values_differences_verdicts_and_cost(root: Path, par
     ):
         assert part in text, part
     narrow = _printed(found, 80)
-    assert max(map(len, narrow.splitlines())) <= 80 and "…" not in narrow.replace("[…]", "") and "[+0.919, +1.581]" in narrow
+    assert (
+        max(map(len, narrow.splitlines())) <= 80
+        and "…" not in narrow.replace("[…]", "")
+        and "[+0.919, +1.581]" in narrow
+    )
 
 
 @settings(max_examples=30, deadline=None)
 @given(
     st.lists(
-        st.tuples(st.floats(0, 100), st.floats(0, 100)).map(lambda pair: (round(pair[0], 3), round(pair[1], 3))),
+        st.tuples(st.floats(0, 100), st.floats(0, 100)).map(
+            lambda pair: (round(pair[0], 3), round(pair[1], 3))
+        ),
         min_size=1,
         max_size=6,
     )
@@ -234,14 +303,21 @@ def test_records_hold_what_was_compared(values: list[tuple[float, float]]) -> No
     cells = [
         results.Cell.model_validate(
             {
-                **{"method": method, "network": "bicubic", "corpus": "parallax", "degradation": "bi_x4", "split": "test"},
+                **{
+                    "method": method,
+                    "network": "bicubic",
+                    "corpus": "parallax",
+                    "degradation": "bi_x4",
+                    "split": "test",
+                },
                 **{"applicable": True, "lead_protocol": "y", "folder": "."},
                 "protocols": {
                     "y": {
                         "metrics": {"psnr": sum(pair[side] for pair in values) / len(values)},
                         "frames": len(values),
                         "clips": {
-                            str(place): {"metrics": {"psnr": pair[side]}, "frames": 1} for place, pair in enumerate(values)
+                            str(place): {"metrics": {"psnr": pair[side]}, "frames": 1}
+                            for place, pair in enumerate(values)
                         },
                     }
                 },
@@ -268,11 +344,23 @@ def test_records_hold_what_was_compared(values: list[tuple[float, float]]) -> No
 @pytest.mark.parametrize(
     ("methods", "options", "says"),
     [
-        (("bicubic", "basicvsr_by"), {}, "unknown experiment or baseline 'basicvsr_by': did you mean 'basicvsr_bi'?"),
+        (
+            ("bicubic", "basicvsr_by"),
+            {},
+            "unknown experiment or baseline 'basicvsr_by': did you mean 'basicvsr_bi'?",
+        ),
         (("bicubic",), {}, "there is only bicubic to compare"),
         (("bicubic", "bicubic"), {}, "there is only bicubic to compare"),
-        (("bicubic", "basicvsr_bi"), {"corpora": ["paralax"]}, "unknown tested corpus 'paralax': did you mean 'parallax'?"),
-        (("bicubic", "basicvsr_bi"), {"degradations": ["bi_x5"]}, "unknown tested degradation 'bi_x5'"),
+        (
+            ("bicubic", "basicvsr_bi"),
+            {"corpora": ["paralax"]},
+            "unknown tested corpus 'paralax': did you mean 'parallax'?",
+        ),
+        (
+            ("bicubic", "basicvsr_bi"),
+            {"degradations": ["bi_x5"]},
+            "unknown tested degradation 'bi_x5'",
+        ),
         (
             ("basicvsr_bi", "basicvsr_dcgu"),
             {"degradations": ["bi_x4"]},
@@ -303,7 +391,9 @@ def test_errors_are_one_sentence(
 def test_no_clip_in_common_names_both_methods_and_the_pair(root: Path, params: Params) -> None:
     _result(root, "bicubic", "crf25_x4")
     _result(root, "basicvsr_bi", "crf25_x4", clips={"beach": {"psnr": 30.0, "ssim": 0.9}})
-    with pytest.raises(VSRError, match="basicvsr_bi and bicubic have no common clip on parallax · crf25_x4"):
+    with pytest.raises(
+        VSRError, match="basicvsr_bi and bicubic have no common clip on parallax · crf25_x4"
+    ):
         _compare(root, params, "bicubic", "basicvsr_bi")
 
 
@@ -319,16 +409,29 @@ def compared(root: Path, vsr: Vsr, monkeypatch: pytest.MonkeyPatch) -> Vsr:
 
 def test_the_command_prints_a_table_json_and_csv(compared: Vsr) -> None:
     shown = compared("bicubic", "basicvsr_bi").out
-    assert "Which method is best on parallax" in shown and "differences from bicubic" in shown and "better" in shown
+    assert (
+        "Which method is best on parallax" in shown
+        and "differences from bicubic" in shown
+        and "better" in shown
+    )
     found = json.loads(compared("bicubic", "basicvsr_bi", "--metrics", "psnr", "--json").out)
-    assert [(row["method"], row["metric"]) for row in found] == [("bicubic", "psnr"), ("basicvsr_bi", "psnr")]
-    rows = list(csv.DictReader(io.StringIO(compared("bicubic", "basicvsr_bi", "--metrics", "psnr", "--csv").out)))
+    assert [(row["method"], row["metric"]) for row in found] == [
+        ("bicubic", "psnr"),
+        ("basicvsr_bi", "psnr"),
+    ]
+    rows = list(
+        csv.DictReader(
+            io.StringIO(compared("bicubic", "basicvsr_bi", "--metrics", "psnr", "--csv").out)
+        )
+    )
     assert [float(row["value"]) for row in rows] == [row["value"] for row in found]
     assert tuple(rows[0]) == COLUMNS
 
 
 @pytest.mark.slow
 def test_the_command_tells_errors_in_one_sentence(compared: Vsr) -> None:
-    assert error(compared("bicubic", "basicvsr_by")).startswith("error: unknown experiment or baseline 'basicvsr_by'")
+    assert error(compared("bicubic", "basicvsr_by")).startswith(
+        "error: unknown experiment or baseline 'basicvsr_by'"
+    )
     assert "choose one" in error(compared("bicubic", "basicvsr_bi", "--json", "--csv"))
     assert "only bicubic to compare" in error(compared("bicubic"))

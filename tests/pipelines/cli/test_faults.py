@@ -16,7 +16,18 @@ from PIL import Image
 from pipelines import params
 from pipelines.runtime.doctor import Check
 from tests.support import choices
-from tests.support.front_door import Vsr, cut, error, film, moving, nonsense, put, run_ffmpeg, stored, tree
+from tests.support.front_door import (
+    Vsr,
+    cut,
+    error,
+    film,
+    moving,
+    nonsense,
+    put,
+    run_ffmpeg,
+    stored,
+    tree,
+)
 
 # ---------------------------------------------------------------- bad footage
 
@@ -45,7 +56,14 @@ def _cut_mp4(tmp: Path) -> Path:
 
 
 def _encrypted_mp4(tmp: Path) -> Path:
-    secret = ("-encryption_scheme", "cenc-aes-ctr", "-encryption_key", "76" * 16, "-encryption_kid", "a7" * 16)
+    secret = (
+        "-encryption_scheme",
+        "cenc-aes-ctr",
+        "-encryption_key",
+        "76" * 16,
+        "-encryption_kid",
+        "a7" * 16,
+    )
     run_ffmpeg("-i", film(tmp / "plain/film.mp4"), "-c", "copy", *secret, tmp / "secret.mp4")
     return tmp / "secret.mp4"
 
@@ -78,7 +96,9 @@ def _mixed(tmp: Path) -> Path:
 
 def _transparent(tmp: Path) -> Path:
     folder = put(tmp / "frames", moving(3))
-    Image.fromarray(np.dstack([moving(1)[0], np.full((48, 64), 9, np.uint8)])).save(folder / "001.png")
+    Image.fromarray(np.dstack([moving(1)[0], np.full((48, 64), 9, np.uint8)])).save(
+        folder / "001.png"
+    )
     return folder
 
 
@@ -133,7 +153,10 @@ def test_a_damaged_clip_does_not_affect_others(vsr: Vsr, tmp_path: Path) -> None
         shutil.rmtree(tmp_path / "in" / name)
     put(tmp_path / "in/d", moving(3))
     cut(tmp_path / "in/d/000.png", tmp_path / "in/d/000.png", 0.9)
-    assert "error: 2 of 2 clips failed:\n  b: " in vsr("degrade", tmp_path / "in", tmp_path / "none", "--recipe", "bi_x4").err
+    assert (
+        "error: 2 of 2 clips failed:\n  b: "
+        in vsr("degrade", tmp_path / "in", tmp_path / "none", "--recipe", "bi_x4").err
+    )
     assert not (tmp_path / "none").exists()
 
 
@@ -170,11 +193,16 @@ def test_a_full_disk(vsr: Vsr, tmp_path: Path, small_disk: Path) -> None:
         ("export", store, small_disk / "out", "--video"),
     ):
         told = error(vsr(*words))
-        assert re.search("No space left on device|the disk is full", told) and "free some space" in told
+        assert (
+            re.search("No space left on device|the disk is full", told)
+            and "free some space" in told
+        )
         assert tree(small_disk) == {"fill"}
 
 
-def test_a_full_disk_for_the_report(vsr: Vsr, small_disk: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_disk_for_the_report(
+    vsr: Vsr, small_disk: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for name in ("params.yaml", "dvc.yaml"):
         shutil.copy(params.ROOT / name, small_disk)
     shutil.copytree(params.ROOT / "recipes", small_disk / "recipes")
@@ -185,12 +213,18 @@ def test_a_full_disk_for_the_report(vsr: Vsr, small_disk: Path, monkeypatch: pyt
     assert tree(small_disk) == before | {"fill"}
 
 
-def test_a_full_disk_for_the_coder(vsr: Vsr, tmp_path: Path, small_disk: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_disk_for_the_coder(
+    vsr: Vsr, tmp_path: Path, small_disk: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (small_disk / "fill").write_bytes(bytes(2**21 - 2**13))
     monkeypatch.setattr(tempfile, "tempdir", str(small_disk))
     source = put(tmp_path / "hr", noise(4, 640, 640))
     told = error(vsr("degrade", source, tmp_path / "lr", "--recipe", "crf25_x4"))
-    assert "the disk is full" in told and tree(small_disk) == {"fill"} and not (tmp_path / "lr").exists()
+    assert (
+        "the disk is full" in told
+        and tree(small_disk) == {"fill"}
+        and not (tmp_path / "lr").exists()
+    )
 
 
 @pytest.fixture
@@ -212,7 +246,9 @@ def test_without_x264(vsr: Vsr, tmp_path: Path, no_x264: Path) -> None:
     assert mend in error(vsr("degrade", source, tmp_path / "lr", "--recipe", "crf25_x4"))
     assert mend in error(vsr("restore", source, tmp_path / "sr.mp4", "--method", "bicubic"))
     assert tree(tmp_path) == before
-    assert vsr("degrade", source, tmp_path / "lr", "--recipe", "bi_x4").code == 0  # which needs none
+    assert (
+        vsr("degrade", source, tmp_path / "lr", "--recipe", "bi_x4").code == 0
+    )  # which needs none
 
 
 @pytest.mark.slow
@@ -236,7 +272,10 @@ def test_doctor(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, no_x2
     monkeypatch.delenv("VSR_WEIGHTS")
     done = vsr("doctor")
     wrong = {line for line in done.out.splitlines() if line.startswith("NO  ")}
-    assert {line[4:].split(":")[0] for line in wrong} <= {"disk", "memory"}  # this machine's, whatever it has
+    assert {line[4:].split(":")[0] for line in wrong} <= {
+        "disk",
+        "memory",
+    }  # this machine's, whatever it has
     assert done.code == bool(wrong)
     assert "--  weights: VSR_WEIGHTS is not set" in done.out
 
@@ -246,17 +285,27 @@ def test_doctor_fails_only_for_required_checks_and_prints_the_next_step(
 ) -> None:
     from pipelines.runtime import doctor
 
-    monkeypatch.setattr(doctor, "examine", lambda: iter([Check("a", True, "x"), Check("b", False, "y", needed=False)]))
+    monkeypatch.setattr(
+        doctor,
+        "examine",
+        lambda: iter([Check("a", True, "x"), Check("b", False, "y", needed=False)]),
+    )
     choices.put(tmp_path, choices.shipped())
     (tmp_path / "dvc.yaml").touch()
     monkeypatch.chdir(tmp_path)
-    assert "\nNext: `vsr repro --dry` lists outdated stages" in vsr("doctor").out  # only a checkout has `make demo`
+    assert (
+        "\nNext: `vsr repro --dry` lists outdated stages" in vsr("doctor").out
+    )  # only a checkout has `make demo`
     monkeypatch.setattr(doctor.checkout, "CODE", tmp_path)
     done = vsr("doctor")
-    assert done.code == 0 and done.out.startswith("ok  a: x\n--  b: y\n\nNext: `make demo` compares")
+    assert done.code == 0 and done.out.startswith(
+        "ok  a: x\n--  b: y\n\nNext: `make demo` compares"
+    )
     (tmp_path / "results").mkdir()
     assert "\nNext: `vsr repro --dry` lists outdated stages" in vsr("doctor").out
-    monkeypatch.setattr(doctor, "examine", lambda: iter([Check("a", False, "x"), Check("b", True, "y")]))
+    monkeypatch.setattr(
+        doctor, "examine", lambda: iter([Check("a", False, "x"), Check("b", True, "y")])
+    )
     done = vsr("doctor")
     assert (done.code, done.out) == (1, "NO  a: x\nok  b: y\n") and done.err.startswith(
         "error: the pipeline cannot run on this machine yet"

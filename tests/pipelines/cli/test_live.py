@@ -37,14 +37,20 @@ from tests.support.networks.tiny_networks import RESTORING, small
 torch.set_num_threads(1)  # tiny tensors; more threads only wait for each other
 pytestmark = pytest.mark.usefixtures("narrow_flow_network")
 
-STREAMED = [name for name in RESTORING if network_class(name).lookahead == 0 and not network_class(name).priors] + [
+STREAMED = [
+    name
+    for name in RESTORING
+    if network_class(name).lookahead == 0 and not network_class(name).priors
+] + [
     "edvr_m",
     "basicvsr",
 ]
 """Networks without priors: all without lookahead, and one of each kind with it."""
 
 
-def planes(frames: int, width: int = 16, height: int = 12, tag: str = "420jpeg", seed: int = 0) -> bytes:
+def planes(
+    frames: int, width: int = 16, height: int = 12, tag: str = "420jpeg", seed: int = 0
+) -> bytes:
     """The bytes of frames without headers, with drifting colours that exist in RGB."""
     y, x = np.mgrid[:height, :width]
     down, across = CHROMA[tag].subsampling or (height, width)
@@ -53,7 +59,10 @@ def planes(frames: int, width: int = 16, height: int = 12, tag: str = "420jpeg",
     parts = []
     for t in range(frames):
         parts.append(128 + 40 * np.sin(0.5 * (x + t) + 0.3 * y + seed))
-        parts += [128 + 20 * np.sin(0.4 * (u - t) + 0.2 * v + seed), 128 + 20 * np.sin(0.3 * (v + t) + 0.1 * u + seed)]
+        parts += [
+            128 + 20 * np.sin(0.4 * (u - t) + 0.2 * v + seed),
+            128 + 20 * np.sin(0.3 * (v + t) + 0.1 * u + seed),
+        ]
     return b"".join(np.round(part).astype(np.uint8).tobytes() for part in parts)
 
 
@@ -70,7 +79,10 @@ def by_ffmpeg(given_: bytes, *options: object) -> bytes:
     """A stream through ffmpeg."""
     arguments = ["-f", "yuv4mpegpipe", "-i", "pipe:", *map(str, options), "pipe:"]
     return subprocess.run(
-        [imageio_ffmpeg.get_ffmpeg_exe(), "-v", "error", *arguments], input=given_, check=True, capture_output=True
+        [imageio_ffmpeg.get_ffmpeg_exe(), "-v", "error", *arguments],
+        input=given_,
+        check=True,
+        capture_output=True,
     ).stdout
 
 
@@ -80,7 +92,9 @@ class Piped:
     def __init__(self, patch: pytest.MonkeyPatch, capture: pytest.CaptureFixture[str]) -> None:
         self._patch, self._capture = patch, capture
 
-    def __call__(self, data: bytes, *words: object, out: io.TextIOWrapper | None = None) -> tuple[Done, bytes]:
+    def __call__(
+        self, data: bytes, *words: object, out: io.TextIOWrapper | None = None
+    ) -> tuple[Done, bytes]:
         target = out or io.TextIOWrapper(io.BytesIO())
         code: object = 0
         with self._patch.context() as patch, tempfile.TemporaryFile() as source:
@@ -166,7 +180,11 @@ def test_passes_of_a_stream_equal_those_of_a_clip(count: int, given_: int, overl
 
     def seen(at_once: bool) -> list[tuple[int, tuple[int, ...]]]:
         passes = windows(range(count), window, overlap, at_once)
-        return [(part[index], tuple(part)) for part, first, last in passes for index in range(first, last)]
+        return [
+            (part[index], tuple(part))
+            for part, first, last in passes
+            for index in range(first, last)
+        ]
 
     assert seen(True) == seen(False) and [frame for frame, _ in seen(True)] == list(range(count))
 
@@ -189,30 +207,56 @@ HEADERS = [
 
 
 @pytest.mark.parametrize("header", HEADERS)
-def test_colours_match_those_of_a_file_and_survive_a_round_trip(header: str, tmp_path: Path) -> None:
+def test_colours_match_those_of_a_file_and_survive_a_round_trip(
+    header: str, tmp_path: Path
+) -> None:
     size = {"width": int(header[1:3]), "height": int(header[5:7])}
     data = stream(2, header, **size)
     source = video.Stream(io.BytesIO(data), "it")
     frames = list(source.frames())
     if not re.search("mono|jpeg|paldv|^W15 H11 F24", header):  # which H.264 has not
-        by_ffmpeg(data, "-c:v", "libx264", "-qp", 0, "-f", "matroska", "-y", tmp_path / "it.mkv", "-f", "null")
+        by_ffmpeg(
+            data,
+            "-c:v",
+            "libx264",
+            "-qp",
+            0,
+            "-f",
+            "matroska",
+            "-y",
+            tmp_path / "it.mkv",
+            "-f",
+            "null",
+        )
         assert np.array_equal(frames, list(video.decode(tmp_path / "it.mkv")))
     written = io.BytesIO()
     assert video.write_stream(frames, written, source.header, "it") == 2
     back, begin = written.getvalue(), len(header) + 11
     assert back[:begin] == data[:begin] and len(back) == len(data)
-    differ = np.abs(np.frombuffer(back, np.uint8)[begin:].astype(int) - np.frombuffer(data, np.uint8)[begin:])
-    assert np.mean(differ) < (0.5 if "444" in header or "mono" in header else 2)  # halved chroma is filtered twice
+    differ = np.abs(
+        np.frombuffer(back, np.uint8)[begin:].astype(int) - np.frombuffer(data, np.uint8)[begin:]
+    )
+    assert np.mean(differ) < (
+        0.5 if "444" in header or "mono" in header else 2
+    )  # halved chroma is filtered twice
 
 
-@pytest.mark.parametrize(("matrix", "red", "blue"), [("bt601", 0.299, 0.114), ("bt709", 0.2126, 0.0722)])
+@pytest.mark.parametrize(
+    ("matrix", "red", "blue"), [("bt601", 0.299, 0.114), ("bt709", 0.2126, 0.0722)]
+)
 @pytest.mark.parametrize("full", [True, False])
-def test_colours_by_their_definition(matrix: video.Matrix, red: float, blue: float, full: bool) -> None:
+def test_colours_by_their_definition(
+    matrix: video.Matrix, red: float, blue: float, full: bool
+) -> None:
     """ITU-R BT.601 and BT.709, item 3 of their tables."""
     header = f"W16 H12 F24:1 Ip A1:1 C444 XCOLORRANGE={'FULL' if full else 'LIMITED'}"
     data = stream(1, header)
     y, b, r = np.frombuffer(planes(1, tag="444"), np.uint8).reshape(3, 12, 16).astype(float)
-    y, b, r = (y / 255, (b - 128) / 255, (r - 128) / 255) if full else ((y - 16) / 219, (b - 128) / 224, (r - 128) / 224)
+    y, b, r = (
+        (y / 255, (b - 128) / 255, (r - 128) / 255)
+        if full
+        else ((y - 16) / 219, (b - 128) / 224, (r - 128) / 224)
+    )
     rgb = [y + 2 * (1 - red) * r, None, y + 2 * (1 - blue) * b]
     rgb[1] = (y - red * rgb[0] - blue * rgb[2]) / (1 - red - blue)
     source = video.Stream(io.BytesIO(data), "it", matrix=matrix)
@@ -221,7 +265,11 @@ def test_colours_by_their_definition(matrix: video.Matrix, red: float, blue: flo
     written = io.BytesIO()
     video.write_stream([frame], written, source.header, "it", matrix)
     assert (
-        np.abs(np.frombuffer(written.getvalue()[-576:], np.uint8).astype(int) - np.frombuffer(data[-576:], np.uint8)).max() <= 1
+        np.abs(
+            np.frombuffer(written.getvalue()[-576:], np.uint8).astype(int)
+            - np.frombuffer(data[-576:], np.uint8)
+        ).max()
+        <= 1
     )
 
 
@@ -233,11 +281,22 @@ def test_the_command_between_pipes(piped: Piped) -> None:
     header = "W16 H12 F30000:1001 Ip A4:3 C444 XCOLORRANGE=FULL"
     data = stream(3, header)
     done, written = piped(data, "-", "-", "--method", "bicubic", "--matrix", "bt709")
-    assert done.code == 0 and "bicubic: 16x12 at 29.97 frames per second, no delay" in done.err and "3 frames in" in done.err
-    assert written.startswith(f"YUV4MPEG2 W64 H48{header[7:]}\nFRAME\n".encode()) and written.count(b"FRAME\n") == 3
+    assert (
+        done.code == 0
+        and "bicubic: 16x12 at 29.97 frames per second, no delay" in done.err
+        and "3 frames in" in done.err
+    )
+    assert (
+        written.startswith(f"YUV4MPEG2 W64 H48{header[7:]}\nFRAME\n".encode())
+        and written.count(b"FRAME\n") == 3
+    )
     rgb = "scale=in_color_matrix=bt709:out_range=pc:flags=bicubic+accurate_rnd,format=rgb24"
-    low = np.frombuffer(by_ffmpeg(data, "-vf", rgb, "-f", "rawvideo"), np.uint8).reshape(3, 12, 16, 3)
-    high = np.frombuffer(by_ffmpeg(written, "-vf", rgb, "-f", "rawvideo"), np.uint8).reshape(3, 48, 64, 3)
+    low = np.frombuffer(by_ffmpeg(data, "-vf", rgb, "-f", "rawvideo"), np.uint8).reshape(
+        3, 12, 16, 3
+    )
+    high = np.frombuffer(by_ffmpeg(written, "-vf", rgb, "-f", "rawvideo"), np.uint8).reshape(
+        3, 48, 64, 3
+    )
     for ours, frame in zip(high, low, strict=True):
         assert np.abs(ours.astype(int) - resized(frame, 4)).max() <= 3  # levels that YUV rounds
 
@@ -246,11 +305,18 @@ def test_weights_and_a_network_that_looks_ahead(piped: Piped, tmp_path: Path) ->
     network = small("basicvsr").float()
     models.save(network, tmp_path / "it.safetensors")
     data = stream(7)
-    done, written = piped(data, "-", "-", "--weights", tmp_path / "it.safetensors", "--window", 4, "--overlap", 1)
-    assert done.code == 0 and "delay 2 frames (0.0833 s), first frame after 3 frames (0.125 s)" in done.err
+    done, written = piped(
+        data, "-", "-", "--weights", tmp_path / "it.safetensors", "--window", 4, "--overlap", 1
+    )
+    assert (
+        done.code == 0
+        and "delay 2 frames (0.0833 s), first frame after 3 frames (0.125 s)" in done.err
+    )
     source = video.Stream(io.BytesIO(data), "it")
     expected = io.BytesIO()
-    video.write_stream(restore(network, source.frames(), window=4, overlap=1), expected, source.header, "it")
+    video.write_stream(
+        restore(network, source.frames(), window=4, overlap=1), expected, source.header, "it"
+    )
     assert written == expected.getvalue()
 
 
@@ -268,14 +334,30 @@ def test_the_first_example_of_the_docs_keeps_colours(piped: Piped, tmp_path: Pat
     ffmpeg = [imageio_ffmpeg.get_ffmpeg_exe(), "-v", "error"]
     matrix = "scale=out_color_matrix=bt601,format=yuv420p,setparams=colorspace=unknown"
     subprocess.run(
-        [*ffmpeg, "-f", "lavfi", "-i", "color=0x20C040:s=320x180:d=0.1", "-vf", matrix, tmp_path / "old.mp4"], check=True
+        [
+            *ffmpeg,
+            "-f",
+            "lavfi",
+            "-i",
+            "color=0x20C040:s=320x180:d=0.1",
+            "-vf",
+            matrix,
+            tmp_path / "old.mp4",
+        ],
+        check=True,
     )
     text = (Path(__file__).parents[3] / "docs/live.md").read_text()
     source, _, target = text.split("```sh\n")[1].split("new.mkv")[0].replace("\\\n", "").split("|")
-    data = subprocess.run([*ffmpeg, *shlex.split(source)[1:]], cwd=tmp_path, check=True, capture_output=True).stdout
+    data = subprocess.run(
+        [*ffmpeg, *shlex.split(source)[1:]], cwd=tmp_path, check=True, capture_output=True
+    ).stdout
     _, written = piped(data, "-", "-", "--method", "bicubic")
-    subprocess.run([*ffmpeg, *shlex.split(target)[1:], "new.mkv"], cwd=tmp_path, check=True, input=written)
-    new, old = (next(video.decode(tmp_path / name))[0, 0].astype(int) for name in ("new.mkv", "old.mp4"))
+    subprocess.run(
+        [*ffmpeg, *shlex.split(target)[1:], "new.mkv"], cwd=tmp_path, check=True, input=written
+    )
+    new, old = (
+        next(video.decode(tmp_path / name))[0, 0].astype(int) for name in ("new.mkv", "old.mp4")
+    )
     assert np.abs(new - old).max() <= 2 and np.abs(old - (0x20, 0xC0, 0x40)).max() <= 3
 
 
@@ -288,10 +370,22 @@ def frames_of(written: bytes) -> int:
     ("data", "options", "told"),
     [
         (stream(5)[:-1], (), r"standard input ends within frame 4, after 287 of 288 bytes"),
-        (planes(5)[:-1], ("--raw", "16x12:yuv420p@24"), r"standard input ends within frame 4, after 287 of 288 bytes"),
+        (
+            planes(5)[:-1],
+            ("--raw", "16x12:yuv420p@24"),
+            r"standard input ends within frame 4, after 287 of 288 bytes",
+        ),
         (stream(4) + b"FRAME\n", (), r"ends within frame 4, after 0 of 288 bytes"),
-        (stream(4) + stream(4, "W20 H12 F24:1 C420jpeg", width=20), (), r"after 4 frames, of 20x12 after 16x12"),
-        (stream(4) + b"FRAME\n" + planes(1, 20), (), r"damaged, or its frames are not all of 16x12: frame 5"),
+        (
+            stream(4) + stream(4, "W20 H12 F24:1 C420jpeg", width=20),
+            (),
+            r"after 4 frames, of 20x12 after 16x12",
+        ),
+        (
+            stream(4) + b"FRAME\n" + planes(1, 20),
+            (),
+            r"damaged, or its frames are not all of 16x12: frame 5",
+        ),
     ],
     ids=["cut", "cut-raw", "cut-marker", "another-stream", "another-size"],
 )
@@ -319,19 +413,41 @@ def test_complete_frames_of_a_damaged_stream_are_restored(
         (stream(1).replace(b"C420jpeg", b"C420p10"), "- -", "has chroma 420p10"),
         (stream(1)[:-9], "- -", "ends within frame 0"),
         (planes(1)[:-9], "- - --raw 16x12:yuv420p@24", "ends within frame 0"),
-        (planes(1), "- - --raw 16x12:yuv420@24", "--raw is '16x12:yuv420@24': give WIDTHxHEIGHT:FORMAT@FPS"),
+        (
+            planes(1),
+            "- - --raw 16x12:yuv420@24",
+            "--raw is '16x12:yuv420@24': give WIDTHxHEIGHT:FORMAT@FPS",
+        ),
         (planes(1), "- - --raw 16x12:yuv420p@24/0", "--raw is"),
         (planes(1), "- - --raw 0x12:yuv420p@24", "--raw is"),
         (stream(1), "- - --matrix bt710", "did you mean 'bt709'"),
-        (stream(1), "- - --tile 8 --prior segments", "--prior and --tile cannot be applied to a stream"),
-        (stream(1), "- - --codec av1 --crf 9 --fps a", "--codec and --crf and --fps cannot be applied to a stream"),
-        (stream(1), "- - --no-alpha --report r.json", "--alpha and --report cannot be applied to a stream"),
-        (stream(1), "- - --cuts off --no-sound", "--no-sound and --cuts cannot be applied to a stream"),
+        (
+            stream(1),
+            "- - --tile 8 --prior segments",
+            "--prior and --tile cannot be applied to a stream",
+        ),
+        (
+            stream(1),
+            "- - --codec av1 --crf 9 --fps a",
+            "--codec and --crf and --fps cannot be applied to a stream",
+        ),
+        (
+            stream(1),
+            "- - --no-alpha --report r.json",
+            "--alpha and --report cannot be applied to a stream",
+        ),
+        (
+            stream(1),
+            "- - --cuts off --no-sound",
+            "--no-sound and --cuts cannot be applied to a stream",
+        ),
         (stream(1), "- out.mp4", "use - for both SRC and DST"),
         (stream(1), "in.mp4 -", "use - for both SRC and DST"),
     ],
 )
-def test_streams_that_cannot_be_restored(piped: Piped, tmp_path: Path, data: bytes, words: str, told: str) -> None:
+def test_streams_that_cannot_be_restored(
+    piped: Piped, tmp_path: Path, data: bytes, words: str, told: str
+) -> None:
     done, written = piped(data, *words.split(), "--method", "bicubic")
     assert told in error(done) and written == b""
 
@@ -340,7 +456,10 @@ def test_streams_that_cannot_be_restored(piped: Piped, tmp_path: Path, data: byt
 def test_streams_have_no_priors(piped: Piped, tmp_path: Path, name: str) -> None:
     models.save(small(name).float(), tmp_path / "it.safetensors")
     done, written = piped(stream(2), "-", "-", "--weights", tmp_path / "it.safetensors")
-    assert "a pipe does not carry: restore a file or a folder of frames" in error(done) and written == b""
+    assert (
+        "a pipe does not carry: restore a file or a folder of frames" in error(done)
+        and written == b""
+    )
 
 
 def test_a_closed_pipe_ends_the_command_silently(piped: Piped) -> None:
@@ -357,7 +476,11 @@ def test_live_until_ctrl_c() -> None:
     """A frame is restored before the next one arrives. Ctrl-C, which all processes of a terminal receive, ends the command."""
     command = [VSR, "restore", "-", "-", "--method", "bicubic", "--scale", "2"]
     process = subprocess.Popen(
-        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True
+        command,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        start_new_session=True,
     )
     assert process.stdin and process.stdout and process.stderr
     try:
@@ -370,10 +493,14 @@ def test_live_until_ctrl_c() -> None:
             process.stdin.flush()
             if not index:
                 assert process.stdout.readline() == b"YUV4MPEG2 W32 H24 F24:1 Ip A1:1 C420jpeg\n"
-            assert process.stdout.readline() == b"FRAME\n" and len(process.stdout.read(1152)) == 1152
+            assert (
+                process.stdout.readline() == b"FRAME\n" and len(process.stdout.read(1152)) == 1152
+            )
         os.killpg(process.pid, signal.SIGINT)
         shown = process.stderr.read().decode()
-        assert process.wait(timeout=60) == 130 and "interrupted" in shown and "Traceback" not in shown
+        assert (
+            process.wait(timeout=60) == 130 and "interrupted" in shown and "Traceback" not in shown
+        )
     finally:
         process.kill()
         process.wait()
@@ -385,7 +512,9 @@ def test_a_signal_that_does_not_end_the_read_is_noticed() -> None:
         "import _thread, io, threading; from pipelines.cli.live import _Interruptible\n"
         "threading.Timer(0.3, _thread.interrupt_main).start(); io.BufferedReader(_Interruptible(0)).readline()"
     )
-    with subprocess.Popen([sys.executable, "-c", script], stdin=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+    with subprocess.Popen(
+        [sys.executable, "-c", script], stdin=subprocess.PIPE, stderr=subprocess.DEVNULL
+    ) as process:
         assert process.wait(timeout=60) == -signal.SIGINT
 
 
@@ -424,7 +553,9 @@ class Gauge(io.RawIOBase):
         self.frames += data == b"FRAME\n"
         if self.frames in self.bytes and not self.bytes[self.frames]:
             process = psutil.Process()
-            self.bytes[self.frames] = sum(each.memory_info().rss for each in (process, *process.children()))
+            self.bytes[self.frames] = sum(
+                each.memory_info().rss for each in (process, *process.children())
+            )
         return len(data)
 
 
@@ -432,7 +563,10 @@ class Gauge(io.RawIOBase):
     ("name", "frames"),
     [
         ("bicubic", 200),
-        *(pytest.param(name, 1000, marks=pytest.mark.long) for name in ("bicubic", "safmn", "edvr_m", "basicvsr")),
+        *(
+            pytest.param(name, 1000, marks=pytest.mark.long)
+            for name in ("bicubic", "safmn", "edvr_m", "basicvsr")
+        ),
     ],
 )
 def test_memory_does_not_grow_with_the_stream(name: str, frames: int) -> None:
@@ -442,4 +576,6 @@ def test_memory_does_not_grow_with_the_stream(name: str, frames: int) -> None:
     source = video.Stream(io.BufferedReader(Endless(frames, 64, 48)), "it")
     restored = live(network, source.frames(), lookahead(network, window=6, overlap=2))
     assert video.write_stream(restored, gauge, source.header, "it") == frames == gauge.frames  # type: ignore[arg-type]
-    assert gauge.bytes[frames] / gauge.bytes[100] - 1 < 0.02  # it may shrink, as what earlier tests left is given back
+    assert (
+        gauge.bytes[frames] / gauge.bytes[100] - 1 < 0.02
+    )  # it may shrink, as what earlier tests left is given back

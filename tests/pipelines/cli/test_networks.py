@@ -19,7 +19,18 @@ from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.priors import flows
 from pipelines.restoring import measure
 from pipelines.training import saved_network
-from tests.support.front_door import Vsr, cut, error, moving, nonsense, pngs, put, resized, round_half_up, tree
+from tests.support.front_door import (
+    Vsr,
+    cut,
+    error,
+    moving,
+    nonsense,
+    pngs,
+    put,
+    resized,
+    round_half_up,
+    tree,
+)
 
 
 @pytest.mark.slow
@@ -35,7 +46,9 @@ def test_card(vsr: Vsr) -> None:
     plus = vsr("card", "basicvsr_plusplus", "--lr", "32x32").out
     both = re.findall(r"GMAC +([\d.]+)\n|GMAC without deformable convolution +([\d.]+)\n", plus)
     assert len(both) == 2 and float(both[0][0]) > float(both[1][1])
-    assert vsr("card", "bicubic", "--lr", "16x20", "--scale", 2.5).out.startswith("bicubic at 16x20 to 40x50, per frame")
+    assert vsr("card", "bicubic", "--lr", "16x20", "--scale", 2.5).out.startswith(
+        "bicubic at 16x20 to 40x50, per frame"
+    )
     assert "basicvsr only supports a scale of 4" in error(vsr("card", "basicvsr", "--scale", 2))
     assert "unknown network 'basicvrs': did you mean 'basicvsr'?" in error(vsr("card", "basicvrs"))
     assert "spynet is a part of other networks" in error(vsr("card", "spynet"))
@@ -55,22 +68,49 @@ def test_a_network_with_its_weights(vsr: Vsr, tmp_path: Path, tiny: Path) -> Non
     assert vsr("restore", source, tmp_path / "sr", "--weights", tiny).code == 0
     clip = torch.from_numpy(np.stack(pngs(source))).permute(0, 3, 1, 2)[None].float() / 255
     with torch.inference_mode():
-        expected = round_half_up(255 * models.load(tiny)(clip)[0].double()).permute(0, 2, 3, 1).numpy()
+        expected = (
+            round_half_up(255 * models.load(tiny)(clip)[0].double()).permute(0, 2, 3, 1).numpy()
+        )
     for ours, theirs in zip(pngs(tmp_path / "sr"), expected, strict=True):
         assert np.abs(ours.astype(int) - theirs).max() <= 1
     passes = ("--window", 3, "--overlap", 1)
-    assert vsr("restore", source, tmp_path / "passes", "--method", "basicvsr", "--weights", tiny, *passes).code == 0
-    assert "did you mean 'basicvsr_reds4'?" in error(vsr("restore", source, tmp_path / "none", "--weights", "basicvsr_reds"))
+    assert (
+        vsr(
+            "restore",
+            source,
+            tmp_path / "passes",
+            "--method",
+            "basicvsr",
+            "--weights",
+            tiny,
+            *passes,
+        ).code
+        == 0
+    )
+    assert "did you mean 'basicvsr_reds4'?" in error(
+        vsr("restore", source, tmp_path / "none", "--weights", "basicvsr_reds")
+    )
     assert [frame.shape for frame in pngs(tmp_path / "passes")] == [(64, 80, 3)] * 4
 
 
-def test_published_weights_are_found_by_name(vsr: Vsr, tmp_path: Path, tiny: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_published_weights_are_found_by_name(
+    vsr: Vsr, tmp_path: Path, tiny: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("VSR_WEIGHTS", str(tiny.parent))
-    monkeypatch.setitem(weights.REGISTRY, "tiny", weights.Weights("nowhere", {tiny.name: weights.digest(tiny)}, "Apache-2.0"))
+    monkeypatch.setitem(
+        weights.REGISTRY,
+        "tiny",
+        weights.Weights("nowhere", {tiny.name: weights.digest(tiny)}, "Apache-2.0"),
+    )
     source = put(tmp_path / "lr", moving(2, 16, 20))
     for name in (tiny, "tiny"):
-        assert vsr("restore", source, tmp_path / Path(name).suffix / "sr", "--weights", name).code == 0
-    assert all((a == b).all() for a, b in zip(pngs(tmp_path / "sr"), pngs(tmp_path / ".safetensors/sr"), strict=True))
+        assert (
+            vsr("restore", source, tmp_path / Path(name).suffix / "sr", "--weights", name).code == 0
+        )
+    assert all(
+        (a == b).all()
+        for a, b in zip(pngs(tmp_path / "sr"), pngs(tmp_path / ".safetensors/sr"), strict=True)
+    )
 
 
 @pytest.mark.slow
@@ -91,12 +131,28 @@ def test_a_protocol_restores_as_it_scores(vsr: Vsr, tmp_path: Path, tiny: Path) 
             assert np.abs(ours.astype(int) - theirs).max() <= 1
     told = error(vsr("restore", source, tmp_path / "sr", "--weights", tiny, "--protocol", "red4"))
     assert "unknown protocol 'red4': did you mean 'reds4'?" in told
-    told = error(vsr("restore", source, tmp_path / "sr", "--weights", tiny, "--protocol", "reds4", "--window", 5))
+    told = error(
+        vsr(
+            "restore",
+            source,
+            tmp_path / "sr",
+            "--weights",
+            tiny,
+            "--protocol",
+            "reds4",
+            "--window",
+            5,
+        )
+    )
     assert "restores whole clips and frames" in " ".join(told.split())
 
 
 def test_out_of_memory(
-    vsr: Vsr, tmp_path: Path, tiny: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    vsr: Vsr,
+    tmp_path: Path,
+    tiny: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
 ) -> None:
     source = put(tmp_path / "lr", moving(2))
 
@@ -106,7 +162,11 @@ def test_out_of_memory(
     monkeypatch.setattr(type(models.load(tiny)), "forward", exhausted)
     before = tree(tmp_path)
     told = error(vsr("restore", source, tmp_path / "sr", "--method", "basicvsr", "--weights", tiny))
-    assert "30 frames of 64x48 at once do not fit" in told and "--window" in told and tree(tmp_path) == before
+    assert (
+        "30 frames of 64x48 at once do not fit" in told
+        and "--window" in told
+        and tree(tmp_path) == before
+    )
 
 
 @pytest.mark.slow
@@ -114,7 +174,10 @@ def test_frames_that_do_not_fit_into_memory_are_restored_in_tiles(
     vsr: Vsr, tmp_path: Path, tiny: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     source = put(tmp_path / "lr", moving(5, 24, 150))
-    command, passes = ("restore", source), ("--method", "basicvsr", "--weights", tiny, "--window", 4, "--overlap", 1)
+    command, passes = (
+        ("restore", source),
+        ("--method", "basicvsr", "--weights", tiny, "--window", 4, "--overlap", 1),
+    )
     assert vsr(*command, tmp_path / "tiles", *passes, "--tile", 128).code == 0
     network = type(models.load(tiny))
     forward, calls = network.forward, list[int]()
@@ -127,8 +190,14 @@ def test_frames_that_do_not_fit_into_memory_are_restored_in_tiles(
 
     monkeypatch.setattr(network, "forward", small)
     done = vsr(*command, tmp_path / "sr", *passes, "--report", tmp_path / "report.json")
-    assert done.code == 0 and "out of memory: continuing in tiles of 128 pixels, as with --tile 128" in done.err
-    assert calls.count(150) == 1 and json.loads((tmp_path / "report.json").read_text())["lr"]["tile"] == 128
+    assert (
+        done.code == 0
+        and "out of memory: continuing in tiles of 128 pixels, as with --tile 128" in done.err
+    )
+    assert (
+        calls.count(150) == 1
+        and json.loads((tmp_path / "report.json").read_text())["lr"]["tile"] == 128
+    )
     for found, expected in zip(pngs(tmp_path / "sr"), pngs(tmp_path / "tiles"), strict=True):
         assert (found == expected).all()
     error(vsr(*command, tmp_path / "whole", *passes[:4], "--tile", 148))
@@ -141,10 +210,16 @@ def test_tiles_are_chosen_for_large_frames_that_cannot_fit_into_memory(
     source = put(tmp_path / "lr", moving(2, 140, 150))
     monkeypatch.setattr(measure, "TRIAL", 14)
     monkeypatch.setattr(measure, "memory_per_pixel", lambda *_: 1000)
-    for free, told in ((15_000_000, False), (10_000_000, True)):  # of 21 MB that are needed at most, and 14 MB at least
+    for free, told in (
+        (15_000_000, False),
+        (10_000_000, True),
+    ):  # of 21 MB that are needed at most, and 14 MB at least
         monkeypatch.setattr("pipelines.footage.pieces.free_memory", lambda free=free: free)
         done = vsr("restore", source, tmp_path / str(free), "--weights", tiny)
-        assert done.code == 0 and ("restoring tiles of 128 pixels, as with --tile 128" in done.err) == told
+        assert (
+            done.code == 0
+            and ("restoring tiles of 128 pixels, as with --tile 128" in done.err) == told
+        )
 
 
 def test_any_scale_and_tiles(vsr: Vsr, tmp_path: Path) -> None:
@@ -152,7 +227,21 @@ def test_any_scale_and_tiles(vsr: Vsr, tmp_path: Path) -> None:
     bicubic = ("--method", "bicubic")
     assert vsr("restore", source, tmp_path / "a", *bicubic, "--scale", 2.5).code == 0
     assert vsr("restore", source, tmp_path / "b", *bicubic, "--size", "50x60").code == 0
-    assert vsr("restore", source, tmp_path / "c", *bicubic, "--scale", 2.5, "--tile", 16, "--tile-overlap", 3).code == 0
+    assert (
+        vsr(
+            "restore",
+            source,
+            tmp_path / "c",
+            *bicubic,
+            "--scale",
+            2.5,
+            "--tile",
+            16,
+            "--tile-overlap",
+            3,
+        ).code
+        == 0
+    )
     assert pngs(tmp_path / "a")[0].shape == (50, 60, 3)
     for a, b, c, low in zip(*(pngs(tmp_path / name) for name in "abc"), pngs(source), strict=True):
         assert (a == b).all() and np.abs(a.astype(int) - c).max() <= 1
@@ -161,7 +250,9 @@ def test_any_scale_and_tiles(vsr: Vsr, tmp_path: Path) -> None:
     assert pngs(tmp_path / "d")[2].shape == (41, 77, 3)
 
 
-def test_ways_to_run_a_network(vsr: Vsr, tmp_path: Path, tiny: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ways_to_run_a_network(
+    vsr: Vsr, tmp_path: Path, tiny: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     source = put(tmp_path / "lr", moving(3, 32, 40))
     network = ("--method", "basicvsr", "--weights", tiny, "--device", "cpu")
     ways = {"plain": (), "half": ("--precision", "bfloat16")}
@@ -199,14 +290,20 @@ def test_masks_are_computed_from_the_footage(vsr: Vsr, tmp_path: Path) -> None:
     assert isinstance(model, params.Felzenszwalb)
     planes = torch.zeros(1, 3, 64, 24, 32)
     for t, frame in enumerate(pngs(source)):
-        labels = felzenszwalb(frame, scale=model.scale, sigma=model.sigma, min_size=model.min_size, channel_axis=-1)
-        masks = sorted((labels == label for label in np.unique(labels)), key=lambda mask: (-mask.sum(), np.flatnonzero(mask)[0]))
+        labels = felzenszwalb(
+            frame, scale=model.scale, sigma=model.sigma, min_size=model.min_size, channel_axis=-1
+        )
+        masks = sorted(
+            (labels == label for label in np.unique(labels)),
+            key=lambda mask: (-mask.sum(), np.flatnonzero(mask)[0]),
+        )
         planes[0, t, : len(masks)] = torch.from_numpy(np.stack(masks))
     clip = torch.from_numpy(np.stack(pngs(source))).permute(0, 3, 1, 2)[None].float() / 255
     with torch.inference_mode():
         network = models.load(weights)
         expected, without = (
-            round_half_up(255 * network(clip, masks=x)[0]).permute(0, 2, 3, 1).numpy() for x in (planes, 0 * planes)
+            round_half_up(255 * network(clip, masks=x)[0]).permute(0, 2, 3, 1).numpy()
+            for x in (planes, 0 * planes)
         )
     found = np.stack(pngs(tmp_path / "sr")).astype(int)
     assert np.abs(found - expected).max() <= 1 and np.abs(found - without).max() > 2
@@ -243,7 +340,10 @@ def test_the_prior_of_the_training_is_used(vsr: Vsr, tmp_path: Path) -> None:
     clip = torch.from_numpy(np.stack(frames)).permute(0, 3, 1, 2)[None].float() / 255
     with torch.inference_mode():
         network = models.load(weights)
-        expected, still = (round_half_up(255 * network(clip, flow=x)[0]).permute(0, 2, 3, 1).numpy() for x in (flow, 0 * flow))
+        expected, still = (
+            round_half_up(255 * network(clip, flow=x)[0]).permute(0, 2, 3, 1).numpy()
+            for x in (flow, 0 * flow)
+        )
     found = np.stack(pngs(tmp_path / "sr")).astype(int)
     assert np.abs(found - expected).max() <= 1 and np.abs(found - still).max() > 2
 
@@ -253,15 +353,31 @@ def test_another_prior_than_in_training_is_an_error(vsr: Vsr, tmp_path: Path) ->
     model = params.load().priors["segments"].model_dump()
     prior = {"kind": "masks", "name": "fine", "model": {**model, "scale": 30.0}}
     weights = _trained(tmp_path / "fine", "seem_basicvsr", prior)
-    told = error(vsr("restore", source, tmp_path / "sr", "--weights", weights, "--prior", "segments"))
-    assert re.search(r"was trained with the prior fine \(.*scale 30.0.*\), but segments is another one \(.*scale 60.0", told)
-    assert "unknown prior 'fine'" in error(vsr("restore", source, tmp_path / "sr", "--weights", weights))
-    same = _trained(tmp_path / "same", "seem_basicvsr", {**prior, "model": model})  # by another name
-    assert vsr("restore", source, tmp_path / "sr", "--weights", same, "--prior", "segments").code == 0
+    told = error(
+        vsr("restore", source, tmp_path / "sr", "--weights", weights, "--prior", "segments")
+    )
+    assert re.search(
+        r"was trained with the prior fine \(.*scale 30.0.*\), but segments is another one \(.*scale 60.0",
+        told,
+    )
+    assert "unknown prior 'fine'" in error(
+        vsr("restore", source, tmp_path / "sr", "--weights", weights)
+    )
+    same = _trained(
+        tmp_path / "same", "seem_basicvsr", {**prior, "model": model}
+    )  # by another name
+    assert (
+        vsr("restore", source, tmp_path / "sr", "--weights", same, "--prior", "segments").code == 0
+    )
     prior = {"kind": "rendered", "name": "rendered", "model": {"backend": "rendered"}}
     weights = _trained(tmp_path / "rendered", "basicvsr", prior, flow="given")
-    told = error(vsr("restore", source, tmp_path / "no", "--weights", weights, "--prior", "segments"))
-    assert "basicvsr needs flow from a renderer, which cannot be computed from footage: test it on a rendered corpus" in told
+    told = error(
+        vsr("restore", source, tmp_path / "no", "--weights", weights, "--prior", "segments")
+    )
+    assert (
+        "basicvsr needs flow from a renderer, which cannot be computed from footage: test it on a rendered corpus"
+        in told
+    )
 
 
 @pytest.mark.parametrize(
@@ -269,24 +385,45 @@ def test_another_prior_than_in_training_is_an_error(vsr: Vsr, tmp_path: Path) ->
     [
         (lambda tmp, tiny: ["bicubi"], "unknown network 'bicubi': did you mean 'bicubic'?"),
         (lambda tmp, tiny: ["spynet"], "spynet is a part of other networks"),
-        (lambda tmp, tiny: ["basicvsr"], "basicvsr needs trained parameters: give them with --weights FILE"),
-        (lambda tmp, tiny: ["bicubic", "--scale", 2, "--size", "90x90"], "--scale and --size exclude each other"),
+        (
+            lambda tmp, tiny: ["basicvsr"],
+            "basicvsr needs trained parameters: give them with --weights FILE",
+        ),
+        (
+            lambda tmp, tiny: ["bicubic", "--scale", 2, "--size", "90x90"],
+            "--scale and --size exclude each other",
+        ),
         (lambda tmp, tiny: ["bicubic", "--scale", "inf"], "--scale is inf: choose a finite number"),
-        (lambda tmp, tiny: ["bicubic", "--scale", "nan"], "--scale is nan: choose a finite number above 0"),
+        (
+            lambda tmp, tiny: ["bicubic", "--scale", "nan"],
+            "--scale is nan: choose a finite number above 0",
+        ),
         (lambda tmp, tiny: ["bicubic", "--size", "90"], "--size is '90': give height x width"),
         (lambda tmp, tiny: ["bicubic", "--size", "90x0"], "--size is '90x0': give height x width"),
         (
             lambda tmp, tiny: ["bicubic", "--tile", 10],
             "tiles of 10 pixels with an overlap of 16 are not possible: use a multiple of 4",
         ),
-        (lambda tmp, tiny: ["bicubic", "--tile", 32], "use tiles of at least 36, or a smaller overlap"),
+        (
+            lambda tmp, tiny: ["bicubic", "--tile", 32],
+            "use tiles of at least 36, or a smaller overlap",
+        ),
         (
             lambda tmp, tiny: ["bicubic", "--size", "101x101", "--tile", 40],
             "48 pixels restored to 101 cannot be cut into tiles of 40",
         ),
-        (lambda tmp, tiny: ["bicubic", "--fast", "--precision", "float32"], "leave out either --fast or --precision"),
-        (lambda tmp, tiny: ["bicubic", "--precision", "bf16"], "unknown precision 'bf16': did you mean 'bfloat16'"),
-        (lambda tmp, tiny: ["bicubic", "--prior", "segments"], "bicubic uses no prior: omit --prior"),
+        (
+            lambda tmp, tiny: ["bicubic", "--fast", "--precision", "float32"],
+            "leave out either --fast or --precision",
+        ),
+        (
+            lambda tmp, tiny: ["bicubic", "--precision", "bf16"],
+            "unknown precision 'bf16': did you mean 'bfloat16'",
+        ),
+        (
+            lambda tmp, tiny: ["bicubic", "--prior", "segments"],
+            "bicubic uses no prior: omit --prior",
+        ),
         (
             lambda tmp, tiny: ["seem_basicvsr", "--weights", _guided(tmp)],
             "guided by masks: choose a prior with --prior, one of sam_tiny, segments",
@@ -299,11 +436,23 @@ def test_another_prior_than_in_training_is_an_error(vsr: Vsr, tmp_path: Path) ->
             lambda tmp, tiny: ["bicubic", "--weights", tiny],
             r"tiny\.safetensors looks like a checkpoint of basicvsr, not of bicubic",
         ),
-        (lambda tmp, tiny: ["basicvsr", "--weights", tmp / "none.pth"], r"none\.pth does not exist"),
+        (
+            lambda tmp, tiny: ["basicvsr", "--weights", tmp / "none.pth"],
+            r"none\.pth does not exist",
+        ),
         (lambda tmp, tiny: ["basicvsr", "--weights", tmp], "does not exist|is a folder"),
-        (lambda tmp, tiny: ["basicvsr", "--weights", nonsense(tmp / "a.pth")], r"a\.pth .*checkpoint"),
-        (lambda tmp, tiny: ["basicvsr", "--weights", nonsense(tmp / "a.safetensors")], r"cannot be read as safetensors"),
-        (lambda tmp, tiny: ["basicvsr", "--weights", cut(tiny, tmp / "b.safetensors")], r"b\.safetensors cannot be read"),
+        (
+            lambda tmp, tiny: ["basicvsr", "--weights", nonsense(tmp / "a.pth")],
+            r"a\.pth .*checkpoint",
+        ),
+        (
+            lambda tmp, tiny: ["basicvsr", "--weights", nonsense(tmp / "a.safetensors")],
+            r"cannot be read as safetensors",
+        ),
+        (
+            lambda tmp, tiny: ["basicvsr", "--weights", cut(tiny, tmp / "b.safetensors")],
+            r"b\.safetensors cannot be read",
+        ),
         (lambda tmp, tiny: ["bicubic", "--window", 5, "--overlap", 5], "window of at least 11"),
         (lambda tmp, tiny: ["bicubic", "--device", "tpu"], "unknown device 'tpu'"),
     ],
@@ -321,7 +470,9 @@ def test_methods_that_cannot_run(
 @pytest.mark.skipif(torch.cuda.is_available(), reason="there is a GPU")
 def test_a_missing_gpu_is_reported(vsr: Vsr, tmp_path: Path) -> None:
     source = put(tmp_path / "lr", moving(2))
-    assert "no CUDA device" in error(vsr("restore", source, tmp_path / "sr", "--method", "bicubic", "--device", "cuda"))
+    assert "no CUDA device" in error(
+        vsr("restore", source, tmp_path / "sr", "--method", "bicubic", "--device", "cuda")
+    )
 
 
 @pytest.mark.gpu

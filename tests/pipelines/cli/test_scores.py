@@ -24,9 +24,19 @@ from tests.support.front_door import Vsr, cut, error, moving, pngs, put, resized
 
 def quality(ours: np.ndarray, truth: np.ndarray) -> tuple[float, float]:
     """PSNR and SSIM of luma, by NumPy and scikit-image."""
-    one, other = (16 + (65.481 * a[..., 0] + 128.553 * a[..., 1] + 24.966 * a[..., 2]) / 255 for a in (ours, truth))
-    options = {"gaussian_weights": True, "sigma": 1.5, "use_sample_covariance": False, "data_range": 255}
-    return 10 * np.log10(255**2 / np.mean((one - other) ** 2)), structural_similarity(one, other, **options)
+    one, other = (
+        16 + (65.481 * a[..., 0] + 128.553 * a[..., 1] + 24.966 * a[..., 2]) / 255
+        for a in (ours, truth)
+    )
+    options = {
+        "gaussian_weights": True,
+        "sigma": 1.5,
+        "use_sample_covariance": False,
+        "data_range": 255,
+    }
+    return 10 * np.log10(255**2 / np.mean((one - other) ** 2)), structural_similarity(
+        one, other, **options
+    )
 
 
 def test_degrade_restore_score_by_their_definitions(vsr: Vsr, tmp_path: Path) -> None:
@@ -41,23 +51,33 @@ def test_degrade_restore_score_by_their_definitions(vsr: Vsr, tmp_path: Path) ->
         high = [resized(frame, 4) for frame in low]
         assert all((a == b).all() for a, b in zip(pngs(tmp_path / "lr" / name), low, strict=True))
         for ours, theirs in zip(pngs(tmp_path / "sr" / name), high, strict=True):
-            off = np.abs(ours.astype(int) - theirs)  # the network computes in float32: a tie may round the other way
+            off = np.abs(
+                ours.astype(int) - theirs
+            )  # the network computes in float32: a tie may round the other way
             assert off.max() <= 1 and np.mean(off > 0) < 1e-3
         pairs = [quality(a, b) for a, b in zip(high, frames, strict=True)]
         expected[name] = [float(np.mean(column)) for column in zip(*pairs, strict=True)]
     done = vsr("score", tmp_path / "sr", tmp_path / "hr", "--json")
     found = json.loads(done.out)
-    assert set(found) == {"psnr", "ssim", "frames", "lossless", "skipped", "clips"} and list(found["clips"]) == ["one", "two"]
+    assert set(found) == {"psnr", "ssim", "frames", "lossless", "skipped", "clips"} and list(
+        found["clips"]
+    ) == ["one", "two"]
     assert (found["frames"], found["lossless"], found["skipped"]) == (7, 0, {})
     for name, (psnr, ssim) in expected.items():
         clip = found["clips"][name]
-        assert set(clip) == {"psnr", "ssim", "frames", "lossless"} and clip["frames"] == len(clips[name])
+        assert set(clip) == {"psnr", "ssim", "frames", "lossless"} and clip["frames"] == len(
+            clips[name]
+        )
         assert abs(clip["psnr"] - psnr) < 0.002 and abs(clip["ssim"] - ssim) < 1e-4
     for key, column in (("psnr", 0), ("ssim", 1)):  # clips count alike, whatever their length
         assert abs(found[key] - np.mean([value[column] for value in expected.values()])) < 0.002
     shown = vsr("score", tmp_path / "sr", tmp_path / "hr")
     assert re.search(r"^one: psnr \d+\.\d{4}, ssim 0\.\d{4} \(3 frames\)$", shown.out, re.MULTILINE)
-    assert re.search(rf"^mean: psnr {found['psnr']:.4f}, ssim {found['ssim']:.4f} \(7 frames\)$", shown.out, re.MULTILINE)
+    assert re.search(
+        rf"^mean: psnr {found['psnr']:.4f}, ssim {found['ssim']:.4f} \(7 frames\)$",
+        shown.out,
+        re.MULTILINE,
+    )
 
 
 def test_crop_and_skip(vsr: Vsr, tmp_path: Path) -> None:
@@ -65,15 +85,30 @@ def test_crop_and_skip(vsr: Vsr, tmp_path: Path) -> None:
     noisy = [frame ^ np.uint8(2 * index) for index, frame in enumerate(truth)]
     put(tmp_path / "sr", noisy)
     put(tmp_path / "gt", truth)
-    found = json.loads(vsr("score", tmp_path / "sr", tmp_path / "gt", "--crop", 8, "--skip", 2, "--json").out)
+    found = json.loads(
+        vsr("score", tmp_path / "sr", tmp_path / "gt", "--crop", 8, "--skip", 2, "--json").out
+    )
     pairs = [quality(noisy[index][8:-8, 8:-8], truth[index][8:-8, 8:-8]) for index in (2, 3)]
     assert found["frames"] == 2 and list(found["clips"]) == ["gt"]
     assert abs(found["psnr"] - np.mean([psnr for psnr, _ in pairs])) < 1e-6
     assert abs(found["ssim"] - np.mean([ssim for _, ssim in pairs])) < 1e-6
-    rgb = json.loads(vsr("score", tmp_path / "sr", tmp_path / "gt", "--channel", "rgb", "--metrics", "psnr", "--json").out)
+    rgb = json.loads(
+        vsr(
+            "score",
+            tmp_path / "sr",
+            tmp_path / "gt",
+            "--channel",
+            "rgb",
+            "--metrics",
+            "psnr",
+            "--json",
+        ).out
+    )
     errors = [np.mean((a.astype(float) - b) ** 2) for a, b in zip(noisy, truth, strict=True)]
     assert set(rgb) == {"psnr", "frames", "lossless", "skipped", "clips"} and rgb["lossless"] == 1
-    values = [10 * np.log10(255**2 / value) if value else 100 for value in errors]  # an equal frame counts 100 dB
+    values = [
+        10 * np.log10(255**2 / value) if value else 100 for value in errors
+    ]  # an equal frame counts 100 dB
     assert abs(rgb["psnr"] - np.mean(values)) < 1e-9
 
 
@@ -81,9 +116,17 @@ def test_more_than_8_bits_are_rounded(vsr: Vsr, tmp_path: Path) -> None:
     truth = put(tmp_path / "gt", moving(3))
     (tmp_path / "deep").mkdir()
     for index, frame in enumerate(moving(3)):
-        cv2.imwrite(str(tmp_path / f"deep/{index}.png"), (257.0 * frame[..., ::-1] + 100).clip(max=65535).astype(np.uint16))
+        cv2.imwrite(
+            str(tmp_path / f"deep/{index}.png"),
+            (257.0 * frame[..., ::-1] + 100).clip(max=65535).astype(np.uint16),
+        )
     assert json.loads(vsr("score", tmp_path / "deep", truth, "--json").out)["lossless"] == 3
-    assert vsr("restore", tmp_path / "deep", tmp_path / "deep.mp4", "--method", "bicubic", "--scale", 1).code == 0
+    assert (
+        vsr(
+            "restore", tmp_path / "deep", tmp_path / "deep.mp4", "--method", "bicubic", "--scale", 1
+        ).code
+        == 0
+    )
     assert video.probe(tmp_path / "deep.mp4").depth == 10
     assert json.loads(vsr("score", tmp_path / "deep.mp4", truth, "--json").out)["psnr"] > 30
 
@@ -95,7 +138,10 @@ def test_vid4_numbers(vsr: Vsr, tmp_path: Path, shared_data: Path) -> None:
     assert vsr("degrade", truth, tmp_path / "lr", "--recipe", "bi_x4").code == 0
     assert vsr("restore", tmp_path / "lr", tmp_path / "sr", "--method", "bicubic").code == 0
     found = json.loads(vsr("score", tmp_path / "sr", truth, "--json").out)
-    for clip, frames, psnr, ssim in (("calendar", 41, 20.394, 0.5720), ("walk", 47, 26.104, 0.7974)):
+    for clip, frames, psnr, ssim in (
+        ("calendar", 41, 20.394, 0.5720),
+        ("walk", 47, 26.104, 0.7974),
+    ):
         value = found["clips"][clip]
         assert value["frames"] == frames
         assert abs(value["psnr"] - psnr) < 0.005 and abs(value["ssim"] - ssim) < 0.0002
@@ -106,11 +152,19 @@ def test_published_frames_score_as_published(vsr: Vsr, shared_data: Path) -> Non
     """DUF-52L's frames, whole and as its authors score (Jo et al., CVPR 2018)."""
     sr, gt = shared_data / "Vid4/published/DUF-52L_BDx4/calendar", shared_data / "Vid4/GT/calendar"
     whole = json.loads(vsr("score", sr, gt, "--json").out)
-    assert whole["frames"] == 41 and abs(whole["psnr"] - 23.257) < 0.005 and abs(whole["ssim"] - 0.8073) < 0.0002
+    assert (
+        whole["frames"] == 41
+        and abs(whole["psnr"] - 23.257) < 0.005
+        and abs(whole["ssim"] - 0.8073) < 0.0002
+    )
     inner = json.loads(vsr("score", sr, gt, "--crop", 8, "--skip", 2, "--json").out)
     assert inner == json.loads(vsr("score", sr, gt, "--protocol", "vid4_duf", "--json").out)
     assert whole == json.loads(vsr("score", sr, gt, "--protocol", "vid4", "--json").out)
-    assert inner["frames"] == 37 and abs(inner["psnr"] - 24.090) < 0.005 and abs(inner["ssim"] - 0.8130) < 0.0002
+    assert (
+        inner["frames"] == 37
+        and abs(inner["psnr"] - 24.090) < 0.005
+        and abs(inner["ssim"] - 0.8130) < 0.0002
+    )
 
 
 def test_meaningless_scores_are_errors(vsr: Vsr, tmp_path: Path) -> None:
@@ -128,11 +182,26 @@ def test_meaningless_scores_are_errors(vsr: Vsr, tmp_path: Path) -> None:
         ((truth, truth, "--channel", "yuv"), "unknown channel 'yuv'"),
         ((truth, truth, "--metrics", "psnr,ssmi"), "unknown metric 'ssmi': did you mean 'ssim'?"),
         ((truth, truth, "--protocol", "vid5"), "unknown protocol 'vid5': did you mean 'vid4'?"),
-        ((truth, truth, "--protocol", "vid4", "--crop", 0), "--crop cannot be combined with --protocol vid4"),
-        ((truth, truth, "--protocol", "y", "--channel", "y", "--skip", 1), "--channel and --skip cannot be combined with"),
-        ((truth, truth, "--protocol", "vimeo90k_slow"), "score only these clips, with --protocol vimeo90k_t"),
-        ((truth, truth, "--protocol", "vimeo90k_fast_rgb"), "score only these clips, with --protocol vimeo90k_rgb"),
-        ((truth, truth, "--metrics", "ms_ssim"), "too small for protocol 'score' with ms_ssim: use frames of at least 176x176"),
+        (
+            (truth, truth, "--protocol", "vid4", "--crop", 0),
+            "--crop cannot be combined with --protocol vid4",
+        ),
+        (
+            (truth, truth, "--protocol", "y", "--channel", "y", "--skip", 1),
+            "--channel and --skip cannot be combined with",
+        ),
+        (
+            (truth, truth, "--protocol", "vimeo90k_slow"),
+            "score only these clips, with --protocol vimeo90k_t",
+        ),
+        (
+            (truth, truth, "--protocol", "vimeo90k_fast_rgb"),
+            "score only these clips, with --protocol vimeo90k_rgb",
+        ),
+        (
+            (truth, truth, "--metrics", "ms_ssim"),
+            "too small for protocol 'score' with ms_ssim: use frames of at least 176x176",
+        ),
         ((truth, truth, "--metrics", ""), "unknown metric ''"),
         ((truth, truth, "--skip", 2), "nothing is left to score"),
         ((truth, truth, "--crop", 24), "too small"),
@@ -185,11 +254,18 @@ def test_a_clip_that_cannot_be_scored_does_not_affect_others(vsr: Vsr, tmp_path:
     assert [line.split(":")[0] for line in shown] == ["fine", "grey", "mean of 2 of 7 clips"]
 
 
-def test_after_a_failure_there_is_no_value_of_the_whole_set(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_after_a_failure_there_is_no_value_of_the_whole_set(
+    vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def distance(clips: Sequence[object]) -> float:
         raise VSRError(f"FID compares sets of frames, but there are only {len(clips)}.")
 
-    fid = replace(metrics.get("fid"), build=lambda device: Framewise(lambda restored, truth: 0.0), combine=distance, weights=())
+    fid = replace(
+        metrics.get("fid"),
+        build=lambda device: Framewise(lambda restored, truth: 0.0),
+        combine=distance,
+        weights=(),
+    )
     monkeypatch.setitem(metrics.METRICS, "fid", fid)
     for clip, width in (("fine", 64), ("wide", 66)):
         put(tmp_path / "gt" / clip, moving(1))
@@ -208,30 +284,69 @@ def test_metrics_of_every_kind(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.Mon
     put(tmp_path / "sr/a", [truth[0], *moving(2, 64, 64, seed=1)])
     put(tmp_path / "gt/b", truth)
     put(tmp_path / "sr/b", truth)
-    words = "score", tmp_path / "sr", tmp_path / "gt", "--protocol", "rgb", "--metrics", "psnr,consistency,tof_farneback,psnr"
+    words = (
+        "score",
+        tmp_path / "sr",
+        tmp_path / "gt",
+        "--protocol",
+        "rgb",
+        "--metrics",
+        "psnr,consistency,tof_farneback,psnr",
+    )
     found = json.loads(vsr(*words, "--json").out)
-    assert set(found) == {"psnr", "tof_farneback", "frames", "lossless", "skipped", "clips", "notes"}
-    assert found["clips"]["b"] == {"psnr": 100, "tof_farneback": 0, "frames": 3, "lossless": 3} and found["lossless"] == 4
+    assert set(found) == {
+        "psnr",
+        "tof_farneback",
+        "frames",
+        "lossless",
+        "skipped",
+        "clips",
+        "notes",
+    }
+    assert (
+        found["clips"]["b"] == {"psnr": 100, "tof_farneback": 0, "frames": 3, "lossless": 3}
+        and found["lossless"] == 4
+    )
     assert found["clips"]["a"]["tof_farneback"] > 0
     assert found["tof_farneback"] == found["clips"]["a"]["tof_farneback"] / 2
-    assert found["skipped"] == {"consistency": "needs the LR clips of a tested pair and the recipe that made them"}
+    assert found["skipped"] == {
+        "consistency": "needs the LR clips of a tested pair and the recipe that made them"
+    }
     shown = vsr(*words).out.splitlines()
-    assert re.fullmatch(r"a: psnr \d+\.\d{4}, tof_farneback \d+\.\d{4} \(3 frames, 1 lossless\)", shown[0])
-    assert shown[1] == "b: psnr 100.0000, tof_farneback 0.0000 (3 frames, 3 lossless)" and shown[2].startswith("mean: psnr ")
+    assert re.fullmatch(
+        r"a: psnr \d+\.\d{4}, tof_farneback \d+\.\d{4} \(3 frames, 1 lossless\)", shown[0]
+    )
+    assert shown[1] == "b: psnr 100.0000, tof_farneback 0.0000 (3 frames, 3 lossless)" and shown[
+        2
+    ].startswith("mean: psnr ")
     assert shown[3] == f"skipped consistency: {found['skipped']['consistency']}" and len(shown) == 4
-    assert "here (niqe needs the weights 'niqe': put niqe_pris_params.npz from https://" in error(vsr(*words[:-1], "psnr,niqe"))
+    assert "here (niqe needs the weights 'niqe': put niqe_pris_params.npz from https://" in error(
+        vsr(*words[:-1], "psnr,niqe")
+    )
 
 
 def test_list_of_metrics(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    entries = {entry["name"]: entry for entry in json.loads(vsr("score", "--list-metrics", "--json").out)}
-    assert entries["psnr"]["unavailable"] is None and entries["psnr"]["better"] == "higher" and entries["psnr"]["reference"]
-    assert entries["niqe"]["weights"] == ["niqe"] and entries["niqe"]["better"] == "lower" and not entries["niqe"]["reference"]
+    entries = {
+        entry["name"]: entry for entry in json.loads(vsr("score", "--list-metrics", "--json").out)
+    }
+    assert (
+        entries["psnr"]["unavailable"] is None
+        and entries["psnr"]["better"] == "higher"
+        and entries["psnr"]["reference"]
+    )
+    assert (
+        entries["niqe"]["weights"] == ["niqe"]
+        and entries["niqe"]["better"] == "lower"
+        and not entries["niqe"]["reference"]
+    )
     assert entries["niqe"]["range"] == [0, None] and "non-commercial" in entries["musiq"]["licence"]
     shown = vsr("score", "--list-metrics").out
     for name, entry in entries.items():
-        assert re.search(rf"^ *{name} .* {'no' if entry['unavailable'] else 'yes'} ", shown, re.MULTILINE)
+        assert re.search(
+            rf"^ *{name} .* {'no' if entry['unavailable'] else 'yes'} ", shown, re.MULTILINE
+        )
     assert f"\nniqe cannot be computed here: {entries['niqe']['unavailable']}\n" in shown
 
 
@@ -241,9 +356,15 @@ def test_truth_beyond_the_last_lr_pixel_is_ignored(vsr: Vsr, tmp_path: Path) -> 
     put(tmp_path / "gt", frames)
     put(tmp_path / "part", [frame[:68, :100] for frame in frames])
     assert vsr("degrade", tmp_path / "gt", tmp_path / "lr", "--recipe", "crf25_x4").code == 0
-    assert vsr("restore", tmp_path / "lr", tmp_path / "sr", "--method", "bicubic", "--window", 4).code == 0
+    assert (
+        vsr("restore", tmp_path / "lr", tmp_path / "sr", "--method", "bicubic", "--window", 4).code
+        == 0
+    )
     found = vsr("score", tmp_path / "sr", tmp_path / "gt")
     assert "only 100x68 pixels of the ground truth are scored" in found.err
-    assert found.out.split(": ")[1:] == vsr("score", tmp_path / "sr", tmp_path / "part").out.split(": ")[1:]
+    assert (
+        found.out.split(": ")[1:]
+        == vsr("score", tmp_path / "sr", tmp_path / "part").out.split(": ")[1:]
+    )
     put(tmp_path / "less", [frame[:66, :98] for frame in frames])
     assert "both must have the same size" in error(vsr("score", tmp_path / "less", tmp_path / "gt"))

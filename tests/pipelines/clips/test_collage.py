@@ -31,7 +31,9 @@ def test_a_clip_depends_on_its_name_and_the_seed_alone():
     assert all(clip.shape == (3, 40, 56, 3) and clip.dtype == np.uint8 for clip in clips.values())
     assert len({clip.tobytes() for clip in clips.values()}) == 4
     assert np.array_equal(rendered(spec(clips={"train": 1}))["train_0000"], clips["train_0000"])
-    assert not np.array_equal(rendered(spec(clips={"train": 1}, seed=1))["train_0000"], clips["train_0000"])
+    assert not np.array_equal(
+        rendered(spec(clips={"train": 1}, seed=1))["train_0000"], clips["train_0000"]
+    )
 
 
 def test_no_photograph_is_in_two_splits_of_the_embedded_corpora():
@@ -46,7 +48,9 @@ def test_no_photograph_is_in_two_splits_of_the_embedded_corpora():
 def test_soft_clips_have_less_detail_and_restless_ones_more_motion():
     def mean_difference(axis, **shares):
         clips = rendered(spec(clips={"train": 8}, **shares))
-        return np.mean([np.abs(np.diff(clip.astype(float), axis=axis)).mean() for clip in clips.values()])
+        return np.mean(
+            [np.abs(np.diff(clip.astype(float), axis=axis)).mean() for clip in clips.values()]
+        )
 
     assert mean_difference(2, soft=1) < 0.7 * mean_difference(2)
     assert mean_difference(0, restless=1) > 1.2 * mean_difference(0)

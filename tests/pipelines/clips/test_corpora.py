@@ -29,7 +29,9 @@ from pipelines.support.errors import VSRError
 
 def header(height: int, width: int) -> bytes:
     """The first bytes of a PNG of this size."""
-    return b"\x89PNG\r\n\x1a\n" + struct.pack(">I4sIIBBBBB", 13, b"IHDR", width, height, 8, 2, 0, 0, 0)
+    return b"\x89PNG\r\n\x1a\n" + struct.pack(
+        ">I4sIIBBBBB", 13, b"IHDR", width, height, 8, 2, 0, 0, 0
+    )
 
 
 def clip_of(folder: Path, names: list[str], height: int, width: int) -> None:
@@ -69,12 +71,22 @@ def test_natural_order_is_total_and_counts(names: list[str]) -> None:
     assert [int(name) for name in numbers] == sorted(int(name) for name in numbers)
 
 
-@given(st.integers(0, 10**6), st.integers(2, 40), st.integers(1, 5), st.sampled_from(["", "im", "Frame "]), st.randoms())
-def test_gaps_are_found_everywhere(first: int, count: int, step: int, prefix: str, draw: random.Random) -> None:
+@given(
+    st.integers(0, 10**6),
+    st.integers(2, 40),
+    st.integers(1, 5),
+    st.sampled_from(["", "im", "Frame "]),
+    st.randoms(),
+)
+def test_gaps_are_found_everywhere(
+    first: int, count: int, step: int, prefix: str, draw: random.Random
+) -> None:
     numbers = [first + step * index for index in range(count)]
     draw.shuffle(numbers)
     names = sorted((f"{prefix}{number}.png" for number in numbers), key=natural)
-    assert numbering_fault(names) is None and [by_hand(name) for name in names] == sorted(by_hand(name) for name in names)
+    assert numbering_fault(names) is None and [by_hand(name) for name in names] == sorted(
+        by_hand(name) for name in names
+    )
     if count > 3:
         lost = draw.randrange(1, count - 1)
         fault = numbering_fault(names[:lost] + names[lost + 1 :])
@@ -91,7 +103,12 @@ def test_releases_have_the_published_figures() -> None:
     assert isinstance(reds.RELEASE.clips, dict) and len(reds.RELEASE.clips) == 270
     assert set(reds.RELEASE.clips.values()) == {Shape(100, 720, 1280)}
     lists = vimeo90k.RELEASE
-    assert (lists.train, lists.test, sum(lists.motion.values()), lists.shape) == (64612, 7824, 7815, Shape(7, 256, 448))
+    assert (lists.train, lists.test, sum(lists.motion.values()), lists.shape) == (
+        64612,
+        7824,
+        7815,
+        Shape(7, 256, 448),
+    )
 
 
 def of_kind(kind: str, source: Path) -> params.TestSet:
@@ -123,7 +140,9 @@ def test_errors_name_what_vid4_lacks(vid4: Path) -> None:
 
     (vid4 / "GT/walk/00000046.png").unlink()
     (vid4 / "GT/city/00000007.png").unlink()
-    fault("clips city lacks frame 7, after 00000006.png, walk has 46 frames instead of 47: unpack it again")
+    fault(
+        "clips city lacks frame 7, after 00000006.png, walk has 46 frames instead of 47: unpack it again"
+    )
     shutil.rmtree(vid4 / "GT/city")
     shutil.rmtree(vid4 / "GT/foliage")
     fault("Vid4 in .* lacks the clips city, foliage: .*`kind: frames` with the source .*Vid4/GT")
@@ -142,15 +161,25 @@ def test_errors_name_what_vid4_lacks(vid4: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("kind", "count", "frames", "height", "width"), [("udm10", 10, 32, 720, 1272), ("spmcs", 30, 31, 540, 960)]
+    ("kind", "count", "frames", "height", "width"),
+    [("udm10", 10, 32, 720, 1272), ("spmcs", 30, 31, 540, 960)],
 )
 @pytest.mark.parametrize("form", ["GT/{}", "{}/truth"])
-def test_clips_under_any_name(tmp_path: Path, kind: str, count: int, frames: int, height: int, width: int, form: str) -> None:
+def test_clips_under_any_name(
+    tmp_path: Path, kind: str, count: int, frames: int, height: int, width: int, form: str
+) -> None:
     for index in range(count):
-        clip_of(tmp_path / form.format(f"clip{index}"), [f"{frame:04d}.png" for frame in range(frames)], height, width)
+        clip_of(
+            tmp_path / form.format(f"clip{index}"),
+            [f"{frame:04d}.png" for frame in range(frames)],
+            height,
+            width,
+        )
         (tmp_path / f"clip{index}/blur4").mkdir(parents=True)
     clips = list_clips(of_kind(kind, tmp_path), Path("/"))
-    assert sorted(clip.source for clip in clips) == sorted(form.format(f"clip{index}") for index in range(count))
+    assert sorted(clip.source for clip in clips) == sorted(
+        form.format(f"clip{index}") for index in range(count)
+    )
     shutil.rmtree(tmp_path / form.format("clip7"))
     with pytest.raises(VSRError, match=f"has {count - 1} clips instead of {count}"):
         list_clips(of_kind(kind, tmp_path), Path("/"))
@@ -184,7 +213,10 @@ def whole_reds(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def of_reds(partition: str, source: Path) -> list[SourceClip]:
-    return list_clips(params.Reds.model_validate({"kind": "reds", "source": str(source), "partition": partition}), Path("/"))
+    return list_clips(
+        params.Reds.model_validate({"kind": "reds", "source": str(source), "partition": partition}),
+        Path("/"),
+    )
 
 
 @pytest.mark.slow
@@ -192,7 +224,9 @@ def test_reds4(whole_reds: Path) -> None:
     clips = of_reds("reds4", whole_reds)
     assert [clip.name for clip in clips] == [f"{number:03d}" for number in range(270)]
     assert [clip.name for clip in clips if clip.split == "test"] == ["000", "011", "015", "020"]
-    assert Counter(clip.split for clip in clips) == {"train": 266, "test": 4} and {clip.fps for clip in clips} == {24}
+    assert Counter(clip.split for clip in clips) == {"train": 266, "test": 4} and {
+        clip.fps for clip in clips
+    } == {24}
     assert clips[239].source == "train/train_sharp/239" and clips[240].source == "val/val_sharp/000"
 
 
@@ -210,12 +244,18 @@ def test_reds_in_other_layouts(whole_reds: Path, tmp_path: Path) -> None:
     (tmp_path / "flat/val/val_sharp").rename(tmp_path / "flat/val_sharp")
     assert {clip.name: clip.split for clip in of_reds("reds4", tmp_path / "flat")} == expected
     for number in range(30):  # "regrouped"
-        (tmp_path / f"flat/val_sharp/{number:03d}").rename(tmp_path / f"flat/train_sharp/{number + 240}")
+        (tmp_path / f"flat/val_sharp/{number:03d}").rename(
+            tmp_path / f"flat/train_sharp/{number + 240}"
+        )
     (tmp_path / "flat/val_sharp").rmdir()
     assert {clip.name: clip.split for clip in of_reds("reds4", tmp_path / "flat")} == expected
-    shutil.copytree(whole_reds / "val/val_sharp/003", tmp_path / "flat/val_sharp/003", copy_function=os.link)
+    shutil.copytree(
+        whole_reds / "val/val_sharp/003", tmp_path / "flat/val_sharp/003", copy_function=os.link
+    )
     copied = of_reds("reds4", tmp_path / "flat")  # BasicSR's regrouping copies
-    assert {clip.name: clip.split for clip in copied} == expected and copied[243].source == "train_sharp/243"
+    assert {clip.name: clip.split for clip in copied} == expected and copied[
+        243
+    ].source == "train_sharp/243"
     (tmp_path / "flat/val_sharp/003/00000000.png").unlink()
     (tmp_path / "flat/val_sharp/003/00000000.png").write_bytes(header(720, 1280) + b"other")
     with pytest.raises(VSRError, match="different clips as train_sharp/243 and val_sharp/003"):
@@ -230,16 +270,28 @@ def test_errors_name_what_reds_lacks(whole_reds: Path) -> None:
             of_reds("official", whole_reds)
         aside.rename(move)
 
-    fault("lacks the clip 017: .*`kind: frames` with the source .*train_sharp", whole_reds / "train/train_sharp/017")
-    fault("lacks the clips 240, 241, 242, 243, 244, 245, 246, 247 and 22 more", whole_reds / "val/val_sharp")
+    fault(
+        "lacks the clip 017: .*`kind: frames` with the source .*train_sharp",
+        whole_reds / "train/train_sharp/017",
+    )
+    fault(
+        "lacks the clips 240, 241, 242, 243, 244, 245, 246, 247 and 22 more",
+        whole_reds / "val/val_sharp",
+    )
     fault("no folder train/train_sharp", whole_reds / "train")
-    fault("clip 101 has 99 frames instead of 100", whole_reds / "train/train_sharp/101/00000099.png")
-    fault("clip 241 lacks frame 50, after 00000049.png", whole_reds / "val/val_sharp/001/00000050.png")
+    fault(
+        "clip 101 has 99 frames instead of 100", whole_reds / "train/train_sharp/101/00000099.png"
+    )
+    fault(
+        "clip 241 lacks frame 50, after 00000049.png", whole_reds / "val/val_sharp/001/00000050.png"
+    )
 
 
 # ---------------------------------------------------------------- Vimeo-90K
 
-SMALL = vimeo90k.Release(train=6, test=5, motion={"fast": 1, "medium": 2, "slow": 1}, shape=Shape(7, 16, 24))
+SMALL = vimeo90k.Release(
+    train=6, test=5, motion={"fast": 1, "medium": 2, "slow": 1}, shape=Shape(7, 16, 24)
+)
 
 
 @pytest.fixture
@@ -262,14 +314,21 @@ def of_vimeo(root: Path, release: vimeo90k.Release = SMALL) -> list[SourceClip]:
 
 def test_vimeo(vimeo: Path) -> None:
     clips = of_vimeo(vimeo)
-    assert Counter(clip.split for clip in clips) == {"train": 6, "test": 5}  # four of the 15 are in no list
+    assert Counter(clip.split for clip in clips) == {
+        "train": 6,
+        "test": 5,
+    }  # four of the 15 are in no list
     motion = {clip.name: clip.parameters for clip in clips if clip.split == "test"}
     assert motion == {
         "00002_0002": {"motion": "medium"}, "00002_0003": {"motion": "slow"}, "00002_0004": {"motion": "fast"},
         "00002_0005": {"motion": "medium"}, "00096_0001": {},
     }  # fmt: skip
-    assert (clips[0].name, clips[0].source) == ("00001_0001", "sequences/00001/0001") and not clips[0].parameters
-    assert isinstance(clips[0].location, Frames) and clips[0].location.names == tuple(f"im{i}.png" for i in range(1, 8))
+    assert (clips[0].name, clips[0].source) == ("00001_0001", "sequences/00001/0001") and not clips[
+        0
+    ].parameters
+    assert isinstance(clips[0].location, Frames) and clips[0].location.names == tuple(
+        f"im{i}.png" for i in range(1, 8)
+    )
 
 
 def test_motion_reaches_the_store(vimeo: Path) -> None:
@@ -285,7 +344,9 @@ def test_motion_reaches_the_store(vimeo: Path) -> None:
 
 def test_vimeo_test_septuplets_alone(vimeo: Path) -> None:
     (vimeo / "sep_trainlist.txt").unlink()
-    with pytest.raises(VSRError, match="has more septuplets than sep_testlist.txt names, and no sep_trainlist.txt"):
+    with pytest.raises(
+        VSRError, match="has more septuplets than sep_testlist.txt names, and no sep_trainlist.txt"
+    ):
         of_vimeo(vimeo)
     for key in ["00001", "00002/0001", *(f"00096/000{number}" for number in range(2, 6))]:
         shutil.rmtree(vimeo / "sequences" / key)
@@ -297,18 +358,38 @@ def test_vimeo_test_septuplets_alone(vimeo: Path) -> None:
     [
         (lambda root: (root / "sep_testlist.txt").unlink(), "no sep_testlist.txt: give the folder"),
         (lambda root: shutil.rmtree(root / "sequences"), "sequences does not exist"),
-        (lambda root: shutil.rmtree(root / "sequences/00002/0003"), "sep_testlist.txt names the clip 00002/0003, missing from"),
-        (lambda root: (root / "sequences/00001/0005/im3.png").unlink(), "clip 00001/0005 lacks im3.png"),
-        (lambda root: (root / "slow_testset.txt").write_text("00001/0001"), "slow_testset.txt names 00001/0001, which is not in"),
+        (
+            lambda root: shutil.rmtree(root / "sequences/00002/0003"),
+            "sep_testlist.txt names the clip 00002/0003, missing from",
+        ),
+        (
+            lambda root: (root / "sequences/00001/0005/im3.png").unlink(),
+            "clip 00001/0005 lacks im3.png",
+        ),
+        (
+            lambda root: (root / "slow_testset.txt").write_text("00001/0001"),
+            "slow_testset.txt names 00001/0001, which is not in",
+        ),
         (
             lambda root: (root / "slow_testset.txt").write_text("00002/0004"),
             "slow_testset.txt names 00002/0004, which is fast in",
         ),
-        (lambda root: (root / "fast_testset.txt").unlink(), "lists by motion but not fast_testset.txt"),
-        (lambda root: (root / "fast_testset.txt").write_text(""), "fast_testset.txt names 0 septuplets instead of 1"),
-        (lambda root: (root / "sep_trainlist.txt").write_text("00001/0001\n" * 6), "names 00001/0001 more than once"),
         (
-            lambda root: (root / "sep_trainlist.txt").write_text("".join(f"00002/000{i}\n" for i in range(1, 6)) + "00001/0001"),
+            lambda root: (root / "fast_testset.txt").unlink(),
+            "lists by motion but not fast_testset.txt",
+        ),
+        (
+            lambda root: (root / "fast_testset.txt").write_text(""),
+            "fast_testset.txt names 0 septuplets instead of 1",
+        ),
+        (
+            lambda root: (root / "sep_trainlist.txt").write_text("00001/0001\n" * 6),
+            "names 00001/0001 more than once",
+        ),
+        (
+            lambda root: (root / "sep_trainlist.txt").write_text(
+                "".join(f"00002/000{i}\n" for i in range(1, 6)) + "00001/0001"
+            ),
             "00002/0002 is in sep_trainlist.txt and in sep_testlist.txt",
         ),
         (
@@ -317,7 +398,9 @@ def test_vimeo_test_septuplets_alone(vimeo: Path) -> None:
         ),
     ],
 )
-def test_errors_name_what_vimeo_lacks(vimeo: Path, change: Callable[[Path], object], message: str) -> None:
+def test_errors_name_what_vimeo_lacks(
+    vimeo: Path, change: Callable[[Path], object], message: str
+) -> None:
     change(vimeo)
     with pytest.raises(VSRError, match=message):
         of_vimeo(vimeo)
@@ -326,7 +409,12 @@ def test_errors_name_what_vimeo_lacks(vimeo: Path, change: Callable[[Path], obje
 def test_vimeo_as_mmagic_and_basicsr_arrange_it(vimeo: Path) -> None:
     expected = [(clip.name, clip.split, clip.parameters) for clip in of_vimeo(vimeo)]
     (vimeo / "sequences").rename(vimeo / "GT")
-    names = {"sep_trainlist": "train", "sep_testlist": "test", "fast_testset": "test_fast", "medium_testset": "test_medium"}
+    names = {
+        "sep_trainlist": "train",
+        "sep_testlist": "test",
+        "fast_testset": "test_fast",
+        "medium_testset": "test_medium",
+    }
     for old, new in {**names, "sep_slow_testset": "test_slow"}.items():
         (vimeo / f"{old}.txt").rename(vimeo / f"meta_info_Vimeo90K_{new}_GT.txt")
     assert [(clip.name, clip.split, clip.parameters) for clip in of_vimeo(vimeo)] == expected
@@ -335,7 +423,9 @@ def test_vimeo_as_mmagic_and_basicsr_arrange_it(vimeo: Path) -> None:
 
 LISTS: dict[str, Callable[[list[str]], bytes]] = {
     "notepad": lambda keys: "\r\n".join(keys).encode("utf-8-sig"),
-    "powershell": lambda keys: "".join(f"{key}\r\n" for key in keys).replace("/", "\\").encode("utf-16"),
+    "powershell": lambda keys: (
+        "".join(f"{key}\r\n" for key in keys).replace("/", "\\").encode("utf-16")
+    ),
     "big_endian_without_mark": lambda keys: "\n".join(keys).encode("utf-16-be"),
     "utf_32": lambda keys: "\n".join(keys).encode("utf-32"),
     "old_mac": lambda keys: "\r".join(keys).encode(),
@@ -343,9 +433,13 @@ LISTS: dict[str, Callable[[list[str]], bytes]] = {
     "joined": lambda keys: b"".join(f"{key}\n".encode("utf-8-sig") for key in keys),
     "find": lambda keys: "".join(f"./{key}/\n" for key in keys).encode(),
     "typed": lambda keys: (
-        "\n\n".join(["# für 2 Läufe", *(f" \t{key}\xa0 # ok" for key in keys)]).encode("cp1252").replace(b"\xa0", b" ")
+        "\n\n".join(["# für 2 Läufe", *(f" \t{key}\xa0 # ok" for key in keys)])
+        .encode("cp1252")
+        .replace(b"\xa0", b" ")
     ),
-    "spreadsheet": lambda keys: "\r\n".join(["clip;frames", *(f'"{key}\xa0";7' for key in keys), ";"]).encode(),
+    "spreadsheet": lambda keys: "\r\n".join(
+        ["clip;frames", *(f'"{key}\xa0";7' for key in keys), ";"]
+    ).encode(),
 }
 
 
@@ -360,7 +454,11 @@ def test_lists_as_editors_save_them(vimeo: Path, form: str) -> None:
 
 def test_a_training_septuplet_can_be_excluded(vimeo: Path) -> None:
     def without(name: str) -> list[SourceClip]:
-        return vimeo90k.clips(params.Vimeo90k(kind="vimeo90k", source=str(vimeo), exclude=[name]), Folder(vimeo), SMALL)
+        return vimeo90k.clips(
+            params.Vimeo90k(kind="vimeo90k", source=str(vimeo), exclude=[name]),
+            Folder(vimeo),
+            SMALL,
+        )
 
     (vimeo / "sequences/00001/0005/im3.png").unlink()
     assert len(without("00001_0005")) == len(without("00001/0005")) == 10
@@ -427,7 +525,9 @@ def test_every_frame_has_one_gbuffer_of_its_size(rendered: Path) -> None:
 
 
 def small_rendered(root: Path) -> list[SourceClip]:
-    return list_rendered(params.Footage(kind="gbuffers", source="in", split="train", fps=24, normals="camera"), root)
+    return list_rendered(
+        params.Footage(kind="gbuffers", source="in", split="train", fps=24, normals="camera"), root
+    )
 
 
 @pytest.fixture
@@ -440,13 +540,24 @@ def both_sizes(rendered: Path) -> Path:
 
 
 def test_footage_rendered_at_both_sizes(both_sizes: Path) -> None:
-    assert small_rendered(both_sizes)[0].parameters == {"backend": "rendered", "normals": "camera", "crop": [16, 24]}
+    assert small_rendered(both_sizes)[0].parameters == {
+        "backend": "rendered",
+        "normals": "camera",
+        "crop": [16, 24],
+    }
     (clip,), (large,) = small_rendered(both_sizes), of_rendered(both_sizes)
-    assert (clip.name, clip.split, clip.fps, clip.source) == (large.name, large.split, large.fps, "lr/room")
+    assert (clip.name, clip.split, clip.fps, clip.source) == (
+        large.name,
+        large.split,
+        large.fps,
+        "lr/room",
+    )
     *lists, attributes = Ingest()(clip)
     assert (attributes.height, attributes.width, attributes.parameters) == (4, 6, clip.parameters)  # type: ignore[union-attr]
     for index, frame in enumerate(frame for batch in lists for frame in batch):  # type: ignore[union-attr]
-        assert (frame["rgb"] == rgb(index)[::4, ::4]).all() and (frame["depth"] == buffers_of(index, 4, 6)["depth"]).all()
+        assert (frame["rgb"] == rgb(index)[::4, ::4]).all() and (
+            frame["depth"] == buffers_of(index, 4, 6)["depth"]
+        ).all()
     for path in (both_sizes / "in/room").glob("*.npz"):  # large frames may come without
         path.unlink()
     *lists, _ = Ingest()(*of_rendered(both_sizes))
@@ -459,29 +570,51 @@ def test_lr_and_hr_clips_must_match(both_sizes: Path) -> None:
         small_rendered(both_sizes)
     (both_sizes / "in/lr/room/0002.png").unlink()
     with pytest.raises(
-        VSRError, match=r"in/lr has 2 frames of the clip 'room' and .*/in has 3: render the same frames at both sizes"
+        VSRError,
+        match=r"in/lr has 2 frames of the clip 'room' and .*/in has 3: render the same frames at both sizes",
     ):
         small_rendered(both_sizes)
     (both_sizes / "in/lr/room").rename(both_sizes / "in/lr/hall")
-    with pytest.raises(VSRError, match="has the clip '(hall|room)' and .* has not: render it at both sizes"):
+    with pytest.raises(
+        VSRError, match="has the clip '(hall|room)' and .* has not: render it at both sizes"
+    ):
         small_rendered(both_sizes)
 
 
 def test_most_corpora_have_no_lr_clips(rendered: Path) -> None:
     assert small_rendered(rendered) == []
     assert list_rendered(params.Footage(kind="frames", source="in", split="train"), rendered) == []
-    parallax = {"kind": "parallax", "source": "in", "seed": 0, "height": 50, "width": 70, "frames": 2, "clips": {"test": 2}}
+    parallax = {
+        "kind": "parallax",
+        "source": "in",
+        "seed": 0,
+        "height": 50,
+        "width": 70,
+        "frames": 2,
+        "clips": {"test": 2},
+    }
     assert list_rendered(params.Parallax(**parallax), rendered) == []  # type: ignore[arg-type]
     clips = list_rendered(params.Parallax(**parallax, rendered={"scale": 4}), rendered)  # type: ignore[arg-type]
     assert [clip.name for clip in clips] == ["test_000_orbit", "test_001_zoom"]
-    assert all(clip.parameters == {"backend": "rendered", "normals": "camera", "crop": [48, 68]} for clip in clips)
+    assert all(
+        clip.parameters == {"backend": "rendered", "normals": "camera", "crop": [48, 68]}
+        for clip in clips
+    )
     *lists, attributes = Ingest()(clips[0])
     assert (attributes.height, attributes.width) == (12, 17)  # type: ignore[union-attr]
     assert sum(len(batch) for batch in lists) == 2  # type: ignore[arg-type]
 
 
 def test_lr_renders_do_not_change_hr_clips(tmp_path: Path) -> None:
-    parallax = {"kind": "parallax", "source": "in", "seed": 0, "height": 32, "width": 40, "frames": 2, "clips": {"test": 1}}
+    parallax = {
+        "kind": "parallax",
+        "source": "in",
+        "seed": 0,
+        "height": 32,
+        "width": 40,
+        "frames": 2,
+        "clips": {"test": 1},
+    }
     alone, beside = (
         list_clips(params.Parallax(**parallax, rendered=small), tmp_path)[0]  # type: ignore[arg-type]
         for small in (None, {"scale": 4})
@@ -489,7 +622,9 @@ def test_lr_renders_do_not_change_hr_clips(tmp_path: Path) -> None:
     for one, other in zip(Ingest()(alone), Ingest()(beside), strict=True):
         if isinstance(one, list):
             assert isinstance(other, list)
-            assert all(np.array_equal(a[key], b[key]) for a, b in zip(one, other, strict=True) for key in a)
+            assert all(
+                np.array_equal(a[key], b[key]) for a, b in zip(one, other, strict=True) for key in a
+            )
         else:
             assert one == other
 
@@ -497,13 +632,20 @@ def test_lr_renders_do_not_change_hr_clips(tmp_path: Path) -> None:
 # ---------------------------------------------------------------- folders
 
 
-@settings(max_examples=30, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(
+    max_examples=30, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
+)
 @given(
     st.dictionaries(
-        st.text("ab 01é%", min_size=1, max_size=6), st.sets(st.integers(0, 999), min_size=1, max_size=4), min_size=1, max_size=4
+        st.text("ab 01é%", min_size=1, max_size=6),
+        st.sets(st.integers(0, 999), min_size=1, max_size=4),
+        min_size=1,
+        max_size=4,
     )
 )
-def test_a_tree_is_what_pathlib_finds(tmp_path_factory: pytest.TempPathFactory, clips: dict[str, set[int]]) -> None:
+def test_a_tree_is_what_pathlib_finds(
+    tmp_path_factory: pytest.TempPathFactory, clips: dict[str, set[int]]
+) -> None:
     root = tmp_path_factory.mktemp("tree")
     for name, numbers in clips.items():
         (root / name / "deeper").mkdir(parents=True)
@@ -511,5 +653,7 @@ def test_a_tree_is_what_pathlib_finds(tmp_path_factory: pytest.TempPathFactory, 
             (root / name / f"{number}.png").touch()
         (root / name / ".hidden").touch()
     (root / ".git").mkdir()
-    assert Folder(root).tree() == {name: [f"{number}.png" for number in sorted(numbers)] for name, numbers in clips.items()}
+    assert Folder(root).tree() == {
+        name: [f"{number}.png" for number in sorted(numbers)] for name, numbers in clips.items()
+    }
     assert list(Folder(root).tree()) == Folder(root).entries().folders == sorted(clips, key=natural)

@@ -27,7 +27,9 @@ def opened(path: Path, reading: Reading = Reading()) -> Clips:  # noqa: B008
 
 
 def ingested(path: Path, kind: str = "frames", **more: object) -> Clips:
-    corpus = params.Footage.model_validate({"kind": kind, "source": str(path), "split": "test", **more})
+    corpus = params.Footage.model_validate(
+        {"kind": kind, "source": str(path), "split": "test", **more}
+    )
     found = {}
     for clip in list_clips(corpus, Path("/")):
         with open_clip(clip) as reader:
@@ -36,14 +38,24 @@ def ingested(path: Path, kind: str = "frames", **more: object) -> Clips:
 
 
 def same(found: Clips, expected: Clips) -> bool:
-    return found.keys() == expected.keys() and all(np.array_equal(found[name], expected[name]) for name in expected)
+    return found.keys() == expected.keys() and all(
+        np.array_equal(found[name], expected[name]) for name in expected
+    )
 
 
 def tiny(seed: int, count: int = 3) -> list[np.ndarray]:
     return moving(count, 8, 12, seed)
 
 
-NAMES = ["{}.png", "{:08d}.png", "im{}.PNG", "{:04d}_x4.png", "take2_{}_BasicVSR.bmp", "Frame ({}).tif", "x264 {:03d} v2.png"]
+NAMES = [
+    "{}.png",
+    "{:08d}.png",
+    "im{}.PNG",
+    "{:04d}_x4.png",
+    "take2_{}_BasicVSR.bmp",
+    "Frame ({}).tif",
+    "x264 {:03d} v2.png",
+]
 LITTER = [
     ".DS_Store",
     "._0.png",
@@ -65,7 +77,9 @@ def test_nesting_naming_and_stray_files_do_not_change_the_clips(
     expected: Clips = {}
     doubled = None
     for index in range(draw.randint(1, 3)):
-        name = "/".join([*draw.choices(["00001", "day 2", "é"], k=draw.randint(0, 3)), f"clip{index}"])
+        name = "/".join(
+            [*draw.choices(["00001", "day 2", "é"], k=draw.randint(0, 3)), f"clip{index}"]
+        )
         expected[name] = tiny(10 * seed + index, draw.randint(4, 6))
         folder = root / layout.format(name)
         folder.parent.mkdir(parents=True, exist_ok=True)
@@ -80,7 +94,10 @@ def test_nesting_naming_and_stray_files_do_not_change_the_clips(
             for number, frame in enumerate(expected[name], first):
                 Image.fromarray(frame).save(real / form.format(number))
         if layout != "{}":
-            put(root / layout.replace("GT", "BIx4").replace("truth", "blur4").format(name), tiny(999, 2))
+            put(
+                root / layout.replace("GT", "BIx4").replace("truth", "blur4").format(name),
+                tiny(999, 2),
+            )
     folders = sorted({root, *(root / layout.format(name) for name in expected)})
     strays = [draw.choice(folders) / name for name in draw.sample(STRAY, 2)]
     for file in [*strays, *(draw.choice(folders) / name for name in draw.sample(LITTER, 3))]:
@@ -88,16 +105,22 @@ def test_nesting_naming_and_stray_files_do_not_change_the_clips(
         file.write_text("x")
     if doubled:
         for read in (lambda: opened(root, Reading(side="hr")), lambda: ingested(root)):
-            with pytest.raises(VSRError, match="has two series of frames with the same numbers, such as .*other_"):
+            with pytest.raises(
+                VSRError, match="has two series of frames with the same numbers, such as .*other_"
+            ):
                 read()
         return
     assert same(opened(root, Reading(side="hr")), expected)
-    assert same(ingested(root), {name.replace("/", "_"): frames for name, frames in expected.items()})
+    assert same(
+        ingested(root), {name.replace("/", "_"): frames for name, frames in expected.items()}
+    )
     assert all(file.name.replace("train.log", "logs") in caplog.text for file in strays)
     assert not re.search("MACOSX|Thumbs|remove|delete", caplog.text.replace(str(tmp_path), ""))
 
 
-def test_each_command_takes_its_side_of_a_dataset(vsr: Vsr, tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_each_command_takes_its_side_of_a_dataset(
+    vsr: Vsr, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     for index, name in enumerate(("00001/0266", "00002/0004")):
         put(tmp_path / "set/GT" / name, moving(2, seed=index))
     assert vsr("degrade", tmp_path / "set", tmp_path / "lq", "--recipe", "bi_x4").code == 0
@@ -109,11 +132,16 @@ def test_each_command_takes_its_side_of_a_dataset(vsr: Vsr, tmp_path: Path, capl
     assert list(scores["clips"]) == ["00001/0266", "00002/0004"] and 25 < scores["psnr"] < 45
 
 
-def test_what_earlier_releases_read_stays_the_same(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_what_earlier_releases_read_stays_the_same(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     put(tmp_path / "frames/gt", tiny(0))
     put(tmp_path / "frames/lr", tiny(1))
     put(tmp_path / "frames/lr/thumbnails", tiny(2))
-    assert same(ingested(tmp_path / "frames"), {"gt": tiny(0), "lr": tiny(1)}) and "lr/thumbnails" in caplog.text
+    assert (
+        same(ingested(tmp_path / "frames"), {"gt": tiny(0), "lr": tiny(1)})
+        and "lr/thumbnails" in caplog.text
+    )
     film(tmp_path / "videos/old/a.mp4", 2)
     assert list(ingested(tmp_path / "videos", "videos")) == ["old_a"]
     film(tmp_path / "videos/b.mp4", 2)
@@ -123,10 +151,18 @@ def test_what_earlier_releases_read_stays_the_same(tmp_path: Path, caplog: pytes
 def test_links_that_lead_back_or_nowhere(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     put(tmp_path / "data/a/clip", tiny(0))
     put(tmp_path / "outside", tiny(1))
-    for name, target in (("a/again", "data"), ("up", "."), ("gone", "nothing"), ("itself", "data/itself")):
+    for name, target in (
+        ("a/again", "data"),
+        ("up", "."),
+        ("gone", "nothing"),
+        ("itself", "data/itself"),
+    ):
         (tmp_path / "data" / name).symlink_to(tmp_path / target)
     assert same(opened(tmp_path / "data"), {"a/clip": tiny(0)})
-    assert "lead nowhere are left out: gone, itself." in caplog.text and "already are left out: a/again, up." in caplog.text
+    assert (
+        "lead nowhere are left out: gone, itself." in caplog.text
+        and "already are left out: a/again, up." in caplog.text
+    )
 
 
 def test_gaps_are_found_wherever_the_number_stands(tmp_path: Path) -> None:
@@ -146,7 +182,11 @@ def test_a_clip_is_left_out_by_name(vsr: Vsr, tmp_path: Path) -> None:
         ingested(tmp_path / "in", exclude=["a_tow"])
     words = "restore", tmp_path / "in", tmp_path / "out", "--method", "bicubic"
     failed = vsr(*words[:2], tmp_path / "others", *words[3:])
-    assert failed.code == 1 and "or exclude what does not belong" in failed.err and (tmp_path / "others/b").is_dir()
+    assert (
+        failed.code == 1
+        and "or exclude what does not belong" in failed.err
+        and (tmp_path / "others/b").is_dir()
+    )
     assert vsr(*words, "--exclude", "a/two").code == 0
     assert {path for path in tree(tmp_path / "out") if "." not in path} == {"a", "a/one", "b"}
 
@@ -164,7 +204,9 @@ def test_lmdb(vsr: Vsr, tmp_path: Path, key: str) -> None:
         for name, frames in clips.items():
             for index, frame in enumerate(frames):
                 transaction.put(key.format(name, index).encode(), encode_png(frame))
-    assert same(opened(path), clips) and same(opened(tmp_path), clips) and same(ingested(path), clips)
+    assert (
+        same(opened(path), clips) and same(opened(tmp_path), clips) and same(ingested(path), clips)
+    )
     assert vsr("restore", path, tmp_path / "out", "--method", "bicubic", "--scale", 1).code == 0
     assert same(opened(tmp_path / "out"), clips)
     (tmp_path / "cut.lmdb").mkdir()
@@ -188,7 +230,9 @@ def test_raw_video_by_its_name(tmp_path: Path, name: str, size: str, pixels: str
     run_ffmpeg("-i", coded, "-pix_fmt", pixels, "-f", "rawvideo", raw)
     (clip,) = open_source(raw.parent, reading=Reading(deep=True)).values()
     frames = np.array(list(clip.frames())) / (257 if clip.deep else 1)
-    assert (clip.count, clip.fps) == (3, fps) and np.abs(frames - opened(coded)["coded"]).mean() < (3 if clip.deep else 1e-9)
+    assert (clip.count, clip.fps) == (3, fps) and np.abs(frames - opened(coded)["coded"]).mean() < (
+        3 if clip.deep else 1e-9
+    )
 
 
 def test_raw_video_by_an_option(vsr: Vsr, tmp_path: Path) -> None:
@@ -196,7 +240,9 @@ def test_raw_video_by_an_option(vsr: Vsr, tmp_path: Path) -> None:
     words = "restore", tmp_path / "a.yuv", tmp_path / "out.mp4", "--method", "bicubic"
     assert "its name does not state its size" in error(vsr(*words))
     assert "does not hold whole frames of 50x32:yuv420p@25" in error(vsr(*words, "--raw", "50x32"))
-    assert "--raw applies only to streams and .yuv" in error(vsr("restore", tmp_path / "coded.mp4", *words[2:], "--raw", "48x32"))
+    assert "--raw applies only to streams and .yuv" in error(
+        vsr("restore", tmp_path / "coded.mp4", *words[2:], "--raw", "48x32")
+    )
     assert vsr(*words, "--raw", "48x32:yuv420p@30").code == 0
     info = video.probe(tmp_path / "out.mp4")
     assert (info.width, info.frames, info.fps) == (192, 3, 30)

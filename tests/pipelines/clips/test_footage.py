@@ -24,7 +24,10 @@ PNG = Writing(lossless=True)
 
 def drift(count: int = 5, height: int = 32, width: int = 48) -> list[np.ndarray]:
     y, x = np.mgrid[:height, :width]
-    return [np.stack([(3 * x + 9 * t) % 256, (5 * y) % 256, 0 * x + 20 * t], -1).astype(np.uint8) for t in range(count)]
+    return [
+        np.stack([(3 * x + 9 * t) % 256, (5 * y) % 256, 0 * x + 20 * t], -1).astype(np.uint8)
+        for t in range(count)
+    ]
 
 
 @pytest.fixture
@@ -40,8 +43,20 @@ def many(tmp_path: Path) -> Path:
 def test_a_folder_of_clips(many: Path) -> None:
     clips = open_source(many)
     film, photos = clips["film"], clips["photos"]
-    assert (film.kind, film.size, film.count, film.fps, film.alone) == ("video", (32, 48), 5, Fraction(24000, 1001), False)
-    assert (photos.kind, photos.size, photos.count, photos.fps, photos.rate) == ("frames", (32, 48), 3, None, 25)
+    assert (film.kind, film.size, film.count, film.fps, film.alone) == (
+        "video",
+        (32, 48),
+        5,
+        Fraction(24000, 1001),
+        False,
+    )
+    assert (photos.kind, photos.size, photos.count, photos.fps, photos.rate) == (
+        "frames",
+        (32, 48),
+        3,
+        None,
+        25,
+    )
     assert all((a == b).all() for a, b in zip(photos.frames(), drift(3), strict=True))
     assert sum(1 for _ in film.frames()) == 5
 
@@ -55,7 +70,9 @@ def test_a_clip_alone(many: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_frames_keep_their_names(many: Path, tmp_path: Path) -> None:
     photos = open_source(many / "photos")["photos"]
-    written, _ = write_like(tmp_path / "new/out", photos, (frame[::2, ::2] for frame in photos.frames()))
+    written, _ = write_like(
+        tmp_path / "new/out", photos, (frame[::2, ::2] for frame in photos.frames())
+    )
     assert written == tmp_path / "new/out"
     assert sorted(path.name for path in written.iterdir()) == ["im10.png", "im8.png", "im9.png"]
     assert (read_picture(written / "im10.png") == drift(3)[2][::2, ::2]).all()
@@ -77,7 +94,9 @@ def test_lossless_writes_png_frames(many: Path, tmp_path: Path) -> None:
     film = open_source(many / "film.mkv")["film"]
     frames = list(film.frames())
     write_like(tmp_path / "out", film, frames, writing=PNG)
-    assert sorted(path.name for path in (tmp_path / "out").iterdir()) == [f"{i:08d}.png" for i in range(5)]
+    assert sorted(path.name for path in (tmp_path / "out").iterdir()) == [
+        f"{i:08d}.png" for i in range(5)
+    ]
     assert (read_picture(tmp_path / "out/00000004.png") == frames[4]).all()
     write_like(tmp_path / "named.mp4", film, frames, writing=PNG)
     assert video.probe(tmp_path / "named.mp4").frames == 5
@@ -110,7 +129,9 @@ def test_nothing_is_overwritten(many: Path, tmp_path: Path) -> None:
         check_destination(tmp_path / "all.png", clips)
 
 
-def test_no_partial_output_stays(many: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_partial_output_stays(
+    many: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     photos = open_source(many / "photos")["photos"]
 
     def failing():  # type: ignore[no-untyped-def]
@@ -155,7 +176,10 @@ def test_interrupted_frames_resume(many: Path, tmp_path: Path) -> None:
     assert asked == [0, 0, 0, 1]  # the last frame before an interruption may be incomplete
     assert [path.name for path in target.parent.iterdir()] == ["out"]
     assert sorted(path.name for path in target.iterdir()) == ["im10.png", "im8.png", "im9.png"]
-    assert all((read_picture(target / f"im{index + 8}.png") == frame).all() for index, frame in enumerate(drift(3)))
+    assert all(
+        (read_picture(target / f"im{index + 8}.png") == frame).all()
+        for index, frame in enumerate(drift(3))
+    )
 
 
 def test_bad_sources(many: Path, tmp_path: Path) -> None:
@@ -198,7 +222,9 @@ def test_sound_is_kept(tmp_path: Path, shared_data: Path) -> None:
 def image(index: int, height: int = 12, width: int = 20) -> Image.Image:
     y, x = np.mgrid[:height, :width]
     return Image.fromarray(
-        np.stack([(x * 5 + index * 9) % 256, (y * 7) % 256, np.full_like(x, 40 * index % 256)], -1).astype(np.uint8)
+        np.stack(
+            [(x * 5 + index * 9) % 256, (y * 7) % 256, np.full_like(x, 40 * index % 256)], -1
+        ).astype(np.uint8)
     )
 
 
@@ -208,18 +234,23 @@ def names_of(folder: Path) -> list[str]:
     return sorted(path.name for path in written.iterdir())
 
 
-def test_folders_of_frames_are_read_as_a_person_would(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_folders_of_frames_are_read_as_a_person_would(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     def made(name: str, files: Iterable[str]) -> Path:
         (tmp_path / name / "in").mkdir(parents=True)
         for index, file in enumerate(files):
             image(index).save(tmp_path / name / "in" / file)
         return tmp_path / name / "in"
 
-    assert names_of(made("mixed", ["0001.png", "0002.jpg", "0003.webp", "0004.TIF", "0005.bmp"])) == [
-        f"000{i}.png" for i in range(1, 6)
-    ]
+    assert names_of(
+        made("mixed", ["0001.png", "0002.jpg", "0003.webp", "0004.TIF", "0005.bmp"])
+    ) == [f"000{i}.png" for i in range(1, 6)]
     assert len(names_of(made("times", [f"{t}.png" for t in (0, 33, 67, 100, 133)]))) == 5
-    assert names_of(made("stray", ["0001.png", "0002.png", "cover.png", "preview.jpg"])) == ["0001.png", "0002.png"]
+    assert names_of(made("stray", ["0001.png", "0002.png", "cover.png", "preview.jpg"])) == [
+        "0001.png",
+        "0002.png",
+    ]
     assert "other images are left out: cover.png, preview.jpg" in caplog.text
     with pytest.raises(VSRError, match="lacks frame 3, after 0002.png"):
         open_source(made("gap", ["0001.png", "0002.png", "0004.png", "cover.png"]))
@@ -236,7 +267,10 @@ def test_opaque_alpha_and_exif_orientation(tmp_path: Path) -> None:
     opaque.save(tmp_path / "clear.png")
     with pytest.raises(VSRError, match=r"clear\.png has transparency"):
         read_picture(tmp_path / "clear.png")
-    for orientation, turned in ((3, np.array(image(1))[::-1, ::-1]), (6, np.rot90(np.array(image(1)), -1))):
+    for orientation, turned in (
+        (3, np.array(image(1))[::-1, ::-1]),
+        (6, np.rot90(np.array(image(1)), -1)),
+    ):
         exif = Image.Exif()
         exif[0x0112] = orientation
         image(1).save(tmp_path / f"{orientation}.png", exif=exif)

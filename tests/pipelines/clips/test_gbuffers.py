@@ -22,7 +22,15 @@ from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.params import Parallax
 from pipelines.support.errors import VSRError
 
-SPEC = Parallax(kind="parallax", source="", seed=0, height=54, width=96, frames=3, clips={"train": 6, "validation": 1, "test": 1})
+SPEC = Parallax(
+    kind="parallax",
+    source="",
+    seed=0,
+    height=54,
+    width=96,
+    frames=3,
+    clips={"train": 6, "validation": 1, "test": 1},
+)
 BLENDER = {
     "depth": "ViewLayer.Depth.Z",
     "normals": "ViewLayer.Normal.XYZ",
@@ -30,25 +38,35 @@ BLENDER = {
     "albedo": "ViewLayer.DiffCol.RGB",
 }
 BLENDER_5 = {**BLENDER, "albedo": "View Layer.Diffuse Color.RGB"}
-PLAIN = {"depth": "depth.Z", "normals": "normals.XYZ", "motion": "motion.XY", "albedo": "albedo.RGB"}
+PLAIN = {
+    "depth": "depth.Z",
+    "normals": "normals.XYZ",
+    "motion": "motion.XY",
+    "albedo": "albedo.RGB",
+}
 BARE = {**PLAIN, "depth": "Z"}
 
 
-def to_channels(buffers: Mapping[str, np.ndarray], names: Mapping[str, str]) -> dict[str, np.ndarray]:
+def to_channels(
+    buffers: Mapping[str, np.ndarray], names: Mapping[str, str]
+) -> dict[str, np.ndarray]:
     """`ViewLayer.Normal.XYZ` stands for the names of the channels of three planes."""
     channels = {}
     for buffer, array in buffers.items():
         layer, _, components = names[buffer].rpartition(".")
-        for component, plane in zip(components, np.atleast_3d(array).transpose(2, 0, 1), strict=True):
+        for component, plane in zip(
+            components, np.atleast_3d(array).transpose(2, 0, 1), strict=True
+        ):
             channels[f"{layer}.{component}".lstrip(".")] = np.ascontiguousarray(plane)
     return channels
 
 
 def exr(channels: Mapping[str, np.ndarray], **header: object) -> bytes:
     stream = Path(_folder) / "frame.exr"
-    OpenEXR.File({"compression": OpenEXR.ZIP_COMPRESSION, "type": OpenEXR.scanlineimage, **header}, dict(channels)).write(
-        str(stream)
-    )
+    OpenEXR.File(
+        {"compression": OpenEXR.ZIP_COMPRESSION, "type": OpenEXR.scanlineimage, **header},
+        dict(channels),
+    ).write(str(stream))
     return stream.read_bytes()
 
 
@@ -96,7 +114,9 @@ def small(height: int = 6, width: int = 9) -> dict[str, np.ndarray]:
 # ---------------------------------------------------------------- what is read
 
 
-@pytest.mark.parametrize("names", [BLENDER, BLENDER_5, PLAIN, BARE], ids=["blender", "blender5", "plain", "bare"])
+@pytest.mark.parametrize(
+    "names", [BLENDER, BLENDER_5, PLAIN, BARE], ids=["blender", "blender5", "plain", "bare"]
+)
 def test_an_exported_frame_comes_back_from_exr(names: dict[str, str]) -> None:
     frame = rendered()
     read = gbuffers.read(exr(to_channels(exported(frame), names)), "0001.exr")
@@ -120,7 +140,9 @@ def test_half_floats_cost_their_rounding_only() -> None:
     read = gbuffers.read(exr(to_channels(halves, BLENDER)), "0001.exr")
     np.testing.assert_array_equal(read["albedo"], frame["albedo"])  # 11 bits hold 8
     for column in ("depth", "normals", "flow_backward"):
-        np.testing.assert_allclose(read[column], frame[column], rtol=2**-11, atol=2**-24, err_msg=column)
+        np.testing.assert_allclose(
+            read[column], frame[column], rtol=2**-11, atol=2**-24, err_msg=column
+        )
         assert read[column].dtype == np.float32
 
 
@@ -149,7 +171,9 @@ def test_gbuffers_fit_the_store(tmp_path: Path) -> None:
     store = Store(tmp_path / "store")
     for column, array in read.items():
         error = gbuffers.SCALES.get(column, 0) / 2
-        np.testing.assert_allclose(store.frame("a", 0, column), array, atol=1.001 * error, rtol=0, err_msg=column)
+        np.testing.assert_allclose(
+            store.frame("a", 0, column), array, atol=1.001 * error, rtol=0, err_msg=column
+        )
 
 
 def test_other_layers_tiles_and_extra_channels_are_ignored() -> None:
@@ -159,9 +183,15 @@ def test_other_layers_tiles_and_extra_channels_are_ignored() -> None:
     channels |= {f"ViewLayer.Combined.{c}": np.zeros((6, 9), np.float16) for c in "RGBA"}
     channels["ViewLayer.IndexOB.X"] = np.zeros((6, 9), np.uint32)
     plain = gbuffers.read(exr(channels), "a.exr")
-    tiled = gbuffers.read(exr(channels, type=OpenEXR.tiledimage, tiles=OpenEXR.TileDescription()), "a.exr")
+    tiled = gbuffers.read(
+        exr(channels, type=OpenEXR.tiledimage, tiles=OpenEXR.TileDescription()), "a.exr"
+    )
     parts = [
-        OpenEXR.Part({}, {name: array for name, array in channels.items() if ("Vector" in name) == own}, name=f"part {own}")
+        OpenEXR.Part(
+            {},
+            {name: array for name, array in channels.items() if ("Vector" in name) == own},
+            name=f"part {own}",
+        )
         for own in (False, True)
     ]
     OpenEXR.File(parts).write(f"{_folder}/parts.exr")
@@ -174,7 +204,10 @@ def test_other_layers_tiles_and_extra_channels_are_ignored() -> None:
 @pytest.mark.parametrize("compression", ["NO", "RLE", "ZIPS", "ZIP", "PIZ"])
 def test_every_lossless_compression(compression: str) -> None:
     frame = rendered()
-    content = exr(to_channels(exported(frame), BLENDER), compression=getattr(OpenEXR, f"{compression}_COMPRESSION"))
+    content = exr(
+        to_channels(exported(frame), BLENDER),
+        compression=getattr(OpenEXR, f"{compression}_COMPRESSION"),
+    )
     for column, array in gbuffers.read(content, "a.exr").items():
         np.testing.assert_array_equal(array, frame[column], err_msg=column)
 
@@ -186,7 +219,8 @@ def test_same_bytes_same_arrays_whatever_the_case_of_the_suffix() -> None:
 
 
 @pytest.mark.parametrize(
-    ("value", "level"), [(0.0, 0), (1.0, 255), (0.5, 128), (1 / 510, 1), (1 / 511, 0), (-0.001, 0), (1.001, 255)]
+    ("value", "level"),
+    [(0.0, 0), (1.0, 255), (0.5, 128), (1 / 510, 1), (1 / 511, 0), (-0.001, 0), (1.001, 255)],
 )
 def test_albedo_rounds_half_up(value: float, level: int) -> None:
     buffers = {**small(), "albedo": np.full((6, 9, 3), value, np.float64)}
@@ -242,18 +276,32 @@ def test_missing_channels() -> None:
         "ViewLayer.DiffCol.B": ["albedo", "DiffCol.R/G/B", "albedo.R/G/B"],
     }.items():
         held = {name: array for name, array in channels.items() if name != gone}
-        refused(exr(held), "clip/0007.exr", *words, "ViewLayer.Combined.A/B/G/R", "enable these passes")
+        refused(
+            exr(held), "clip/0007.exr", *words, "ViewLayer.Combined.A/B/G/R", "enable these passes"
+        )
     refused(
-        exr({name: np.zeros((6, 9), np.float16) for name in "RGB"}), "a.exr", "depth", "normals", "motion", "albedo", "only B/G/R"
+        exr({name: np.zeros((6, 9), np.float16) for name in "RGB"}),
+        "a.exr",
+        "depth",
+        "normals",
+        "motion",
+        "albedo",
+        "only B/G/R",
     )
 
 
 def test_a_buffer_twice() -> None:
     channels = to_channels(small(), BLENDER)
     refused(
-        exr({**channels, "Other.Depth.Z": channels["ViewLayer.Depth.Z"]}), "a.exr", "twice", "Other.Depth.Z", "ViewLayer.Depth.Z"
+        exr({**channels, "Other.Depth.Z": channels["ViewLayer.Depth.Z"]}),
+        "a.exr",
+        "twice",
+        "Other.Depth.Z",
+        "ViewLayer.Depth.Z",
     )
-    parts = [OpenEXR.Part({}, dict(to_channels(small(), PLAIN)), name=name) for name in ("left", "right")]
+    parts = [
+        OpenEXR.Part({}, dict(to_channels(small(), PLAIN)), name=name) for name in ("left", "right")
+    ]
     OpenEXR.File(parts).write(f"{_folder}/twice.exr")
     refused(Path(f"{_folder}/twice.exr").read_bytes(), "a.exr", "twice")
 
@@ -272,17 +320,29 @@ def test_shapes() -> None:
         "motion has the shape (6, 8, 2), but depth requires (6, 9, 2)",
     )
     refused(
-        npz({**buffers, "motion": buffers["normals"]}), "a.npz", "motion has the shape (6, 9, 3), but depth requires (6, 9, 2)"
+        npz({**buffers, "motion": buffers["normals"]}),
+        "a.npz",
+        "motion has the shape (6, 9, 3), but depth requires (6, 9, 2)",
     )
-    refused(npz({**buffers, "depth": buffers["depth"][..., None]}), "a.npz", "depth has the shape (6, 9, 1)")
+    refused(
+        npz({**buffers, "depth": buffers["depth"][..., None]}),
+        "a.npz",
+        "depth has the shape (6, 9, 1)",
+    )
     refused(npz({**buffers, "depth": np.zeros((0, 9))}), "a.npz", "depth has the shape (0, 9)")
 
 
 def test_subsampled_channels() -> None:
     content = exr(to_channels(small(6, 8), BLENDER))
-    sampling = content.index(b"DiffCol.R\0") + len(b"DiffCol.R\0") + 8  # after the type and four more bytes
+    sampling = (
+        content.index(b"DiffCol.R\0") + len(b"DiffCol.R\0") + 8
+    )  # after the type and four more bytes
     assert content[sampling : sampling + 8] == struct.pack("<ii", 1, 1)
-    refused(content[:sampling] + struct.pack("<ii", 2, 2) + content[sampling + 8 :], "a.exr", "sub-sampled")
+    refused(
+        content[:sampling] + struct.pack("<ii", 2, 2) + content[sampling + 8 :],
+        "a.exr",
+        "sub-sampled",
+    )
 
 
 @pytest.mark.parametrize("buffer", ["depth", "normals", "motion", "albedo"])
@@ -315,7 +375,9 @@ def test_truncated_files(name: str) -> None:
 
 @settings(max_examples=150, deadline=None)
 @given(st.booleans(), st.floats(0, 1, exclude_max=True), st.integers(1, 255))
-def test_a_changed_byte_raises_a_vsr_error_or_nothing(as_exr: bool, where: float, change: int) -> None:
+def test_a_changed_byte_raises_a_vsr_error_or_nothing(
+    as_exr: bool, where: float, change: int
+) -> None:
     """Never another exception, nor an array that is not what it should be."""
     name = "a.exr" if as_exr else "a.npz"
     content = bytearray(exr(to_channels(small(), BLENDER)) if as_exr else npz(small()))
@@ -359,7 +421,9 @@ def test_zip_bombs_are_not_unpacked() -> None:
             archive.writestr(f"{buffer}.npy", saved.getvalue())
     content = stream.getvalue()
     entry = content.rindex(b"PK\x01\x02")
-    forged = content[: entry + 24] + struct.pack("<I", 2**31) + content[entry + 28 :]  # the size once unpacked
+    forged = (
+        content[: entry + 24] + struct.pack("<I", 2**31) + content[entry + 28 :]
+    )  # the size once unpacked
     refused(forged, "a.npz", "more than 2 GiB")
 
     stream = io.BytesIO()
@@ -369,7 +433,9 @@ def test_zip_bombs_are_not_unpacked() -> None:
     refused(stream.getvalue(), "a.npz", "savez_compressed")
 
     header = io.BytesIO()
-    np.lib.format.write_array_header_1_0(header, {"descr": "<f4", "fortran_order": False, "shape": (10**6, 10**6)})
+    np.lib.format.write_array_header_1_0(
+        header, {"descr": "<f4", "fortran_order": False, "shape": (10**6, 10**6)}
+    )
     stream = io.BytesIO()
     with zipfile.ZipFile(stream, "w", zipfile.ZIP_DEFLATED) as archive:
         for buffer in small():
@@ -380,7 +446,9 @@ def test_zip_bombs_are_not_unpacked() -> None:
 def test_a_header_that_claims_too_much() -> None:
     content = exr(to_channels(small(), BLENDER))
     window = content.index(b"dataWindow\0box2i\0") + len(b"dataWindow\0box2i\0") + 4
-    forged = content[: window + 8] + struct.pack("<ii", 2**15 - 1, 2**15 - 1) + content[window + 16 :]
+    forged = (
+        content[: window + 8] + struct.pack("<ii", 2**15 - 1, 2**15 - 1) + content[window + 16 :]
+    )
     refused(forged, "a.exr", "more than 2 GiB")
 
 
@@ -389,4 +457,8 @@ def test_deep_images() -> None:
     for index in np.ndindex(samples.shape):
         samples[index] = np.ones(2, np.float32)
     channels = dict.fromkeys(to_channels(small(), BLENDER), samples)
-    refused(exr(channels, type=OpenEXR.deepscanline, compression=OpenEXR.ZIPS_COMPRESSION), "a.exr", "deep EXR")
+    refused(
+        exr(channels, type=OpenEXR.deepscanline, compression=OpenEXR.ZIPS_COMPRESSION),
+        "a.exr",
+        "deep EXR",
+    )

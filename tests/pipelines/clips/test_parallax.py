@@ -16,7 +16,16 @@ from hypothesis import strategies as st
 
 from pipelines.clips import parallax
 from pipelines.clips.parallax import images, textures
-from pipelines.clips.parallax.scene import Camera, Ellipse, Endless, Polygon, Rectangle, Scene, Shape, facing
+from pipelines.clips.parallax.scene import (
+    Camera,
+    Ellipse,
+    Endless,
+    Polygon,
+    Rectangle,
+    Scene,
+    Shape,
+    facing,
+)
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.params import Parallax, Rendered, Split
 from pipelines.support.errors import VSRError
@@ -31,7 +40,14 @@ SPEC = Parallax(
     clips={"train": 12, "validation": 2, "test": 4},
 )
 SMALL = SPEC.model_copy(update={"height": 54, "width": 96, "frames": 3})
-VARIED = ["train_000_dolly", "train_001_pan", "train_002_orbit", "test_001_zoom", "test_002_handheld", "test_003_whip"]
+VARIED = [
+    "train_000_dolly",
+    "train_001_pan",
+    "train_002_orbit",
+    "test_001_zoom",
+    "test_002_handheld",
+    "test_003_whip",
+]
 """Every path, every layout."""
 
 
@@ -55,7 +71,9 @@ def sample(image: np.ndarray, x: np.ndarray, y: np.ndarray) -> np.ndarray:
 
 def planes(frame: dict[str, np.ndarray]) -> np.ndarray:
     """A label per plane (an id has several if it is a box): equal labels, equal normals and ids."""
-    keys = np.concatenate([frame["ids"][..., None], np.rint(frame["normals"] * 4096)], 2).reshape(-1, 4)
+    keys = np.concatenate([frame["ids"][..., None], np.rint(frame["normals"] * 4096)], 2).reshape(
+        -1, 4
+    )
     return np.unique(keys, axis=0, return_inverse=True)[1].reshape(frame["ids"].shape)
 
 
@@ -68,7 +86,9 @@ def inside(frame: dict[str, np.ndarray], margin: int) -> np.ndarray:
 
 def target(flow: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
     height, width = flow.shape[:2]
-    return np.arange(width) + flow[..., 0].astype(np.float64), np.arange(height)[:, None] + flow[..., 1].astype(np.float64)
+    return np.arange(width) + flow[..., 0].astype(np.float64), np.arange(height)[:, None] + flow[
+        ..., 1
+    ].astype(np.float64)
 
 
 def test_names_and_splits() -> None:
@@ -76,7 +96,14 @@ def test_names_and_splits() -> None:
     assert len(clips) == 18
     assert clips[0] == ("train_000_dolly", "train")
     assert [split for _, split in clips] == ["train"] * 12 + ["validation"] * 2 + ["test"] * 4
-    assert {name.split("_")[2] for name, _ in clips} == {"dolly", "pan", "orbit", "zoom", "handheld", "whip"}
+    assert {name.split("_")[2] for name, _ in clips} == {
+        "dolly",
+        "pan",
+        "orbit",
+        "zoom",
+        "handheld",
+        "whip",
+    }
 
 
 def test_columns() -> None:
@@ -125,7 +152,12 @@ def test_exact_flow_warps_one_frame_onto_the_other(name: str) -> None:
     assert keep.mean() > 0.5
     assert exact < 4
     assert exact < 0.2 * error(np.zeros_like(now["flow_forward"]))
-    for shift in ((0.3, 0), (-0.3, 0), (0, 0.3), (0, -0.3)):  # the images lie where the flow says, not beside it
+    for shift in (
+        (0.3, 0),
+        (-0.3, 0),
+        (0, 0.3),
+        (0, -0.3),
+    ):  # the images lie where the flow says, not beside it
         assert exact < error(now["flow_forward"] + np.array(shift, np.float32))
 
 
@@ -157,7 +189,9 @@ def test_downsampling_loses_detail() -> None:
     """PSNR on Y of bicubic down and up again by 4: between noise and a blank wall, as footage is."""
     scores = []
     for name in VARIED:
-        y = torch.from_numpy(frames(name)[1]["rgb"] @ np.array([65.481, 128.553, 24.966]) / 255 + 16)[None, None]
+        y = torch.from_numpy(
+            frames(name)[1]["rgb"] @ np.array([65.481, 128.553, 24.966]) / 255 + 16
+        )[None, None]
         low = functional.interpolate(y, scale_factor=1 / 4, mode="bicubic", antialias=True)
         error = functional.interpolate(low, scale_factor=4, mode="bicubic") - y
         scores.append(float(10 * torch.log10(255**2 / error.square().mean())))
@@ -176,7 +210,9 @@ def meets(shape: Shape, s: float, t: float) -> bool:
         return shape.hole <= float(np.hypot(s / shape.a, t / shape.b)) <= 1
     if isinstance(shape, Rectangle):
         centre = np.clip(
-            [s, t], [shape.radius - shape.a, shape.radius - shape.b], [shape.a - shape.radius, shape.b - shape.radius]
+            [s, t],
+            [shape.radius - shape.a, shape.radius - shape.b],
+            [shape.a - shape.radius, shape.b - shape.radius],
         )
         return float(np.hypot(*(np.array([s, t]) - centre))) <= shape.radius + 1e-12
     assert isinstance(shape, Polygon)
@@ -185,7 +221,9 @@ def meets(shape: Shape, s: float, t: float) -> bool:
     return abs(round(float(winding))) == 1
 
 
-def cast(scene: Scene, seconds: float, eye: np.ndarray, ray: np.ndarray) -> tuple[int, np.ndarray, np.ndarray]:
+def cast(
+    scene: Scene, seconds: float, eye: np.ndarray, ray: np.ndarray
+) -> tuple[int, np.ndarray, np.ndarray]:
     """The first surface along a ray, by the textbook: its index, the point in the world, its normal."""
     best: tuple[float, int, np.ndarray, np.ndarray] = (np.inf, -1, eye, ray)
     for number, surface in enumerate(scene.surfaces):
@@ -201,7 +239,9 @@ def cast(scene: Scene, seconds: float, eye: np.ndarray, ray: np.ndarray) -> tupl
 
 
 def intrinsics(camera: Camera, width: int, height: int) -> np.ndarray:
-    return np.array([[camera.focal, 0, (width - 1) / 2], [0, camera.focal, (height - 1) / 2], [0, 0, 1]])
+    return np.array(
+        [[camera.focal, 0, (width - 1) / 2], [0, camera.focal, (height - 1) / 2], [0, 0, 1]]
+    )
 
 
 @pytest.mark.slow
@@ -213,7 +253,10 @@ def test_against_rays_cast_by_hand(name: str) -> None:
     rng = np.random.default_rng(5)
     # Half of the pixels from where something is hidden, if there are any.
     hidden = np.argwhere(clip[1]["occlusion_forward"] | clip[1]["occlusion_backward"])
-    pixels = [*rng.integers((0, 0), (216, 384), (50, 2)), *hidden[rng.integers(len(hidden), size=50)]]
+    pixels = [
+        *rng.integers((0, 0), (216, 384), (50, 2)),
+        *hidden[rng.integers(len(hidden), size=50)],
+    ]
     now = 1 / parallax.FPS
     camera = scene.camera(now)
     for row, column in pixels:
@@ -221,7 +264,9 @@ def test_against_rays_cast_by_hand(name: str) -> None:
         number, point, normal = cast(scene, now, camera.centre, camera.axes @ back)
         surface, frame = scene.surfaces[number], clip[1]
         assert frame["ids"][row, column] == surface.id
-        np.testing.assert_allclose(frame["depth"][row, column], (camera.axes.T @ (point - camera.centre))[2], rtol=1e-5)
+        np.testing.assert_allclose(
+            frame["depth"][row, column], (camera.axes.T @ (point - camera.centre))[2], rtol=1e-5
+        )
         np.testing.assert_allclose(frame["normals"][row, column], camera.axes.T @ normal, atol=1e-6)
         on_surface = surface.at(now)
         local = on_surface.axes.T @ (point - on_surface.origin)
@@ -258,9 +303,15 @@ def test_depth_and_cameras_explain_static_points(name: str) -> None:
     scene = parallax.scene(SPEC, name)
     now, after = frames(name)[1:3]
     first, second = scene.camera(1 / parallax.FPS), scene.camera(2 / parallax.FPS)
-    still = [surface.id for surface in scene.surfaces if not any(surface.body.swing) and surface.body.spin == 0]
+    still = [
+        surface.id
+        for surface in scene.surfaces
+        if not any(surface.body.swing) and surface.body.spin == 0
+    ]
     y, x = np.mgrid[0:216, 0:384].astype(np.float64)
-    rays = np.linalg.inv(intrinsics(first, 384, 216)) @ np.stack([x.ravel(), y.ravel(), np.ones(x.size)])
+    rays = np.linalg.inv(intrinsics(first, 384, 216)) @ np.stack(
+        [x.ravel(), y.ravel(), np.ones(x.size)]
+    )
     world = first.axes @ (rays * now["depth"].ravel()) + first.centre[:, None]
     image = intrinsics(second, 384, 216) @ second.axes.T @ (world - second.centre[:, None])
     flow = (image[:2] / image[2] - np.stack([x.ravel(), y.ravel()])).T.reshape(216, 384, 2)
@@ -268,9 +319,15 @@ def test_depth_and_cameras_explain_static_points(name: str) -> None:
     assert static.mean() > 0.4
     np.testing.assert_allclose(flow[static], now["flow_forward"][static], atol=1e-3)
     u, v = target(now["flow_forward"])
-    keep = static & ~now["occlusion_forward"] & (sample(inside(after, 1).astype(np.float64), u, v) == 1)
+    keep = (
+        static
+        & ~now["occlusion_forward"]
+        & (sample(inside(after, 1).astype(np.float64), u, v) == 1)
+    )
     # The inverse depth of a plane is affine in the image, so bilinear interpolation is exact on it.
-    np.testing.assert_allclose(1 / sample(1 / after["depth"], u, v)[keep], image[2].reshape(216, 384)[keep], rtol=1e-4)
+    np.testing.assert_allclose(
+        1 / sample(1 / after["depth"], u, v)[keep], image[2].reshape(216, 384)[keep], rtol=1e-4
+    )
 
 
 @pytest.mark.parametrize("name", VARIED)
@@ -287,7 +344,9 @@ def test_normals_belong_to_planes(name: str) -> None:
     labels = planes(frame)
     for label in range(labels.max() + 1):
         values = distance[labels == label]
-        if len(np.unique(frame["ids"][labels == label])) == 1 and not _box(scene, int(frame["ids"][labels == label][0])):
+        if len(np.unique(frame["ids"][labels == label])) == 1 and not _box(
+            scene, int(frame["ids"][labels == label][0])
+        ):
             assert np.ptp(values) < 1e-4 * np.abs(values).max()
     for surface in scene.surfaces:
         seen = normals[frame["ids"] == surface.id]
@@ -307,14 +366,18 @@ def test_ids_and_motion(name: str) -> None:
     assert seen <= {surface.id for surface in scene.surfaces}
     moving = {surface.id for surface in scene.surfaces if any(surface.body.swing)}
     assert len(moving & seen) >= 2
-    sizes = np.concatenate([np.linalg.norm(frame["flow_forward"], axis=2).ravel() for frame in frames(name)[:-1]])
+    sizes = np.concatenate(
+        [np.linalg.norm(frame["flow_forward"], axis=2).ravel() for frame in frames(name)[:-1]]
+    )
     assert sizes.max() < 60
     assert np.mean([frame["occlusion_forward"].mean() for frame in frames(name)[:-1]]) > 0.005
 
 
 def test_a_whip_is_fast_and_fits_the_store() -> None:
     clip = list(parallax.render(SMALL.model_copy(update={"frames": 20}), "test_003_whip"))
-    per_frame = [np.linalg.norm(frame["flow_forward"], axis=2).mean() * 384 / 96 for frame in clip[:-1]]
+    per_frame = [
+        np.linalg.norm(frame["flow_forward"], axis=2).mean() * 384 / 96 for frame in clip[:-1]
+    ]
     assert max(per_frame) > 25
     large = SPEC.model_copy(update={"width": 3840, "height": 2160})
     scene = parallax.scene(large, "test_003_whip")
@@ -333,7 +396,9 @@ def test_a_whip_is_fast_and_fits_the_store() -> None:
 def test_silhouettes(a: float, b: float, share: float, points: list[tuple[float, float]]) -> None:
     star = tuple(
         (float(r * np.cos(angle)), float(r * np.sin(angle)))
-        for r, angle in zip([a, 0.4 * b] * 5, np.linspace(0, 2 * np.pi, 10, endpoint=False), strict=True)
+        for r, angle in zip(
+            [a, 0.4 * b] * 5, np.linspace(0, 2 * np.pi, 10, endpoint=False), strict=True
+        )
     )
     shapes: list[Shape] = [
         Ellipse(a, b, 0.9 * share),
@@ -345,13 +410,20 @@ def test_silhouettes(a: float, b: float, share: float, points: list[tuple[float,
     s, t = (np.array(values) for values in zip(*points, strict=True))
     for shape in shapes:
         clear = [
-            all(meets(shape, s0 + d, t0 + e) == meets(shape, s0, t0) for d in (-1e-6, 1e-6) for e in (-1e-6, 1e-6))
+            all(
+                meets(shape, s0 + d, t0 + e) == meets(shape, s0, t0)
+                for d in (-1e-6, 1e-6)
+                for e in (-1e-6, 1e-6)
+            )
             for s0, t0 in points
         ]
         expected = np.array([meets(shape, s0, t0) for s0, t0 in points])
         np.testing.assert_array_equal(shape.contains(s, t)[clear], expected[clear])
         if shape.extent is not None:
-            assert not (expected & ((np.abs(s) > shape.extent[0] + 1e-9) | (np.abs(t) > shape.extent[1] + 1e-9))).any()
+            assert not (
+                expected
+                & ((np.abs(s) > shape.extent[0] + 1e-9) | (np.abs(t) > shape.extent[1] + 1e-9))
+            ).any()
 
 
 @given(st.floats(-3, 3), st.floats(-1.5, 1.5), st.floats(-3, 3))
@@ -374,10 +446,20 @@ def test_splits_share_no_texture() -> None:
     for split, used in names.items():
         photographs = {name.removeprefix("photo/") for name in used if name.startswith("photo/")}
         assert len(photographs) >= 3
-        assert photographs <= {*textures.PICTURES[split], *textures.GROUNDS[split], *textures.VIEWS[split]}
+        assert photographs <= {
+            *textures.PICTURES[split],
+            *textures.GROUNDS[split],
+            *textures.VIEWS[split],
+        }
         assert all(name.startswith((f"{split}/", "photo/")) for name in used)
-    allowed = [{*textures.PICTURES[split], *textures.GROUNDS[split], *textures.VIEWS[split]} for split in textures.PICTURES]
-    content = [{hashlib.sha256(textures.load(SPEC.seed, name).tobytes()).digest() for name in used} for used in names.values()]
+    allowed = [
+        {*textures.PICTURES[split], *textures.GROUNDS[split], *textures.VIEWS[split]}
+        for split in textures.PICTURES
+    ]
+    content = [
+        {hashlib.sha256(textures.load(SPEC.seed, name).tobytes()).digest() for name in used}
+        for used in names.values()
+    ]
     for sets in (list(names.values()), allowed, content):
         assert sum(map(len, sets)) == len(set().union(*sets))
 
@@ -398,7 +480,9 @@ def test_a_clip_is_a_function_of_seed_and_name() -> None:
     textures.load.cache_clear()
     try:
         cv2.setNumThreads(1 if threads > 1 else 2)
-        other = SMALL.model_copy(update={"clips": {"test": 3, "train": 2}})  # neither the other clips nor their order matter
+        other = SMALL.model_copy(
+            update={"clips": {"test": 3, "train": 2}}
+        )  # neither the other clips nor their order matter
         assert {name: digest(other, name) for name in reversed(names)} == before
     finally:
         cv2.setNumThreads(threads)
@@ -408,7 +492,11 @@ def test_a_clip_is_a_function_of_seed_and_name() -> None:
 
 def test_a_frame_does_not_depend_on_the_clip_s_length() -> None:
     longer = SMALL.model_copy(update={"frames": 5})
-    pairs = zip(parallax.render(SMALL, "train_003_zoom"), parallax.render(longer, "train_003_zoom"), strict=False)
+    pairs = zip(
+        parallax.render(SMALL, "train_003_zoom"),
+        parallax.render(longer, "train_003_zoom"),
+        strict=False,
+    )
     for number, (frame, same) in enumerate(pairs):
         for column in frame:
             if number < 2 or "forward" not in column:
@@ -427,7 +515,9 @@ def test_store_keeps_the_truth(tmp_path: Path) -> None:
     for number, frame in enumerate(clip):
         for column, array in frame.items():
             step = parallax.SCALES.get(column, 0)
-            np.testing.assert_allclose(store.frame(name, number, column), array, rtol=0, atol=0.5001 * step)
+            np.testing.assert_allclose(
+                store.frame(name, number, column), array, rtol=0, atol=0.5001 * step
+            )
 
 
 def test_rays_of_a_pixel_are_spread_evenly() -> None:
@@ -476,7 +566,9 @@ def test_buffers_at_a_third_are_those_at_the_middle_of_three_pixels(name: str) -
         np.testing.assert_allclose(few["depth"][same], middle("depth")[same], rtol=1e-5)
         np.testing.assert_array_equal(few["normals"][same], middle("normals")[same])
         for way in ("forward", "backward"):
-            np.testing.assert_allclose(few[f"flow_{way}"][same], middle(f"flow_{way}")[same] / 3, atol=1e-4)
+            np.testing.assert_allclose(
+                few[f"flow_{way}"][same], middle(f"flow_{way}")[same] / 3, atol=1e-4
+            )
             # Beyond the outermost centres of LR, HR still has a pixel.
             x, y = target(few[f"flow_{way}"])
             within = same & (x >= 0) & (x <= 62) & (y >= 0) & (y <= 34)
@@ -491,7 +583,9 @@ def test_rendered_frames_resemble_downsampled_ones(name: str) -> None:
     for column in ("rgb", "albedo"):
         mean = large[column].reshape(54, 4, 96, 4, 3).mean((1, 3))
         difference = np.abs(few[column] - mean)
-        assert difference.mean() < 6 and difference.max() < 60  # silhouettes would differ by more if they aliased
+        assert (
+            difference.mean() < 6 and difference.max() < 60
+        )  # silhouettes would differ by more if they aliased
 
 
 def test_rendered_flow_warps_one_frame_onto_the_other() -> None:

@@ -52,5 +52,7 @@ def test_a_program_may_end_before_the_frames() -> None:
         "import itertools, numpy; from pipelines.clips.read_ahead import read_ahead\n"
         "frames = read_ahead(numpy.zeros(1) for _ in itertools.count()); next(frames)"
     )
-    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60)
+    done = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, timeout=60
+    )
     assert (done.returncode, done.stderr) == (0, "")

@@ -39,7 +39,9 @@ def frames_in(folder: Path, names: Sequence[str], **size: int) -> Path:
 
 
 def footage(kind: str, source: str | Path, **more: object) -> params.Footage:
-    return params.Footage.model_validate({"kind": kind, "source": str(source), "split": "test", **more})
+    return params.Footage.model_validate(
+        {"kind": kind, "source": str(source), "split": "test", **more}
+    )
 
 
 def read(clip: SourceClip) -> list[Frame]:
@@ -50,21 +52,32 @@ def read(clip: SourceClip) -> list[Frame]:
 # ---------------------------------------------------------------- PNG
 
 
-@settings(max_examples=20, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(
+    max_examples=20, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
+)
 @given(st.integers(1, 30), st.integers(1, 30), st.integers(0, 2**32 - 1))
 def test_png_round_trip(tmp_path: Path, height: int, width: int, seed: int) -> None:
     frame = noise(seed, height, width)
     write_png(tmp_path / "a.png", frame)
-    assert (read_picture(tmp_path / "a.png") == frame).all() and picture_header(tmp_path / "a.png").size == (height, width)
+    assert (read_picture(tmp_path / "a.png") == frame).all() and picture_header(
+        tmp_path / "a.png"
+    ).size == (height, width)
     assert os.listdir(tmp_path) == ["a.png"]
 
 
 def test_grey_and_palette_become_rgb(tmp_path: Path) -> None:
     cv2.imwrite(str(tmp_path / "grey.png"), noise(0)[..., 0])
     assert (read_picture(tmp_path / "grey.png") == noise(0)[..., :1]).all()
-    lines = zlib.compress(b"\0\0\1\0\1\0")  # two lines of two palette indices, each after its filter byte
-    (tmp_path / "palette.png").write_bytes(png((2, 2, 8, 3), [(b"PLTE", bytes([1, 2, 3, 250, 0, 9])), (b"IDAT", lines)]))
-    assert read_picture(tmp_path / "palette.png").tolist() == [[[1, 2, 3], [250, 0, 9]], [[250, 0, 9], [1, 2, 3]]]
+    lines = zlib.compress(
+        b"\0\0\1\0\1\0"
+    )  # two lines of two palette indices, each after its filter byte
+    (tmp_path / "palette.png").write_bytes(
+        png((2, 2, 8, 3), [(b"PLTE", bytes([1, 2, 3, 250, 0, 9])), (b"IDAT", lines)])
+    )
+    assert read_picture(tmp_path / "palette.png").tolist() == [
+        [[1, 2, 3], [250, 0, 9]],
+        [[250, 0, 9], [1, 2, 3]],
+    ]
 
 
 @pytest.mark.parametrize(
@@ -75,7 +88,9 @@ def test_grey_and_palette_become_rgb(tmp_path: Path) -> None:
         ("1.jpg", {"icc_profile": bytes(150_000)}),
     ],
 )
-def test_headers_may_be_long_or_at_the_end(tmp_path: Path, name: str, how: dict[str, object]) -> None:
+def test_headers_may_be_long_or_at_the_end(
+    tmp_path: Path, name: str, how: dict[str, object]
+) -> None:
     (tmp_path / "in/clip").mkdir(parents=True)
     Image.fromarray(noise(0, 200, 240)).save(tmp_path / "in/clip" / name, **how)
     assert picture_header(tmp_path / "in/clip" / name).size == (200, 240)
@@ -85,7 +100,10 @@ def test_headers_may_be_long_or_at_the_end(tmp_path: Path, name: str, how: dict[
 
 def png(header: tuple[int, int, int, int], chunks: list[tuple[bytes, bytes]]) -> bytes:
     parts = [(b"IHDR", struct.pack(">IIBBBBB", *header, 0, 0, 0)), *chunks, (b"IEND", b"")]
-    packed = (struct.pack(">I", len(data)) + kind + data + struct.pack(">I", zlib.crc32(kind + data)) for kind, data in parts)
+    packed = (
+        struct.pack(">I", len(data)) + kind + data + struct.pack(">I", zlib.crc32(kind + data))
+        for kind, data in parts
+    )
     return b"\x89PNG\r\n\x1a\n" + b"".join(packed)
 
 
@@ -114,13 +132,17 @@ def test_a_png_cut_anywhere_or_with_a_flipped_bit_is_an_error(tmp_path: Path) ->
         with pytest.raises(VSRError, match=r"b\.png is damaged or cut short"):
             read_picture(tmp_path / "b.png")
     for position in range(16, len(data), 23):
-        (tmp_path / "b.png").write_bytes(data[:position] + bytes([data[position] ^ 4]) + data[position + 1 :])
+        (tmp_path / "b.png").write_bytes(
+            data[:position] + bytes([data[position] ^ 4]) + data[position + 1 :]
+        )
         with pytest.raises(VSRError, match=r"b\.png"):
             read_picture(tmp_path / "b.png")
 
 
 def test_too_little_image_data_is_an_error(tmp_path: Path) -> None:
-    (tmp_path / "short.png").write_bytes(png((10, 10, 8, 2), [(b"IDAT", zlib.compress(bytes(31 * 5)))]))
+    (tmp_path / "short.png").write_bytes(
+        png((10, 10, 8, 2), [(b"IDAT", zlib.compress(bytes(31 * 5)))])
+    )
     with pytest.raises(VSRError, match="short.png is damaged"):
         read_picture(tmp_path / "short.png")
 
@@ -134,7 +156,10 @@ def test_frame_folders(tmp_path: Path) -> None:
     (tmp_path / "in/.hidden").mkdir()
     (tmp_path / "in/notes.txt").write_text("x")
     clips = list_clips(footage("frames", "in", splits={"sea": "train"}, fps=30), tmp_path)
-    assert [(c.name, c.split, c.source, c.fps) for c in clips] == [("alps", "test", "alps", 30), ("sea", "train", "sea", 30)]
+    assert [(c.name, c.split, c.source, c.fps) for c in clips] == [
+        ("alps", "test", "alps", 30),
+        ("sea", "train", "sea", 30),
+    ]
     assert pickle.loads(pickle.dumps(clips)) == clips
     sea = [frame["rgb"] for frame in read(clips[1])]
     assert [(a == noise(i)).all() for i, a in enumerate(sea)] == [True] * 3  # 9 before 10
@@ -144,9 +169,15 @@ def test_videos(tmp_path: Path) -> None:
     video.encode([noise(t, 32, 48) for t in range(5)], tmp_path / "v/b.mp4", 30000 / 1001)
     video.encode([noise(t, 16, 16) for t in range(4)], tmp_path / "v/A.mkv", 24)
     clips = list_clips(footage("videos", "v"), tmp_path)
-    assert [(c.name, c.source, c.fps) for c in clips] == [("A", "A.mkv", None), ("b", "b.mp4", None)]
+    assert [(c.name, c.source, c.fps) for c in clips] == [
+        ("A", "A.mkv", None),
+        ("b", "b.mp4", None),
+    ]
     with open_clip(clips[1]) as opened:
-        assert opened.fps == 30000 / 1001 and [frame["rgb"].shape for frame in opened.frames] == [(32, 48, 3)] * 5
+        assert (
+            opened.fps == 30000 / 1001
+            and [frame["rgb"].shape for frame in opened.frames] == [(32, 48, 3)] * 5
+        )
     *_, attributes = Ingest()(clips[0])
     assert attributes == ClipAttributes("test", 24, 16, 16, "A.mkv")
     with pytest.raises(VSRError, match="fps.*remove it"):
@@ -212,7 +243,10 @@ def test_links_are_followed(tmp_path: Path) -> None:
     (tmp_path / "linked").symlink_to(tmp_path / "in")
     clips = list_clips(footage("frames", "linked"), tmp_path)
     assert [clip.name for clip in clips] == ["clip", "out"]
-    assert all(np.array_equal([frame["rgb"] for frame in read(clip)], [noise(0), noise(1)]) for clip in clips)
+    assert all(
+        np.array_equal([frame["rgb"] for frame in read(clip)], [noise(0), noise(1)])
+        for clip in clips
+    )
 
 
 # ---------------------------------------------------------------- ingest
@@ -239,8 +273,13 @@ def test_batches_are_bounded_and_complete() -> None:
     frames = [{"rgb": np.full(2**20, i, np.uint8)} for i in range(40)]
     lists = list(batches(iter(frames)))
     assert [frame["rgb"][0] for batch in lists for frame in batch] == list(range(40))
-    assert max(len(batch) for batch in lists) * 2**20 <= BATCH_BYTES + 2**20 and len(lists) == 40 * 2**20 // BATCH_BYTES
-    assert [len(batch) for batch in batches([{"rgb": np.zeros(BATCH_BYTES + 1, np.uint8)}] * 2)] == [1, 1]
+    assert (
+        max(len(batch) for batch in lists) * 2**20 <= BATCH_BYTES + 2**20
+        and len(lists) == 40 * 2**20 // BATCH_BYTES
+    )
+    assert [
+        len(batch) for batch in batches([{"rgb": np.zeros(BATCH_BYTES + 1, np.uint8)}] * 2)
+    ] == [1, 1]
     assert [len(batch) for batch in batches([{"rgb": np.zeros(1, np.uint8)}] * 20)] == [8, 8, 4]
 
 
@@ -253,7 +292,9 @@ def test_ingest_of_the_embedded_corpus() -> None:
     assert sorted((clip.name, clip.split) for clip in clips) == sorted(parallax.clips(spec))
     *lists, attributes = Ingest()(clips[0])
     frames = [frame for batch in lists for frame in batch]  # type: ignore[union-attr]
-    assert len(frames) == 3 and "flow_forward" in frames[0] and frames[0]["rgb"].shape == (48, 64, 3)
+    assert (
+        len(frames) == 3 and "flow_forward" in frames[0] and frames[0]["rgb"].shape == (48, 64, 3)
+    )
     assert attributes == ClipAttributes(clips[0].split, parallax.FPS, 48, 64, clips[0].name)
 
 

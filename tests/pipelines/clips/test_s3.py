@@ -71,13 +71,21 @@ def s3(endpoint: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
 
 def tell(address: str, body: str = "") -> None:
     """Ask moto's own interface for something."""
-    urllib.request.urlopen(urllib.request.Request(address, body.encode(), {"Content-Type": "text/plain"}, method="POST"))
+    urllib.request.urlopen(
+        urllib.request.Request(
+            address, body.encode(), {"Content-Type": "text/plain"}, method="POST"
+        )
+    )
 
 
 def upload(s3: Any, folder: Path, prefix: str) -> None:
     for path in sorted(folder.rglob("*")):
         if path.is_file():
-            s3.put_object(Bucket="footage", Key=f"{prefix}/{path.relative_to(folder).as_posix()}", Body=path.read_bytes())
+            s3.put_object(
+                Bucket="footage",
+                Key=f"{prefix}/{path.relative_to(folder).as_posix()}",
+                Body=path.read_bytes(),
+            )
 
 
 def rgb(seed: int, height: int = 16, width: int = 24) -> np.ndarray:
@@ -120,15 +128,30 @@ def test_frames_and_videos_are_what_they_are_on_disk(s3: Any, tmp_path: Path) ->
     for kind in ("frames", "videos"):
         on_disk = list_clips(footage(kind, tmp_path / kind), Path("/"))
         in_s3 = list_clips(footage(kind, f"s3://footage/a/b/{kind}/"), Path("/"))
-        assert [(c.name, c.split, c.source, c.fps) for c in in_s3] == [(c.name, c.split, c.source, c.fps) for c in on_disk]
-        assert ingested(in_s3, tmp_path / f"s3-{kind}") == ingested(on_disk, tmp_path / f"disk-{kind}")
-    assert not [name for name in set(os.listdir(tempfile.gettempdir())) - before if name.startswith("vsr-s3")]
+        assert [(c.name, c.split, c.source, c.fps) for c in in_s3] == [
+            (c.name, c.split, c.source, c.fps) for c in on_disk
+        ]
+        assert ingested(in_s3, tmp_path / f"s3-{kind}") == ingested(
+            on_disk, tmp_path / f"disk-{kind}"
+        )
+    assert not [
+        name
+        for name in set(os.listdir(tempfile.gettempdir())) - before
+        if name.startswith("vsr-s3")
+    ]
 
 
 @pytest.mark.slow
 def test_published_layouts_are_what_they_are_on_disk(s3: Any, tmp_path: Path) -> None:
     release = Release("Vid4", {"city": Shape(3, 16, 24), "walk": Shape(2, 16, 24)})
-    for path in ("GT/city/0.png", "GT/city/1.png", "GT/city/2.png", "GT/walk/0.png", "GT/walk/1.png", "BIx4/city/0.png"):
+    for path in (
+        "GT/city/0.png",
+        "GT/city/1.png",
+        "GT/city/2.png",
+        "GT/walk/0.png",
+        "GT/walk/1.png",
+        "BIx4/city/0.png",
+    ):
         (tmp_path / "vid4" / path).parent.mkdir(parents=True, exist_ok=True)
         write_png(tmp_path / "vid4" / path, rgb(len(path)))
     small = vimeo90k.Release(train=1, test=2, motion={"fast": 1}, shape=Shape(7, 16, 24))
@@ -150,37 +173,57 @@ def test_published_layouts_are_what_they_are_on_disk(s3: Any, tmp_path: Path) ->
         (Folder(tmp_path / "vid4"), Bucket("footage", "vid4")),
         (Folder(tmp_path / "vimeo"), Bucket("footage", "vimeo")),
     ]
-    first = [ingested(testsets.clips(test_set, place, release), tmp_path / str(i)) for i, place in enumerate(places[0])]
-    second = [ingested(vimeo90k.clips(septuplets, place, small), tmp_path / f"v{i}") for i, place in enumerate(places[1])]
+    first = [
+        ingested(testsets.clips(test_set, place, release), tmp_path / str(i))
+        for i, place in enumerate(places[0])
+    ]
+    second = [
+        ingested(vimeo90k.clips(septuplets, place, small), tmp_path / f"v{i}")
+        for i, place in enumerate(places[1])
+    ]
     assert first[0] == first[1] and set(first[0]) == {"city", "walk"}
     assert second[0] == second[1] and second[0]["00007_0001"][0].parameters == {"motion": "fast"}
     with pytest.raises(VSRError, match="REDS in s3://footage/reds lacks the clips"):
         s3.put_object(Bucket="footage", Key="reds/train/train_sharp/000/00000000.png", Body=b"x")
-        reds.clips(params.Reds(kind="reds", source="x", partition="reds4"), Bucket("footage", "reds"))
+        reds.clips(
+            params.Reds(kind="reds", source="x", partition="reds4"), Bucket("footage", "reds")
+        )
 
 
 def test_more_keys_than_one_page_holds(s3: Any) -> None:
-    backend = s3_backends[DEFAULT_ACCOUNT_ID]["aws"]  # of the server, which runs in this process: 1,203 requests take longer
+    backend = s3_backends[DEFAULT_ACCOUNT_ID][
+        "aws"
+    ]  # of the server, which runs in this process: 1,203 requests take longer
     for index in range(1203):
         backend.put_object("footage", f"many/clip{index % 3}/{index}.png", b"")
     tree = Bucket("footage", "many").tree()
-    assert {name: len(files) for name, files in tree.items()} == {"clip0": 401, "clip1": 401, "clip2": 401}
+    assert {name: len(files) for name, files in tree.items()} == {
+        "clip0": 401,
+        "clip1": 401,
+        "clip2": 401,
+    }
     assert tree["clip2"] == [f"{index}.png" for index in range(2, 1203, 3)]
     entries = Bucket("footage", "many").entries()
     assert (entries.folders, entries.files) == (["clip0", "clip1", "clip2"], [])
 
 
 @pytest.mark.slow
-@settings(max_examples=15, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(
+    max_examples=15, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
+)
 @given(
     st.lists(
-        st.tuples(st.text("ab 01é%+.", min_size=1, max_size=4), st.text("ab 01é&", min_size=1, max_size=4)),
+        st.tuples(
+            st.text("ab 01é%+.", min_size=1, max_size=4), st.text("ab 01é&", min_size=1, max_size=4)
+        ),
         min_size=1,
         max_size=5,
         unique=True,
     ).filter(lambda keys: not {folder for folder, _ in keys} & {".", ".."})
 )
-def test_a_bucket_lists_as_a_folder(s3: Any, tmp_path_factory: pytest.TempPathFactory, keys: list[tuple[str, str]]) -> None:
+def test_a_bucket_lists_as_a_folder(
+    s3: Any, tmp_path_factory: pytest.TempPathFactory, keys: list[tuple[str, str]]
+) -> None:
     root = tmp_path_factory.mktemp("listed")
     prefix = f"listed/{root.name}"
     for folder, file in keys:
@@ -190,7 +233,9 @@ def test_a_bucket_lists_as_a_folder(s3: Any, tmp_path_factory: pytest.TempPathFa
     on_disk, in_s3 = Folder(root), Bucket("footage", prefix)
     assert in_s3.tree() == on_disk.tree() and in_s3.entries() == on_disk.entries()
     folder, file = keys[0]
-    assert (in_s3 / folder).read(file) == file.encode() and (in_s3 / folder).head(file, 1) == file.encode()[:1]
+    assert (in_s3 / folder).read(file) == file.encode() and (in_s3 / folder).head(
+        file, 1
+    ) == file.encode()[:1]
 
 
 def test_an_empty_object(s3: Any) -> None:
@@ -208,10 +253,14 @@ def test_a_damaged_video_is_named_by_its_object(s3: Any) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("key", ["clips/../../etc/x.png", "clips//etc/x.png", "clips/a/./x.png", "clips/.."])
+@pytest.mark.parametrize(
+    "key", ["clips/../../etc/x.png", "clips//etc/x.png", "clips/a/./x.png", "clips/.."]
+)
 def test_keys_that_lead_out_are_refused(s3: Any, key: str) -> None:
     s3.put_object(Bucket="footage", Key=key, Body=b"x")
-    with pytest.raises(VSRError, match="s3://footage/clips has the key .* which is not a valid path: rename that"):
+    with pytest.raises(
+        VSRError, match="s3://footage/clips has the key .* which is not a valid path: rename that"
+    ):
         list_clips(footage("frames", "s3://footage/clips"), Path("/"))
 
 
@@ -227,37 +276,61 @@ def fault(source: str, message: str) -> str:
 
 
 def test_missing_buckets_and_prefixes(s3: Any) -> None:
-    fault("s3://foutage/clips", "s3://foutage/clips cannot be read: http://127.0.0.1:.* has no bucket 'foutage': check its name")
-    fault("s3://footage/nothing", "s3://footage/nothing has no objects: check the bucket and the prefix")
+    fault(
+        "s3://foutage/clips",
+        "s3://foutage/clips cannot be read: http://127.0.0.1:.* has no bucket 'foutage': check its name",
+    )
+    fault(
+        "s3://footage/nothing",
+        "s3://footage/nothing has no objects: check the bucket and the prefix",
+    )
     fault("s3:///clips", "names no bucket: write it as `s3://bucket/prefix`")
-    fault("s3://No Bucket/clips", "s3://No Bucket/clips cannot be read, the S3 settings are not valid")
-    with pytest.raises(VSRError, match=r"s3://footage/gone\.png cannot be read: it no longer exists"):
+    fault(
+        "s3://No Bucket/clips", "s3://No Bucket/clips cannot be read, the S3 settings are not valid"
+    )
+    with pytest.raises(
+        VSRError, match=r"s3://footage/gone\.png cannot be read: it no longer exists"
+    ):
         Bucket("footage").read("gone.png")
     assert not Bucket("footage", "nothing").exists()
 
 
-def test_a_bucket_without_permission(s3: Any, endpoint: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_bucket_without_permission(
+    s3: Any, endpoint: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """moto checks IAM's policies once it is told to."""
     s3.put_object(Bucket="footage", Key="clips/a/0.png", Body=b"x")
     iam = boto3.client("iam", region_name="us-east-1")
     keys = {}
     for user, actions in (("nobody", ["s3:ListAllMyBuckets"]), ("lister", ["s3:ListBucket"])):
         iam.create_user(UserName=user)
-        policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": actions, "Resource": "*"}]}
+        policy = {
+            "Version": "2012-10-17",
+            "Statement": [{"Effect": "Allow", "Action": actions, "Resource": "*"}],
+        }
         iam.put_user_policy(UserName=user, PolicyName="p", PolicyDocument=json.dumps(policy))
         keys[user] = iam.create_access_key(UserName=user)["AccessKey"]
 
     tell(f"{endpoint}/moto-api/reset-auth", "0")
     try:
-        for user, where in (("nobody", "s3://footage/clips"), ("lister", "s3://footage/clips/a/0.png")):
+        for user, where in (
+            ("nobody", "s3://footage/clips"),
+            ("lister", "s3://footage/clips/a/0.png"),
+        ):
             monkeypatch.setenv("AWS_ACCESS_KEY_ID", keys[user]["AccessKeyId"])
             monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", keys[user]["SecretAccessKey"])
             text = fault(
-                "s3://footage/clips", f"^{where} cannot be read: .* no permission for the bucket 'footage' .AccessDenied."
+                "s3://footage/clips",
+                f"^{where} cannot be read: .* no permission for the bucket 'footage' .AccessDenied.",
             )
-            assert "grant s3:ListBucket and s3:GetObject" in text and keys[user]["SecretAccessKey"] not in text
+            assert (
+                "grant s3:ListBucket and s3:GetObject" in text
+                and keys[user]["SecretAccessKey"] not in text
+            )
         monkeypatch.setenv("AWS_ACCESS_KEY_ID", "AKIAUNKNOWN")
-        assert "AKIAUNKNOWN" not in fault("s3://footage/clips", "does not accept the credentials .InvalidAccessKeyId.")
+        assert "AKIAUNKNOWN" not in fault(
+            "s3://footage/clips", "does not accept the credentials .InvalidAccessKeyId."
+        )
     finally:
         tell(f"{endpoint}/moto-api/reset-auth", "inf")
 
@@ -265,7 +338,10 @@ def test_a_bucket_without_permission(s3: Any, endpoint: str, monkeypatch: pytest
 def test_no_credentials(s3: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("AWS_ACCESS_KEY_ID")
     monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
-    fault("s3://footage/clips", "s3://footage/clips cannot be read without credentials: set AWS_ACCESS_KEY_ID")
+    fault(
+        "s3://footage/clips",
+        "s3://footage/clips cannot be read without credentials: set AWS_ACCESS_KEY_ID",
+    )
     monkeypatch.setenv("AWS_PROFILE", "nowhere")
     fault("s3://footage/clips", "the S3 settings are not valid .ProfileNotFound.: check")
 
@@ -276,7 +352,10 @@ def test_endpoints_that_do_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
         listening.bind(("127.0.0.1", 0))
         closed = f"127.0.0.1:{listening.getsockname()[1]}"
     monkeypatch.setenv("AWS_ENDPOINT_URL", f"http://me:{SECRET}@{closed}")
-    fault("s3://footage/clips", f"s3://footage/clips cannot be read, http://{closed} does not answer .*AWS_ENDPOINT_URL")
+    fault(
+        "s3://footage/clips",
+        f"s3://footage/clips cannot be read, http://{closed} does not answer .*AWS_ENDPOINT_URL",
+    )
     monkeypatch.setenv("AWS_ENDPOINT_URL", "no address")
     fault("s3://footage/clips", "the S3 settings are not valid")
 
@@ -320,11 +399,21 @@ def test_reading_that_breaks_off_is_tried_again(odd: None) -> None:
     Odd.broken = 2
     assert Bucket("broken").read("a.bin") == b"<html>welcome</html>"
     Odd.broken = 3
-    with pytest.raises(VSRError, match=r"s3://broken/a\.bin cannot be read, http://127.* does not answer"):
+    with pytest.raises(
+        VSRError, match=r"s3://broken/a\.bin cannot be read, http://127.* does not answer"
+    ):
         Bucket("broken").read("a.bin")
 
 
 def test_sources_of_params(tmp_path: Path) -> None:
-    assert find("s3://b/c/d/", tmp_path) == Bucket("b", "c/d") and find("s3://b", tmp_path) == Bucket("b")
-    assert find("clips", tmp_path) == Folder(tmp_path / "clips") and find("/abs", tmp_path) == Folder(Path("/abs"))
-    assert [str(Bucket("b")), str(Bucket("b") / "c" / "d"), Bucket("b") / "c"] == ["s3://b", "s3://b/c/d", Bucket("b", "c")]
+    assert find("s3://b/c/d/", tmp_path) == Bucket("b", "c/d") and find(
+        "s3://b", tmp_path
+    ) == Bucket("b")
+    assert find("clips", tmp_path) == Folder(tmp_path / "clips") and find(
+        "/abs", tmp_path
+    ) == Folder(Path("/abs"))
+    assert [str(Bucket("b")), str(Bucket("b") / "c" / "d"), Bucket("b") / "c"] == [
+        "s3://b",
+        "s3://b/c/d",
+        Bucket("b", "c"),
+    ]

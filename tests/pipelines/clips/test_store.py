@@ -21,10 +21,14 @@ from pipelines.support.errors import VSRError
 
 
 def _attributes(height: int = 4, width: int = 6, split: str = "train") -> ClipAttributes:
-    return ClipAttributes(split=split, fps=25.0, height=height, width=width, source="a/b.mp4", parameters={"crf": 25})
+    return ClipAttributes(
+        split=split, fps=25.0, height=height, width=width, source="a/b.mp4", parameters={"crf": 25}
+    )
 
 
-def _write(folder: Path, name: str, frames: list[dict[str, np.ndarray]], **options: object) -> store.Clip:
+def _write(
+    folder: Path, name: str, frames: list[dict[str, np.ndarray]], **options: object
+) -> store.Clip:
     with ClipWriter(folder, name, **options) as writer:  # type: ignore[arg-type]
         for frame in frames:
             writer.append(frame)
@@ -37,21 +41,28 @@ def _pixels(seed: int, frames: int, height: int, width: int) -> list[dict[str, n
 
 
 def _digests(folder: Path) -> dict[str, str]:
-    return {path.name: hashlib.sha256(path.read_bytes()).hexdigest() for path in sorted(folder.iterdir())}
+    return {
+        path.name: hashlib.sha256(path.read_bytes()).hexdigest()
+        for path in sorted(folder.iterdir())
+    }
 
 
 @pytest.mark.slow
 @settings(max_examples=25, deadline=None)
 @given(
     clips=st.lists(
-        st.tuples(st.integers(1, 5), st.integers(1, 9), st.integers(1, 9), st.text(min_size=1, max_size=8)),
+        st.tuples(
+            st.integers(1, 5), st.integers(1, 9), st.integers(1, 9), st.text(min_size=1, max_size=8)
+        ),
         min_size=1,
         max_size=4,
         unique_by=lambda clip: clip[3],
     ),
     shard=st.sampled_from([1, 1200, 2**28]),
 )
-def test_round_trip(tmp_path_factory: pytest.TempPathFactory, clips: list[tuple[int, int, int, str]], shard: int) -> None:
+def test_round_trip(
+    tmp_path_factory: pytest.TempPathFactory, clips: list[tuple[int, int, int, str]], shard: int
+) -> None:
     folder = tmp_path_factory.mktemp("store")
     written = {name: _pixels(index, t, h, w) for index, (t, h, w, name) in enumerate(clips)}
     before, writing.SHARD_BYTES = writing.SHARD_BYTES, shard
@@ -67,7 +78,9 @@ def test_round_trip(tmp_path_factory: pytest.TempPathFactory, clips: list[tuple[
     for name, frames in written.items():
         assert opened.clips[name].frames == len(frames)
         assert opened.clips[name].attributes == _attributes()
-        np.testing.assert_array_equal(opened.read(name), np.stack([frame["rgb"] for frame in frames]))
+        np.testing.assert_array_equal(
+            opened.read(name), np.stack([frame["rgb"] for frame in frames])
+        )
     shutil.rmtree(folder)
 
 
@@ -143,7 +156,9 @@ def test_clips_appear_when_finished(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["../../escape", "/etc/passwd", "..", "a/b", "a\\b", "\0"])
 def test_names_never_leave_their_folder(tmp_path: Path, name: str) -> None:
     _write(tmp_path / "parts", name, _pixels(0, 1, 4, 4))
-    assert store.part_path(tmp_path / "parts", name).resolve().parent == (tmp_path / "parts").resolve()
+    assert (
+        store.part_path(tmp_path / "parts", name).resolve().parent == (tmp_path / "parts").resolve()
+    )
     assert {path.name for path in tmp_path.iterdir()} == {"parts"}
 
 
@@ -177,40 +192,68 @@ def test_errors_of_stores(tmp_path: Path) -> None:
         Store(tmp_path / "out").read("clip")
     with pytest.raises(VSRError, match="no frames"), ClipWriter(tmp_path, "empty") as writer:
         writer.finish(_attributes())
-    with pytest.raises(VSRError, match="not within"), ClipWriter(tmp_path, "far", {"flow": 1 / 128}) as writer:
+    with (
+        pytest.raises(VSRError, match="not within"),
+        ClipWriter(tmp_path, "far", {"flow": 1 / 128}) as writer,
+    ):
         writer.append({"flow": np.full((2, 2, 2), 300.0)})
 
 
 def test_compressed_frames_are_the_same_and_smaller(tmp_path: Path) -> None:
     y, x = np.mgrid[:48, :64]
-    smooth = [np.stack([x + y + t, 2 * x + 200 * (y > 9), 255 - y], -1).astype(np.uint8) for t in range(3)]
+    smooth = [
+        np.stack([x + y + t, 2 * x + 200 * (y > 9), 255 - y], -1).astype(np.uint8) for t in range(3)
+    ]
     extremes = [np.array([[[0, 255, 7]], [[255, 0, 1]]], np.uint8), np.zeros((1, 1, 3), np.uint8)]
     rest = {"masks": np.arange(12).reshape(3, 2, 2) % 3 == 0, "flow": np.full((2, 3, 2), -1.25)}
     shas: dict[str, set[str]] = {}
     for compress in (False, True):
         for name, frames in (("smooth", smooth), ("extremes", extremes)):
-            with ClipWriter(tmp_path / f"parts{compress}", name, {"flow": 0.25}, compress=compress) as writer:
+            with ClipWriter(
+                tmp_path / f"parts{compress}", name, {"flow": 0.25}, compress=compress
+            ) as writer:
                 for frame in frames:
                     writer.append({"rgb": frame, **rest})
                 written = writer.finish(ClipAttributes("test", 25.0, 48, 64))
             shas.setdefault(name, set()).add(written.sha256)
-        assemble(tmp_path / f"parts{compress}", ["smooth", "extremes"], tmp_path / f"store{compress}")
+        assemble(
+            tmp_path / f"parts{compress}", ["smooth", "extremes"], tmp_path / f"store{compress}"
+        )
         store = Store(tmp_path / f"store{compress}")
         for name, frames in (("smooth", smooth), ("extremes", extremes)):
             for _ in range(2):
-                assert all(np.array_equal(one, other) for one, other in zip(store.frames(name), frames, strict=True))
+                assert all(
+                    np.array_equal(one, other)
+                    for one, other in zip(store.frames(name), frames, strict=True)
+                )
             assert np.array_equal(store.frame(name, 0, "masks"), rest["masks"])
-            assert np.array_equal(store.frame(name, 0, "flow"), rest["flow"]) and store.scale(name, "flow") == 0.25
-        assert len(list((tmp_path / f"store{compress}").glob("*.arrow"))) == 1  # joined, compressed as they were
+            assert (
+                np.array_equal(store.frame(name, 0, "flow"), rest["flow"])
+                and store.scale(name, "flow") == 0.25
+            )
+        assert (
+            len(list((tmp_path / f"store{compress}").glob("*.arrow"))) == 1
+        )  # joined, compressed as they were
     assert all(len(found) == 1 for found in shas.values())  # the hash is of the pixels
-    sizes = [sum(path.stat().st_size for path in (tmp_path / f"store{flag}").glob("*.arrow")) for flag in (True, False)]
+    sizes = [
+        sum(path.stat().st_size for path in (tmp_path / f"store{flag}").glob("*.arrow"))
+        for flag in (True, False)
+    ]
     assert sizes[0] < 0.4 * sizes[1]
 
 
 def test_an_empty_store_has_properties(tmp_path: Path) -> None:
-    assemble(tmp_path / "parts", [], tmp_path / "store", {"reason": "the scale differs", "inputs": {"b": 1, "a": None}})
+    assemble(
+        tmp_path / "parts",
+        [],
+        tmp_path / "store",
+        {"reason": "the scale differs", "inputs": {"b": 1, "a": None}},
+    )
     store = Store(tmp_path / "store")
-    assert store.clips == {} and store.about == {"reason": "the scale differs", "inputs": {"b": 1, "a": None}}
+    assert store.clips == {} and store.about == {
+        "reason": "the scale differs",
+        "inputs": {"b": 1, "a": None},
+    }
     assert pickle.loads(pickle.dumps(store)).about == store.about
     assemble(tmp_path / "parts", [], tmp_path / "plain")
     assert Store(tmp_path / "plain").about == {}
@@ -245,17 +288,28 @@ def test_a_shard_can_have_more_clips_than_the_limit_of_open_files(tmp_path: Path
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
     made = Store(tmp_path / "store")
     assert {clip.file for clip in made.clips.values()} == {"clips-00000.arrow"}
-    assert all(np.array_equal(made.frame(name, 0), _pixels(index, 1, 4, 6)[0]["rgb"]) for index, name in enumerate(names))
+    assert all(
+        np.array_equal(made.frame(name, 0), _pixels(index, 1, 4, 6)[0]["rgb"])
+        for index, name in enumerate(names)
+    )
 
 
 def test_a_large_manifest_is_decoded_on_demand(tmp_path: Path) -> None:
-    attributes = [ClipAttributes("train", 25.0, 64, 96, f"{index}.png", {"index": index}) for index in range(600)]
+    attributes = [
+        ClipAttributes("train", 25.0, 64, 96, f"{index}.png", {"index": index})
+        for index in range(600)
+    ]
     clips = [
-        store.Clip(f"clip{index}", 7, of, f"{index:064x}", "clips-00000.arrow", 7 * index) for index, of in enumerate(attributes)
+        store.Clip(f"clip{index}", 7, of, f"{index:064x}", "clips-00000.arrow", 7 * index)
+        for index, of in enumerate(attributes)
     ]
     layout.write_manifest(clips, {}, tmp_path / store.MANIFEST)
     opened = Store(tmp_path)
-    assert opened.clip("clip511") == clips[511] and "clip600" not in opened.clips and len(opened.clips) == 600
+    assert (
+        opened.clip("clip511") == clips[511]
+        and "clip600" not in opened.clips
+        and len(opened.clips) == 600
+    )
     assert not opened.clips._cached_block.cache_info().misses > 1  # type: ignore[attr-defined]  # a part of the rows
     assert list(opened.clips.values()) == clips == opened.split("train")
     sent = pickle.loads(pickle.dumps(opened))

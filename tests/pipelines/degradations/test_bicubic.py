@@ -24,7 +24,9 @@ def bicubic(frame: np.ndarray, scale: Scale) -> np.ndarray:
     """Degrade one 8-bit frame by a recipe with only a bicubic step."""
     recipe = [params.Bicubic(op="bicubic", scale=scale)]
     size = frame.shape[0], frame.shape[1]
-    stream, drawn = recipes.degrade(recipe, [frame], degradation="bi", clip="one", count=1, size=size, fps=25)
+    stream, drawn = recipes.degrade(
+        recipe, [frame], degradation="bi", clip="one", count=1, size=size, fps=25
+    )
     (lr,) = stream
     assert list(lr.shape[:2]) == drawn["size"]
     return lr
@@ -84,7 +86,12 @@ def test_bicubic_is_the_rounded_reference(height: int, width: int, scale: Scale,
 
 
 @settings(max_examples=20, deadline=None)
-@given(st.integers(4, 60), st.integers(4, 60), st.integers(0, 255), st.sampled_from([2.0, 3.0, 4.0, 1.5]))
+@given(
+    st.integers(4, 60),
+    st.integers(4, 60),
+    st.integers(0, 255),
+    st.sampled_from([2.0, 3.0, 4.0, 1.5]),
+)
 def test_constant_stays_constant(height: int, width: int, level: int, scale: float) -> None:
     assert (bicubic(np.full((height, width, 3), level, np.uint8), scale) == level).all()
 
@@ -118,24 +125,39 @@ def test_bicubic_on_real_frames(shared_data: Path) -> None:
 @pytest.mark.parametrize("scale", [2.0, 2.5, 3.0, 3.5, 4.0, 8.0, 12.0, (2.0, 4.0)])
 def test_every_scale_on_a_real_size(scale: Scale) -> None:
     frame = np.random.default_rng(5).integers(0, 256, (97, 123, 3), np.uint8)
-    assert np.abs(bicubic(frame, scale) - np.clip(reference(frame, scale), 0, 255)).max() <= 0.5 + 1e-9
+    assert (
+        np.abs(bicubic(frame, scale) - np.clip(reference(frame, scale), 0, 255)).max() <= 0.5 + 1e-9
+    )
 
 
 def test_scale_and_size() -> None:
     bi = params.Bicubic(op="bicubic", scale=4)
-    assert scale_of([bi]) == (4, 4) and scale_of([bi, params.X264(op="x264", crf=25, preset="medium")]) == (4, 4)
+    assert scale_of([bi]) == (4, 4) and scale_of(
+        [bi, params.X264(op="x264", crf=25, preset="medium")]
+    ) == (4, 4)
     assert scale_of(
-        [params.Bicubic(op="bicubic", scale=(2, 3.5)), params.Gaussian(op="gaussian", sigma=1.6, scale=4, convention="duf")]
+        [
+            params.Bicubic(op="bicubic", scale=(2, 3.5)),
+            params.Gaussian(op="gaussian", sigma=1.6, scale=4, convention="duf"),
+        ]
     ) == (8, 14)
-    assert lr_size((719, 1283), (4, 4)) == (179, 320) and crop_size((719, 1283), (4, 4)) == (716, 1280)
-    assert lr_size((720, 1280), (3.5, 3.5)) == (205, 365) and crop_size((720, 1280), (3.5, 3.5)) == (718, 1278)
+    assert lr_size((719, 1283), (4, 4)) == (179, 320) and crop_size((719, 1283), (4, 4)) == (
+        716,
+        1280,
+    )
+    assert lr_size((720, 1280), (3.5, 3.5)) == (205, 365) and crop_size(
+        (720, 1280), (3.5, 3.5)
+    ) == (718, 1278)
     with pytest.raises(VSRError, match="smaller scale"):
         lr_size((3, 100), (4, 4))
 
 
 def test_options_of_a_choice_have_one_scale() -> None:
     def choice(*scales: float) -> params.Choice:
-        options = [{"share": 1 / len(scales), "steps": [{"op": "bicubic", "scale": scale}]} for scale in scales]
+        options = [
+            {"share": 1 / len(scales), "steps": [{"op": "bicubic", "scale": scale}]}
+            for scale in scales
+        ]
         return params.Choice.model_validate({"op": "choice", "of": options})
 
     assert scale_of([params.Bicubic(op="bicubic", scale=2), choice(2, 2)]) == (4, 4)
@@ -148,4 +170,6 @@ def test_fit_sets_the_scale_from_hr_inside_a_choice_too() -> None:
     choice = {"op": "choice", "of": [{"share": 1, "steps": [fit]}]}
     nested = {"op": "choice", "of": [{"share": 1, "steps": [choice]}]}
     for step in (choice, nested):
-        assert scale_of([params.Bicubic(op="bicubic", scale=2), params.Choice.model_validate(step)]) == (4, 4)
+        assert scale_of(
+            [params.Bicubic(op="bicubic", scale=2), params.Choice.model_validate(step)]
+        ) == (4, 4)

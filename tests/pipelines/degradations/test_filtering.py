@@ -55,13 +55,22 @@ def random_clip(*shape: int, seed: int = 0) -> torch.Tensor:
 def test_correlate_is_the_sum_written_out(data: st.DataObject) -> None:
     stride = data.draw(st.integers(1, 4))
     height, width = (data.draw(st.integers(stride, 12)) for _ in range(2))
-    size, start, frames = data.draw(st.integers(1, 9)), data.draw(st.integers(0, stride - 1)), data.draw(st.integers(1, 3))
+    size, start, frames = (
+        data.draw(st.integers(1, 9)),
+        data.draw(st.integers(0, stride - 1)),
+        data.draw(st.integers(1, 3)),
+    )
     border, shared = data.draw(BORDERS), data.draw(st.booleans())
     generator = np.random.default_rng(data.draw(st.integers(0, 99)))
     clip = generator.uniform(0, 255, (frames, 2, height, width))
     own = generator.normal(size=(1 if shared else frames, size, size))
-    found = filtering.correlate(torch.from_numpy(clip), torch.from_numpy(own), border=border, stride=stride, start=start)
-    expected = [[slow(plane, own[0 if shared else f], border, stride, start) for plane in clip[f]] for f in range(frames)]
+    found = filtering.correlate(
+        torch.from_numpy(clip), torch.from_numpy(own), border=border, stride=stride, start=start
+    )
+    expected = [
+        [slow(plane, own[0 if shared else f], border, stride, start) for plane in clip[f]]
+        for f in range(frames)
+    ]
     np.testing.assert_allclose(found.numpy(), expected, atol=1e-10)
 
 
@@ -71,14 +80,19 @@ def test_correlate_is_scipys(border: filtering.Border, size: int) -> None:
     clip, kernel = random_clip(1, 1, 40, 57), random_clip(1, size, size, seed=1) / size**2
     found = filtering.correlate(clip, kernel, border=border)
     mode = {"reflect": "mirror", "replicate": "nearest"}[border]
-    expected = correlate(clip[0, 0].numpy(), kernel[0].numpy(), mode=mode, origin=(size - 1) // 2 - size // 2)
+    expected = correlate(
+        clip[0, 0].numpy(), kernel[0].numpy(), mode=mode, origin=(size - 1) // 2 - size // 2
+    )
     np.testing.assert_allclose(found[0, 0].numpy(), expected, rtol=1e-12)
 
 
 @settings(deadline=None, max_examples=40)
 @given(st.data())
 def test_bd_is_the_published_kernel_written_out(data: st.DataObject) -> None:
-    scale, sigma = data.draw(st.sampled_from(SCALES)), data.draw(st.sampled_from([0.5, 0.8, 1.2, 1.6, 2.3]))
+    scale, sigma = (
+        data.draw(st.sampled_from(SCALES)),
+        data.draw(st.sampled_from([0.5, 0.8, 1.2, 1.6, 2.3])),
+    )
     height, width = (data.draw(st.integers(scale, 18)) for _ in range(2))
     plane = random_clip(height, width, seed=data.draw(st.integers(0, 99)))
 
@@ -86,7 +100,9 @@ def test_bd_is_the_published_kernel_written_out(data: st.DataObject) -> None:
     impulse = np.zeros((2 * radius + 1,) * 2)
     impulse[radius, radius] = 1
     expected = slow(plane.numpy(), gaussian_filter(impulse, sigma), "reflect", scale, 0)
-    np.testing.assert_allclose(filtering.bd(plane[None, None], sigma, scale, "duf")[0, 0].numpy(), expected, atol=1e-10)
+    np.testing.assert_allclose(
+        filtering.bd(plane[None, None], sigma, scale, "duf")[0, 0].numpy(), expected, atol=1e-10
+    )
 
     # MATLAB counts from 1: rows scale/2 : scale : end - scale/2 of even scales, the middle of each block of odd ones.
     size = math.ceil(sigma * 3) * 2 + (2 if scale % 2 == 0 else 1)
@@ -96,18 +112,29 @@ def test_bd_is_the_published_kernel_written_out(data: st.DataObject) -> None:
     gaussian = np.exp(-(axis[:, None] ** 2 + axis**2) / (2 * sigma**2))
     first = (scale // 2 if scale % 2 == 0 else (scale + 1) // 2) - 1
     expected = slow(plane.numpy(), gaussian / gaussian.sum(), "replicate", scale, first)
-    np.testing.assert_allclose(filtering.bd(plane[None, None], sigma, scale, "basicvsr")[0, 0].numpy(), expected, atol=1e-10)
+    np.testing.assert_allclose(
+        filtering.bd(plane[None, None], sigma, scale, "basicvsr")[0, 0].numpy(),
+        expected,
+        atol=1e-10,
+    )
 
 
-def block(size: int, sigma_x: float, sigma_y: float, theta: float) -> Callable[[torch.Tensor, int], torch.Tensor]:
+def block(
+    size: int, sigma_x: float, sigma_y: float, theta: float
+) -> Callable[[torch.Tensor, int], torch.Tensor]:
     return lambda clip, scale: filtering.anisotropic(
         clip, filtering.block_kernel(size, sigma_x, sigma_y, theta, scale)[None], scale
     )
 
 
-REDUCTIONS: dict[str, tuple[Callable[[torch.Tensor, int], torch.Tensor], Callable[[int], float]]] = {
+REDUCTIONS: dict[
+    str, tuple[Callable[[torch.Tensor, int], torch.Tensor], Callable[[int], float]]
+] = {
     "duf": (lambda clip, scale: filtering.bd(clip, 1.6, scale, "duf"), lambda scale: 0.0),
-    "basicvsr": (lambda clip, scale: filtering.bd(clip, 1.6, scale, "basicvsr"), lambda scale: (scale - 1) / 2),
+    "basicvsr": (
+        lambda clip, scale: filtering.bd(clip, 1.6, scale, "basicvsr"),
+        lambda scale: (scale - 1) / 2,
+    ),
     "anisotropic": (block(21, 3.0, 0.8, 0.5), lambda scale: (scale - 1) / 2),
     "wide": (block(21, 5.0, 4.0, -1.1), lambda scale: (scale - 1) / 2),
     "thin": (block(21, 0.2, 0.3, 0.9), lambda scale: (scale - 1) / 2),
@@ -121,17 +148,25 @@ REDUCTIONS: dict[str, tuple[Callable[[torch.Tensor, int], torch.Tensor], Callabl
 def test_constants_stay_and_ramps_are_sampled_at_the_phase(name: str, scale: int) -> None:
     reduce, phase = REDUCTIONS[name]
     rows, columns = 23, 25
-    y, x = (torch.arange(count * scale + scale - 1, dtype=torch.float64) for count in (rows, columns))
+    y, x = (
+        torch.arange(count * scale + scale - 1, dtype=torch.float64) for count in (rows, columns)
+    )
     constant = torch.full((1, 1, len(y), len(x)), 93, dtype=torch.float64)
-    torch.testing.assert_close(reduce(constant, scale), constant[..., :rows, :columns], atol=1e-11, rtol=0)
+    torch.testing.assert_close(
+        reduce(constant, scale), constant[..., :rows, :columns], atol=1e-11, rtol=0
+    )
 
     def ramp(x: torch.Tensor, y: torch.Tensor) -> torch.Tensor:
         return 0.5 * x + 0.25 * y[:, None] + 7
 
-    i, j = (scale * torch.arange(count, dtype=torch.float64) + phase(scale) for count in (rows, columns))
+    i, j = (
+        scale * torch.arange(count, dtype=torch.float64) + phase(scale) for count in (rows, columns)
+    )
     edge = math.ceil(11 / scale)
     inner = (slice(edge, rows - edge), slice(edge, columns - edge))
-    torch.testing.assert_close(reduce(ramp(x, y)[None, None], scale)[0, 0][inner], ramp(j, i)[inner], atol=1e-10, rtol=0)
+    torch.testing.assert_close(
+        reduce(ramp(x, y)[None, None], scale)[0, 0][inner], ramp(j, i)[inner], atol=1e-10, rtol=0
+    )
 
 
 @pytest.mark.parametrize("scale", SCALES)
@@ -152,7 +187,9 @@ def test_phase_of_a_wave_is_the_documented_one(name: str, scale: int) -> None:
         basis = np.stack([np.ones_like(angle), np.cos(angle), -np.sin(angle)], 1)
         (_, real, imaginary), *_ = np.linalg.lstsq(basis, line[edge : count - edge], rcond=None)
         assert math.hypot(real, imaginary) > 15
-        assert math.atan2(imaginary, real) * period / (2 * math.pi) == pytest.approx(phase(scale), abs=1e-9)
+        assert math.atan2(imaginary, real) * period / (2 * math.pi) == pytest.approx(
+            phase(scale), abs=1e-9
+        )
 
 
 def blurred(plane: np.ndarray, name: str) -> np.ndarray:
@@ -193,7 +230,9 @@ def registered(lr: np.ndarray, hr: np.ndarray, scale: int, phase: float) -> np.n
 def texture(seed: int) -> np.ndarray:
     """Structure at all scales down to two pixels, as in natural images."""
     noise = np.random.default_rng(seed)
-    return 128 + sum(s * 25 * gaussian_filter(noise.normal(size=(192, 240)), s) for s in (0.7, 1.5, 3, 6))
+    return 128 + sum(
+        s * 25 * gaussian_filter(noise.normal(size=(192, 240)), s) for s in (0.7, 1.5, 3, 6)
+    )
 
 
 def eight_bit_lr(name: str, plane: np.ndarray) -> np.ndarray:
@@ -212,7 +251,9 @@ def test_registered_to_hr_within_a_fiftieth_of_a_pixel(name: str) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("clip", ["calendar", "walk"])
 def test_registered_to_real_footage(clip: str, shared_data: Path) -> None:
-    plane = read_picture(sorted((shared_data / "Vid4/GT" / clip).glob("*.png"))[5])[..., 1].astype(np.float64)
+    plane = read_picture(sorted((shared_data / "Vid4/GT" / clip).glob("*.png"))[5])[..., 1].astype(
+        np.float64
+    )
     for name in ("duf", "basicvsr", "anisotropic"):
         lr = eight_bit_lr(name, plane)
         assert lr.shape == (plane.shape[0] // 4, plane.shape[1] // 4)
@@ -227,8 +268,12 @@ CLIP_FILTERS: dict[str, Callable[[torch.Tensor], torch.Tensor]] = {
 
 
 @settings(deadline=None, max_examples=20)
-@given(st.integers(4, 70), st.integers(4, 70), st.integers(2, 6), st.sampled_from(sorted(CLIP_FILTERS)))
-def test_frames_do_not_depend_on_each_other(height: int, width: int, frames: int, name: str) -> None:
+@given(
+    st.integers(4, 70), st.integers(4, 70), st.integers(2, 6), st.sampled_from(sorted(CLIP_FILTERS))
+)
+def test_frames_do_not_depend_on_each_other(
+    height: int, width: int, frames: int, name: str
+) -> None:
     clip = random_clip(frames, 3, height, width)
     together = CLIP_FILTERS[name](clip)
     assert torch.equal(together, torch.cat([CLIP_FILTERS[name](frame) for frame in clip.split(1)]))
@@ -240,7 +285,10 @@ def test_frames_have_kernels_of_their_own() -> None:
     own = torch.stack([kernels.gaussian(9, 0.5 + f, 1.0, f) for f in range(3)])
     expected = torch.cat([filtering.blur(clip[f : f + 1], own[f : f + 1]) for f in range(3)])
     assert torch.equal(filtering.blur(clip, own), expected)
-    assert torch.equal(filtering.anisotropic(clip, own, 3), filtering.correlate(clip, own, border="reflect", stride=3, start=1))
+    assert torch.equal(
+        filtering.anisotropic(clip, own, 3),
+        filtering.correlate(clip, own, border="reflect", stride=3, start=1),
+    )
 
 
 @pytest.mark.parametrize("name", CLIP_FILTERS)
@@ -256,9 +304,13 @@ def test_precision_of_narrow_types(name: str) -> None:
 def test_gradients_flow() -> None:
     clip = random_clip(2, 1, 6, 7).requires_grad_()
     kernel = kernels.gaussian(5, 1.0, 0.7, 0.3)[None].requires_grad_()
-    assert torch.autograd.gradcheck(lambda x, k: filtering.correlate(x, k, border="reflect", stride=2), (clip, kernel))
+    assert torch.autograd.gradcheck(
+        lambda x, k: filtering.correlate(x, k, border="reflect", stride=2), (clip, kernel)
+    )
     for convention in ("duf", "basicvsr"):
-        assert torch.autograd.gradcheck(lambda x, own=convention: filtering.bd(x, 0.8, 2, own), (clip,))
+        assert torch.autograd.gradcheck(
+            lambda x, own=convention: filtering.bd(x, 0.8, 2, own), (clip,)
+        )
 
 
 @pytest.mark.gpu
@@ -268,14 +320,22 @@ def test_the_gpu_gives_what_the_cpu_does(name: str) -> None:
     clip = random_clip(3, 3, 120, 212)
     exact = CLIP_FILTERS[name](clip)
     torch.testing.assert_close(CLIP_FILTERS[name](clip.cuda()).cpu(), exact, atol=1e-9, rtol=0)
-    torch.testing.assert_close(CLIP_FILTERS[name](clip.float().cuda()).cpu().double(), exact, atol=1e-3, rtol=0)
+    torch.testing.assert_close(
+        CLIP_FILTERS[name](clip.float().cuda()).cpu().double(), exact, atol=1e-3, rtol=0
+    )
 
 
 @pytest.mark.parametrize(
     ("call", "message"),
     [
-        (lambda: filtering.bd(random_clip(1, 3, 8, 3), 1.6, 4, "duf"), "frames 3 pixels wide or high cannot be downscaled by 4"),
-        (lambda: filtering.bd(random_clip(1, 3, 8, 8), 1.6, 4, "basicvr"), "did you mean 'basicvsr'"),  # type: ignore[arg-type]
+        (
+            lambda: filtering.bd(random_clip(1, 3, 8, 3), 1.6, 4, "duf"),
+            "frames 3 pixels wide or high cannot be downscaled by 4",
+        ),
+        (
+            lambda: filtering.bd(random_clip(1, 3, 8, 8), 1.6, 4, "basicvr"),
+            "did you mean 'basicvsr'",
+        ),  # type: ignore[arg-type]
         (lambda: filtering.block_kernel(1, 1.0, 1.0, 0.0, 4), "use a larger kernel"),
     ],
 )

@@ -48,14 +48,20 @@ def noise(*shape: int, seed: int = 0) -> np.ndarray:
 @pytest.mark.parametrize("mode", MODES)
 @settings(deadline=None, max_examples=60)
 @given(SIDE, SIDE, SIDE, SIDE, st.integers(1, 3), st.integers(0, 99))
-def test_is_its_definition(mode: str, height: int, width: int, tall: int, wide: int, count: int, seed: int) -> None:
+def test_is_its_definition(
+    mode: str, height: int, width: int, tall: int, wide: int, count: int, seed: int
+) -> None:
     clip = noise(count, 3, height, width, seed=seed)
     expected = matrix(height, tall, mode) @ clip @ matrix(width, wide, mode).T
     out = interpolate(torch.from_numpy(clip), tall, wide, mode)
     np.testing.assert_allclose(out.numpy(), expected, atol=1e-9)
     for t in range(count):
-        assert torch.equal(interpolate(torch.from_numpy(clip[t : t + 1].copy()), tall, wide, mode)[0], out[t])
-    interleaved = torch.from_numpy(np.ascontiguousarray(clip.transpose(0, 2, 3, 1))).permute(0, 3, 1, 2)
+        assert torch.equal(
+            interpolate(torch.from_numpy(clip[t : t + 1].copy()), tall, wide, mode)[0], out[t]
+        )
+    interleaved = torch.from_numpy(np.ascontiguousarray(clip.transpose(0, 2, 3, 1))).permute(
+        0, 3, 1, 2
+    )
     assert torch.equal(interpolate(interleaved, tall, wide, mode), out)
 
 
@@ -73,7 +79,9 @@ def test_is_opencvs(mode: str, flag: int, sizes: list[tuple[int, int]]) -> None:
     for height, width in sizes:
         out = interpolate(clip, height, width, mode)[0].permute(1, 2, 0).numpy()
         # OpenCV keeps its weights in single precision.
-        np.testing.assert_allclose(out, cv2.resize(frame, (width, height), interpolation=flag), atol=2e-3)
+        np.testing.assert_allclose(
+            out, cv2.resize(frame, (width, height), interpolation=flag), atol=2e-3
+        )
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -103,4 +111,9 @@ def test_a_misspelt_mode_is_named() -> None:
 @pytest.mark.parametrize("mode", MODES)
 def test_the_gpu_gives_what_the_cpu_does(mode: str) -> None:
     clip = torch.from_numpy(noise(2, 3, 50, 60))
-    torch.testing.assert_close(interpolate(clip.cuda(), 33, 71, mode).cpu(), interpolate(clip, 33, 71, mode), atol=1e-9, rtol=0)
+    torch.testing.assert_close(
+        interpolate(clip.cuda(), 33, 71, mode).cpu(),
+        interpolate(clip, 33, 71, mode),
+        atol=1e-9,
+        rtol=0,
+    )

@@ -40,7 +40,12 @@ def picture(height: int, width: int, seed: int = 0) -> np.ndarray:
     waves = rng.uniform(-0.3, 0.3, (3, 4, 2))
     shade = sum(np.sin(waves[:, k, :1, None] * y + waves[:, k, 1:, None] * x) for k in range(4))
     disc = (y - height / 2) ** 2 + (x - width / 3) ** 2 < (height / 4) ** 2
-    frame = 128 + 25 * shade + 60 * rng.uniform(-1, 1, (3, 1, 1)) * disc + rng.normal(0, 3, (3, height, width))
+    frame = (
+        128
+        + 25 * shade
+        + 60 * rng.uniform(-1, 1, (3, 1, 1)) * disc
+        + rng.normal(0, 3, (3, height, width))
+    )
     return frame.transpose(1, 2, 0).round().clip(0, 255).astype(np.uint8)
 
 
@@ -58,8 +63,16 @@ def test_tables_are_libjpegs() -> None:
 
 
 @settings(deadline=None, max_examples=150)
-@given(st.integers(1, 40), st.integers(1, 40), st.integers(1, 100), st.integers(0, 999), st.sampled_from([1, 16, 255]))
-def test_noise_of_any_size_is_opencvs(height: int, width: int, quality: int, seed: int, step: int) -> None:
+@given(
+    st.integers(1, 40),
+    st.integers(1, 40),
+    st.integers(1, 100),
+    st.integers(0, 999),
+    st.sampled_from([1, 16, 255]),
+)
+def test_noise_of_any_size_is_opencvs(
+    height: int, width: int, quality: int, seed: int, step: int
+) -> None:
     levels = np.random.default_rng(seed).integers(0, 255 // step + 1, (height, width, 3)) * step
     frame = levels.astype(np.uint8)
     np.testing.assert_array_equal(ours(frame, quality), opencv(frame, quality))
@@ -73,7 +86,9 @@ def test_pictures_are_opencvs(quality: int) -> None:
 
 def test_footage_is_opencvs(shared_data: Path) -> None:
     for clip in ("calendar", "walk"):
-        frame = np.asarray(Image.open(shared_data / "Vid4" / "GT" / clip / "00000000.png").convert("RGB"))
+        frame = np.asarray(
+            Image.open(shared_data / "Vid4" / "GT" / clip / "00000000.png").convert("RGB")
+        )
         for quality in (1, 30, 62, 95, 100):
             np.testing.assert_array_equal(ours(frame, quality), opencv(frame, quality))
 
@@ -85,9 +100,16 @@ def test_is_near_the_transform_on_paper() -> None:
     dct = np.cos((2 * x + 1) * u * np.pi / 16) / np.where(u == 0, np.sqrt(8), 2)
     for quality in (20, 60, 90):
         table = quantisation(quality)[0]
-        blocks = (frame[..., 0].reshape(8, 8, 10, 8).transpose(0, 2, 1, 3) - 128.0).reshape(-1, 8, 8)
+        blocks = (frame[..., 0].reshape(8, 8, 10, 8).transpose(0, 2, 1, 3) - 128.0).reshape(
+            -1, 8, 8
+        )
         steps = np.rint(dct @ blocks @ dct.T / table)
-        plane = (dct.T @ (steps * table) @ dct + 128).reshape(8, 10, 8, 8).transpose(0, 2, 1, 3).reshape(64, 80)
+        plane = (
+            (dct.T @ (steps * table) @ dct + 128)
+            .reshape(8, 10, 8, 8)
+            .transpose(0, 2, 1, 3)
+            .reshape(64, 80)
+        )
         assert psnr(ours(frame, quality)[..., 0], plane.round().clip(0, 255)) > 48
 
 
@@ -98,8 +120,15 @@ def test_quality_raises_psnr() -> None:
 
 
 @settings(deadline=None, max_examples=30)
-@given(st.lists(st.integers(0, 255), min_size=3, max_size=3), st.integers(1, 100), st.integers(1, 30), st.integers(1, 30))
-def test_constant_frames_stay_constant(colour: list[int], quality: int, height: int, width: int) -> None:
+@given(
+    st.lists(st.integers(0, 255), min_size=3, max_size=3),
+    st.integers(1, 100),
+    st.integers(1, 30),
+    st.integers(1, 30),
+)
+def test_constant_frames_stay_constant(
+    colour: list[int], quality: int, height: int, width: int
+) -> None:
     frame = np.broadcast_to(np.array(colour, np.uint8), (height, width, 3))
     restored = ours(frame, quality)
     assert (restored == restored[0, 0]).all()
@@ -109,12 +138,21 @@ def test_constant_frames_stay_constant(colour: list[int], quality: int, height: 
 
 
 @settings(deadline=None, max_examples=20)
-@given(st.integers(1, 4), st.integers(1, 40), st.integers(1, 40), st.lists(st.integers(1, 100), min_size=4, max_size=4))
-def test_frames_alone_are_frames_together(count: int, height: int, width: int, qualities: list[int]) -> None:
+@given(
+    st.integers(1, 4),
+    st.integers(1, 40),
+    st.integers(1, 40),
+    st.lists(st.integers(1, 100), min_size=4, max_size=4),
+)
+def test_frames_alone_are_frames_together(
+    count: int, height: int, width: int, qualities: list[int]
+) -> None:
     clip = as_clip(*(picture(height, width, seed) for seed in range(count)))
     together = jpeg(clip, qualities[:count])
     for t in range(count):
-        assert torch.equal(jpeg(clip[t : t + 1].contiguous(), qualities[t : t + 1]), together[t : t + 1])
+        assert torch.equal(
+            jpeg(clip[t : t + 1].contiguous(), qualities[t : t + 1]), together[t : t + 1]
+        )
 
 
 @pytest.mark.parametrize("dtype", [torch.float32, torch.float16, torch.bfloat16])

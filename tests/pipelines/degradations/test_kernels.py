@@ -50,10 +50,22 @@ def sampled_covariance(sigma: np.ndarray, phase: np.ndarray) -> np.ndarray:
 
 
 @settings(deadline=None, max_examples=60)
-@given(st.integers(1, 15), st.floats(0.2, 5), st.floats(0.2, 5), THETA, st.floats(0.5, 4), st.floats(0.3, math.pi))
-def test_formulas(size: int, sigma_x: float, sigma_y: float, theta: float, beta: float, cutoff: float) -> None:
+@given(
+    st.integers(1, 15),
+    st.floats(0.2, 5),
+    st.floats(0.2, 5),
+    THETA,
+    st.floats(0.5, 4),
+    st.floats(0.3, math.pi),
+)
+def test_formulas(
+    size: int, sigma_x: float, sigma_y: float, theta: float, beta: float, cutoff: float
+) -> None:
     inverse = np.linalg.inv(covariance(sigma_x, sigma_y, theta))
-    expected = {kind: np.zeros((size, size)) for kind in ("aniso", "generalized_aniso", "plateau_aniso", "sinc")}
+    expected = {
+        kind: np.zeros((size, size))
+        for kind in ("aniso", "generalized_aniso", "plateau_aniso", "sinc")
+    }
     for row, column in np.ndindex(size, size):
         point = np.array([column - (size - 1) / 2, row - (size - 1) / 2])
         d = float(point @ inverse @ point)
@@ -61,7 +73,9 @@ def test_formulas(size: int, sigma_x: float, sigma_y: float, theta: float, beta:
         expected["aniso"][row, column] = math.exp(-0.5 * d)
         expected["generalized_aniso"][row, column] = math.exp(-0.5 * d**beta)
         expected["plateau_aniso"][row, column] = 1 / (1 + d**beta)
-        expected["sinc"][row, column] = cutoff * j1(cutoff * r) / (2 * math.pi * r) if r else cutoff**2 / (4 * math.pi)
+        expected["sinc"][row, column] = (
+            cutoff * j1(cutoff * r) / (2 * math.pi * r) if r else cutoff**2 / (4 * math.pi)
+        )
     for kind, values in expected.items():
         kernel = kernels.make(kind, size, sigma_x, sigma_y, theta, beta, cutoff)
         assert kernel.shape == (size, size) and kernel.dtype == torch.float64
@@ -72,7 +86,9 @@ def test_formulas(size: int, sigma_x: float, sigma_y: float, theta: float, beta:
 
 @settings(deadline=None, max_examples=40)
 @given(st.integers(1, 21), st.floats(0.2, 5), st.floats(0.5, 4))
-def test_isotropic_kinds_look_at_one_sigma_and_no_angle(size: int, sigma: float, beta: float) -> None:
+def test_isotropic_kinds_look_at_one_sigma_and_no_angle(
+    size: int, sigma: float, beta: float
+) -> None:
     for word in ("", "generalized_", "plateau_"):
         kernel = kernels.make(f"{word}iso", size, sigma_x=sigma, sigma_y=9.0, theta=1.0, beta=beta)  # type: ignore[arg-type]
         assert torch.equal(kernel, kernels.make(f"{word}aniso", size, sigma, sigma, 0.0, beta))  # type: ignore[arg-type]
@@ -82,12 +98,16 @@ def test_isotropic_kinds_look_at_one_sigma_and_no_angle(size: int, sigma: float,
 
 
 def test_generalised_with_beta_one_is_the_gaussian() -> None:
-    torch.testing.assert_close(kernels.generalized_gaussian(11, 2.0, 1.0, 0.4, 1.0), kernels.gaussian(11, 2.0, 1.0, 0.4))
+    torch.testing.assert_close(
+        kernels.generalized_gaussian(11, 2.0, 1.0, 0.4, 1.0), kernels.gaussian(11, 2.0, 1.0, 0.4)
+    )
 
 
 @settings(deadline=None, max_examples=100)
 @given(st.integers(3, 31), st.floats(0.01, 9), st.floats(0.01, 9), THETA, HALVES, HALVES)
-def test_centre_of_mass_is_exact(size: int, sigma_x: float, sigma_y: float, theta: float, dx: float, dy: float) -> None:
+def test_centre_of_mass_is_exact(
+    size: int, sigma_x: float, sigma_y: float, theta: float, dx: float, dy: float
+) -> None:
     kernel = kernels.gaussian(size, sigma_x, sigma_y, theta, (dx, dy))
     assert torch.isfinite(kernel).all()
     np.testing.assert_allclose(moments(kernel)[0], (dx, dy), atol=1e-12)
@@ -101,7 +121,9 @@ def test_covariance_is_that_of_a_sampled_gaussian(
     size = 41 + even
     phase = np.array([dx, dy]) + (size - 1) / 2
     expected = sampled_covariance(covariance(sigma_x, sigma_y, theta), phase)
-    np.testing.assert_allclose(moments(kernels.gaussian(size, sigma_x, sigma_y, theta, (dx, dy)))[1], expected, atol=1e-9)
+    np.testing.assert_allclose(
+        moments(kernels.gaussian(size, sigma_x, sigma_y, theta, (dx, dy)))[1], expected, atol=1e-9
+    )
 
 
 @settings(deadline=None, max_examples=100)
@@ -123,7 +145,9 @@ def test_covariance_is_what_was_asked_for(data: st.DataObject) -> None:
     np.testing.assert_allclose(found, asked, atol=1.1 * bound * wide**2 + 1e-12)
     assert np.abs(found - asked).max() < 0.004 * wide**2
     # The same said of sigmas and angle: twice the angle is the direction of (xx - yy, 2 xy).
-    np.testing.assert_allclose(np.sqrt(np.linalg.eigvalsh(found)), (narrow, wide), rtol=0.004 * wide**2 / narrow**2)
+    np.testing.assert_allclose(
+        np.sqrt(np.linalg.eigvalsh(found)), (narrow, wide), rtol=0.004 * wide**2 / narrow**2
+    )
     turned = (wide**2 - narrow**2) * np.exp(2j * theta) * (1 if sigma_x >= sigma_y else -1)
     assert abs(complex(found[0, 0] - found[1, 1], 2 * found[0, 1]) - turned) < 0.012 * wide**2
 
@@ -134,14 +158,22 @@ def test_line_is_scipys(sigma: float) -> None:
     impulse = np.zeros((13, 13))
     impulse[6, 6] = 1
     radius = int(4 * sigma + 0.5)
-    line = torch.nn.functional.pad(kernels.gaussian_1d(2 * radius + 1, sigma), (6 - radius, 6 - radius))
-    np.testing.assert_allclose(torch.outer(line, line).numpy(), gaussian_filter(impulse, sigma), atol=1e-16)
+    line = torch.nn.functional.pad(
+        kernels.gaussian_1d(2 * radius + 1, sigma), (6 - radius, 6 - radius)
+    )
+    np.testing.assert_allclose(
+        torch.outer(line, line).numpy(), gaussian_filter(impulse, sigma), atol=1e-16
+    )
 
 
 def test_sinc_passes_below_its_cutoff_and_stops_above() -> None:
     kernel = kernels.sinc(41, math.pi / 2)
     response = torch.fft.fft2(kernel, s=(256, 256)).abs()
-    frequency = torch.hypot(*torch.meshgrid(*[torch.fft.fftfreq(256, dtype=torch.float64) * 2 * math.pi] * 2, indexing="ij"))
+    frequency = torch.hypot(
+        *torch.meshgrid(
+            *[torch.fft.fftfreq(256, dtype=torch.float64) * 2 * math.pi] * 2, indexing="ij"
+        )
+    )
     assert (response[frequency < 0.4 * math.pi] - 1).abs().max() < 0.15
     assert response[frequency > 0.6 * math.pi].max() < 0.15
     assert kernel.min() < -0.001  # it rings

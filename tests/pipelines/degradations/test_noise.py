@@ -23,14 +23,21 @@ WORD = st.integers(0, 2**32 - 1)
 
 
 def rendered(*shape: int, seed: int = 0, dtype: torch.dtype = torch.float64) -> Tensor:
-    return (torch.rand(shape, generator=torch.Generator().manual_seed(seed), dtype=dtype) * 300 - 20).to(dtype)
+    return (
+        torch.rand(shape, generator=torch.Generator().manual_seed(seed), dtype=dtype) * 300 - 20
+    ).to(dtype)
 
 
 def python_philox(counter: list[int], key: list[int]) -> list[int]:
     c, k = list(counter), list(key)
     for _ in range(10):
         first, second = 0xD2511F53 * c[0], 0xCD9E8D57 * c[2]
-        c = [second // 2**32 ^ c[1] ^ k[0], second % 2**32, first // 2**32 ^ c[3] ^ k[1], first % 2**32]
+        c = [
+            second // 2**32 ^ c[1] ^ k[0],
+            second % 2**32,
+            first // 2**32 ^ c[3] ^ k[1],
+            first % 2**32,
+        ]
         k = [(k[0] + 0x9E3779B9) % 2**32, (k[1] + 0xBB67AE85) % 2**32]
     return c
 
@@ -43,9 +50,21 @@ def torch_philox(counter: list[int], key: list[int]) -> list[int]:
 @pytest.mark.parametrize(
     ("counter", "key", "expected"),
     [
-        ("00000000 00000000 00000000 00000000", "00000000 00000000", "6627e8d5 e169c58d bc57ac4c 9b00dbd8"),
-        ("ffffffff ffffffff ffffffff ffffffff", "ffffffff ffffffff", "408f276d 41c83b0e a20bc7c6 6d5451fd"),
-        ("243f6a88 85a308d3 13198a2e 03707344", "a4093822 299f31d0", "d16cfe09 94fdcceb 5001e420 24126ea1"),
+        (
+            "00000000 00000000 00000000 00000000",
+            "00000000 00000000",
+            "6627e8d5 e169c58d bc57ac4c 9b00dbd8",
+        ),
+        (
+            "ffffffff ffffffff ffffffff ffffffff",
+            "ffffffff ffffffff",
+            "408f276d 41c83b0e a20bc7c6 6d5451fd",
+        ),
+        (
+            "243f6a88 85a308d3 13198a2e 03707344",
+            "a4093822 299f31d0",
+            "d16cfe09 94fdcceb 5001e420 24126ea1",
+        ),
     ],
 )
 def test_known_answers_of_random123(counter: str, key: str, expected: str) -> None:
@@ -58,8 +77,14 @@ def test_is_philox_in_integers_of_any_length(counter: list[int], key: list[int])
     assert torch_philox(counter, key) == python_philox(counter, key)
 
 
-@given(st.integers(0, 2**64 - 1), st.lists(st.integers(0, 2**64 - 1), min_size=1, max_size=3), st.integers(1, 40))
-def test_words_are_a_function_of_seed_stream_and_position(seed: int, streams: list[int], count: int) -> None:
+@given(
+    st.integers(0, 2**64 - 1),
+    st.lists(st.integers(0, 2**64 - 1), min_size=1, max_size=3),
+    st.integers(1, 40),
+)
+def test_words_are_a_function_of_seed_stream_and_position(
+    seed: int, streams: list[int], count: int
+) -> None:
     words = philox.words(seed, streams, count, "cpu")
     assert words.shape == (len(streams), count)
     for stream, row in zip(streams, words.tolist(), strict=True):
@@ -71,7 +96,11 @@ def test_words_are_a_function_of_seed_stream_and_position(seed: int, streams: li
 def test_words_of_large_frames_continue_from_chunk_to_chunk() -> None:
     words = philox.words(5, [1, 2], 4 * philox.CHUNK + 6, "cpu")
     for stream, row in zip((1, 2), words[:, -10:].tolist(), strict=True):
-        expected = [word for block in range(-1, 2) for word in python_philox([philox.CHUNK + block, stream, 0, 0], [5, 0])]
+        expected = [
+            word
+            for block in range(-1, 2)
+            for word in python_philox([philox.CHUNK + block, stream, 0, 0], [5, 0])
+        ]
         assert row == expected[:10]
 
 
@@ -88,7 +117,9 @@ def test_uniforms_are_even_and_independent() -> None:
     for row in numbers:
         assert stats.kstest(row, "uniform").pvalue > 1e-3
         assert stats.chisquare(np.histogram(row, 1000, (0, 1))[0]).pvalue > 1e-3
-        following = stats.chisquare(np.histogram2d(row[::2], row[1::2], 30, [[0, 1], [0, 1]])[0].ravel())
+        following = stats.chisquare(
+            np.histogram2d(row[::2], row[1::2], 30, [[0, 1], [0, 1]])[0].ravel()
+        )
         assert following.pvalue > 1e-3
     between = np.corrcoef(np.vstack([numbers, np.roll(numbers[:1], 1), np.roll(numbers[:1], 4)]))
     assert np.abs(between - np.eye(len(between))).max() < 4.5 / np.sqrt(count)
@@ -118,11 +149,17 @@ def test_gaussian_follows_its_law(grey: bool) -> None:
 def test_draws_are_the_quantiles_of_poisson(level: int, counts_per_white: int, seed: int) -> None:
     words = torch.from_numpy(np.random.default_rng(seed).integers(0, 2**32, (1, 40, 32)))
     # As many other levels as give this many counts at white; they take a word each, and are left out again.
-    others = torch.arange(counts_per_white) if level < counts_per_white else torch.tensor([level, *range(counts_per_white - 1)])
+    others = (
+        torch.arange(counts_per_white)
+        if level < counts_per_white
+        else torch.tensor([level, *range(counts_per_white - 1)])
+    )
     levels = torch.cat([torch.full((1, 40, 32), level), others.repeat(40, 1)[None]], 2)
     padded = torch.cat([words, torch.zeros(1, 40, len(others), dtype=torch.int64)], 2)
     drawn = noise._poisson_noise(levels, padded)[0, :, :32] + level
-    expected = stats.poisson.ppf((words[0].numpy() + 0.5) * 2.0**-32, level / 255 * counts_per_white)
+    expected = stats.poisson.ppf(
+        (words[0].numpy() + 0.5) * 2.0**-32, level / 255 * counts_per_white
+    )
     np.testing.assert_allclose(drawn.numpy() * counts_per_white / 255, expected, atol=1e-9)
 
 
@@ -141,13 +178,18 @@ def test_poisson_follows_its_law() -> None:
             continue
         assert abs(drawn.var() / rate - 1) < 4 * np.sqrt((2 + 1 / rate) / number)
         assert abs(stats.skew(drawn) - rate**-0.5) < 6 * np.sqrt((6 + 10 / rate) / number)
-        edges = np.unique(law.ppf(np.linspace(0, 1, 22)[1:-1]))  # a bin ends at each, the last one never
+        edges = np.unique(
+            law.ppf(np.linspace(0, 1, 22)[1:-1])
+        )  # a bin ends at each, the last one never
         seen = np.bincount(np.searchsorted(edges, np.rint(drawn)), minlength=len(edges) + 1)
         expected = np.diff(law.cdf(edges), prepend=0, append=1) * number
         assert stats.chisquare(seen[expected > 0], expected[expected > 0]).pvalue > 1e-3
 
 
-@pytest.mark.parametrize(("distinct", "counts_per_white"), [(1, 1), (2, 2), (3, 4), (4, 4), (5, 8), (200, 256), (256, 256)])
+@pytest.mark.parametrize(
+    ("distinct", "counts_per_white"),
+    [(1, 1), (2, 2), (3, 4), (4, 4), (5, 8), (200, 256), (256, 256)],
+)
 def test_counts_at_white_are_a_power_of_two(distinct: int, counts_per_white: int) -> None:
     # Values between levels and out of range count as the levels that they are rounded and clipped to.
     clip = torch.arange(distinct, dtype=torch.float64).repeat(40)[: max(distinct, 40)] % distinct
@@ -168,17 +210,24 @@ def test_grey_poisson_is_drawn_for_the_luma() -> None:
     clip[0, :, :, 100:] = torch.tensor([60.0, 180.0, 100.0], dtype=torch.float64)[:, None, None]
     added = (noise.poisson(clip, [1 / 64], True, 4, [0]) - clip)[0] * 64
     assert (added - added[:1]).abs().max() < 1e-9
-    for half, luma in ((added[0, :, :100], 94), (added[0, :, 100:], 135)):  # 93.54 and 135.00, two levels: v = 2
+    for half, luma in (
+        (added[0, :, :100], 94),
+        (added[0, :, 100:], 135),
+    ):  # 93.54 and 135.00, two levels: v = 2
         rate = luma / 255 * 2
         assert abs(half.mean()) < 4 * np.sqrt(rate / half.numel()) * 255 / 2
-        assert abs(half.var() / (rate * (255 / 2) ** 2) - 1) < 4 * np.sqrt((2 + 1 / rate) / half.numel())
+        assert abs(half.var() / (rate * (255 / 2) ** 2) - 1) < 4 * np.sqrt(
+            (2 + 1 / rate) / half.numel()
+        )
 
 
 @OPS
 @GREY
 @settings(deadline=None, max_examples=15)
 @given(st.integers(1, 4), st.integers(1, 23), st.integers(1, 23), st.integers(0, 2**64 - 1))
-def test_frames_alone_are_frames_together(op: Op, grey: bool, count: int, height: int, width: int, seed: int) -> None:
+def test_frames_alone_are_frames_together(
+    op: Op, grey: bool, count: int, height: int, width: int, seed: int
+) -> None:
     clip = rendered(count, 3, height, width, seed=seed % 100)
     strengths, frames = [0.7 + t for t in range(count)], [3 * t + 2 for t in range(count)]
     together = op(clip, strengths, grey, seed, frames)

@@ -29,9 +29,7 @@ def test_a_manifest_with_an_unknown_step_is_refused() -> None:
 
 
 def test_a_step_must_be_in_the_file_of_its_name(tmp_path, monkeypatch):
-    code = (
-        "from typing import Literal\nfrom pipelines.degradations.base import BaseStep\nclass A(BaseStep):\n op: Literal['haze']"
-    )
+    code = "from typing import Literal\nfrom pipelines.degradations.base import BaseStep\nclass A(BaseStep):\n op: Literal['haze']"
     (tmp_path / "fog.py").write_text(code)
     monkeypatch.setattr(steps, "__path__", [str(tmp_path)])
     with pytest.raises(VSRError, match="fog.py defines the step 'haze': move it to haze.py"):
@@ -47,7 +45,11 @@ def test_a_module_of_the_steps_can_be_the_first_import(module):
 def test_the_classes_keep_their_released_names():
     for name in ["Anisotropic", "Blur", "Fit", "GaussianNoise", "Mpeg4", "X264"]:
         step = getattr(degradations, name)
-        assert step is getattr(params, name) is pickle.loads(f"cpipelines.params.degradations\n{name}\n.".encode())
+        assert (
+            step
+            is getattr(params, name)
+            is pickle.loads(f"cpipelines.params.degradations\n{name}\n.".encode())
+        )
         assert step in degradations.step_classes().values()
     assert not hasattr(degradations, "Vignette")
 
@@ -74,5 +76,7 @@ def test_a_step_that_is_registered_as_functions_still_runs(monkeypatch):
     apply = framewise(lambda clip, values: clip[..., ::2, ::2] + values[0]["offset"])
     registry.register(Halve, draw, apply, scale=lambda step, before: (2 * before[0], 2 * before[1]))
     hr = np.arange(192, dtype=np.uint8).reshape(1, 8, 8, 3)
-    lr, _ = recipes.degrade([Halve(op="halve", offset=3)], hr, degradation="d", clip="c", count=1, size=(8, 8), fps=25)
+    lr, _ = recipes.degrade(
+        [Halve(op="halve", offset=3)], hr, degradation="d", clip="c", count=1, size=(8, 8), fps=25
+    )
     assert np.array_equal(list(lr), hr[:, ::2, ::2] + 3)

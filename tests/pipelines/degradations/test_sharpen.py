@@ -16,7 +16,9 @@ torch.set_num_threads(1)
 ODD = st.integers(0, 40).map(lambda half: 2 * half + 1)
 
 
-def opencv(frame: np.ndarray, weight: float, radius: int, threshold: float, sigma: float) -> np.ndarray:
+def opencv(
+    frame: np.ndarray, weight: float, radius: int, threshold: float, sigma: float
+) -> np.ndarray:
     """Unsharp masking of one frame (H, W, 3) in levels; with a sigma of 0, OpenCV chooses it."""
 
     def blur(image: np.ndarray) -> np.ndarray:
@@ -46,11 +48,21 @@ def test_the_published_setting_is_opencvs() -> None:
     single = ours(frame.astype(np.float32), 0.5, 51, 10)
     assert single.dtype == np.float32
     np.testing.assert_allclose(single, opencv(frame.astype(np.float32), 0.5, 51, 10, 0), atol=0.2)
-    np.testing.assert_allclose(single, ours(frame.astype(np.float32).astype(float), 0.5, 51, 10), atol=2e-5)
+    np.testing.assert_allclose(
+        single, ours(frame.astype(np.float32).astype(float), 0.5, 51, 10), atol=2e-5
+    )
 
 
 @settings(deadline=None, max_examples=60)
-@given(st.integers(1, 150), st.integers(1, 30), ODD, st.floats(0.1, 3), st.floats(0, 60), st.booleans(), st.integers(0, 99))
+@given(
+    st.integers(1, 150),
+    st.integers(1, 30),
+    ODD,
+    st.floats(0.1, 3),
+    st.floats(0, 60),
+    st.booleans(),
+    st.integers(0, 99),
+)
 def test_any_size_is_opencvs(
     height: int, width: int, radius: int, weight: float, threshold: float, turned: bool, seed: int
 ) -> None:
@@ -58,7 +70,11 @@ def test_any_size_is_opencvs(
     # those sizes OpenCV keeps tables that its rule does not give.
     frame = noise(width, height, seed) if turned else noise(height, width, seed)
     sigma = 0 if radius >= 11 else 0.3 * ((radius - 1) * 0.5 - 1) + 0.8
-    np.testing.assert_allclose(ours(frame, weight, radius, threshold), opencv(frame, weight, radius, threshold, sigma), atol=1e-9)
+    np.testing.assert_allclose(
+        ours(frame, weight, radius, threshold),
+        opencv(frame, weight, radius, threshold, sigma),
+        atol=1e-9,
+    )
 
 
 def test_flat_and_faint_frames_stay() -> None:
@@ -81,7 +97,9 @@ def test_an_edge_is_steeper_and_stays_in_range() -> None:
 @settings(deadline=None, max_examples=20)
 @given(st.integers(1, 3), st.integers(1, 140), st.integers(1, 140))
 def test_frames_alone_are_frames_together(count: int, height: int, width: int) -> None:
-    clip = torch.from_numpy(np.stack([noise(height, width, seed) for seed in range(count)])).permute(0, 3, 1, 2)
+    clip = torch.from_numpy(
+        np.stack([noise(height, width, seed) for seed in range(count)])
+    ).permute(0, 3, 1, 2)
     together = unsharp(clip, 0.5, 51, 10)
     for t in range(count):
         assert torch.equal(unsharp(clip[t : t + 1].contiguous(), 0.5, 51, 10), together[t : t + 1])

@@ -31,12 +31,29 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def encoded(folder: Path, path: Path, encoder: str) -> Path:
-    run_ffmpeg("-i", folder / "%03d.png", "-pix_fmt", "yuv420p", "-threads", 1, "-c:v", *encoder.split(), path)
+    run_ffmpeg(
+        "-i",
+        folder / "%03d.png",
+        "-pix_fmt",
+        "yuv420p",
+        "-threads",
+        1,
+        "-c:v",
+        *encoder.split(),
+        path,
+    )
     return path
 
 
 def error(path: Path) -> float:
-    return float(np.mean([(luma(ours) - luma(true)) ** 2 for ours, true in zip(video.decode(path), FRAMES, strict=True)]))
+    return float(
+        np.mean(
+            [
+                (luma(ours) - luma(true)) ** 2
+                for ours, true in zip(video.decode(path), FRAMES, strict=True)
+            ]
+        )
+    )
 
 
 def severity(path: Path) -> Severity:
@@ -49,27 +66,53 @@ def severity(path: Path) -> Severity:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "encoder",
-    [f"{X265} 24", f"{X265} 40", "libvpx-vp9 -cpu-used 5 -b:v 0 -crf 55", "libsvtav1 -preset 10 -crf 50", "mpeg2video -q:v 12"],
+    [
+        f"{X265} 24",
+        f"{X265} 40",
+        "libvpx-vp9 -cpu-used 5 -b:v 0 -crf 55",
+        "libsvtav1 -preset 10 -crf 50",
+        "mpeg2video -q:v 12",
+    ],
 )
-def test_x264_loses_as_much_at_the_estimated_crf(folder: Path, tmp_path: Path, encoder: str) -> None:
+def test_x264_loses_as_much_at_the_estimated_crf(
+    folder: Path, tmp_path: Path, encoder: str
+) -> None:
     path = encoded(folder, tmp_path / "other.mkv", encoder)
     found = coding.crf(quantisers.stream(path, Fraction(25)))
     assert isinstance(found, Estimate)
-    finer, coarser = (error(encoded(folder, tmp_path / "x264.mkv", f"libx264 -crf {found.value + off}")) for off in (-5, 5))
+    finer, coarser = (
+        error(encoded(folder, tmp_path / "x264.mkv", f"libx264 -crf {found.value + off}"))
+        for off in (-5, 5)
+    )
     assert finer < error(path) < coarser
 
 
 @pytest.mark.slow
 def test_unknown_is_not_clean(folder: Path, tmp_path: Path) -> None:
     def decoded(name: str, encoder: str) -> Severity:
-        return severity(put(tmp_path / name, list(video.decode(encoded(folder, tmp_path / f"{name}.mkv", encoder)))))
+        return severity(
+            put(
+                tmp_path / name,
+                list(video.decode(encoded(folder, tmp_path / f"{name}.mkv", encoder))),
+            )
+        )
 
     clean = severity(folder)
     assert (clean.crf, clean.unknown) == (None, False)
-    assert near(severity(encoded(folder, tmp_path / "heavy.mkv", f"{X265} 42")).distance(clean)) == "far"
+    assert (
+        near(severity(encoded(folder, tmp_path / "heavy.mkv", f"{X265} 42")).distance(clean))
+        == "far"
+    )
     assert decoded("blocks", "mpeg2video -q:v 20").crf == compression.WITH_GRID.value
-    for unknown in (decoded("smooth", f"{X265} 24"), severity(encoded(folder, tmp_path / "vp8.mkv", "libvpx -crf 10 -b:v 2M"))):
-        assert unknown.unknown and "unknown amount" in str(unknown) and near(unknown.distance(clean)) == "far"
+    for unknown in (
+        decoded("smooth", f"{X265} 24"),
+        severity(encoded(folder, tmp_path / "vp8.mkv", "libvpx -crf 10 -b:v 2M")),
+    ):
+        assert (
+            unknown.unknown
+            and "unknown amount" in str(unknown)
+            and near(unknown.distance(clean)) == "far"
+        )
         assert near(unknown.distance(unknown)) != "near"
 
 
@@ -78,15 +121,30 @@ def test_recipes_count_by_all_their_steps() -> None:
         return compression.of_recipe(TypeAdapter(list[params.Step]).validate_python(steps))
 
     x264, down = {"op": "x264", "crf": 30, "preset": "medium"}, {"op": "bicubic", "scale": 2}
-    assert crf(down) is None and crf(down, x264) == crf(down, x264, {"op": "gaussian_noise", "sigma": 1, "grey": 0}) == 30
+    assert (
+        crf(down) is None
+        and crf(down, x264)
+        == crf(down, x264, {"op": "gaussian_noise", "sigma": 1, "grey": 0})
+        == 30
+    )
     assert crf(x264, x264) == 36 and crf(x264, down) == 18  # twice the error, and a quarter
-    assert crf({"op": "choice", "of": [{"share": 0.5, "steps": [x264]}, {"share": 0.5, "steps": []}]}) == 20
+    assert (
+        crf({"op": "choice", "of": [{"share": 0.5, "steps": [x264]}, {"share": 0.5, "steps": []}]})
+        == 20
+    )
     factors = {name: compression.of_recipe(steps) for name, steps in params.load().recipes.items()}
-    assert factors["bi_x4"] is None and factors["crf25_x4"] == 25 and (factors["realworld_x4"] or 0) > 20
+    assert (
+        factors["bi_x4"] is None
+        and factors["crf25_x4"] == 25
+        and (factors["realworld_x4"] or 0) > 20
+    )
 
 
 def test_a_recipe_without_noise_has_none() -> None:
-    grainy = [(frame + np.random.default_rng(0).normal(0, 6, frame.shape)).clip(0, 255).astype(np.uint8) for frame in FRAMES[:2]]
+    grainy = [
+        (frame + np.random.default_rng(0).normal(0, 6, frame.shape)).clip(0, 255).astype(np.uint8)
+        for frame in FRAMES[:2]
+    ]
     clean = of_degraded(grainy, [params.Bicubic(op="bicubic", scale=4)])
     noisy = of_degraded(grainy, [params.GaussianNoise(op="gaussian_noise", sigma=6, grey=0)])
     assert clean and noisy and clean.noise == 0 < noisy.noise and clean.blur == noisy.blur

@@ -40,7 +40,10 @@ RATE = Fraction(25)
 def clip() -> list[np.ndarray]:
     """A window that moves over a picture which nothing was fitted to: (216, 384, 3) uint8 frames that all differ."""
     picture = skimage.data.immunohistochemistry()
-    return [np.ascontiguousarray(picture[40 + 2 * t : 256 + 2 * t, 20 + 3 * t : 404 + 3 * t]) for t in range(16)]
+    return [
+        np.ascontiguousarray(picture[40 + 2 * t : 256 + 2 * t, 20 + 3 * t : 404 + 3 * t])
+        for t in range(16)
+    ]
 
 
 def tensor(clip: list[np.ndarray]) -> torch.Tensor:
@@ -57,7 +60,9 @@ def test_white_noise_has_its_variance_at_every_frequency() -> None:
     assert measured is not None
     inside = np.abs(np.fft.fftfreq(16)) > 0.1
     assert np.exp(measured[1, 0][inside][:, inside]).mean() == pytest.approx(49, rel=0.2)
-    assert (measured[:, 0] >= measured[:, 1]).all()  # the mean of a logarithm is below that of the mean
+    assert (
+        measured[:, 0] >= measured[:, 1]
+    ).all()  # the mean of a logarithm is below that of the mean
 
 
 def test_spectra_turn_as_frames_do(clip: list[np.ndarray]) -> None:
@@ -65,7 +70,9 @@ def test_spectra_turn_as_frames_do(clip: list[np.ndarray]) -> None:
     measured = spectra([light])
     assert measured is not None
     np.testing.assert_allclose(spectra([light.T]), transposed(measured), atol=1e-3)
-    mirror = spectra([light[:, ::-1]])  # the window's middle is a pixel's, so that it lies a little otherwise on a mirrored patch
+    mirror = spectra(
+        [light[:, ::-1]]
+    )  # the window's middle is a pixel's, so that it lies a little otherwise on a mirrored patch
     assert mirror is not None
     away = [np.abs(mirror - other)[1:].mean() for other in (mirrored(measured), measured)]
     assert away[0] < 0.1 and away[0] < away[1] / 2
@@ -79,7 +86,9 @@ def test_the_axes_of_a_kernel_and_back() -> None:
     from pipelines.diagnosis.fitting import log_covariance
 
     for sigma_x, sigma_y, theta in ((2.0, 0.7, 0.3), (1.5, 1.4, -1.2), (3.0, 0.5, math.pi / 2)):
-        assert estimator.axes(np.array(log_covariance(sigma_x, sigma_y, theta))) == pytest.approx((sigma_x, sigma_y, theta))
+        assert estimator.axes(np.array(log_covariance(sigma_x, sigma_y, theta))) == pytest.approx(
+            (sigma_x, sigma_y, theta)
+        )
 
 
 def test_blur_and_noise_of_a_clip_that_was_not_learnt_from(clip: list[np.ndarray]) -> None:
@@ -94,10 +103,14 @@ def test_blur_and_noise_of_a_clip_that_was_not_learnt_from(clip: list[np.ndarray
     assert blur["theta"].value == pytest.approx(0.6, abs=math.radians(15))
     assert estimator.noise(found).value < 1.5
     loud = [
-        np.clip(each + np.random.default_rng(1).normal(0, 12, each.shape[:2])[..., None], 0, 255).astype(np.uint8)
+        np.clip(
+            each + np.random.default_rng(1).normal(0, 12, each.shape[:2])[..., None], 0, 255
+        ).astype(np.uint8)
         for each in blurred
     ]
-    assert estimator.noise(estimator.estimate(spectra(map(luma, loud)), None)).value == pytest.approx(12, rel=0.25)
+    assert estimator.noise(
+        estimator.estimate(spectra(map(luma, loud)), None)
+    ).value == pytest.approx(12, rel=0.25)
 
 
 def kind(frames: list[np.ndarray], sigma: float) -> str | Unknown:
@@ -111,8 +124,14 @@ def grey(frames: list[np.ndarray]) -> bool:
 def test_kinds_of_noise(clip: list[np.ndarray]) -> None:
     generator = np.random.default_rng(2)
     ramp = np.broadcast_to(np.linspace(20, 220, 384)[None, :, None], (216, 384, 3))
-    own = [np.clip(ramp + generator.normal(0, 8, ramp.shape), 0, 255).astype(np.uint8) for _ in range(3)]
-    same = [np.clip(ramp + generator.normal(0, 8, ramp.shape[:2])[..., None], 0, 255).astype(np.uint8) for _ in range(3)]
+    own = [
+        np.clip(ramp + generator.normal(0, 8, ramp.shape), 0, 255).astype(np.uint8)
+        for _ in range(3)
+    ]
+    same = [
+        np.clip(ramp + generator.normal(0, 8, ramp.shape[:2])[..., None], 0, 255).astype(np.uint8)
+        for _ in range(3)
+    ]
     shot = [np.clip(generator.poisson(ramp), 0, 255).astype(np.uint8) for _ in range(3)]
     assert kind(own, 8) == kind(same, 8) == "gaussian" and kind(shot, 10) == "shot"
     assert isinstance(kind(own, 0.2), Unknown)
@@ -122,7 +141,10 @@ def test_kinds_of_noise(clip: list[np.ndarray]) -> None:
 def test_shot_noise_is_told_at_the_mean_level(clip: list[np.ndarray]) -> None:
     """Its variance is half the level."""
     generator = np.random.default_rng(0)
-    noisy = [frame + (np.sqrt(luma(frame) / 2) * generator.normal(size=frame.shape[:2]))[..., None] for frame in clip[:3]]
+    noisy = [
+        frame + (np.sqrt(luma(frame) / 2) * generator.normal(size=frame.shape[:2]))[..., None]
+        for frame in clip[:3]
+    ]
     expected = math.sqrt(np.mean([luma(frame) for frame in clip[:3]]) / 2)
     assert kinds.shot_sigma(kinds.of_luma(noisy)) == pytest.approx(expected, rel=0.15)
 
@@ -151,8 +173,12 @@ def test_frames_that_are_there_twice_and_cuts(clip: list[np.ndarray]) -> None:
         ([0.3, 6, 5, 5, 6, 5, 0.5], [1, 7]),
     ],
 )
-def test_motion_stops_abruptly_at_doubled_frames(clip: list[np.ndarray], steps: list[float], doubled: list[int]) -> None:
-    assert frames.doubled(replace(look(clip[:2], 2, "clip"), steps=np.array([-1, *steps]))) == doubled
+def test_motion_stops_abruptly_at_doubled_frames(
+    clip: list[np.ndarray], steps: list[float], doubled: list[int]
+) -> None:
+    assert (
+        frames.doubled(replace(look(clip[:2], 2, "clip"), steps=np.array([-1, *steps]))) == doubled
+    )
 
 
 @pytest.mark.parametrize(("amount", "sigma"), [(0, 1), (1, 1), (1, 2), (2, 1.5)])
@@ -167,19 +193,30 @@ def test_halos_are_those_of_a_sharpened_edge(amount: float, sigma: float) -> Non
     light = np.tile(127 + 50 * sharp, (300, 1)).astype(np.float32)
     expected = (sharp.max() - 1) if amount else 0
     assert halos([light]) == pytest.approx(expected / 2, abs=0.005) == halos([light.T[::-1]])
-    assert isinstance(halos([light[:20]]), Unknown) and isinstance(halos([np.full((300, 10), 9, np.float32)]), Unknown)
+    assert isinstance(halos([light[:20]]), Unknown) and isinstance(
+        halos([np.full((300, 10), 9, np.float32)]), Unknown
+    )
 
 
 def test_more_bits_are_rounded_to_eight() -> None:
     levels = np.arange(256, dtype=np.uint16)
     np.testing.assert_array_equal(eight(257 * levels), levels)
-    assert eight(np.array([128, 129], np.uint16)).tolist() == [0, 1] and eight(levels.astype(np.uint8)) is not None
+    assert (
+        eight(np.array([128, 129], np.uint16)).tolist() == [0, 1]
+        and eight(levels.astype(np.uint8)) is not None
+    )
 
 
 def test_fields(clip: list[np.ndarray]) -> None:
-    woven = [np.where(np.arange(216)[:, None, None] % 2, after, now) for now, after in zip(clip[:-4:2], clip[3::2], strict=False)]
+    woven = [
+        np.where(np.arange(216)[:, None, None] % 2, after, now)
+        for now, after in zip(clip[:-4:2], clip[3::2], strict=False)
+    ]
     said = [frames.fields(look(made, len(made), "clip")) for made in (woven, clip)]
-    assert [each["kind"] for each in said if isinstance(each, dict)] == ["interlaced", "progressive"]
+    assert [each["kind"] for each in said if isinstance(each, dict)] == [
+        "interlaced",
+        "progressive",
+    ]
     still = look([clip[0]] * 4, 4, "clip")
     assert isinstance(frames.fields(still), Unknown)
 
@@ -190,20 +227,31 @@ def test_borders_and_levels(clip: list[np.ndarray]) -> None:
     assert frames.letterbox(seen) == {"top": 12, "bottom": 10, "left": 6, "right": 0}
     said = frames.levels(seen)
     lines = 1 - 216 * 384 / (238 * 390)
-    assert said["black"] == pytest.approx(lines, abs=1e-3) and said["white"] == 0 and said["high"] <= 158
+    assert (
+        said["black"] == pytest.approx(lines, abs=1e-3)
+        and said["white"] == 0
+        and said["high"] <= 158
+    )
     sky = np.zeros((216, 384, 3), np.uint8)
     sky[np.arange(216), np.arange(216)] = 40
-    assert frames.letterbox(look([sky, sky], 2, "sky")) == {"top": 0, "bottom": 0, "left": 0, "right": 0}
+    assert frames.letterbox(look([sky, sky], 2, "sky")) == {
+        "top": 0,
+        "bottom": 0,
+        "left": 0,
+        "right": 0,
+    }
 
 
 @pytest.mark.parametrize("factor", [17, 33])
-def test_the_rate_factor_from_the_message_and_without(clip: list[np.ndarray], tmp_path: Path, factor: int) -> None:
+def test_the_rate_factor_from_the_message_and_without(
+    clip: list[np.ndarray], tmp_path: Path, factor: int
+) -> None:
 
     path, silent = tmp_path / "clip.mp4", tmp_path / "silent.mp4"
     video.encode(clip, path, RATE, video.coding(path, None, "h264", factor))
-    ffmpeg.input(str(path)).output(str(silent), codec="copy", **{"bsf:v": "filter_units=remove_types=6"}).run(
-        find_binary(), quiet=True
-    )
+    ffmpeg.input(str(path)).output(
+        str(silent), codec="copy", **{"bsf:v": "filter_units=remove_types=6"}
+    ).run(find_binary(), quiet=True)
     told, mute = quantisers.stream(path, RATE), quantisers.stream(silent, RATE)
     assert coding.crf(told) == Estimate.exact(factor) and mute.settings is None
     alone = coding.crf(mute)
@@ -219,15 +267,17 @@ def test_quantisers_of_interlaced_coding(clip: list[np.ndarray], tmp_path: Path)
     found = {}
     for name, flags in (("progressive", "0"), ("interlaced", "+ilme+ildct")):
         source = ffmpeg.input("testsrc2=size=352x240:rate=25:duration=0.2", format="lavfi")
-        source.output(str(tmp_path / f"{name}.mpg"), vcodec="mpeg2video", flags=flags, **{"q:v": 4}).run(
-            find_binary(), quiet=True
-        )
+        source.output(
+            str(tmp_path / f"{name}.mpg"), vcodec="mpeg2video", flags=flags, **{"q:v": 4}
+        ).run(find_binary(), quiet=True)
         found[name] = quantisers.stream(tmp_path / f"{name}.mpg", RATE).quantisers
     assert found["interlaced"] == found["progressive"] and None not in found["progressive"][:-1]
 
 
 def test_the_rate_factor_of_x265_is_not_one_of_x264(clip: list[np.ndarray], tmp_path: Path) -> None:
-    video.encode(clip[:4], tmp_path / "clip.mp4", RATE, video.coding(tmp_path / "clip.mp4", None, "hevc", 28))
+    video.encode(
+        clip[:4], tmp_path / "clip.mp4", RATE, video.coding(tmp_path / "clip.mp4", None, "hevc", 28)
+    )
     stream = quantisers.stream(tmp_path / "clip.mp4", RATE)
     assert stream.setting("crf") == "28.0" and coding.crf(stream) != Estimate.exact(28)
 
@@ -249,7 +299,11 @@ def test_what_is_said(found: Diagnosis) -> None:
         [216, 384],
         16,
     )
-    assert said["crf"] == {"value": 24, "low": 24, "high": 24} and set(said["blur"]) == {"sigma_x", "sigma_y", "theta"}
+    assert said["crf"] == {"value": 24, "low": 24, "high": 24} and set(said["blur"]) == {
+        "sigma_x",
+        "sigma_y",
+        "theta",
+    }
     assert said["jpeg"] is None and "jpeg" in said["unknown"]
     assert all(said[name] is None for name in said["unknown"] if name in said)
 
@@ -261,23 +315,37 @@ def copied(folder: Path) -> Path:
     return folder / "params.yaml"
 
 
-def test_a_recipe_is_added_and_the_rest_stays(found: Diagnosis, clip: list[np.ndarray], tmp_path: Path) -> None:
+def test_a_recipe_is_added_and_the_rest_stays(
+    found: Diagnosis, clip: list[np.ndarray], tmp_path: Path
+) -> None:
     path = copied(tmp_path)
     before = path.read_text()
     assert "mine" in recipe.add(path, "mine", [found], 4)
-    gone = [line for line in difflib.ndiff(before.splitlines(), path.read_text().splitlines()) if line.startswith("- ")]
-    assert len(gone) == 2 and all(", " in line and "degradations:" in line for line in gone)  # two lists have grown
+    gone = [
+        line
+        for line in difflib.ndiff(before.splitlines(), path.read_text().splitlines())
+        if line.startswith("- ")
+    ]
+    assert len(gone) == 2 and all(
+        ", " in line and "degradations:" in line for line in gone
+    )  # two lists have grown
     known = params.load(path)
-    assert known.degradations[-1] == known.tests.degradations[-1] == "mine" and known.suites["mine"].degradations == ["mine"]
+    assert known.degradations[-1] == known.tests.degradations[-1] == "mine" and known.suites[
+        "mine"
+    ].degradations == ["mine"]
     kept = known.suites["mine"].footage[found.name]
     severity = found.severity
     assert severity is not None and kept.size == (216, 384) and kept.crf == 24
     assert (kept.blur, kept.noise) == pytest.approx((severity.blur, severity.noise), abs=1e-3)
     made = known.recipes["mine"]
     blur = found.found["blur"]
-    assert isinstance(made[0], params.Anisotropic) and made[0].sigma_x == pytest.approx(4 * blur["sigma_x"].value, abs=1e-3)
+    assert isinstance(made[0], params.Anisotropic) and made[0].sigma_x == pytest.approx(
+        4 * blur["sigma_x"].value, abs=1e-3
+    )
     assert isinstance(made[-1], params.X264) and made[-1].crf == 24
-    lr, _ = recipes.degrade(made, clip[:3], degradation="mine", clip="c", count=3, size=(216, 384), fps=RATE)
+    lr, _ = recipes.degrade(
+        made, clip[:3], degradation="mine", clip="c", count=3, size=(216, 384), fps=RATE
+    )
     assert [frame.shape for frame in lr] == [(54, 96, 3)] * 3
     for name in ("mine", "bi_x4"):
         with pytest.raises(VSRError, match="choose another name"):
@@ -289,13 +357,24 @@ def test_a_recipe_is_added_and_the_rest_stays(found: Diagnosis, clip: list[np.nd
 
 
 def test_several_clips_give_ranges(found: Diagnosis, tmp_path: Path) -> None:
-    other = dict(found.found, crf=Estimate.exact(31), blur={**found.found["blur"], "sigma_x": Estimate(2.0, 1.5, 2.5)})
+    other = dict(
+        found.found,
+        crf=Estimate.exact(31),
+        blur={**found.found["blur"], "sigma_x": Estimate(2.0, 1.5, 2.5)},
+    )
     two = [found, Diagnosis("other", found.facts, other, found.seen, found.measured, found.stream)]
     path = copied(tmp_path)
     recipe.add(path, "ours", two, 4)
     first, *_, last = params.load(path).recipes["ours"]
-    assert isinstance(first, params.Anisotropic) and isinstance(first.sigma_x, params.Range) and first.sigma_x.high == 8
-    assert isinstance(last, params.Choice) and [option.steps[0].crf for option in last.of] == [24, 31]  # type: ignore[union-attr]
+    assert (
+        isinstance(first, params.Anisotropic)
+        and isinstance(first.sigma_x, params.Range)
+        and first.sigma_x.high == 8
+    )
+    assert isinstance(last, params.Choice) and [option.steps[0].crf for option in last.of] == [
+        24,
+        31,
+    ]  # type: ignore[union-attr]
 
 
 def test_angles_are_those_of_axes(found: Diagnosis) -> None:
@@ -303,24 +382,39 @@ def test_angles_are_those_of_axes(found: Diagnosis) -> None:
 
     def turned(*angles: float) -> params.Range:
         blurs = [{**found.found["blur"], "theta": Estimate.exact(angle)} for angle in angles]
-        clips = [Diagnosis("c", found.facts, {**found.found, "blur": blur}, found.seen, None, None) for blur in blurs]
+        clips = [
+            Diagnosis("c", found.facts, {**found.found, "blur": blur}, found.seen, None, None)
+            for blur in blurs
+        ]
         return params.Range.model_validate(recipe.steps(clips, 4)[0][0]["theta"])
 
-    for angles, low, high in (((1.5, -1.5), 1.5, math.pi - 1.5), ((0.0, 1.4, -1.4), 0.0, math.pi - 1.4), ((0.3, 0.1), 0.1, 0.3)):
+    for angles, low, high in (
+        ((1.5, -1.5), 1.5, math.pi - 1.5),
+        ((0.0, 1.4, -1.4), 0.0, math.pi - 1.4),
+        ((0.3, 0.1), 0.1, 0.3),
+    ):
         assert (turned(*angles).low, turned(*angles).high) == pytest.approx((low, high), abs=1e-3)
 
 
-@pytest.mark.parametrize(("kind", "said"), [("interlaced", True), ("telecine", True), ("progressive", False)])
+@pytest.mark.parametrize(
+    ("kind", "said"), [("interlaced", True), ("telecine", True), ("progressive", False)]
+)
 def test_fields_are_not_reproduced(found: Diagnosis, kind: str, said: bool) -> None:
     woven = {**found.found, "interlaced": {"kind": kind, "share": 1.0}}
-    _, left = recipe.steps([Diagnosis("tape", found.facts, woven, found.seen, found.measured, found.stream)], 4)
+    _, left = recipe.steps(
+        [Diagnosis("tape", found.facts, woven, found.seen, found.measured, found.stream)], 4
+    )
     assert any("tape has interlaced frames" in sentence for sentence in left) == said
 
 
-@pytest.mark.parametrize(("share", "said"), [(0.15, True), (0.02, False), (Unknown("too few"), False)])
+@pytest.mark.parametrize(
+    ("share", "said"), [(0.15, True), (0.02, False), (Unknown("too few"), False)]
+)
 def test_sharpening_is_not_reproduced(found: Diagnosis, share: float | Unknown, said: bool) -> None:
     sharp = {**found.found, "halos": share}
-    _, left = recipe.steps([Diagnosis("tape", found.facts, sharp, found.seen, found.measured, found.stream)], 4)
+    _, left = recipe.steps(
+        [Diagnosis("tape", found.facts, sharp, found.seen, found.measured, found.stream)], 4
+    )
     assert ("tape was sharpened, which the recipe leaves out" in left) == said
 
 
@@ -329,7 +423,9 @@ def test_a_list_in_block_style_grows_too(found: Diagnosis, tmp_path: Path) -> No
     text = path.read_text()
     names = params.load(path).degradations
     line = next(line for line in text.splitlines() if line.startswith("degradations:"))
-    path.write_text(text.replace(line, "degradations:\n" + "\n".join(f"  - {name}" for name in names)))
+    path.write_text(
+        text.replace(line, "degradations:\n" + "\n".join(f"  - {name}" for name in names))
+    )
     recipe.add(path, "mine", [found], 4)
     assert params.load(path).degradations == [*names, "mine"]
 
@@ -340,7 +436,9 @@ def test_the_command(vsr: Vsr, found: Diagnosis, clip: list[np.ndarray], tmp_pat
     done = vsr("diagnose", tmp_path / "scans", "--json", "--picture", tmp_path / "look.png")
     assert done.code == 0
     said = json.loads(done.out)["clips"]["scans"]
-    assert said["codec"] is None and "crf" in said["unknown"] and said["blur"]["sigma_x"]["value"] > 0
+    assert (
+        said["codec"] is None and "crf" in said["unknown"] and said["blur"]["sigma_x"]["value"] > 0
+    )
     assert (tmp_path / "look.png").read_bytes()[:4] == b"\x89PNG"
     shown = vsr("diagnose", tmp_path / "scans")
     assert shown.code == 0 and "blur" in shown.out and "unknown: " in shown.out
@@ -368,7 +466,10 @@ def test_options_are_checked_before_the_clips(vsr: Vsr, tmp_path: Path) -> None:
     for name in "ab":
         put(tmp_path / name, moving(1))  # too short, which is found when it is decoded
     for words, told in (
-        (("--recipe", "Tape"), "a recipe cannot be called 'Tape': choose a word of lower-case letters"),
+        (
+            ("--recipe", "Tape"),
+            "a recipe cannot be called 'Tape': choose a word of lower-case letters",
+        ),
         (("--recipe", "1999"), "a recipe cannot be called '1999'"),
         (("--recipe", "no"), "a recipe cannot be called 'no'"),
         (("--recipe", "bi_x4"), "already has a recipe or suite 'bi_x4'"),
@@ -386,7 +487,10 @@ def test_blur_of_real_frames(shared_data: Path) -> None:
     for sigmas in ((3.5, 1.8, 0.5), (2.6, 2.0, -1.0), (3.8, 2.6, 1.3)):
         small = filtering.anisotropic(tensor(real), filtering.block_kernel(27, *sigmas, 4)[None], 4)
         blur = estimator.blur(estimator.estimate(spectra(map(luma, pixels(small))), None))
-        away += [abs(4 * blur[name].value / truth - 1) for name, truth in zip(("sigma_x", "sigma_y"), sigmas, strict=False)]
+        away += [
+            abs(4 * blur[name].value / truth - 1)
+            for name, truth in zip(("sigma_x", "sigma_y"), sigmas, strict=False)
+        ]
         if isinstance(blur["theta"], Estimate) and sigmas[0] > 1.4 * sigmas[1]:
             off = abs(blur["theta"].value - sigmas[2]) % math.pi
             turned.append(math.degrees(min(off, math.pi - off)))

@@ -37,10 +37,21 @@ from tests.support.front_door import Vsr, error, put
 
 def window(sigma: float, count: int = 4) -> list[np.ndarray]:
     """(144, 200, 3) uint8 frames of a window that moves over a blurred picture."""
-    picture = torch.from_numpy(skimage.data.immunohistochemistry()[:170, :230].copy()).permute(2, 0, 1)[None].double()
-    blurred = filtering.blur(picture, filtering.block_kernel(15, sigma, sigma, 0, 1)[None])[0].round().clamp(0, 255).byte()
+    picture = (
+        torch.from_numpy(skimage.data.immunohistochemistry()[:170, :230].copy())
+        .permute(2, 0, 1)[None]
+        .double()
+    )
+    blurred = (
+        filtering.blur(picture, filtering.block_kernel(15, sigma, sigma, 0, 1)[None])[0]
+        .round()
+        .clamp(0, 255)
+        .byte()
+    )
     frames = blurred.permute(1, 2, 0).numpy()
-    return [np.ascontiguousarray(frames[2 * t : 2 * t + 144, 3 * t : 3 * t + 200]) for t in range(count)]
+    return [
+        np.ascontiguousarray(frames[2 * t : 2 * t + 144, 3 * t : 3 * t + 200]) for t in range(count)
+    ]
 
 
 def seen(folder: Path, degradation: str, sigma: float) -> None:
@@ -55,7 +66,9 @@ def test_distances_are_doublings() -> None:
     for other in (Severity(2.0, 3.0, 25), Severity(1.0, 7.0, 25), Severity(1.0, 3.0, 31)):
         assert here.distance(other) == pytest.approx(1)
     assert here.distance(Severity(0.5, 1.0, 25)) == pytest.approx(math.sqrt(2))
-    assert Severity(1, 0, None).distance(Severity(1, 0, 16)) == pytest.approx(1)  # uncoded footage counts as finely coded
+    assert Severity(1, 0, None).distance(Severity(1, 0, 16)) == pytest.approx(
+        1
+    )  # uncoded footage counts as finely coded
 
 
 @pytest.mark.slow
@@ -72,13 +85,28 @@ def test_the_nearest_degradation_answers(tmp_path: Path) -> None:
         found = pick(diagnose(clip), known, cells, "psnr", "my clip", 4)
         assert found.degradation == name and found.distance < 1.2
         said = found.as_json()
-        released = "clip degradation away method psnr gain next not_told_apart seconds_per_frame sure"
+        released = (
+            "clip degradation away method psnr gain next not_told_apart seconds_per_frame sure"
+        )
         assert said.keys() >= set(released.split())
-        scores = {cell.method: cell.lead.metrics["psnr"] for cell in cells if cell.degradation == name}
-        assert said["method"] == max(scores, key=lambda method: scores[method]) and said["psnr"] == max(scores.values())
+        scores = {
+            cell.method: cell.lead.metrics["psnr"] for cell in cells if cell.degradation == name
+        }
+        assert said["method"] == max(scores, key=lambda method: scores[method]) and said[
+            "psnr"
+        ] == max(scores.values())
         near, far = (replace(found, distance=distance).text() for distance in (0.4, 0.6))
-        assert said["method"] in near and "vsr repro" in near and name in near and "vsr diagnose 'my clip' --recipe" in near
-        assert said["method"] not in far and "No tested degradation is near" in far and "vsr tune 'my clip'" in far
+        assert (
+            said["method"] in near
+            and "vsr repro" in near
+            and name in near
+            and "vsr diagnose 'my clip' --recipe" in near
+        )
+        assert (
+            said["method"] not in far
+            and "No tested degradation is near" in far
+            and "vsr tune 'my clip'" in far
+        )
     with pytest.raises(VSRError, match="scale 3"):
         pick(diagnose(clip), known, cells, "psnr", "my clip", 3)
 
@@ -89,23 +117,36 @@ def test_the_report_answers_for_the_footage_first(tmp_path: Path) -> None:
     seen(root, "crf25_x4", 0.7)
     known = fabricated.params()
     tape = Diagnosed(size=(144, 200), blur=0.7, noise=0.2, crf=25)
-    suite = known.suites["first_look"].model_copy(update={"degradations": ["crf25_x4"], "footage": {"tape": tape}})
+    suite = known.suites["first_look"].model_copy(
+        update={"degradations": ["crf25_x4"], "footage": {"tape": tape}}
+    )
     known.suites["mine"] = suite
     cells = results.load(root)
     (one,) = own.answers(known, cells)
     scores = {cell.method: cell.lead for cell in cells if cell.degradation == "crf25_x4"}
-    assert [each.method for each in one.found.ranked] == sorted(scores, key=lambda name: -scores[name].metrics["psnr"])
+    assert [each.method for each in one.found.ranked] == sorted(
+        scores, key=lambda name: -scores[name].metrics["psnr"]
+    )
     best, *others = one.found.ranked
     assert best.behind is None and best.method not in one.found.level
     for other in others:
-        pairs = [[scores[name].clips[clip].metrics["psnr"] for clip in fabricated.CLIPS] for name in (other.method, best.method)]
+        pairs = [
+            [scores[name].clips[clip].metrics["psnr"] for clip in fabricated.CLIPS]
+            for name in (other.method, best.method)
+        ]
         expected = ttest_rel(*pairs).confidence_interval(0.95)
         assert other.behind is not None and other.cell.timing is not None
         assert (other.behind.low, other.behind.high) == pytest.approx((expected.low, expected.high))
         assert (other.method in one.found.level) == (expected.low <= 0 <= expected.high)
-    assert one.corpus is not None and one.corpus.crf == 25 and one.corpus.blur == pytest.approx(0.7, rel=0.3)
+    assert (
+        one.corpus is not None
+        and one.corpus.crf == 25
+        and one.corpus.blur == pytest.approx(0.7, rel=0.3)
+    )
     assert one.clips[0].distance is not None and one.clips[0].distance < 0.5
-    assert "67 times as many pixels, and take about 67 times as long" in one.about_time()  # measured on frames of 24 x 18
+    assert (
+        "67 times as many pixels, and take about 67 times as long" in one.about_time()
+    )  # measured on frames of 24 x 18
 
     write(known, cells, tmp_path / "report", fabricated.VERSIONS)
     page, text = ((tmp_path / "report" / name).read_text() for name in ("index.html", "report.md"))
@@ -114,12 +155,18 @@ def test_the_report_answers_for_the_footage_first(tmp_path: Path) -> None:
     console = Console(file=io.StringIO(), width=80)
     formats.show_answers(known, cells, console)
     said = console.file.getvalue()  # type: ignore[attr-defined]
-    assert said.splitlines()[1] == "For your footage: mine" and max(map(len, said.splitlines())) <= 80
+    assert (
+        said.splitlines()[1] == "For your footage: mine" and max(map(len, said.splitlines())) <= 80
+    )
     for shown in (page, text, said):
-        assert all(f"{each.value:.2f}" in shown for each in one.found.ranked) and "200 × 144" in shown
+        assert (
+            all(f"{each.value:.2f}" in shown for each in one.found.ranked) and "200 × 144" in shown
+        )
 
 
-def test_without_results_it_says_what_to_run(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_results_it_says_what_to_run(
+    vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     choices.put(tmp_path, choices.shipped())
     (tmp_path / "dvc.yaml").touch()
     monkeypatch.chdir(tmp_path)
@@ -134,19 +181,34 @@ def test_the_clip_restored_by_the_first_methods(
     choices.put(tmp_path, choices.shipped())
     (tmp_path / "dvc.yaml").touch()
     monkeypatch.chdir(tmp_path)
-    for name, network in (("bicubic", models.create("bicubic")), ("small", models.create("basicvsr", channels=4, blocks=1))):
+    for name, network in (
+        ("bicubic", models.create("bicubic")),
+        ("small", models.create("basicvsr", channels=4, blocks=1)),
+    ):
         saved_network.write(tmp_path / "data" / "trained" / name, network, {})
     put(tmp_path / "clip", window(1.0, 5))
     (clip,) = footage.open_source(tmp_path / "clip").values()
     path, ranked = tmp_path / "pictures" / "new.png", ["missing", "small", "bicubic"]
     found = diagnose(clip)
     small, bicubic = trial.compare(path, clip, found, ranked, 4)
-    assert (small.method, bicubic.method) == ("small", "bicubic") and "missing is left out: " in capsys.readouterr().err
-    assert Image.open(path).width > 3 * 300 and [entry.name for entry in path.parent.iterdir()] == ["new.png"]
+    assert (small.method, bicubic.method) == (
+        "small",
+        "bicubic",
+    ) and "missing is left out: " in capsys.readouterr().err
+    assert Image.open(path).width > 3 * 300 and [entry.name for entry in path.parent.iterdir()] == [
+        "new.png"
+    ]
     # Frames that reduce to those of the clip are consistent with it.
     hr = [frame.repeat(4, 0).repeat(4, 1) for frame in window(1.0, 3)]
     recipe = TypeAdapter(Recipe).validate_python(recipes_of([found], 4)[0][:1])
-    lr, _ = recipes.degrade(recipe, hr, degradation="", clip="", count=3, size=hr[0].shape[:2], fps=1)
-    assert trial._measured("truth", hr, trial.InMemory(list(lr)), found, 4).consistency == 100 > bicubic.consistency > 30
+    lr, _ = recipes.degrade(
+        recipe, hr, degradation="", clip="", count=3, size=hr[0].shape[:2], fps=1
+    )
+    assert (
+        trial._measured("truth", hr, trial.InMemory(list(lr)), found, 4).consistency
+        == 100
+        > bicubic.consistency
+        > 30
+    )
     with pytest.raises(VSRError, match="no method could restore"):
         trial.compare(path, clip, found, ["missing"], 4)

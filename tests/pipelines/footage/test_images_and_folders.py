@@ -29,11 +29,24 @@ def test_other_metadata_is_named(vsr, tmp_path):
     text, exif = PngImagePlugin.PngInfo(), Image.Exif()
     text.add_text("Author", "someone")
     exif[0x010F] = "a camera"
-    first.save(tmp_path / "in.png", pnginfo=text, exif=exif, dpi=(300, 300), save_all=True, append_images=[second])
+    first.save(
+        tmp_path / "in.png",
+        pnginfo=text,
+        exif=exif,
+        dpi=(300, 300),
+        save_all=True,
+        append_images=[second],
+    )
     said = vsr("restore", tmp_path / "in.png", tmp_path / "out.png", *BICUBIC).err
-    assert "not kept: its Exif data, text, resolution in dpi, further pages or animation frames." in said
+    assert (
+        "not kept: its Exif data, text, resolution in dpi, further pages or animation frames."
+        in said
+    )
     first.save(tmp_path / "plain.tif")
-    assert "not kept" not in vsr("restore", tmp_path / "plain.tif", tmp_path / "plain.png", *BICUBIC).err
+    assert (
+        "not kept"
+        not in vsr("restore", tmp_path / "plain.tif", tmp_path / "plain.png", *BICUBIC).err
+    )
 
 
 def test_the_colour_under_transparency_leaves_no_outline(vsr, tmp_path):
@@ -44,7 +57,9 @@ def test_the_colour_under_transparency_leaves_no_outline(vsr, tmp_path):
     restored = np.asarray(Image.open(tmp_path / "out.png"))
     assert (restored[restored[..., 3] > 0, :3] == (240, 200, 40)).all()
     random = np.random.default_rng(0).integers(0, 4, (9, 7, 4), np.uint8)
-    assert np.array_equal(visible_colours(random)[random[..., 3] > 0], random[random[..., 3] > 0, :3])
+    assert np.array_equal(
+        visible_colours(random)[random[..., 3] > 0], random[random[..., 3] > 0, :3]
+    )
 
 
 def test_a_broken_clip_stops_no_other_and_a_grown_folder_is_continued(vsr, tmp_path):

@@ -27,9 +27,13 @@ def photo(height: int, width: int) -> np.ndarray:
     return np.asarray(cv2.resize(data.astronaut(), (width, height), interpolation=cv2.INTER_AREA))
 
 
-def stages(count: int, height: int = 96, width: int = 144, label: str = "blur  σ 1.20") -> list[tuple[str, np.ndarray]]:
+def stages(
+    count: int, height: int = 96, width: int = 144, label: str = "blur  σ 1.20"
+) -> list[tuple[str, np.ndarray]]:
     """HR and successively smaller frames."""
-    sizes = [(max(1, height * 4 // (4 + step)), max(1, width * 4 // (4 + step))) for step in range(count)]
+    sizes = [
+        (max(1, height * 4 // (4 + step)), max(1, width * 4 // (4 + step))) for step in range(count)
+    ]
     return [("HR" if not step else label, photo(*size)) for step, size in enumerate(sizes)]
 
 
@@ -40,17 +44,37 @@ def stages(count: int, height: int = 96, width: int = 144, label: str = "blur  �
     ("step", "text"),
     [
         (
-            {"op": "anisotropic", "sigma_x": 2.1, "sigma_y": 0.7, "theta": 0.3, "size": 21, "scale": 4, "kernel": [[1.0]]},
+            {
+                "op": "anisotropic",
+                "sigma_x": 2.1,
+                "sigma_y": 0.7,
+                "theta": 0.3,
+                "size": 21,
+                "scale": 4,
+                "kernel": [[1.0]],
+            },
             "anisotropic  σx 2.10  σy 0.70  θ 0.30",
         ),
         ({"op": "bicubic", "scale": [4.0, 4.0]}, "bicubic"),
-        ({"op": "gaussian", "sigma": 1.6, "scale": 4, "convention": "duf"}, "gaussian  duf  σ 1.60"),
+        (
+            {"op": "gaussian", "sigma": 1.6, "scale": 4, "convention": "duf"},
+            "gaussian  duf  σ 1.60",
+        ),
         ({"op": "temporal", "factor": 2, "window": 3}, "temporal  factor 2  window 3"),
         ({"op": "resize", "mode": "area", "height": 90, "width": 160, "frame": 7}, "resize  area"),
-        ({"op": "gaussian_noise", "grey": True, "seed": 2**62, "sigma": 12.345}, "gaussian noise  σ 12.3  grey"),
-        ({"op": "poisson_noise", "grey": False, "seed": 1, "scale": 0.05321}, "poisson noise  scale 0.0532"),
+        (
+            {"op": "gaussian_noise", "grey": True, "seed": 2**62, "sigma": 12.345},
+            "gaussian noise  σ 12.3  grey",
+        ),
+        (
+            {"op": "poisson_noise", "grey": False, "seed": 1, "scale": 0.05321},
+            "poisson noise  scale 0.0532",
+        ),
         ({"op": "jpeg", "quality": 41}, "jpeg  quality 41"),
-        ({"op": "sharpen", "weight": 0.5, "radius": 51, "threshold": 10.0}, "sharpen  weight 0.50  radius 51  threshold 10"),
+        (
+            {"op": "sharpen", "weight": 0.5, "radius": 51, "threshold": 10.0},
+            "sharpen  weight 0.50  radius 51  threshold 10",
+        ),
         (
             {
                 "op": "x264",
@@ -64,14 +88,24 @@ def stages(count: int, height: int = 96, width: int = 144, label: str = "blur  �
             "x264  bit rate 45678  medium  fps 25  yuv420p",
         ),
         (
-            {"op": "blur", "kind": "plateau_aniso", "size": 9, "theta": -0.3, "sigma_x": 1.0, "sigma_y": 153.27, "beta": 1.996},
+            {
+                "op": "blur",
+                "kind": "plateau_aniso",
+                "size": 9,
+                "theta": -0.3,
+                "sigma_x": 1.0,
+                "sigma_y": 153.27,
+                "beta": 1.996,
+            },
             "blur  plateau aniso  σx 1  σy 153  θ -0.30  β 2.00",
         ),
     ],
 )
 def test_captions(step: dict[str, Any], text: str) -> None:
     assert preview.caption(step) == text
-    assert preview.caption(json.loads(json.dumps(step, sort_keys=True))) == text  # as a manifest has it
+    assert (
+        preview.caption(json.loads(json.dumps(step, sort_keys=True))) == text
+    )  # as a manifest has it
 
 
 @given(st.floats(-1e6, 1e6))
@@ -141,8 +175,14 @@ def test_any_count_and_size(count: int, height: int, width: int, label: str, tit
     paper = np.ones(image.shape[:2], bool)
     paper[MARGIN:-MARGIN, MARGIN:-MARGIN] = False
     width = image.shape[1] - 2 * MARGIN
-    heading = len(preview._text(title, 28, width, bold=True)) + preview.PAD + len(preview._text(preview.LEGEND, 16, width))
-    for column in range(1, int(columns)):  # below the heading, nothing reaches from a tile into the next
+    heading = (
+        len(preview._text(title, 28, width, bold=True))
+        + preview.PAD
+        + len(preview._text(preview.LEGEND, 16, width))
+    )
+    for column in range(
+        1, int(columns)
+    ):  # below the heading, nothing reaches from a tile into the next
         right = MARGIN + column * (TILE + GAP)
         paper[MARGIN + heading :, right - GAP : right] = True
     assert (image[paper] == 255).all()
@@ -151,19 +191,31 @@ def test_any_count_and_size(count: int, height: int, width: int, label: str, tit
 def _boxes(image: np.ndarray, colour: np.ndarray) -> list[tuple[int, int, int, int]]:
     """left, top, width and height of the larger regions of a colour."""
     _, _, boxes, _ = cv2.connectedComponentsWithStats((image == colour).all(2).astype(np.uint8))
-    return [(int(left), int(top), int(width), int(height)) for left, top, width, height, area in boxes[1:] if area > 1000]
+    return [
+        (int(left), int(top), int(width), int(height))
+        for left, top, width, height, area in boxes[1:]
+        if area > 1000
+    ]
 
 
 @pytest.mark.parametrize("count", [1, 2, 3, 5, 7])
 def test_pictures_do_not_overlap(count: int) -> None:
     """Frames in different colours: each appears the right number of times, in place and not covered."""
-    colours = [np.array([200 * (index & 1), 200 * (index >> 1 & 1), 200 * (index >> 2)]) for index in range(count)]
-    frames = [(f"step {i}", np.broadcast_to(colour, (90, 160, 3)).astype(np.uint8)) for i, colour in enumerate(colours)]
+    colours = [
+        np.array([200 * (index & 1), 200 * (index >> 1 & 1), 200 * (index >> 2)])
+        for index in range(count)
+    ]
+    frames = [
+        (f"step {i}", np.broadcast_to(colour, (90, 160, 3)).astype(np.uint8))
+        for i, colour in enumerate(colours)
+    ]
     image = preview.sheet(frames, "colours")
     boxes = [box for colour in colours for box in _boxes(image, colour)]
     region = preview.detail_region(frames[0][1])
     assert region[2:] == (48, 32)
-    assert len([box for box in boxes if box[2] > 300]) == 2 * count  # whole and detail of each, inside their frames
+    assert (
+        len([box for box in boxes if box[2] > 300]) == 2 * count
+    )  # whole and detail of each, inside their frames
     for left, top, width, height in boxes:
         assert left >= MARGIN and top >= MARGIN and (left - MARGIN) % (TILE + GAP) + width <= TILE
         assert width <= TILE and height <= TILE
@@ -171,7 +223,10 @@ def test_pictures_do_not_overlap(count: int) -> None:
 
 @pytest.mark.slow
 def test_huge_frames_and_many_steps() -> None:
-    image = preview.sheet(stages(13, 1080, 1920, "blur  generalized aniso  σx 2.10  σy 0.70  θ 0.30  β 1.20"), "realworld_x4")
+    image = preview.sheet(
+        stages(13, 1080, 1920, "blur  generalized aniso  σx 2.10  σy 0.70  θ 0.30  β 1.20"),
+        "realworld_x4",
+    )
     assert image.shape[1] < 3000 and image.shape[0] < 3000
 
 
@@ -206,9 +261,15 @@ def test_the_region_has_most_detail(height: int, width: int, seed: int) -> None:
     energy = np.zeros((height, width), int)
     for y in range(height):
         for x in range(width):
-            energy[y, x] = sum(((values[y, x] - values[b, a]) ** 2).sum() for b, a in ((y - 1, x), (y, x - 1)) if min(a, b) >= 0)
+            energy[y, x] = sum(
+                ((values[y, x] - values[b, a]) ** 2).sum()
+                for b, a in ((y - 1, x), (y, x - 1))
+                if min(a, b) >= 0
+            )
     sums = {
-        (y, x): energy[y : y + down, x : x + across].sum() for y in range(height - down + 1) for x in range(width - across + 1)
+        (y, x): energy[y : y + down, x : x + across].sum()
+        for y in range(height - down + 1)
+        for x in range(width - across + 1)
     }
     best = max(sums.values())
     assert (top, left) == min(place for place, value in sums.items() if value == best)
@@ -229,13 +290,18 @@ def test_pixels_of_lr_are_squares() -> None:
     expected = lr[16:37, 32:64].repeat(12, 0).repeat(12, 1)
     np.testing.assert_array_equal(detail[4:-4, 4:-4], expected[4:-4, 4:-4])
     np.testing.assert_array_equal(
-        preview._detail(hr, hr.shape, region)[4:-4, 4:-4], hr[64:148, 128:256].repeat(3, 0).repeat(3, 1)[4:-4, 4:-4]
+        preview._detail(hr, hr.shape, region)[4:-4, 4:-4],
+        hr[64:148, 128:256].repeat(3, 0).repeat(3, 1)[4:-4, 4:-4],
     )
 
 
 def test_psnr_is_that_of_the_enlarged_frame() -> None:
     hr, lr = photo(96, 128), photo(24, 32)
-    enlarged = imresize(torch.from_numpy(lr.astype(np.float64)).permute(2, 0, 1), 4.0).permute(1, 2, 0).numpy()
+    enlarged = (
+        imresize(torch.from_numpy(lr.astype(np.float64)).permute(2, 0, 1), 4.0)
+        .permute(1, 2, 0)
+        .numpy()
+    )
     weights = np.array([65.481, 128.553, 24.966]) / 255
     error = np.clip(np.floor(enlarged + 0.5), 0, 255) @ weights - hr @ weights
     assert preview._fidelity(lr, hr) == f"{10 * np.log10(255**2 / np.mean(error**2)):.2f} dB"

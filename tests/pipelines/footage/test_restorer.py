@@ -35,7 +35,10 @@ def passes(network, levels, **options):
 
 def test_passes_are_as_long_as_memory_allows_and_the_last_one_only_as_needed(monkeypatch):
     found = passes(Recurrent(), range(250))
-    assert found == [(0, 100), (90, 100), (180, 70)] and sum(length for _, length in found) <= 1.15 * 250
+    assert (
+        found == [(0, 100), (90, 100), (180, 70)]
+        and sum(length for _, length in found) <= 1.15 * 250
+    )
     monkeypatch.setattr(pieces, "free_memory", lambda: 2 * 16 * (25_000 + 50 * (2_000 + 24 * 4)))
     assert passes(Recurrent(), range(100)) == [(0, 50), (40, 50), (80, 20)]
     monkeypatch.setattr(pieces, "free_memory", lambda: 0)
@@ -43,7 +46,9 @@ def test_passes_are_as_long_as_memory_allows_and_the_last_one_only_as_needed(mon
 
 
 def test_a_chosen_window_and_other_networks_keep_their_passes():
-    assert passes(Recurrent(), range(40), window=30) == passes(Spy(), range(40)) == [(0, 30), (10, 30)]
+    assert (
+        passes(Recurrent(), range(40), window=30) == passes(Spy(), range(40)) == [(0, 30), (10, 30)]
+    )
 
 
 def test_passes_get_shorter_if_memory_runs_out(capsys):
@@ -61,12 +66,22 @@ def test_cuts_are_found_in_the_one_reading_of_a_clip():
             read.append(1)
             return super().frames()
 
-    network, cuts, clip = Recurrent(), scenes.Cuts(), Counted(numbered([10] * 7 + [200] * 5 + [90] * 6))
+    network, cuts, clip = (
+        Recurrent(),
+        scenes.Cuts(),
+        Counted(numbered([10] * 7 + [200] * 5 + [90] * 6)),
+    )
     work = restorer.Restorer(api.Model(network, None, "cpu", PLAIN), api.Options())
     assert len(list(work.frames(clip, work.sizes(clip), cuts, print))) == 18
-    assert cuts.found == [7, 12] and network.passes == [[10] * 7, [200] * 5, [90] * 6] and len(read) == 1
+    assert (
+        cuts.found == [7, 12]
+        and network.passes == [[10] * 7, [200] * 5, [90] * 6]
+        and len(read) == 1
+    )
     network.passes.clear()
-    assert len(list(work.frames(clip, work.sizes(clip), scenes.Cuts(), print, first=13))) == 5 and network.passes == [[90] * 6]
+    assert len(
+        list(work.frames(clip, work.sizes(clip), scenes.Cuts(), print, first=13))
+    ) == 5 and network.passes == [[90] * 6]
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -74,4 +89,6 @@ def test_cuts_on_the_way_are_those_of_the_whole_clip(seed):
     rng = np.random.default_rng(seed)
     levels = np.repeat(rng.integers(0, 240, 12), rng.integers(1, 7, 12))
     frames = numbered(levels + rng.integers(0, 15, len(levels)))
-    assert scenes.cuts(frames) == scenes.cuts_of([scenes.signature(frame) for frame in frames]) != []
+    assert (
+        scenes.cuts(frames) == scenes.cuts_of([scenes.signature(frame) for frame in frames]) != []
+    )

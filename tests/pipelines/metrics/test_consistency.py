@@ -57,15 +57,24 @@ def test_the_truth_gives_lr_again(hr: Store, lr: Store) -> None:
     """Bit for bit, including noise and compression."""
     (found,) = Score(hr.path, hr.path, lr.path, ["y", "rgb"], ["psnr", "consistency"])("b")
     leading, other = found.scores
-    assert leading.values == {"psnr": 100.0, "consistency": 100.0} and other.values == {"psnr": 100.0}
+    assert leading.values == {"psnr": 100.0, "consistency": 100.0} and other.values == {
+        "psnr": 100.0
+    }
     assert not decode_picture(found.pictures["invented.png"], "invented").any()
-    (without,) = Score(hr.path, hr.path, lr.path, ["y", "rgb"], ["psnr", "consistency"], pictured=["a"])("b")
+    (without,) = Score(
+        hr.path, hr.path, lr.path, ["y", "rgb"], ["psnr", "consistency"], pictured=["a"]
+    )("b")
     assert without == replace(found, pictures={})
 
 
 def test_it_is_the_psnr_of_frames_degraded_again(hr: Store, lr: Store, tmp_path: Path) -> None:
-    restored = [np.clip(picture(t, 1).astype(int) + 8 * (t % 3), 0, 255).astype(np.uint8) for t in range(FRAMES + 1)]
-    path = store(tmp_path / "restored", {"b": ("train", [{"rgb": frame} for frame in restored])}).path
+    restored = [
+        np.clip(picture(t, 1).astype(int) + 8 * (t % 3), 0, 255).astype(np.uint8)
+        for t in range(FRAMES + 1)
+    ]
+    path = store(
+        tmp_path / "restored", {"b": ("train", [{"rgb": frame} for frame in restored])}
+    ).path
     (found,) = Score(path, hr.path, lr.path, ["vid4_duf"], ["psnr", "consistency"])("b")
     # Copies of the entries, because codecs write their measurements into them.
     from pipelines.degradations.recipes import remake
@@ -76,26 +85,44 @@ def test_it_is_the_psnr_of_frames_degraded_again(hr: Store, lr: Store, tmp_path:
     values = []
     for frame in range(2, FRAMES - 1):  # as the protocol keeps frames; of LR none has a border
         total = 0.0
-        for ours, theirs in zip(again[frame].reshape(-1).tolist(), wanted[frame].reshape(-1).tolist(), strict=True):
+        for ours, theirs in zip(
+            again[frame].reshape(-1).tolist(), wanted[frame].reshape(-1).tolist(), strict=True
+        ):
             total += (ours - theirs) ** 2
         values.append(10 * np.log10(255**2 / (total / again[frame].size)))
     (score,) = found.scores
-    assert score.values["consistency"] == pytest.approx(np.mean(values), abs=1e-9) and 15 < np.mean(values) < 45
-    assert [one["frame"] for one in score.measured if one["metric"] == "consistency"] == list(range(2, FRAMES - 1))
+    assert (
+        score.values["consistency"] == pytest.approx(np.mean(values), abs=1e-9)
+        and 15 < np.mean(values) < 45
+    )
+    assert [one["frame"] for one in score.measured if one["metric"] == "consistency"] == list(
+        range(2, FRAMES - 1)
+    )
     shown = decode_picture(found.pictures["invented.png"], "invented")
     middle = (FRAMES + 1) // 2
-    assert np.array_equal(shown[..., 0], np.rint(np.abs(again[middle].astype(float) - wanted[middle]).mean(-1)))
+    assert np.array_equal(
+        shown[..., 0], np.rint(np.abs(again[middle].astype(float) - wanted[middle]).mean(-1))
+    )
 
 
 def test_what_no_recipe_made_is_skipped_with_the_reason() -> None:
     why = consistency.unavailable({})
-    assert why is not None and available(["psnr", "consistency"], why) == (["psnr"], {"consistency": why})
-    for first, factor in ((0, 2), (1, 1)):  # a mean over three frames leaves out the first and the last
+    assert why is not None and available(["psnr", "consistency"], why) == (
+        ["psnr"],
+        {"consistency": why},
+    )
+    for first, factor in (
+        (0, 2),
+        (1, 1),
+    ):  # a mean over three frames leaves out the first and the last
         parameters = {"steps": [], "time": {"first": first, "factor": factor}}
         assert consistency.unavailable(parameters) == "needs a recipe that keeps all frames"
     assert consistency.unavailable({"steps": [], "time": {"first": 0, "factor": 1}}) is None
     assert available(["consistency"], None) == (["consistency"], {})
-    with pytest.raises(VSRError, match="^consistency needs LR clips made by a recipe, .*: choose another metric, too"):
+    with pytest.raises(
+        VSRError,
+        match="^consistency needs LR clips made by a recipe, .*: choose another metric, too",
+    ):
         available(["consistency"], why)
 
 
@@ -105,5 +132,7 @@ def test_the_map_is_red_where_frames_are_far_from_lr() -> None:
     doubt[:8], doubt[8:16] = 200, 16
     shown = pictures.overlay(frame, doubt)
     assert (
-        shown[0, 0].tolist() == [220, 0, 0] and shown[8, 0].tolist() == [155, 45, 45] and shown[-1, -1].tolist() == [90, 90, 90]
+        shown[0, 0].tolist() == [220, 0, 0]
+        and shown[8, 0].tolist() == [155, 45, 45]
+        and shown[-1, -1].tolist() == [90, 90, 90]
     )

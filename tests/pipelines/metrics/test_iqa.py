@@ -72,7 +72,9 @@ def test_frames_as_pyiqa_wants_them(stand_in: Any) -> None:
 
 
 def test_weights_that_pyiqa_cannot_fetch(stand_in: Any) -> None:
-    with pytest.raises(VSRError, match="cannot download the weights of 'ilniqe' .no route to host.: .* copy"):
+    with pytest.raises(
+        VSRError, match="cannot download the weights of 'ilniqe' .no route to host.: .* copy"
+    ):
         iqa.score("ilniqe")
 
 
@@ -96,4 +98,6 @@ def test_names_and_directions_are_pyiqas() -> None:
 
     assert {metric.name for metric in iqa.METRICS} <= set(pyiqa.list_models("NR"))
     for metric in iqa.METRICS:
-        assert DEFAULT_CONFIGS[metric.name].get("lower_better", False) is not metric.higher_is_better
+        assert (
+            DEFAULT_CONFIGS[metric.name].get("lower_better", False) is not metric.higher_is_better
+        )

@@ -39,8 +39,12 @@ def noisy(seed: int, height: int, width: int, amount: int) -> tuple[np.ndarray, 
 @given(st.integers(0, 99), st.integers(11, 40), st.integers(11, 40), st.integers(0, 90))
 def test_ssim_is_scikit_images(seed: int, height: int, width: int, amount: int) -> None:
     restored, truth = noisy(seed, height, width, amount)
-    colour = structural_similarity(restored.astype(float), truth.astype(float), channel_axis=2, **SAME)
-    assert metrics.ssim(restored.astype(float), truth.astype(float)) == pytest.approx(colour, abs=1e-6)
+    colour = structural_similarity(
+        restored.astype(float), truth.astype(float), channel_axis=2, **SAME
+    )
+    assert metrics.ssim(restored.astype(float), truth.astype(float)) == pytest.approx(
+        colour, abs=1e-6
+    )
     pair = metrics.luma(restored), metrics.luma(truth)
     assert metrics.ssim(*pair) == pytest.approx(structural_similarity(*pair, **SAME), abs=1e-6)
 
@@ -49,7 +53,9 @@ def test_ssim_of_constants() -> None:
     """Without variance only the comparison of means is left."""
     x, y = np.full((20, 20), 100.0), np.full((20, 20), 120.0)
     c1 = 2.55**2
-    assert metrics.ssim(x, y) == pytest.approx((2 * 100 * 120 + c1) / (100**2 + 120**2 + c1), abs=1e-9)
+    assert metrics.ssim(x, y) == pytest.approx(
+        (2 * 100 * 120 + c1) / (100**2 + 120**2 + c1), abs=1e-9
+    )
 
 
 @given(st.integers(1, 255))
@@ -63,8 +69,18 @@ def test_psnr_of_equal_frames_is_capped() -> None:
 
 
 def test_luma() -> None:
-    colours = np.array([[[0, 0, 0], [255, 255, 255], [255, 0, 0], [0, 255, 0], [0, 0, 255], [10, 20, 30]]], np.uint8)
-    expected = [16, 235, 16 + 65.481, 16 + 128.553, 16 + 24.966, 16 + (654.81 + 2571.06 + 748.98) / 255]
+    colours = np.array(
+        [[[0, 0, 0], [255, 255, 255], [255, 0, 0], [0, 255, 0], [0, 0, 255], [10, 20, 30]]],
+        np.uint8,
+    )
+    expected = [
+        16,
+        235,
+        16 + 65.481,
+        16 + 128.553,
+        16 + 24.966,
+        16 + (654.81 + 2571.06 + 748.98) / 255,
+    ]
     np.testing.assert_allclose(metrics.luma(colours)[0], expected, atol=1e-9)
 
 
@@ -97,15 +113,33 @@ def slow_ms_ssim(x: np.ndarray, y: np.ndarray) -> float:
             variances = mean(one**2) - mean(one) ** 2 + mean(other**2) - mean(other) ** 2
             terms.append((2 * covariance + 7.65**2) / (variances + 7.65**2))
         value *= max(np.mean(terms), 0) ** exponent
-        x, y = (block_reduce(frame[: len(frame) // 2 * 2, : frame.shape[1] // 2 * 2], (2, 2, 1), np.mean) for frame in (x, y))
+        x, y = (
+            block_reduce(
+                frame[: len(frame) // 2 * 2, : frame.shape[1] // 2 * 2], (2, 2, 1), np.mean
+            )
+            for frame in (x, y)
+        )
     return float(value * max(structural_similarity(x, y, channel_axis=2, **SAME), 0) ** 0.1333)
 
 
 @settings(deadline=None, max_examples=6)
-@given(st.integers(0, 99), st.integers(176, 200), st.integers(176, 200), st.integers(1, 90), st.booleans())
-def test_ms_ssim_by_its_definition(seed: int, height: int, width: int, amount: int, colour: bool) -> None:
-    pair = [frame.astype(float) if colour else metrics.luma(frame)[..., None] for frame in noisy(seed, height, width, amount)]
-    assert metrics.ms_ssim(*(frame.squeeze() for frame in pair)) == pytest.approx(slow_ms_ssim(*pair), abs=1e-9)
+@given(
+    st.integers(0, 99),
+    st.integers(176, 200),
+    st.integers(176, 200),
+    st.integers(1, 90),
+    st.booleans(),
+)
+def test_ms_ssim_by_its_definition(
+    seed: int, height: int, width: int, amount: int, colour: bool
+) -> None:
+    pair = [
+        frame.astype(float) if colour else metrics.luma(frame)[..., None]
+        for frame in noisy(seed, height, width, amount)
+    ]
+    assert metrics.ms_ssim(*(frame.squeeze() for frame in pair)) == pytest.approx(
+        slow_ms_ssim(*pair), abs=1e-9
+    )
 
 
 @pytest.mark.slow
@@ -113,7 +147,9 @@ def test_ms_ssim_is_torchmetrics_but_for_borders() -> None:
     """It mirrors the frame at the coarsest scale, where the paper has no windows beyond it."""
     one, other = (metrics.luma(frame) for frame in noisy(3, 360, 640, 20))
     tensors = [torch.from_numpy(frame)[None, None] for frame in (one, other)]
-    expected = multiscale_structural_similarity_index_measure(*tensors, data_range=255.0, normalize="relu")
+    expected = multiscale_structural_similarity_index_measure(
+        *tensors, data_range=255.0, normalize="relu"
+    )
     assert metrics.ms_ssim(one, other) == pytest.approx(float(expected), abs=1e-4)
 
 
@@ -121,7 +157,9 @@ def test_ms_ssim_of_constants_and_of_negatives() -> None:
     """Without variance only the comparison of means at the coarsest scale is left; a negative has no similar structure."""
     x, y = np.full((176, 176), 100.0), np.full((176, 176), 120.0)
     c1 = 2.55**2
-    assert metrics.ms_ssim(x, y) == pytest.approx(((2 * 100 * 120 + c1) / (100**2 + 120**2 + c1)) ** 0.1333, abs=1e-9)
+    assert metrics.ms_ssim(x, y) == pytest.approx(
+        ((2 * 100 * 120 + c1) / (100**2 + 120**2 + c1)) ** 0.1333, abs=1e-9
+    )
     restored, _ = noisy(0, 180, 200, 1)
     assert metrics.ms_ssim(metrics.luma(restored), metrics.luma(restored)) == pytest.approx(1)
     assert metrics.ms_ssim(metrics.luma(restored), 255 - metrics.luma(restored)) == 0
@@ -135,7 +173,9 @@ def test_every_metric_says_what_it_is() -> None:
     for name, metric in metrics.METRICS.items():
         assert metric.name == name and metric.label and metric.licence and metric.source
         assert metric.low < metric.high and metric.decimals > 0 and metric.smallest > 0
-        assert metric.reference or metric.channel != "protocol"  # what depends on the protocol is compared with the truth
+        assert (
+            metric.reference or metric.channel != "protocol"
+        )  # what depends on the protocol is compared with the truth
 
 
 def test_the_registry_is_cheap_to_load() -> None:
@@ -143,13 +183,22 @@ def test_the_registry_is_cheap_to_load() -> None:
         "import sys; from pipelines import metrics; from pipelines.evaluation import protocols;"
         "print([name for name in ('torch', 'torchmetrics', 'torchvision', 'ray', 'mlflow', 'pyiqa') if name in sys.modules])"
     )
-    assert subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout == "[]\n"
+    assert (
+        subprocess.run(
+            [sys.executable, "-c", program], capture_output=True, text=True, check=True
+        ).stdout
+        == "[]\n"
+    )
 
 
-def test_what_keeps_metrics_from_being_computed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_keeps_metrics_from_being_computed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr("urllib.request.urlopen", lambda *_, **__: pytest.fail("nothing is downloaded"))
+    monkeypatch.setattr(
+        "urllib.request.urlopen", lambda *_, **__: pytest.fail("nothing is downloaded")
+    )
     assert metrics.unavailable(metrics.get("psnr")) is None
     reason = metrics.unavailable(metrics.get("niqe"))
     assert reason and "put niqe_pris_params.npz from https://" in reason and "VSR_WEIGHTS" in reason

@@ -41,14 +41,20 @@ def some_model(seed: int) -> Pristine:
     root = generator.normal(size=(36, 36))
     row = np.exp(-(np.arange(-3, 4) ** 2) / (2 * (7 / 6) ** 2))
     window = np.outer(row, row)
-    return Pristine(generator.uniform(0, 2, 36), root @ root.T / 36 + np.eye(36) / 10, window / window.sum())
+    return Pristine(
+        generator.uniform(0, 2, 36), root @ root.T / 36 + np.eye(36) / 10, window / window.sum()
+    )
 
 
 def textured(seed: int, height: int, width: int) -> np.ndarray:
     """Smooth noise with some grain, 8-bit values."""
     generator = np.random.default_rng(seed)
-    smooth = cv2.GaussianBlur(generator.normal(0, 1, (height, width)), (0, 0), generator.uniform(1, 4))
-    return np.clip(128 + 40 * smooth / smooth.std() + generator.normal(0, 4, smooth.shape), 0, 255).round()
+    smooth = cv2.GaussianBlur(
+        generator.normal(0, 1, (height, width)), (0, 0), generator.uniform(1, 4)
+    )
+    return np.clip(
+        128 + 40 * smooth / smooth.std() + generator.normal(0, 4, smooth.shape), 0, 255
+    ).round()
 
 
 def slow_fit(values: np.ndarray) -> tuple[float, float, float]:
@@ -57,9 +63,18 @@ def slow_fit(values: np.ndarray) -> tuple[float, float, float]:
     left = np.sqrt(np.mean(values[values < 0] ** 2))
     right = np.sqrt(np.mean(values[values > 0] ** 2))
     skew = left / right
-    found = np.mean(np.abs(values)) ** 2 / np.mean(values**2) * (skew**3 + 1) * (skew + 1) / (skew**2 + 1) ** 2
+    found = (
+        np.mean(np.abs(values)) ** 2
+        / np.mean(values**2)
+        * (skew**3 + 1)
+        * (skew + 1)
+        / (skew**2 + 1) ** 2
+    )
     shapes = [0.2 + 0.001 * step for step in range(9801)]
-    misses = [(gamma(2 / shape) ** 2 / gamma(1 / shape) / gamma(3 / shape) - found) ** 2 for shape in shapes]
+    misses = [
+        (gamma(2 / shape) ** 2 / gamma(1 / shape) / gamma(3 / shape) - found) ** 2
+        for shape in shapes
+    ]
     shape = shapes[int(np.argmin(misses))]
     spread = np.sqrt(gamma(1 / shape) / gamma(3 / shape))
     return shape, left * spread, right * spread
@@ -77,7 +92,9 @@ def slow_niqe(grey: np.ndarray, model: Pristine) -> float:
         found = []
         for row in range(down):
             for column in range(across):
-                block = normalised[row * side : (row + 1) * side, column * side : (column + 1) * side]
+                block = normalised[
+                    row * side : (row + 1) * side, column * side : (column + 1) * side
+                ]
                 shape, left, right = slow_fit(block)
                 values = [shape, (left + right) / 2]
                 for shift in ((0, 1), (1, 0), (1, 1), (1, -1)):
@@ -86,7 +103,12 @@ def slow_niqe(grey: np.ndarray, model: Pristine) -> float:
                         for x in range(side):
                             neighbours[y, x] = block[(y - shift[0]) % side, (x - shift[1]) % side]
                     shape, left, right = slow_fit(block * neighbours)
-                    values += [shape, (right - left) * gamma(2 / shape) / gamma(1 / shape), left, right]
+                    values += [
+                        shape,
+                        (right - left) * gamma(2 / shape) / gamma(1 / shape),
+                        left,
+                        right,
+                    ]
                 found.append(values)
         scales.append(found)
         plane = weight_matrix(plane.shape[0], 0.5) @ plane @ weight_matrix(plane.shape[1], 0.5).T
@@ -104,7 +126,9 @@ def test_a_slow_second_implementation(seed: int, height: int, width: int) -> Non
 
 @pytest.mark.parametrize("shape", [0.7, 1.0, 2.0])
 @pytest.mark.parametrize(("left", "right"), [(1.0, 1.0), (0.5, 2.0)])
-def test_fits_find_the_distribution_that_was_drawn_from(shape: float, left: float, right: float) -> None:
+def test_fits_find_the_distribution_that_was_drawn_from(
+    shape: float, left: float, right: float
+) -> None:
     generator = np.random.default_rng(0)
     size = (4, 500, 500)
     side = np.where(generator.random(size) < left / (left + right), -left, right)
@@ -119,7 +143,9 @@ def test_flat_blocks_do_not_count() -> None:
     model, scene = some_model(1), textured(1, 192, 384)
     barred = np.concatenate([np.full((96, 384), 16.0), scene])
     assert niqe.niqe(barred, model) == pytest.approx(niqe.niqe(scene, model), rel=0.2)
-    with pytest.raises(VSRError, match="two blocks of 96x96 pixels with texture, but the frame has 0"):
+    with pytest.raises(
+        VSRError, match="two blocks of 96x96 pixels with texture, but the frame has 0"
+    ):
         niqe.niqe(np.full((192, 192), 16.0), model)
     with pytest.raises(VSRError, match="the frame has 1"):
         niqe.niqe(textured(0, 150, 150), model)
@@ -127,7 +153,8 @@ def test_flat_blocks_do_not_count() -> None:
 
 def frames(shared_data: Path, clip: str) -> list[np.ndarray]:
     return [
-        np.asarray(Image.open(shared_data / "Vid4/GT" / clip / f"{index:08d}.png").convert("RGB")) for index in range(0, 41, 10)
+        np.asarray(Image.open(shared_data / "Vid4/GT" / clip / f"{index:08d}.png").convert("RGB"))
+        for index in range(0, 41, 10)
     ]
 
 
@@ -148,7 +175,9 @@ def of(frame: np.ndarray, name: str = "niqe") -> float:
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", ["niqe", "niqe_matlab"])
 @pytest.mark.parametrize("clip", ["calendar", "walk"])
-def test_sharp_frames_score_lower_than_damaged_ones(name: str, clip: str, shared_data: Path, weights: Path) -> None:
+def test_sharp_frames_score_lower_than_damaged_ones(
+    name: str, clip: str, shared_data: Path, weights: Path
+) -> None:
     """Only the mean of a clip: single frames of `calendar`, which is soft and grainy, differ by one and more."""
     truth = frames(shared_data, clip)
 
@@ -166,7 +195,9 @@ def test_the_variants_look_at_different_grey(shared_data: Path, weights: Path) -
     frame = frames(shared_data, "walk")[0]
     assert of(frame, "niqe") == niqe.niqe(metrics.luma(frame).round(), niqe.pristine())
     # MATLAB's documented coefficients of rgb2gray.
-    grey = np.floor(frame @ np.array([0.298936021293775, 0.587043074451121, 0.114020904255103]) + 0.5)
+    grey = np.floor(
+        frame @ np.array([0.298936021293775, 0.587043074451121, 0.114020904255103]) + 0.5
+    )
     assert of(frame, "niqe_matlab") == pytest.approx(niqe.niqe(grey, niqe.pristine()), abs=1e-9)
     assert abs(of(frame, "niqe") - of(frame, "niqe_matlab")) > 1e-3
 
@@ -181,6 +212,8 @@ def test_values_are_stable(shared_data: Path, weights: Path) -> None:
         "print(repr(metrics.get('niqe').build('cpu').add(y, y)))"
     )
     path = shared_data / "Vid4/GT/calendar/00000000.png"
-    shown = subprocess.run([sys.executable, "-c", program, str(path)], capture_output=True, text=True, check=True)
+    shown = subprocess.run(
+        [sys.executable, "-c", program, str(path)], capture_output=True, text=True, check=True
+    )
     expected = of(frames(shared_data, "calendar")[0])
     assert float(shown.stdout) == pytest.approx(expected, abs=1e-6)

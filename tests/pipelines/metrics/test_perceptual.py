@@ -61,7 +61,9 @@ def nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.fixture
-def squeeze(shared_weights: Path, nothing: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[np.ndarray, np.ndarray], float]:
+def squeeze(
+    shared_weights: Path, nothing: Path, monkeypatch: pytest.MonkeyPatch
+) -> Callable[[np.ndarray, np.ndarray], float]:
     """LPIPS-Squeeze with the pretrained weights, found by name as in production."""
     monkeypatch.setenv("VSR_WEIGHTS", str(shared_weights))
     if metrics.unavailable(BY_NAME["lpips_squeeze"]):
@@ -70,7 +72,9 @@ def squeeze(shared_weights: Path, nothing: Path, monkeypatch: pytest.MonkeyPatch
 
 
 @pytest.fixture(scope="module")
-def backbones(tmp_path_factory: pytest.TempPathFactory) -> dict[str, tuple[Path, torch.nn.Sequential]]:
+def backbones(
+    tmp_path_factory: pytest.TempPathFactory,
+) -> dict[str, tuple[Path, torch.nn.Sequential]]:
     """Networks with random parameters, and files of them like torchvision's."""
     from torchvision import models
 
@@ -137,9 +141,15 @@ def test_lpips_squeeze_is_the_complete_published_network(
     import onnxruntime
 
     session = onnxruntime.InferenceSession(shared_weights / "lpips_squeeze.onnx")
-    mean, deviation = (np.array(values, np.float32).reshape(3, 1, 1) for values in ((0.485, 0.456, 0.406), (0.229, 0.224, 0.225)))
+    mean, deviation = (
+        np.array(values, np.float32).reshape(3, 1, 1)
+        for values in ((0.485, 0.456, 0.406), (0.229, 0.224, 0.225))
+    )
     files = [shared_data / f"Vid4/GT/calendar/{index:08}.png" for index in (5, 30)]
-    pairs = [(frame(shared_data / "Vid4/published/DUF-52L_BDx4/calendar" / path.name), frame(path)) for path in files]
+    pairs = [
+        (frame(shared_data / "Vid4/published/DUF-52L_BDx4/calendar" / path.name), frame(path))
+        for path in files
+    ]
     walk = frame(shared_data / "Vid4/GT/walk/00000010.png")
     for factor in (2, 4):
         small = cv2.resize(walk, None, fx=1 / factor, fy=1 / factor, interpolation=cv2.INTER_AREA)
@@ -170,7 +180,9 @@ def test_lpips_of_real_frames_grows_with_blur_and_with_noise(
 @pytest.mark.slow
 @pytest.mark.parametrize("net", NETS)
 def test_lpips_is_torchmetrics(
-    net: Net, backbones: dict[str, tuple[Path, torch.nn.Sequential]], monkeypatch: pytest.MonkeyPatch
+    net: Net,
+    backbones: dict[str, tuple[Path, torch.nn.Sequential]],
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Against the implementation of torchmetrics, with the same calibration file."""
     from torchmetrics.functional.image import lpips as theirs
@@ -188,7 +200,9 @@ def test_lpips_is_torchmetrics(
         assert distance(truth, truth) == 0.0
 
 
-def test_dists_is_torchmetrics(backbones: dict[str, tuple[Path, torch.nn.Sequential]], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_dists_is_torchmetrics(
+    backbones: dict[str, tuple[Path, torch.nn.Sequential]], monkeypatch: pytest.MonkeyPatch
+) -> None:
     from torchmetrics.functional.image import dists as theirs
 
     path, layers = backbones["vgg16"]
@@ -210,11 +224,15 @@ def test_the_calibrations_are_the_published_ones() -> None:
         "lpips_models/vgg.pth": "a78928a0af1e5f0fcb1f3b9e8f8c3a2a5a3de244d830ad5c1feddc79b8432868",
         "dists_models/weights.pt": "f5e65c96230b7f6ca995691647d482237e4cab8a50c5c4a5784f219ef0748218",
     }
-    assert {file: weights.digest(perceptual._packaged(*file.split("/"))) for file in published} == published
+    assert {
+        file: weights.digest(perceptual._packaged(*file.split("/"))) for file in published
+    } == published
 
 
 @pytest.mark.parametrize("net", NETS)
-def test_the_smallest_frames_of_lpips(net: Net, backbones: dict[str, tuple[Path, torch.nn.Sequential]]) -> None:
+def test_the_smallest_frames_of_lpips(
+    net: Net, backbones: dict[str, tuple[Path, torch.nn.Sequential]]
+) -> None:
     distance, smallest = lpips(net, backbones[BACKBONES[net]][0]), BY_NAME[f"lpips_{net}"].smallest
     for height, width in ((smallest, smallest + 9), (smallest + 9, smallest)):
         assert math.isfinite(distance(*pair(0, height, width)))
@@ -233,7 +251,9 @@ def test_the_smallest_frames_of_dists_have_structure_at_every_tap(
     assert x.shape[2:] == (2, 1)
 
 
-def clips_of(samples: tuple[np.ndarray, np.ndarray], cuts: list[int]) -> list[tuple[np.ndarray, np.ndarray]]:
+def clips_of(
+    samples: tuple[np.ndarray, np.ndarray], cuts: list[int]
+) -> list[tuple[np.ndarray, np.ndarray]]:
     """The results of `Fid.finish` for clips whose frames have these features."""
     length = samples[0].shape[1]
     found = []
@@ -246,15 +266,26 @@ def clips_of(samples: tuple[np.ndarray, np.ndarray], cuts: list[int]) -> list[tu
 
 
 @settings(deadline=None, max_examples=30)
-@given(st.integers(0, 99), st.integers(2, 60), st.integers(1, 6), st.lists(st.integers(0, 60), max_size=4))
-def test_frechet_distance_is_its_definition(seed: int, frames: int, length: int, cuts: list[int]) -> None:
+@given(
+    st.integers(0, 99),
+    st.integers(2, 60),
+    st.integers(1, 6),
+    st.lists(st.integers(0, 60), max_size=4),
+)
+def test_frechet_distance_is_its_definition(
+    seed: int, frames: int, length: int, cuts: list[int]
+) -> None:
     """For any division of the frames into clips, and with fewer or many more frames than features."""
     generator = np.random.default_rng(seed)
     mixing = generator.normal(size=(2, length, length))
-    x, y = (generator.normal(size=(2, frames, length)) @ mixing + generator.normal(size=(2, 1, length))).astype(np.float32)
+    x, y = (
+        generator.normal(size=(2, frames, length)) @ mixing + generator.normal(size=(2, 1, length))
+    ).astype(np.float32)
     covariances = [np.atleast_2d(np.cov(one.astype(np.float64), rowvar=False)) for one in (x, y)]
     root = scipy.linalg.sqrtm(covariances[0] @ covariances[1] + 1e-14 * np.eye(length))
-    expected = np.sum((x.mean(0, np.float64) - y.mean(0, np.float64)) ** 2) + np.trace(sum(covariances) - 2 * root.real)
+    expected = np.sum((x.mean(0, np.float64) - y.mean(0, np.float64)) ** 2) + np.trace(
+        sum(covariances) - 2 * root.real
+    )
     found = frechet_distance(clips_of((x, y), [min(cut, frames) for cut in cuts]))
     assert found == pytest.approx(expected, rel=1e-5, abs=1e-5)
 
@@ -293,7 +324,9 @@ def test_fid_of_clips(inception_file: Path) -> None:
     state = torch.random.get_rng_state()
     features = inception(inception_file)
     assert torch.equal(torch.random.get_rng_state(), state)
-    theirs = NoTrainInceptionV3("inception-v3-compat", ["2048"], str(inception_file), antialias=False)
+    theirs = NoTrainInceptionV3(
+        "inception-v3-compat", ["2048"], str(inception_file), antialias=False
+    )
     sides: tuple[list[np.ndarray], list[np.ndarray]] = [], []
     clips = []
     for size in ((40, 56), (320, 33)):
@@ -302,13 +335,23 @@ def test_fid_of_clips(inception_file: Path) -> None:
             couple = pair(index, *size)
             assert measure.add(*couple) is None
             for side, one in zip(sides, couple, strict=True):
-                side.append(theirs(torch.from_numpy(one).byte().permute(2, 0, 1)[None])[0].numpy().astype(np.float64))
+                side.append(
+                    theirs(torch.from_numpy(one).byte().permute(2, 0, 1)[None])[0]
+                    .numpy()
+                    .astype(np.float64)
+                )
         clips.append(measure.finish())
-    np.testing.assert_allclose(np.concatenate([rows for rows, _ in clips])[:, 1:], sides[0], atol=1e-6)
+    np.testing.assert_allclose(
+        np.concatenate([rows for rows, _ in clips])[:, 1:], sides[0], atol=1e-6
+    )
     basis = np.linalg.qr(np.concatenate(sides).T)[0]
     x, y = (np.stack(side) @ basis for side in sides)
-    root = scipy.linalg.sqrtm(np.cov(x, rowvar=False) @ np.cov(y, rowvar=False) + 1e-16 * np.eye(len(basis.T)))
-    expected = np.sum((x.mean(0) - y.mean(0)) ** 2) + np.trace(np.cov(x, rowvar=False) + np.cov(y, rowvar=False) - 2 * root.real)
+    root = scipy.linalg.sqrtm(
+        np.cov(x, rowvar=False) @ np.cov(y, rowvar=False) + 1e-16 * np.eye(len(basis.T))
+    )
+    expected = np.sum((x.mean(0) - y.mean(0)) ** 2) + np.trace(
+        np.cov(x, rowvar=False) + np.cov(y, rowvar=False) - 2 * root.real
+    )
     assert expected > 0.1
     assert frechet_distance(clips) == pytest.approx(expected, rel=1e-3)
 
@@ -329,11 +372,19 @@ def test_without_its_weights_a_metric_says_how_to_get_them(name: str, nothing: P
 
 @pytest.mark.gpu
 @pytest.mark.skipif(not torch.cuda.is_available(), reason="needs a CUDA device")
-def test_a_gpu_gives_the_same(backbones: dict[str, tuple[Path, torch.nn.Sequential]], inception_file: Path) -> None:
+def test_a_gpu_gives_the_same(
+    backbones: dict[str, tuple[Path, torch.nn.Sequential]], inception_file: Path
+) -> None:
     restored, truth = pair(0, 120, 160)
     for net in NETS:
         path = backbones[BACKBONES[net]][0]
-        assert lpips(net, path, "cuda")(restored, truth) == pytest.approx(lpips(net, path)(restored, truth), abs=1e-5)
+        assert lpips(net, path, "cuda")(restored, truth) == pytest.approx(
+            lpips(net, path)(restored, truth), abs=1e-5
+        )
     path = backbones["vgg16"][0]
-    assert dists(path, "cuda")(restored, truth) == pytest.approx(dists(path)(restored, truth), abs=1e-5)
-    np.testing.assert_allclose(inception(inception_file, "cuda")(truth), inception(inception_file)(truth), atol=1e-3)
+    assert dists(path, "cuda")(restored, truth) == pytest.approx(
+        dists(path)(restored, truth), abs=1e-5
+    )
+    np.testing.assert_allclose(
+        inception(inception_file, "cuda")(truth), inception(inception_file)(truth), atol=1e-3
+    )

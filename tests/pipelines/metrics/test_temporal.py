@@ -26,9 +26,22 @@ from pipelines.priors import flows
 from pipelines.support.errors import VSRError
 
 SPEC = Parallax(
-    kind="parallax", source="pipelines/clips/parallax", seed=0, height=216, width=384, frames=4, clips={"train": 3, "test": 4}
+    kind="parallax",
+    source="pipelines/clips/parallax",
+    seed=0,
+    height=216,
+    width=384,
+    frames=4,
+    clips={"train": 3, "test": 4},
 )
-VARIED = ["train_000_dolly", "train_001_pan", "test_000_orbit", "test_001_zoom", "test_002_handheld", "test_003_whip"]
+VARIED = [
+    "train_000_dolly",
+    "train_001_pan",
+    "test_000_orbit",
+    "test_001_zoom",
+    "test_002_handheld",
+    "test_003_whip",
+]
 
 
 @pytest.fixture(autouse=True)
@@ -61,7 +74,10 @@ def exact(frames: list[np.ndarray], name: str) -> float:
     """The warping error of a clip, with the exact flow of a rendered clip."""
     truth = rendered(name)
     pairs = zip(frames, frames[1:], truth, strict=False)
-    found = [temporal.warping_error(a, b, of["flow_forward"], of["occlusion_forward"]) for a, b, of in pairs]
+    found = [
+        temporal.warping_error(a, b, of["flow_forward"], of["occlusion_forward"])
+        for a, b, of in pairs
+    ]
     assert len(found) == len(frames) - 1
     return float(np.mean([value for value in found if value is not None]))
 
@@ -87,12 +103,18 @@ def sample(image: np.ndarray, x: float, y: float) -> np.ndarray:
 def moving(dx: int, dy: int, frames: int, height: int = 96, width: int = 136) -> list[np.ndarray]:
     """A photograph moved by whole pixels: frame t + 1 at p + (dx, dy) is frame t at p."""
     photo = data.astronaut()
-    return [photo[150 - t * dy : 150 - t * dy + height, 150 - t * dx : 150 - t * dx + width].copy() for t in range(frames)]
+    return [
+        photo[150 - t * dy : 150 - t * dy + height, 150 - t * dx : 150 - t * dx + width].copy()
+        for t in range(frames)
+    ]
 
 
 def flickering(frames: list[np.ndarray], levels: int) -> list[np.ndarray]:
     """Every second frame is brighter."""
-    return [np.clip(frame.astype(int) + levels * (t % 2), 0, 255).astype(np.uint8) for t, frame in enumerate(frames)]
+    return [
+        np.clip(frame.astype(int) + levels * (t % 2), 0, 255).astype(np.uint8)
+        for t, frame in enumerate(frames)
+    ]
 
 
 # ---------------------------------------------------------------- warping error
@@ -112,7 +134,9 @@ def test_warping_error_is_its_formula(seed: int) -> None:
             there = sample(following, x + float(flow[y, x, 0]), y + float(flow[y, x, 1]))
             squares += [((a - b) / 255) ** 2 for a, b in zip(frame[y, x], there, strict=True)]
     found = temporal.warping_error(frame, following, flow, hidden)
-    assert found == (pytest.approx(1000 * sum(squares) / len(squares), rel=1e-6) if squares else None)
+    assert found == (
+        pytest.approx(1000 * sum(squares) / len(squares), rel=1e-6) if squares else None
+    )
 
 
 @given(st.integers(-7, 7), st.integers(-7, 7))
@@ -157,10 +181,15 @@ def test_exact_flow_leaves_no_more_than_interpolation(name: str) -> None:
         centre = rgb[1:-1, 1:-1]
         across = np.abs(rgb[1:-1, 2:] - 2 * centre + rgb[1:-1, :-2])
         down = np.abs(rgb[2:, 1:-1] - 2 * centre + rgb[:-2, 1:-1])
-        largest = sum(cv2.dilate(difference, np.ones((3, 3), np.uint8)) for difference in (across, down))
+        largest = sum(
+            cv2.dilate(difference, np.ones((3, 3), np.uint8)) for difference in (across, down)
+        )
         y, x = np.argwhere(~frame["occlusion_forward"]).T
         dx, dy = frame["flow_forward"][y, x].T
-        there = largest[np.clip(np.rint(y + dy), 0, 215).astype(int), np.clip(np.rint(x + dx), 0, 383).astype(int)]
+        there = largest[
+            np.clip(np.rint(y + dy), 0, 215).astype(int),
+            np.clip(np.rint(x + dx), 0, 383).astype(int),
+        ]
         bounds.append(1000 * np.mean(np.square((there / 8 + 1) / 255)))
     frames = real([frame["rgb"] for frame in clip])
     assert 0 < exact(frames, name) < np.mean(bounds) < 2.5
@@ -178,7 +207,8 @@ def test_the_warping_error_rises_with_flicker_and_out_of_order(name: str) -> Non
     assert exact(real([truth[t] for t in (0, 2, 1, 3)]), name) > 10 * floor
     # By the metric that always runs.
     dis = [
-        np.mean(measured(metrics.get("warping_error_dis").build("cpu"), clip, truth)) for clip in (truth, flickering(truth, 8))
+        np.mean(measured(metrics.get("warping_error_dis").build("cpu"), clip, truth))
+        for clip in (truth, flickering(truth, 8))
     ]
     assert floor < dis[0] < dis[1]
 
@@ -198,14 +228,19 @@ def test_the_flow_is_that_of_the_true_frames() -> None:
     ]
     assert measured(metrics.get("warping_error_dis").build("cpu"), restored, truth) == expected
     # A clip that follows another starts anew.
-    assert measured(metrics.get("warping_error_dis").build("cpu"), restored[1:], truth[1:]) == expected[1:]
+    assert (
+        measured(metrics.get("warping_error_dis").build("cpu"), restored[1:], truth[1:])
+        == expected[1:]
+    )
 
 
 @pytest.mark.parametrize("order", [1, -1])
 def test_the_true_flow_is_computed_once(order: int, monkeypatch: pytest.MonkeyPatch) -> None:
     asked = []
     stream = flows.Flows.stream
-    monkeypatch.setattr(flows.Flows, "stream", lambda self, *args: asked.append(0) or stream(self, *args))
+    monkeypatch.setattr(
+        flows.Flows, "stream", lambda self, *args: asked.append(0) or stream(self, *args)
+    )
     truth = moving(1, 1, 4)
     restored = flickering(truth, 5)
     measures = metrics.get("warping_error_dis").build("cpu"), temporal._tof_by_model("dis", "cpu")
@@ -234,7 +269,9 @@ def test_raft_comes_near_the_exact_flow(raft: None) -> None:
         return float(np.mean(measured(metric.build("cpu"), clip, truth)))
 
     still, floor = rendered("test_000_orbit")[0], error(truth)
-    change = temporal.warping_error(*real(truth[:2]), 0 * still["flow_forward"], still["occlusion_forward"])
+    change = temporal.warping_error(
+        *real(truth[:2]), 0 * still["flow_forward"], still["occlusion_forward"]
+    )
     assert change is not None and exact(real(truth), "test_000_orbit") < floor < change / 10
     assert temporal._flow("raft_small", "cpu").details["sha256"].startswith("944a0898")
     assert error(flickering(truth, 8)) > 1.5 * floor
@@ -250,10 +287,13 @@ def test_tof_is_its_formula(seed: int) -> None:
     rng = np.random.default_rng(seed)
     height, width = rng.integers(48, 130, 2)
     one, two = rng.uniform(-5, 5, (2, height, width, 2)).astype(np.float32)
-    kept_height, kept_width = (max(side for side in range(32, 130, 32) if side <= full - 16) for full in (height, width))
+    kept_height, kept_width = (
+        max(side for side in range(32, 130, 32) if side <= full - 16) for full in (height, width)
+    )
     top, left = (height - kept_height) // 2, (width - kept_width) // 2
     lengths = [
-        ((float(one[y, x, 0]) - two[y, x, 0]) ** 2 + (float(one[y, x, 1]) - two[y, x, 1]) ** 2) ** 0.5
+        ((float(one[y, x, 0]) - two[y, x, 0]) ** 2 + (float(one[y, x, 1]) - two[y, x, 1]) ** 2)
+        ** 0.5
         for y in range(top, top + kept_height)
         for x in range(left, left + kept_width)
     ]
@@ -271,18 +311,31 @@ def test_tof_of_known_motion(name: str, request: pytest.FixtureRequest) -> None:
     truth = [texture[12 + t : 108 + t, 12 - 2 * t : 148 - 2 * t] for t in range(3)]
     metric = metrics.get(name)
     assert measured(metric.build("cpu"), truth, truth) == [0, 0]
-    assert measured(metric.build("cpu"), [truth[0]] * 3, truth) == pytest.approx([5**0.5] * 2, rel=0.15)
-    assert np.mean(measured(metric.build("cpu"), truth[::-1], truth)) == pytest.approx(2 * 5**0.5, rel=0.15)
+    assert measured(metric.build("cpu"), [truth[0]] * 3, truth) == pytest.approx(
+        [5**0.5] * 2, rel=0.15
+    )
+    assert np.mean(measured(metric.build("cpu"), truth[::-1], truth)) == pytest.approx(
+        2 * 5**0.5, rel=0.15
+    )
 
 
 @pytest.mark.slow
-def test_a_published_restoration_moves_more_like_the_truth_than_bicubic_does(shared_data: Path) -> None:
+def test_a_published_restoration_moves_more_like_the_truth_than_bicubic_does(
+    shared_data: Path,
+) -> None:
     """The published frames of DUF-52L on Vid4. In the tables of both papers it is far better than bicubic."""
-    folders = shared_data / "Vid4" / "GT" / "calendar", shared_data / "Vid4" / "published" / "DUF-52L_BDx4" / "calendar"
-    truth, duf = ([read_picture(path) for path in sorted(folder.glob("*.png"))[10:13]] for folder in folders)
+    folders = (
+        shared_data / "Vid4" / "GT" / "calendar",
+        shared_data / "Vid4" / "published" / "DUF-52L_BDx4" / "calendar",
+    )
+    truth, duf = (
+        [read_picture(path) for path in sorted(folder.glob("*.png"))[10:13]] for folder in folders
+    )
     bicubic = []
     for frame in truth:
-        small = imresize(torch.from_numpy(frame).permute(2, 0, 1).double(), 0.25).round().clamp(0, 255)
+        small = (
+            imresize(torch.from_numpy(frame).permute(2, 0, 1).double(), 0.25).round().clamp(0, 255)
+        )
         bicubic.append(imresize(small, 4.0).round().clamp(0, 255).byte().permute(1, 2, 0).numpy())
     metric = metrics.get("tof_farneback")
     ahead, behind = (np.mean(measured(metric.build("cpu"), clip, truth)) for clip in (duf, bicubic))
@@ -293,7 +346,9 @@ def test_names_say_the_flow() -> None:
     for metric in temporal.METRICS:
         if metric.name != "vmaf":
             flow = metric.name.removeprefix("warping_error_").removeprefix("tof_")
-            assert flow in {*temporal.MODELS, "farneback"} and metric.weights == ((flow,) if "raft" in flow else ())
+            assert flow in {*temporal.MODELS, "farneback"} and metric.weights == (
+                (flow,) if "raft" in flow else ()
+            )
             if not metric.weights:
                 measure = metric.build("cpu")
                 assert isinstance(measure, Detailed) and measure.details()["backend"] == flow
@@ -309,7 +364,10 @@ def test_the_most_active_row_changes_most(seed: int) -> None:
     clip = rng.integers(0, 256, (int(rng.integers(1, 5)), int(rng.integers(1, 6)), 4, 3), np.uint8)
     changes = np.zeros(clip.shape[1])
     for t, y in np.ndindex(len(clip) - 1, clip.shape[1]):
-        changes[y] += sum(abs(int(a) - int(b)) for a, b in zip(clip[t, y].ravel(), clip[t + 1, y].ravel(), strict=True))
+        changes[y] += sum(
+            abs(int(a) - int(b))
+            for a, b in zip(clip[t, y].ravel(), clip[t + 1, y].ravel(), strict=True)
+        )
     assert most_active_row(iter(clip)) == int(np.flatnonzero(changes == changes.max())[0])
 
 

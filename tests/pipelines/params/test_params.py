@@ -24,16 +24,31 @@ SHIPPED = params.ROOT / "params.yaml"
 
 def _adversarial(**changes: object) -> dict[str, object]:
     adam = {"kind": "adam", "betas": [0.9, 0.99], "decay": 0}
-    learning = {"optimiser": adam, "rate": 1e-4, "final_rate": 1e-4, "clip_gradients": None, "ema": None}
+    learning = {
+        "optimiser": adam,
+        "rate": 1e-4,
+        "final_rate": 1e-4,
+        "clip_gradients": None,
+        "ema": None,
+    }
     discriminator = {"network": "unet", "options": {}, **learning, **changes}
-    return {"kind": "adversarial", "weight": 0.05, "form": "vanilla", "discriminator": discriminator}
+    return {
+        "kind": "adversarial",
+        "weight": 0.05,
+        "form": "vanilla",
+        "discriminator": discriminator,
+    }
 
 
 def test_shipped_params_are_valid() -> None:
     loaded = params.load(SHIPPED)
     assert loaded.recipes["bi_x4"][0].op == "bicubic"
     published = loaded.methods["basicvsr"]["published"].training
-    assert published and (published.iterations, published.batch, published.clip_length) == (300_000, 8, 15)
+    assert published and (published.iterations, published.batch, published.clip_length) == (
+        300_000,
+        8,
+        15,
+    )
 
 
 @pytest.mark.parametrize(
@@ -55,7 +70,15 @@ def test_recipes_on_vimeo90k(method: str, profile: str, recipe: tuple[object, ..
     assert found is not None and found.crop == 64 and found.final_rate == 1e-7
     (loss,) = found.losses
     assert isinstance(loss, params.Charbonnier) and loss.weight == 1
-    assert (found.iterations, found.batch, found.clip_length, found.mirror, found.rate, loss.reduction, found.ema) == recipe
+    assert (
+        found.iterations,
+        found.batch,
+        found.clip_length,
+        found.mirror,
+        found.rate,
+        loss.reduction,
+        found.ema,
+    ) == recipe
 
 
 def test_schedules_of_the_authors() -> None:
@@ -65,10 +88,15 @@ def test_schedules_of_the_authors() -> None:
     for profile in ("without_tsa", "vimeo_without_tsa"):
         wide = methods["edvr_l"][profile].training
         assert wide and wide.periods
-        assert [(one.iterations, one.weight) for one in wide.periods] == [(150_000, 1), *3 * [(150_000, 0.5)]]
+        assert [(one.iterations, one.weight) for one in wide.periods] == [
+            (150_000, 1),
+            *3 * [(150_000, 0.5)],
+        ]
     for method in ("basicvsr_plusplus", "basicvsr_plusplus_dcgu"):
         vimeo = methods[method]["vimeo"].training
-        assert vimeo and [(group.prefix, group.rate, group.frozen) for group in vimeo.groups] == [("spynet.", 0.25, 0)]
+        assert vimeo and [(group.prefix, group.rate, group.frozen) for group in vimeo.groups] == [
+            ("spynet.", 0.25, 0)
+        ]
         assert (vimeo.iterations, vimeo.clip_length, vimeo.mirror) == (300_000, 7, True)
     for head in ("metasr", "liif", "lte", "dcgu"):
         recipe = methods[f"basicvsr_{head}"]["vimeo"].training
@@ -81,7 +109,12 @@ def test_published_recipes_are_in_single_precision() -> None:
         for profile, entry in profiles.items():
             if entry.training is not None and method not in ("star", "lite"):
                 adam = entry.training.optimiser
-                assert (entry.training.precision, adam.kind, adam.betas, adam.decay) == ("float32", "adam", (0.9, 0.99), 0), (
+                assert (entry.training.precision, adam.kind, adam.betas, adam.decay) == (
+                    "float32",
+                    "adam",
+                    (0.9, 0.99),
+                    0,
+                ), (
                     method,
                     profile,
                 )
@@ -101,12 +134,21 @@ def test_a_control_learns_at_the_rates_of_what_seem_is_added_to() -> None:
         apart = {"rate": 0, "groups": []}
         assert one.training.model_copy(update=apart) == other.training.model_copy(update=apart)
         with torch.device("meta"):
-            alone, with_seem = (models.create(name, **chosen.options) for name, chosen in ((control, one), (guided, other)))
+            alone, with_seem = (
+                models.create(name, **chosen.options)
+                for name, chosen in ((control, one), (guided, other))
+            )
         rates = []
         for network, recipe in ((alone, one.training), (with_seem, other.training)):
             found = groups.groups(network, recipe)
             names = {id(parameter): name for name, parameter in network.named_parameters()}
-            rates.append({names[id(p)]: recipe.rate * group.factor for group in found for p in group.parameters})
+            rates.append(
+                {
+                    names[id(p)]: recipe.rate * group.factor
+                    for group in found
+                    for p in group.parameters
+                }
+            )
             assert not any(group.frozen for group in found)
         own, beside = rates
         assert {name for name in beside if not name.startswith("seem.")} == set(own)
@@ -124,7 +166,9 @@ def test_a_control_learns_at_the_rates_of_what_seem_is_added_to() -> None:
         ("seem_basicvsr", "vimeo_backward_only", 6_291_311 + 149_440 + 2 * 115_460),
     ],
 )
-def test_networks_of_vimeo90k_are_those_of_the_papers(method: str, profile: str, parameters: int) -> None:
+def test_networks_of_vimeo90k_are_those_of_the_papers(
+    method: str, profile: str, parameters: int
+) -> None:
     with torch.device("meta"):
         network = models.create(method, **params.load(SHIPPED).methods[method][profile].options)
     assert sum(parameter.numel() for parameter in network.parameters()) == parameters
@@ -136,44 +180,108 @@ def test_networks_of_vimeo90k_are_those_of_the_papers(method: str, profile: str,
 @pytest.mark.parametrize(
     ("old", "new", "message"),
     [
-        ("crf: 25", "crff: 25", "recipes/degradations.yaml: unknown key 'crf25_x4.1.crff': did you mean 'crf'?"),
-        ("op: x264, crf: 25", "op: x265, crf: 25", "crf25_x4.1: unknown op 'x265': did you mean 'x264'?"),
+        (
+            "crf: 25",
+            "crff: 25",
+            "recipes/degradations.yaml: unknown key 'crf25_x4.1.crff': did you mean 'crf'?",
+        ),
+        (
+            "op: x264, crf: 25",
+            "op: x265, crf: 25",
+            "crf25_x4.1: unknown op 'x265': did you mean 'x264'?",
+        ),
         ("{op: x264, crf: 25", "{crf: 25", "the key 'crf25_x4.1.op' is missing"),
         ("crf: 25", "crf: 77", "'crf25_x4.1.crf' is 77"),
         ("scale: 4}]", "scale: 0}]", "'bi_x4.0.scale' is 0"),
-        ("sigma_x: {low", "sigma_x: {lov", "unknown key 'aniso_x4.0.sigma_x.lov': did you mean 'low'?"),
+        (
+            "sigma_x: {low",
+            "sigma_x: {lov",
+            "unknown key 'aniso_x4.0.sigma_x.lov': did you mean 'low'?",
+        ),
         (
             "sigma_x: {low: 0.2",
             "sigma_x: {low: 20",
             "'aniso_x4.0.sigma_x' is {'low': 20, 'high': 5}: low is 20, which is above high",
         ),
-        ("{share: 0.2, steps: []}", "{share: 0.3, steps: []}", "the shares must add up to 1, not 1.1"),
-        ("frames: lr/parallax/bi_x4", "frames: parallax/bi_x4", "it must be 'hr/<corpus>' or 'lr/<corpus>/<degradation>'"),
-        ("frames: lr/parallax/bi_x4", "frames: lr/parallax/bi_x5", "masks.sam_parallax_bi_x4: unknown degradation 'bi_x5'"),
-        ("degradations: [bi_x4, ", "degradations: [bi_x5, ", "degradations: unknown recipe 'bi_x5'"),
-        ("experiments:  ", "experimentz:  ", "unknown key 'experimentz': did you mean 'experiments'?"),
-        ("seed: 0\n    height", "sed: 0\n    height", "unknown key 'corpora.parallax.sed': did you mean 'seed'?"),
-        ("start: latents_parallax}", "start: latents}", "unknown start 'latents': did you mean 'latents_parallax'?"),
+        (
+            "{share: 0.2, steps: []}",
+            "{share: 0.3, steps: []}",
+            "the shares must add up to 1, not 1.1",
+        ),
+        (
+            "frames: lr/parallax/bi_x4",
+            "frames: parallax/bi_x4",
+            "it must be 'hr/<corpus>' or 'lr/<corpus>/<degradation>'",
+        ),
+        (
+            "frames: lr/parallax/bi_x4",
+            "frames: lr/parallax/bi_x5",
+            "masks.sam_parallax_bi_x4: unknown degradation 'bi_x5'",
+        ),
+        (
+            "degradations: [bi_x4, ",
+            "degradations: [bi_x5, ",
+            "degradations: unknown recipe 'bi_x5'",
+        ),
+        (
+            "experiments:  ",
+            "experimentz:  ",
+            "unknown key 'experimentz': did you mean 'experiments'?",
+        ),
+        (
+            "seed: 0\n    height",
+            "sed: 0\n    height",
+            "unknown key 'corpora.parallax.sed': did you mean 'seed'?",
+        ),
+        (
+            "start: latents_parallax}",
+            "start: latents}",
+            "unknown start 'latents': did you mean 'latents_parallax'?",
+        ),
         (
             "method: basicvsr, profile: small",
             "method: basicvsr, profile: smal",
             "unknown profile of basicvsr 'smal': did you mean 'small'?",
         ),
-        ("basicvsr_bi: {", "basicvsr.bi: {", "a name may only have lower-case letters, digits and '_'"),
+        (
+            "basicvsr_bi: {",
+            "basicvsr.bi: {",
+            "a name may only have lower-case letters, digits and '_'",
+        ),
         ("corpora:  ", "corpora: [  ", "not valid YAML"),
-        ("    seed: 0\n    height", "    seed: 0\n    seed: 1\n    height", "not valid YAML at line "),
-        ("    seed: 0\n    height", "    seed: 0\n    seed: 1\n    height", "(the key 'seed' appears twice)"),
-        ("seed: 0\n    height", "seed: 1" + 30 * "0" + "\n    height", "'corpora.parallax.seed' is 1" + 30 * "0"),
+        (
+            "    seed: 0\n    height",
+            "    seed: 0\n    seed: 1\n    height",
+            "not valid YAML at line ",
+        ),
+        (
+            "    seed: 0\n    height",
+            "    seed: 0\n    seed: 1\n    height",
+            "(the key 'seed' appears twice)",
+        ),
+        (
+            "seed: 0\n    height",
+            "seed: 1" + 30 * "0" + "\n    height",
+            "'corpora.parallax.seed' is 1" + 30 * "0",
+        ),
         ("seed: 0\n    height", "seed: -1\n    height", "'corpora.parallax.seed' is -1"),
         ("protocols: [y, rgb]", "protocols: [y, rgb, y]", "'y' is listed twice: remove one"),
         ("metrics: [psnr, ssim]", "metrics: [ssim, ssim]", "'ssim' is listed twice: remove one"),
-        ("degradations: [bi_x4, ", "degradations: [bi_x4, bi_x4, ", "'bi_x4' is listed twice: remove one"),
+        (
+            "degradations: [bi_x4, ",
+            "degradations: [bi_x4, bi_x4, ",
+            "'bi_x4' is listed twice: remove one",
+        ),
         (
             "overlap: 10",
             "overlap: 50",
             "an overlap of 50 at both edges leaves nothing of a window of 100: set it below half the window",
         ),
-        ("clips: {train: 12, validation: 2, test: 4}", "clips: {}", "'corpora.parallax.clips' is {}"),
+        (
+            "clips: {train: 12, validation: 2, test: 4}",
+            "clips: {}",
+            "'corpora.parallax.clips' is {}",
+        ),
         (
             f"min_size: 24, max_masks: {MASK_CHANNELS}",
             f"min_size: 24, max_masks: {MASK_CHANNELS + 1}",
@@ -207,9 +315,16 @@ def _of_one(tree: dict[str, Any], **changes: object) -> dict[str, Any]:
             "'bicubic' is in both experiments and baselines: rename one.",
         ),
         (lambda tree: tree.update(recipes=tree["recipes"] | {"bi_x4": []}), "'bi_x4' is []"),
-        (lambda tree: tree["joins"].update(scratch={"first": "spynet_parallax", "second": "basicvsr_bi"}), "joins.scratch: "),
         (
-            lambda tree: tree["joins"].update(both={"first": "spynet_paralax", "second": "basicvsr_bi"}),
+            lambda tree: tree["joins"].update(
+                scratch={"first": "spynet_parallax", "second": "basicvsr_bi"}
+            ),
+            "joins.scratch: ",
+        ),
+        (
+            lambda tree: tree["joins"].update(
+                both={"first": "spynet_paralax", "second": "basicvsr_bi"}
+            ),
             "joins.both: unknown network 'spynet_paralax': did you mean 'spynet_parallax'?",
         ),
         (
@@ -218,7 +333,9 @@ def _of_one(tree: dict[str, Any], **changes: object) -> dict[str, Any]:
         ),
         (
             lambda tree: (
-                tree["experiments"].update(one=_of_one(tree, start="both"), two=_of_one(tree, start="one")),
+                tree["experiments"].update(
+                    one=_of_one(tree, start="both"), two=_of_one(tree, start="one")
+                ),
                 tree["joins"].update(both={"first": "basicvsr_bi", "second": "two"}),
             ),
             "the starts form a cycle, both from two from one from both:",
@@ -243,7 +360,9 @@ def _of_one(tree: dict[str, Any], **changes: object) -> dict[str, Any]:
             "recipes.rendered: 'rendered' is reserved for LR clips that come with a corpus: rename the recipe",
         ),
         (
-            lambda tree: tree["masks"].update(flow={"prior": "motion", "frames": "lr/parallax/bi_x4"}),
+            lambda tree: tree["masks"].update(
+                flow={"prior": "motion", "frames": "lr/parallax/bi_x4"}
+            ),
             "masks.flow: unknown prior that computes masks 'motion'",
         ),
         (
@@ -254,7 +373,10 @@ def _of_one(tree: dict[str, Any], **changes: object) -> dict[str, Any]:
             lambda tree: tree["priors"].update(none=tree["priors"]["segments"]),
             "'none' is reserved for methods without a prior: rename the prior.",
         ),
-        (lambda tree: tree["tests"].update(degradations=["bi_x5"]), "tests.degradations: unknown degradation 'bi_x5'"),
+        (
+            lambda tree: tree["tests"].update(degradations=["bi_x5"]),
+            "tests.degradations: unknown degradation 'bi_x5'",
+        ),
         (
             lambda tree: tree["experiments"].update(fixed=_of_one(tree, degradation="in_step")),
             "experiments.fixed: methods.basicvsr.small.training has no `degradation`",
@@ -264,15 +386,21 @@ def _of_one(tree: dict[str, Any], **changes: object) -> dict[str, Any]:
             "experiments.free: methods.basicvsr_dcgu.small.training has a `degradation`",
         ),
         (
-            lambda tree: tree["methods"]["basicvsr"]["small"]["training"].update(periods=[{"iterations": 7, "weight": 1}]),
+            lambda tree: tree["methods"]["basicvsr"]["small"]["training"].update(
+                periods=[{"iterations": 7, "weight": 1}]
+            ),
             "the periods sum to 7 iterations, but the training has ",
         ),
         (
-            lambda tree: tree["methods"]["basicvsr"]["small"]["training"].update(losses=[{"kind": "l2", "weight": 1}]),
+            lambda tree: tree["methods"]["basicvsr"]["small"]["training"].update(
+                losses=[{"kind": "l2", "weight": 1}]
+            ),
             "unknown kind 'l2'",
         ),
         (
-            lambda tree: tree["methods"]["basicvsr"]["small"]["training"].update(losses=[_adversarial(), _adversarial()]),
+            lambda tree: tree["methods"]["basicvsr"]["small"]["training"].update(
+                losses=[_adversarial(), _adversarial()]
+            ),
             "more than one adversarial loss",
         ),
         (
@@ -281,18 +409,27 @@ def _of_one(tree: dict[str, Any], **changes: object) -> dict[str, Any]:
             ),
             "the periods sum to 7 iterations, but the training has ",
         ),
-        (lambda tree: tree["methods"]["basicvsr"]["small"]["training"].update(precision="half"), "training.precision"),
         (
-            lambda tree: tree["recipes"].update(bi_x4=[{"op": "bicubic", "scale": {"low": 0.5, "high": 4}}]),
+            lambda tree: tree["methods"]["basicvsr"]["small"]["training"].update(precision="half"),
+            "training.precision",
+        ),
+        (
+            lambda tree: tree["recipes"].update(
+                bi_x4=[{"op": "bicubic", "scale": {"low": 0.5, "high": 4}}]
+            ),
             "must start at 1 or above",
         ),
         (
-            lambda tree: tree["recipes"].update(bi_x4=[{"op": "bicubic", "scale": {"low": 1, "high": 4}}]),
+            lambda tree: tree["recipes"].update(
+                bi_x4=[{"op": "bicubic", "scale": {"low": 1, "high": 4}}]
+            ),
             "recipes.bi_x4: only the `degradation` of a training can have a range of scales",
         ),
     ],
 )
-def test_what_does_not_fit_is_named(tmp_path: Path, edit: Callable[[dict[str, Any]], object], message: str) -> None:
+def test_what_does_not_fit_is_named(
+    tmp_path: Path, edit: Callable[[dict[str, Any]], object], message: str
+) -> None:
     tree = choices.shipped()
     edit(tree)
     path = choices.put(tmp_path, tree)
@@ -322,7 +459,9 @@ def test_what_does_not_fit_is_named(tmp_path: Path, edit: Callable[[dict[str, An
         ),
     ],
 )
-def test_how_is_scored_is_checked_before_any_work(tmp_path: Path, edit: Callable[[dict[str, Any]], object], message: str) -> None:
+def test_how_is_scored_is_checked_before_any_work(
+    tmp_path: Path, edit: Callable[[dict[str, Any]], object], message: str
+) -> None:
     tree = choices.shipped()
     protocols.check(params.load(choices.put(tmp_path, tree)))
     edit(tree)
@@ -340,7 +479,10 @@ def test_a_file_in_another_encoding_is_told(tmp_path: Path) -> None:
 def test_maps_with_files_of_their_own_are_not_in_params_yaml(tmp_path: Path) -> None:
     path = choices.put(tmp_path, choices.shipped())
     path.write_text(path.read_text() + "recipes: {}\n")
-    with pytest.raises(VSRError, match="params.yaml: 'recipes' belongs in another file: move it to recipes/degradations.yaml"):
+    with pytest.raises(
+        VSRError,
+        match="params.yaml: 'recipes' belongs in another file: move it to recipes/degradations.yaml",
+    ):
         params.load(path)
 
 
@@ -350,13 +492,23 @@ def test_params_yaml_is_read_in_two_minutes() -> None:
 
 def test_the_demo_is_of_known_methods_and_suites() -> None:
     loaded = params.load(SHIPPED)
-    chosen = dict(re.findall(r"^(DEMO|DEMO_SUITES|STUDIES) := (.+)$", (params.ROOT / "Makefile").read_text(), re.MULTILINE))
+    chosen = dict(
+        re.findall(
+            r"^(DEMO|DEMO_SUITES|STUDIES) := (.+)$",
+            (params.ROOT / "Makefile").read_text(),
+            re.MULTILINE,
+        )
+    )
     suites = [loaded.suites[name] for name in chosen["DEMO_SUITES"].split()]
     assert {*chosen["STUDIES"].split()} == {*choices.shipped()["suites"]}
     demo = set(chosen["DEMO"].split())
-    assert not any(hasattr(loaded.priors.get(loaded.tested[name].prior), "weights") for name in demo)  # it downloads nothing
+    assert not any(
+        hasattr(loaded.priors.get(loaded.tested[name].prior), "weights") for name in demo
+    )  # it downloads nothing
     assert demo <= {method for suite in suites for method in suite.methods}
-    assert all(demo & set(suite.methods) - set(loaded.baselines) for suite in suites)  # each has one that is made here
+    assert all(
+        demo & set(suite.methods) - set(loaded.baselines) for suite in suites
+    )  # each has one that is made here
 
 
 def test_missing_file(tmp_path: Path) -> None:
@@ -368,12 +520,27 @@ def test_every_map_of_params_drives_the_graph() -> None:
     """One line in params.yaml adds one thing: stages iterate over these maps, and dvc.yaml names no entry."""
     text = (params.ROOT / "dvc.yaml").read_text()
     loaded = yaml.safe_load(SHIPPED.read_text())
-    maps = ("corpora", "degradations", "masks", "flows", "starts", "joins", "experiments", "baselines")
+    maps = (
+        "corpora",
+        "degradations",
+        "masks",
+        "flows",
+        "starts",
+        "joins",
+        "experiments",
+        "baselines",
+    )
     for name in maps:
         assert f"${{{name}}}" in text
         for entry in loaded[name]:
-            assert not re.search(rf"\b{entry}\b", text.split("stages:", 1)[1].replace("bicubic.py", "")), entry
+            assert not re.search(
+                rf"\b{entry}\b", text.split("stages:", 1)[1].replace("bicubic.py", "")
+            ), entry
     for name in loaded["tests"]:
         assert f"${{tests.{name}}}" in text
-    assert text.count("persist: true") == 1  # such a stage is never restored from the run cache, which suits only `code`
-    assert "cache: false" not in text  # `dvc repro --pull` would take such an output for pulled, and leave it missing
+    assert (
+        text.count("persist: true") == 1
+    )  # such a stage is never restored from the run cache, which suits only `code`
+    assert (
+        "cache: false" not in text
+    )  # `dvc repro --pull` would take such an output for pulled, and leave it missing

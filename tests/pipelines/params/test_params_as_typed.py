@@ -35,7 +35,11 @@ def faults(load, text):
 @pytest.mark.parametrize(
     ("place", "line", "word"),
     [
-        ("corpora", "mine: {kind: frames, source: clips, split: train, splits: {011: test}}", "011"),
+        (
+            "corpora",
+            "mine: {kind: frames, source: clips, split: train, splits: {011: test}}",
+            "011",
+        ),
         ("corpora", "mine: {kind: frames, source: 2024, split: train}", "2024"),
         ("corpora", "no: {kind: frames, source: clips, split: train}", "no"),
         (
@@ -48,7 +52,9 @@ def faults(load, text):
 def test_what_is_not_read_as_text(load, place, line, word):
     text = editing.with_entry(STARTER, [place], line)
     number = text[: text.index(line)].count("\n") + 1
-    assert faults(load, text) == [f"params.yaml: {word} in line {number} is not read as text: put it in quotes, '{word}'."]
+    assert faults(load, text) == [
+        f"params.yaml: {word} in line {number} is not read as text: put it in quotes, '{word}'."
+    ]
     load(text.replace(line, line.replace(word, f"'{word}'", 1)))
 
 
@@ -57,31 +63,48 @@ def test_a_leading_zero_is_not_octal(load):
 
 
 def test_all_mistakes_at_once(load):
-    first, second = faults(load, STARTER.replace("seed: 0", "sead: 0").replace("window: 100", "window: -1"))
+    first, second = faults(
+        load, STARTER.replace("seed: 0", "sead: 0").replace("window: 100", "window: -1")
+    )
     assert "did you mean 'seed'" in first and "window' is -1" in second
-    said = faults(load, STARTER.replace("method: basicvsr,", "method: basicvsx,").replace("[bicubic,", "[bicubik,"))
-    assert len(said) == 2 and "did you mean 'basicvsr'" in said[0] and "did you mean 'bicubic'" in said[1]
+    said = faults(
+        load,
+        STARTER.replace("method: basicvsr,", "method: basicvsx,").replace("[bicubic,", "[bicubik,"),
+    )
+    assert (
+        len(said) == 2
+        and "did you mean 'basicvsr'" in said[0]
+        and "did you mean 'bicubic'" in said[1]
+    )
 
 
 def test_splits_are_checked_before_any_stage(load):
     text = editing.with_entry(STARTER, ["corpora"], OWN).replace("corpus: parallax", "corpus: mine")
-    loaded = load(text.replace("    parallax: {split", "    mine: {split").replace("corpora: [parallax]", "corpora: [mine]"))
+    loaded = load(
+        text.replace("    parallax: {split", "    mine: {split").replace(
+            "corpora: [parallax]", "corpora: [mine]"
+        )
+    )
     with pytest.raises(
-        VSRError, match=r"no clip to validate on: hold one out.*\n.*no clips in the split 'test': set `split` to train"
+        VSRError,
+        match=r"no clip to validate on: hold one out.*\n.*no clips in the split 'test': set `split` to train",
     ):
         readiness.check(loaded, readiness.all_stages(loaded))
 
 
 def test_the_limit_of_a_file(tmp_path, monkeypatch):
     def nested(levels):
-        lines = [f"a{n}: &a{n} [{', '.join([f'*a{n - 1}' if n else 'x'] * 10)}]" for n in range(levels)]
+        lines = [
+            f"a{n}: &a{n} [{', '.join([f'*a{n - 1}' if n else 'x'] * 10)}]" for n in range(levels)
+        ]
         (tmp_path / "file").write_text("\n".join(lines))
         return tmp_path / "file"
 
     assert len(reading.read(nested(5))) == 5
     for levels in (6, 60):
         with pytest.raises(
-            VSRError, match="more than 1,000,000 values with its aliases written out: .* raise VSR_MAX_YAML_VALUES"
+            VSRError,
+            match="more than 1,000,000 values with its aliases written out: .* raise VSR_MAX_YAML_VALUES",
         ):
             reading.read(nested(levels))
     (tmp_path / "file").write_text("a: &a [*a]")

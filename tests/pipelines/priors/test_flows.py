@@ -59,14 +59,22 @@ def untrained(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[str]
         torch.manual_seed(3)
         network = getattr(optical_flow, name)(weights=None).eval()
         torch.save(network.state_dict(), tmp_path / f"{name}.pth")
-        published = weights.Weights("https://nowhere.example/", {f"{name}.pth": weights.digest(tmp_path / f"{name}.pth")}, "none")
+        published = weights.Weights(
+            "https://nowhere.example/",
+            {f"{name}.pth": weights.digest(tmp_path / f"{name}.pth")},
+            "none",
+        )
         monkeypatch.setitem(weights.REGISTRY, name, published)
         return network
 
     return make
 
 
-def write(folder: Path, clips: Mapping[str, list[Frame]] | list[Frame], scales: Mapping[str, float] | None = None) -> Store:
+def write(
+    folder: Path,
+    clips: Mapping[str, list[Frame]] | list[Frame],
+    scales: Mapping[str, float] | None = None,
+) -> Store:
     """A store of these clips, or of one clip `a`."""
     clips = {"a": clips} if isinstance(clips, list) else clips
     for name, frames in clips.items():
@@ -83,7 +91,9 @@ def moving(dx: int, dy: int, frames: int, height: int = 96, width: int = 136) ->
     """A photograph moved by whole pixels: frame t + 1 at p + (dx, dy) is frame t at p."""
     photo = data.astronaut()
     return [
-        np.ascontiguousarray(photo[150 - t * dy : 150 - t * dy + height, 150 - t * dx : 150 - t * dx + width])
+        np.ascontiguousarray(
+            photo[150 - t * dy : 150 - t * dy + height, 150 - t * dx : 150 - t * dx + width]
+        )
         for t in range(frames)
     ]
 
@@ -93,7 +103,12 @@ def estimated(model: flows.Model, frames: list[np.ndarray]) -> list[Frame]:
 
 
 def columns(forward: np.ndarray, backward: np.ndarray, hidden: np.ndarray) -> Frame:
-    return {"flow_forward": forward, "flow_backward": backward, "occlusion_forward": hidden, "occlusion_backward": hidden}
+    return {
+        "flow_forward": forward,
+        "flow_backward": backward,
+        "occlusion_forward": hidden,
+        "occlusion_backward": hidden,
+    }
 
 
 # ---------------------------------------------------------------- the columns
@@ -120,7 +135,9 @@ def test_occlusion_is_its_formula(seed: int) -> None:
         outside = not (-0.5 <= x + u <= width - 0.5 and -0.5 <= y + v <= height - 0.5)
         expected[n, y, x] = gap > bound or outside
         near[n, y, x] = abs(gap - bound) < 1e-4
-    got = flows.occluded(*(torch.from_numpy(field).permute(0, 3, 1, 2) for field in (flow, back))).numpy()
+    got = flows.occluded(
+        *(torch.from_numpy(field).permute(0, 3, 1, 2) for field in (flow, back))
+    ).numpy()
     assert np.array_equal(got[~near], expected[~near])
 
 
@@ -134,13 +151,25 @@ def test_columns_and_ends(tmp_path: Path) -> None:
         assert isinstance(frame, dict)
         assert frame["flow_forward"].shape == frame["flow_backward"].shape == (96, 136, 2)
         assert frame["flow_forward"].dtype == np.float32
-        assert frame["occlusion_forward"].shape == (96, 136) and frame["occlusion_forward"].dtype == np.bool_
+        assert (
+            frame["occlusion_forward"].shape == (96, 136)
+            and frame["occlusion_forward"].dtype == np.bool_
+        )
     assert not found[-1]["flow_forward"].any() and found[-1]["occlusion_forward"].all()
     assert not found[0]["flow_backward"].any() and found[0]["occlusion_backward"].all()
     assert attributes.parameters == {"backend": "dis", "preset": "medium", "enlarge": 1}
-    assert (attributes.split, attributes.height, attributes.width, attributes.source) == ("test", 96, 136, "a.mp4")
+    assert (attributes.split, attributes.height, attributes.width, attributes.source) == (
+        "test",
+        96,
+        136,
+        "a.mp4",
+    )
     again = estimated(DIS, list(store.frames("a")))
-    assert all(np.array_equal(one[key], two[key]) for one, two in zip(found, again, strict=True) for key in one)
+    assert all(
+        np.array_equal(one[key], two[key])
+        for one, two in zip(found, again, strict=True)
+        for key in one
+    )
 
 
 def test_networks_find_the_motion_of_each_clip_on_any_number_of_threads() -> None:
@@ -161,8 +190,12 @@ def test_networks_search_frames_of_any_size(size: tuple[int, int]) -> None:
         assert flow.shape == (1, 1, 2, *size) and flow.isfinite().all()
 
 
-@pytest.mark.parametrize(("frames", "batch"), [(1, 3), (2, 3), (4, 3), (5, 3), (7, 3), (8, 3), (5, 1)])
-def test_all_pairs_come_once_and_few_frames_are_held(monkeypatch: pytest.MonkeyPatch, frames: int, batch: int) -> None:
+@pytest.mark.parametrize(
+    ("frames", "batch"), [(1, 3), (2, 3), (4, 3), (5, 3), (7, 3), (8, 3), (5, 1)]
+)
+def test_all_pairs_come_once_and_few_frames_are_held(
+    monkeypatch: pytest.MonkeyPatch, frames: int, batch: int
+) -> None:
     """An estimator that returns the difference of its frames, so that the flow is known for any batch size."""
     taken = 0
 
@@ -184,7 +217,9 @@ def test_all_pairs_come_once_and_few_frames_are_held(monkeypatch: pytest.MonkeyP
         assert taken <= index + 1 + batch
         ahead = 2 * index + 1 if index + 1 < frames else 0
         behind = 1 - 2 * index if index else 0
-        assert np.allclose(frame["flow_forward"], ahead / 1e3) and np.allclose(frame["flow_backward"], behind / 1e3)
+        assert np.allclose(frame["flow_forward"], ahead / 1e3) and np.allclose(
+            frame["flow_backward"], behind / 1e3
+        )
     assert taken == frames == index + 1
 
 
@@ -217,7 +252,10 @@ def test_dis_finds_a_shift(dx: int, dy: int) -> None:
 
 
 def test_dis_sees_no_motion_in_one_colour() -> None:
-    assert not any(frame["flow_forward"].any() for frame in estimated(DIS, [np.full((40, 52, 3), 90, np.uint8)] * 3))
+    assert not any(
+        frame["flow_forward"].any()
+        for frame in estimated(DIS, [np.full((40, 52, 3), 90, np.uint8)] * 3)
+    )
 
 
 def test_frames_too_small_for_dis() -> None:
@@ -242,7 +280,9 @@ def test_raft_padding(size: tuple[int, int]) -> None:
 @pytest.mark.parametrize("name", ["raft_small", "raft_large"])
 @pytest.mark.parametrize("enlarge", [1, 2])
 def test_raft_is_torchvisions_pair_by_pair(
-    untrained: Callable[[str], torch.nn.Module], name: Literal["raft_small", "raft_large"], enlarge: int
+    untrained: Callable[[str], torch.nn.Module],
+    name: Literal["raft_small", "raft_large"],
+    enlarge: int,
 ) -> None:
     """For sizes without padding: torchvision's transforms, one pair and direction at a time, and block means as loops."""
     network = untrained(name)
@@ -250,13 +290,18 @@ def test_raft_is_torchvisions_pair_by_pair(
     frames = moving(3, 1, 3, 128 // enlarge, 144 // enlarge)
 
     def between(one: np.ndarray, two: np.ndarray) -> np.ndarray:
-        pair = [torch.from_numpy(frame).permute(2, 0, 1)[None].float() / 255 for frame in (one, two)]
+        pair = [
+            torch.from_numpy(frame).permute(2, 0, 1)[None].float() / 255 for frame in (one, two)
+        ]
         pair = [imresize(frame, enlarge) for frame in pair] if enlarge > 1 else pair
         with torch.no_grad():
             fine = network(*prepare(*pair), num_flow_updates=2)[-1][0].permute(1, 2, 0).numpy()
         coarse = np.zeros((*one.shape[:2], 2), np.float32)
         for y, x in np.ndindex(*one.shape[:2]):
-            coarse[y, x] = fine[y * enlarge : (y + 1) * enlarge, x * enlarge : (x + 1) * enlarge].mean((0, 1)) / enlarge
+            coarse[y, x] = (
+                fine[y * enlarge : (y + 1) * enlarge, x * enlarge : (x + 1) * enlarge].mean((0, 1))
+                / enlarge
+            )
         return coarse
 
     model = params.Raft(backend="raft", weights=name, updates=2, enlarge=enlarge, batch=4)
@@ -275,11 +320,18 @@ def test_the_correlation_pyramid_is_torchvisions() -> None:
     for first, second in (maps, maps.flip(0)):
         ours.build_pyramid(first, second)
         theirs.build_pyramid(first, second)
-        assert all(torch.equal(*levels) for levels in zip(ours.corr_pyramid, theirs.corr_pyramid, strict=True))
+        assert all(
+            torch.equal(*levels)
+            for levels in zip(ours.corr_pyramid, theirs.corr_pyramid, strict=True)
+        )
 
 
-@pytest.mark.parametrize(("size", "enlarge"), [((1, 1), 1), ((8, 8), 4), ((13, 30), 3), ((54, 97), 2), ((127, 131), 1)])
-def test_raft_takes_any_size(untrained: Callable[[str], torch.nn.Module], size: tuple[int, int], enlarge: int) -> None:
+@pytest.mark.parametrize(
+    ("size", "enlarge"), [((1, 1), 1), ((8, 8), 4), ((13, 30), 3), ((54, 97), 2), ((127, 131), 1)]
+)
+def test_raft_takes_any_size(
+    untrained: Callable[[str], torch.nn.Module], size: tuple[int, int], enlarge: int
+) -> None:
     untrained("raft_small")
     frames = list(np.random.default_rng(0).integers(0, 256, (3, *size, 3), np.uint8))
     found = estimated(RAFT.model_copy(update={"updates": 1, "enlarge": enlarge}), frames)
@@ -291,10 +343,16 @@ def test_raft_takes_any_size(untrained: Callable[[str], torch.nn.Module], size: 
 
 
 @pytest.mark.parametrize("model", [DIS, RAFT], ids=["dis", "raft"])
-def test_a_lone_frame_has_no_flow(untrained: Callable[[str], torch.nn.Module], tmp_path: Path, model: flows.Model) -> None:
+def test_a_lone_frame_has_no_flow(
+    untrained: Callable[[str], torch.nn.Module], tmp_path: Path, model: flows.Model
+) -> None:
     untrained("raft_small")
     found = estimated(model, moving(0, 0, 1))
-    assert len(found) == 1 and found[0]["occlusion_forward"].all() and not found[0]["flow_backward"].any()
+    assert (
+        len(found) == 1
+        and found[0]["occlusion_forward"].all()
+        and not found[0]["flow_backward"].any()
+    )
     assert set(flows.summary(write(tmp_path, found, flows.SCALES)).values()) == {0.0}
 
 
@@ -308,7 +366,8 @@ def test_too_little_memory_is_told(
 
     monkeypatch.setattr(optical_flow.raft.UpdateBlock, "forward", full)
     with pytest.raises(
-        VSRError, match="runs out of memory for RAFT on 2 pairs of 272x192, with enlarge 2: lower `batch` or `enlarge`"
+        VSRError,
+        match="runs out of memory for RAFT on 2 pairs of 272x192, with enlarge 2: lower `batch` or `enlarge`",
     ):
         estimated(RAFT.model_copy(update={"enlarge": 2}), moving(0, 0, 3))
 
@@ -316,7 +375,9 @@ def test_too_little_memory_is_told(
 @pytest.mark.slow
 @pytest.mark.parametrize(("dx", "dy", "enlarge"), [(3, -2, 1), (-6, 4, 1), (2, 1, 2)])
 def test_raft_finds_a_shift(raft: params.Raft, dx: int, dy: int, enlarge: int) -> None:
-    found = estimated(raft.model_copy(update={"enlarge": enlarge}), moving(dx, dy, 2))  # 96 high: padded to 128
+    found = estimated(
+        raft.model_copy(update={"enlarge": enlarge}), moving(dx, dy, 2)
+    )  # 96 high: padded to 128
     assert np.linalg.norm(found[0]["flow_forward"][8:-8, 8:-8] - (dx, dy), axis=-1).mean() < 0.4
     assert np.linalg.norm(found[1]["flow_backward"][8:-8, 8:-8] + (dx, dy), axis=-1).mean() < 0.4
     assert found[0]["occlusion_forward"][8:-8, 8:-8].mean() < 0.05
@@ -332,7 +393,10 @@ def test_raft_sees_hardly_any_motion_in_one_colour(raft: params.Raft) -> None:
 @pytest.mark.slow
 def test_the_batch_does_not_matter(raft: params.Raft) -> None:
     frames = moving(2, 1, 6, 70, 90)
-    one, four = (estimated(raft.model_copy(update={"enlarge": 2, "batch": batch}), frames) for batch in (1, 4))
+    one, four = (
+        estimated(raft.model_copy(update={"enlarge": 2, "batch": batch}), frames)
+        for batch in (1, 4)
+    )
     for a, b in zip(one, four, strict=True):
         for key in flows.SCALES:
             assert np.abs(a[key] - b[key]).max() < flows.SCALES[key] / 4
@@ -345,7 +409,13 @@ def test_the_batch_does_not_matter(raft: params.Raft) -> None:
 def rendered(tmp_path_factory: pytest.TempPathFactory) -> tuple[Store, Store]:
     """LR frames of a parallax clip under bicubic x4, and its exact flow."""
     corpus = params.Parallax(
-        kind="parallax", source="pipelines/clips/parallax", seed=0, height=216, width=384, frames=3, clips={"test": 1}
+        kind="parallax",
+        source="pipelines/clips/parallax",
+        seed=0,
+        height=216,
+        width=384,
+        frames=3,
+        clips={"test": 1},
     )
     name = parallax.clips(corpus)[0][0]
     frames = list(parallax.render(corpus, name))
@@ -355,7 +425,9 @@ def rendered(tmp_path_factory: pytest.TempPathFactory) -> tuple[Store, Store]:
         small = imresize(torch.from_numpy(frame["rgb"]).permute(2, 0, 1).double(), 0.25)
         lr.append({"rgb": small.round().clamp(0, 255).byte().permute(1, 2, 0).contiguous().numpy()})
     keys = ("flow_forward", "flow_backward", "occlusion_forward", "occlusion_backward")
-    truth = write(folder / "hr", [{key: frame[key] for key in keys} for frame in frames], parallax.SCALES)
+    truth = write(
+        folder / "hr", [{key: frame[key] for key in keys} for frame in frames], parallax.SCALES
+    )
     return write(folder / "lr", lr), truth
 
 
@@ -370,7 +442,9 @@ def test_dis_against_exact_flow(rendered: tuple[Store, Store], tmp_path: Path) -
 
 
 @pytest.mark.slow
-def test_enlarged_raft_against_exact_flow(rendered: tuple[Store, Store], raft: params.Raft, tmp_path: Path) -> None:
+def test_enlarged_raft_against_exact_flow(
+    rendered: tuple[Store, Store], raft: params.Raft, tmp_path: Path
+) -> None:
     """On small frames, RAFT is worse than DIS without enlargement, and far better with it."""
     plain, _ = errors(raft, *rendered, tmp_path / "1")
     every, visible = errors(raft.model_copy(update={"enlarge": 4}), *rendered, tmp_path / "4")
@@ -415,10 +489,15 @@ def test_endpoint_error_per_axis(tmp_path: Path) -> None:
 def test_flows_that_cannot_be_compared(tmp_path: Path) -> None:
     def of(name: str, height: int, width: int, frames: int = 3, clip: str = "a") -> Store:
         field, hidden = np.zeros((height, width, 2), np.float32), np.zeros((height, width), bool)
-        return write(tmp_path / name, {clip: [columns(field, field, hidden)] * frames}, flows.SCALES)
+        return write(
+            tmp_path / name, {clip: [columns(field, field, hidden)] * frames}, flows.SCALES
+        )
 
     truth, lr = of("hr", 24, 33), of("lr", 6, 8)
-    assert flows.why_incomparable(lr, truth, 4) is None and flows.why_incomparable(truth, truth, 1) is None
+    assert (
+        flows.why_incomparable(lr, truth, 4) is None
+        and flows.why_incomparable(truth, truth, 1) is None
+    )
     for made, scale, said in (
         (lr, 2, "clip 'a' of .* is 33x24, which at scale 2 does not give 8x6: use the scale"),
         (lr, 2.5, "no exact flow at scale 2.5"),
@@ -464,14 +543,26 @@ def test_warping_error_of_known_motion(tmp_path: Path) -> None:
     exact = write(tmp_path / "exact", [columns(ahead, -ahead, outside)] * 3, flows.SCALES)
     none = write(tmp_path / "none", [columns(0 * ahead, 0 * ahead, outside)] * 3, flows.SCALES)
     found = warping_error(frames, {"exact": exact, "none": none})
-    between = np.mean([np.abs(luma(one) - luma(two))[~outside].mean() for one, two in zip(images, images[1:], strict=False)])
+    between = np.mean(
+        [
+            np.abs(luma(one) - luma(two))[~outside].mean()
+            for one, two in zip(images, images[1:], strict=False)
+        ]
+    )
     assert found["exact"] == pytest.approx(0, abs=1e-9)
     assert found["none"] == pytest.approx(found["still"]) == pytest.approx(between)
     more = outside.copy()
     more[:, :12] = True  # what one calls occluded is left out for all
     half = write(tmp_path / "half", [columns(ahead, -ahead, more)] * 3, flows.SCALES)
-    rest = np.mean([np.abs(luma(one) - luma(two))[~more].mean() for one, two in zip(images, images[1:], strict=False)])
+    rest = np.mean(
+        [
+            np.abs(luma(one) - luma(two))[~more].mean()
+            for one, two in zip(images, images[1:], strict=False)
+        ]
+    )
     assert warping_error(frames, {"half": half, "none": none})["none"] == pytest.approx(rest)
-    blind = write(tmp_path / "blind", [columns(ahead, ahead, np.ones_like(outside))] * 3, flows.SCALES)
+    blind = write(
+        tmp_path / "blind", [columns(ahead, ahead, np.ones_like(outside))] * 3, flows.SCALES
+    )
     with pytest.raises(VSRError, match="every pixel of .* is occluded in one of exact, blind"):
         warping_error(frames, {"exact": exact, "blind": blind})

@@ -21,7 +21,9 @@ from pipelines.priors import masks
 from pipelines.support.errors import VSRError
 from tests.support.networks.tiny_sam import NETWORKS, THRESHOLDS, sam2_network, sam2_parts
 
-FELZENSZWALB = params.Felzenszwalb(backend="felzenszwalb", scale=60, sigma=0.6, min_size=24, max_masks=64)
+FELZENSZWALB = params.Felzenszwalb(
+    backend="felzenszwalb", scale=60, sigma=0.6, min_size=24, max_masks=64
+)
 
 
 @pytest.fixture(autouse=True)
@@ -35,7 +37,9 @@ def _one_thread() -> Iterator[None]:
 
 def write(folder: Path, frames: list[Frame]) -> Store:
     """A store of one clip `a`."""
-    height, width = frames[0]["masks"].shape[1:] if "masks" in frames[0] else frames[0]["rgb"].shape[:2]
+    height, width = (
+        frames[0]["masks"].shape[1:] if "masks" in frames[0] else frames[0]["rgb"].shape[:2]
+    )
     with ClipWriter(folder / "parts", "a") as writer:
         for frame in frames:
             writer.append(frame)
@@ -52,7 +56,9 @@ def run(model: masks.Model, store: Store) -> tuple[list[Frame], ClipAttributes]:
 
 def photograph(height: int = 47, width: int = 64) -> np.ndarray:
     photo = data.astronaut()
-    return np.ascontiguousarray(photo[:: len(photo) // height, :: len(photo) // width][:height, :width])
+    return np.ascontiguousarray(
+        photo[:: len(photo) // height, :: len(photo) // width][:height, :width]
+    )
 
 
 # ---------------------------------------------------------------- what is kept, in which order
@@ -64,7 +70,9 @@ def test_largest_is_a_plain_sort(candidates: int, count: int, seed: int) -> None
     """By area, then by the pixels themselves, read row by row, then by the score."""
     rng = np.random.default_rng(seed)
     field = rng.random((candidates, 3, 4)) < rng.choice([0.0, 0.2, 0.5])
-    field[candidates // 2 :] = field[: candidates - candidates // 2]  # some come twice, with other scores
+    field[candidates // 2 :] = field[
+        : candidates - candidates // 2
+    ]  # some come twice, with other scores
     scores = rng.integers(0, 3, candidates).astype(np.float32)
     rows = [
         (-mask.sum(), [not pixel for pixel in mask.ravel().tolist()], -score, index)
@@ -91,7 +99,13 @@ def test_masks_come_back_from_the_store(tmp_path: Path) -> None:
     store = write(tmp_path, frames)
     assert np.array_equal(store.frame("a", 0, "masks"), two)
     assert store.frame("a", 1, "masks").shape == (0, 5, 6)
-    expected = {"masks_mean": 1.0, "masks_min": 0.0, "masks_max": 2.0, "coverage": 18 / 30 / 2, "few": 1.0}
+    expected = {
+        "masks_mean": 1.0,
+        "masks_min": 0.0,
+        "masks_max": 2.0,
+        "coverage": 18 / 30 / 2,
+        "few": 1.0,
+    }
     assert masks.summary(store) == pytest.approx(expected)
 
 
@@ -111,7 +125,12 @@ def test_felzenszwalb_parts_the_frame(tmp_path: Path) -> None:
     assert got[0, 5, 55] and got[1, 20, 5] and got[2, 20, 40]
     assert (got.sum(0) == 1).all() and np.isnan(found[0]["scores"]).all()
     assert attributes.parameters == sharp.model_dump()
-    assert (attributes.split, attributes.height, attributes.width, attributes.source) == ("test", 40, 60, "a.mp4")
+    assert (attributes.split, attributes.height, attributes.width, attributes.source) == (
+        "test",
+        40,
+        60,
+        "a.mp4",
+    )
 
 
 def test_felzenszwalb_keeps_the_largest(tmp_path: Path) -> None:
@@ -147,7 +166,9 @@ def model(request: pytest.FixtureRequest, folders: Path) -> params.Sam:
     )
 
 
-def slow_candidates(folder: Path, frame: np.ndarray, model: params.Sam) -> list[tuple[np.ndarray, float]]:
+def slow_candidates(
+    folder: Path, frame: np.ndarray, model: params.Sam
+) -> list[tuple[np.ndarray, float]]:
     """The logits at the frame's size and the predicted IoU of every mask, one point at a time."""
     from torchvision.transforms.v2.functional import resize
     from transformers import Sam2Model, SamModel
@@ -156,9 +177,17 @@ def slow_candidates(folder: Path, frame: np.ndarray, model: params.Sam) -> list[
     side = 64
     height, width = frame.shape[:2]
     scale = side / max(height, width)
-    size = (int(height * scale + 0.5), int(width * scale + 0.5)) if model.backend == "sam" else (side, side)
-    image = resize(torch.from_numpy(frame).permute(2, 0, 1), list(size), antialias=True).float() / 255
-    image = (image - torch.tensor([0.485, 0.456, 0.406])[:, None, None]) / torch.tensor([0.229, 0.224, 0.225])[:, None, None]
+    size = (
+        (int(height * scale + 0.5), int(width * scale + 0.5))
+        if model.backend == "sam"
+        else (side, side)
+    )
+    image = (
+        resize(torch.from_numpy(frame).permute(2, 0, 1), list(size), antialias=True).float() / 255
+    )
+    image = (image - torch.tensor([0.485, 0.456, 0.406])[:, None, None]) / torch.tensor(
+        [0.229, 0.224, 0.225]
+    )[:, None, None]
     padded = torch.zeros(1, 3, side, side)
     padded[0, :, : size[0], : size[1]] = image
     found = []
@@ -176,7 +205,9 @@ def slow_candidates(folder: Path, frame: np.ndarray, model: params.Sam) -> list[
                 )
                 logits = out.pred_masks[0]
                 if model.backend == "sam":
-                    logits = torch.nn.functional.interpolate(logits, (side, side), mode="bilinear", align_corners=False)
+                    logits = torch.nn.functional.interpolate(
+                        logits, (side, side), mode="bilinear", align_corners=False
+                    )
                 logits = torch.nn.functional.interpolate(
                     logits[..., : size[0], : size[1]] if model.backend == "sam" else logits,
                     (height, width),
@@ -187,20 +218,30 @@ def slow_candidates(folder: Path, frame: np.ndarray, model: params.Sam) -> list[
     return found
 
 
-def slow_filter(found: list[tuple[np.ndarray, float]], model: params.Sam) -> tuple[np.ndarray, np.ndarray]:
+def slow_filter(
+    found: list[tuple[np.ndarray, float]], model: params.Sam
+) -> tuple[np.ndarray, np.ndarray]:
     """Thresholds and non-maximum suppression as plain loops, then `largest`."""
     good = []
     for logit, iou in found:
         mask = logit > 0
         union = int((logit > -1).sum())
-        if iou > model.pred_iou_threshold and union and (logit > 1).sum() / union >= model.stability_threshold:
+        if (
+            iou > model.pred_iou_threshold
+            and union
+            and (logit > 1).sum() / union >= model.stability_threshold
+        ):
             ys, xs = np.nonzero(mask)
             good.append((mask, iou, (xs.min(), ys.min(), xs.max(), ys.max())))
     kept: list = []
     for mask, iou, box in sorted(good, key=lambda entry: -entry[1]):
         if all(overlap(box, other) <= model.nms_threshold for _, _, other in kept):
             kept.append((mask, iou, box))
-    return masks.largest(np.array([mask for mask, _, _ in kept]), np.array([iou for _, iou, _ in kept]), model.max_masks)
+    return masks.largest(
+        np.array([mask for mask, _, _ in kept]),
+        np.array([iou for _, iou, _ in kept]),
+        model.max_masks,
+    )
 
 
 def overlap(a: tuple, b: tuple) -> float:
@@ -240,7 +281,12 @@ def test_sam_is_the_papers_mask_generation(
 def test_a_point_may_make_one_mask(model: params.Sam) -> None:
     """64 candidates, of which the same thresholds keep some."""
     single = model.model_copy(
-        update={"masks_per_point": 1, "pred_iou_threshold": 1e-9, "stability_threshold": 0.5, "nms_threshold": 1.0}
+        update={
+            "masks_per_point": 1,
+            "pred_iou_threshold": 1e-9,
+            "stability_threshold": 0.5,
+            "nms_threshold": 1.0,
+        }
     )
     frame = photograph(47, 64)
     candidates = slow_candidates(Path(model.weights), frame, single)
@@ -262,7 +308,9 @@ def test_sam_agrees_with_the_pipeline_of_transformers(tmp_path: Path, model: par
     else:
         network, processor = Sam2Model, Sam2ImageProcessor(size=size)
     generate = MaskGenerationPipeline(
-        model=network.from_pretrained(model.weights).eval(), image_processor=processor, device=torch.device("cpu")
+        model=network.from_pretrained(model.weights).eval(),
+        image_processor=processor,
+        device=torch.device("cpu"),
     )
     frame = photograph(50, 50)
     theirs = generate(
@@ -273,11 +321,16 @@ def test_sam_agrees_with_the_pipeline_of_transformers(tmp_path: Path, model: par
         crops_nms_thresh=model.nms_threshold,
     )
     found, _ = run(model, write(tmp_path, [{"rgb": frame}]))
-    close(found[0], *masks.largest(np.stack(theirs["masks"]).astype(bool), theirs["scores"].numpy(), 64))
+    close(
+        found[0],
+        *masks.largest(np.stack(theirs["masks"]).astype(bool), theirs["scores"].numpy(), 64),
+    )
 
 
 @pytest.mark.slow
-def test_neither_the_batch_nor_a_second_time_changes_the_masks(tmp_path: Path, model: params.Sam) -> None:
+def test_neither_the_batch_nor_a_second_time_changes_the_masks(
+    tmp_path: Path, model: params.Sam
+) -> None:
     model = model.model_copy(update={"nms_threshold": 1.0})
     store = write(tmp_path, [{"rgb": photograph()}, {"rgb": photograph()[::-1].copy()}])
     first, _ = run(model, store)
@@ -287,7 +340,11 @@ def test_neither_the_batch_nor_a_second_time_changes_the_masks(tmp_path: Path, m
         for one, two in zip(first, again, strict=True):
             close(two, one["masks"], one["scores"])
     again, _ = run(model, store)
-    assert all(np.array_equal(one[key], two[key]) for one, two in zip(first, again, strict=True) for key in one)
+    assert all(
+        np.array_equal(one[key], two[key])
+        for one, two in zip(first, again, strict=True)
+        for key in one
+    )
 
 
 def test_sam_keeps_at_most_so_many(tmp_path: Path, model: params.Sam) -> None:
@@ -314,7 +371,10 @@ def test_provenance_knows_a_folder_by_what_it_holds(tmp_path: Path, model: param
     sha256 = hashlib.sha256((Path(model.weights) / "model.safetensors").read_bytes()).hexdigest()
     changes = {"weights": "local", "model_type": model.backend, "sha256": sha256}
     assert attributes.parameters == {**model.model_dump(exclude_none=True), **changes}
-    assert weights.provenance(model.model_copy(update={"weights": str(tmp_path / "elsewhere")})) == attributes.parameters
+    assert (
+        weights.provenance(model.model_copy(update={"weights": str(tmp_path / "elsewhere")}))
+        == attributes.parameters
+    )
 
 
 def test_a_published_name_is_the_same_as_its_folder(
@@ -323,7 +383,11 @@ def test_a_published_name_is_the_same_as_its_folder(
     sha256 = weights.digest(folders / model.backend)
     config = hashlib.sha256((folders / model.backend / "config.json").read_bytes()).hexdigest()
     files = {"config.json": config, "model.safetensors": sha256}
-    monkeypatch.setitem(weights.REGISTRY, model.backend, weights.Weights("http://127.0.0.1:9/", files, "none", folder=True))
+    monkeypatch.setitem(
+        weights.REGISTRY,
+        model.backend,
+        weights.Weights("http://127.0.0.1:9/", files, "none", folder=True),
+    )
     monkeypatch.setenv("VSR_WEIGHTS", str(folders))
     named = model.model_copy(update={"weights": model.backend})
     store = write(tmp_path, [{"rgb": photograph()}])
@@ -358,9 +422,17 @@ def test_sam2_runs_as_it_is_published(tmp_path: Path, folders: Path) -> None:
     loaded = video.load_state_dict(image.state_dict(), strict=False)
     assert not loaded.unexpected_keys
     video.save_pretrained(tmp_path / "video")
-    assert json.loads((tmp_path / "video" / "config.json").read_text())["model_type"] == "sam2_video"
+    assert (
+        json.loads((tmp_path / "video" / "config.json").read_text())["model_type"] == "sam2_video"
+    )
     likely, stable = THRESHOLDS["sam2"]
-    same = {"points_per_side": 8, "masks_per_point": 3, "nms_threshold": 0.7, "max_masks": 64, "batch": 64}
+    same = {
+        "points_per_side": 8,
+        "masks_per_point": 3,
+        "nms_threshold": 0.7,
+        "max_masks": 64,
+        "batch": 64,
+    }
     same |= {"backend": "sam2", "pred_iou_threshold": likely, "stability_threshold": stable}
     store = write(tmp_path, [{"rgb": photograph()}])
     found, attributes = run(params.Sam(weights=str(tmp_path / "video"), **same), store)  # type: ignore[arg-type]
@@ -371,7 +443,10 @@ def test_sam2_runs_as_it_is_published(tmp_path: Path, folders: Path) -> None:
 
 def test_another_network_is_told(tmp_path: Path, model: params.Sam, folders: Path) -> None:
     other = {"sam": "sam2", "sam2": "sam"}[model.backend]
-    with pytest.raises(VSRError, match=f"has the model_type '{other}', which the backend '{model.backend}' cannot load"):
+    with pytest.raises(
+        VSRError,
+        match=f"has the model_type '{other}', which the backend '{model.backend}' cannot load",
+    ):
         masks.Masks(model.model_copy(update={"weights": str(folders / other)}), "cpu")
     shutil.copytree(model.weights, tmp_path / "bert")
     (tmp_path / "bert" / "config.json").write_text(json.dumps({"model_type": "bert"}))
@@ -387,7 +462,11 @@ def test_damaged_weights_are_told(tmp_path: Path, model: params.Sam) -> None:
     damaged = model.model_copy(update={"weights": str(folder)})
     whole = load_file(folder / "model.safetensors")
     name = next(name for name in whole if name.startswith("mask_decoder"))
-    save_file({key: value for key, value in whole.items() if key != name}, folder / "model.safetensors", {"format": "pt"})
+    save_file(
+        {key: value for key, value in whole.items() if key != name},
+        folder / "model.safetensors",
+        {"format": "pt"},
+    )
     with pytest.raises(VSRError, match=f"lacks 1 of the parameters of .*, first {name}"):
         masks.Masks(damaged, "cpu")
     save_file({**whole, name: torch.zeros(3, 3)}, folder / "model.safetensors", {"format": "pt"})

@@ -17,7 +17,9 @@ from pipelines.runtime.tracking.priors import EXPERIMENT, tracked
 from pipelines.support.errors import VSRError
 from stages import flows as flows_stage
 
-FELZENSZWALB = params.Felzenszwalb(backend="felzenszwalb", scale=60, sigma=0.6, min_size=24, max_masks=64)
+FELZENSZWALB = params.Felzenszwalb(
+    backend="felzenszwalb", scale=60, sigma=0.6, min_size=24, max_masks=64
+)
 DIGEST = "d41d8cd98f00b204e9800998ecf8427e.dir"
 
 
@@ -40,7 +42,12 @@ def uniform(size: tuple[int, int], flow: tuple[float, float]) -> Frame:
     field = np.broadcast_to(np.array(flow, np.float32), (*size, 2))
     hidden = np.zeros(size, bool)
     hidden[0] = True
-    return {"flow_forward": field, "flow_backward": -field, "occlusion_forward": hidden, "occlusion_backward": hidden}
+    return {
+        "flow_forward": field,
+        "flow_backward": -field,
+        "occlusion_forward": hidden,
+        "occlusion_backward": hidden,
+    }
 
 
 def colours(image: np.ndarray) -> set[tuple[int, ...]]:
@@ -78,7 +85,10 @@ def test_the_legend_is_the_flow_from_its_centre() -> None:
     assert disc.shape == (101, 101, 3)
     for x, y in ((80, 50), (20, 50), (50, 85), (61, 39), (50, 50)):
         field = np.array([[[(x - 50) / 50.5, (y - 50) / 50.5]]], np.float32)
-        assert np.abs(disc[y, x].astype(int) - picture.flow_colours(field, longest=1.0)[0, 0]).max() <= 1
+        assert (
+            np.abs(disc[y, x].astype(int) - picture.flow_colours(field, longest=1.0)[0, 0]).max()
+            <= 1
+        )
     assert (disc[0, 0] == 255).all() and (disc[-1, -1] == 255).all()
 
 
@@ -93,8 +103,13 @@ def test_occlusions_are_red_and_the_rest_is_grey() -> None:
 
 
 @pytest.mark.sampled(3)
-@pytest.mark.parametrize(("size", "expected"), [((54, 96), (270, 480)), ((480, 640), (480, 640)), ((1080, 1920), (540, 960))])
-def test_frames_are_fitted_by_whole_factors(size: tuple[int, int], expected: tuple[int, int]) -> None:
+@pytest.mark.parametrize(
+    ("size", "expected"),
+    [((54, 96), (270, 480)), ((480, 640), (480, 640)), ((1080, 1920), (540, 960))],
+)
+def test_frames_are_fitted_by_whole_factors(
+    size: tuple[int, int], expected: tuple[int, int]
+) -> None:
     image = np.random.default_rng(0).integers(0, 4, (*size, 3), np.uint8)
     out = picture.resized(image)
     assert out.shape == (*expected, 3)
@@ -115,14 +130,24 @@ def test_pictures_of_three_clips(tmp_path: Path) -> None:
     frames = write(tmp_path / "frames", {name: [grey(size)] * 5 for name in names}, size)
     mask = np.zeros((1, *size), bool)
     mask[0, :24] = True
-    one, none = {"masks": mask, "scores": np.ones(1, np.float32)}, {"masks": mask[:0], "scores": np.ones(0, np.float32)}
+    one, none = (
+        {"masks": mask, "scores": np.ones(1, np.float32)},
+        {"masks": mask[:0], "scores": np.ones(0, np.float32)},
+    )
     made = write(tmp_path / "masks", {name: [none, none, one, none, none] for name in names}, size)
     pictures = picture.mask_pictures(frames, made)
     assert list(pictures) == ["clip a", "clip d", "clip g"]
     for image in pictures.values():
-        left, right = image[24:, :320], image[24:, 328:]  # 5 times as large, the frame in the middle
+        left, right = (
+            image[24:, :320],
+            image[24:, 328:],
+        )  # 5 times as large, the frame in the middle
         assert (left == 100).all()
-        assert (right[120:] == 100).all() and len(colours(right[:120])) == 1 and right[0, 0].max() > 150
+        assert (
+            (right[120:] == 100).all()
+            and len(colours(right[:120])) == 1
+            and right[0, 0].max() > 150
+        )
     made = write(tmp_path / "flows", {name: [uniform(size, (3, 0))] * 5 for name in names}, size)
     pictures = picture.flow_pictures(frames, made)
     assert list(pictures) == ["clip a", "clip d", "clip g"]
@@ -156,9 +181,20 @@ def where(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
 
 @pytest.mark.slow
 def test_a_prior_has_one_run(tmp_path: Path, where: str) -> None:
-    stage = Stage("masks@toy", tmp_path, "0123456789abcdef", {}, {"data/lr/toy/bi_x4": DIGEST}, (), tmp_path / "work")
+    stage = Stage(
+        "masks@toy",
+        tmp_path,
+        "0123456789abcdef",
+        {},
+        {"data/lr/toy/bi_x4": DIGEST},
+        (),
+        tmp_path / "work",
+    )
     entry = params.FramesPrior(prior="segments", frames="lr/toy/bi_x4")
-    with pytest.raises(RuntimeError), tracked(stage, "masks", entry, weights.provenance(FELZENSZWALB), ["toy"]):
+    with (
+        pytest.raises(RuntimeError),
+        tracked(stage, "masks", entry, weights.provenance(FELZENSZWALB), ["toy"]),
+    ):
         raise RuntimeError
     client = MlflowClient(where)
     experiment = client.get_experiment_by_name(EXPERIMENT)
@@ -173,7 +209,10 @@ def test_a_prior_has_one_run(tmp_path: Path, where: str) -> None:
     (kept,) = client.search_runs(of)
     assert (kept.info.run_name, kept.info.status) == ("segments bi_x4", "FINISHED")
     assert kept.data.metrics == {"masks_mean": 3.0}
-    assert kept.data.params["backend"] == "felzenszwalb" and kept.data.params["frames"] == "lr/toy/bi_x4"
+    assert (
+        kept.data.params["backend"] == "felzenszwalb"
+        and kept.data.params["frames"] == "lr/toy/bi_x4"
+    )
     tags = {key: value for key, value in kept.data.tags.items() if key.startswith("vsr.")}
     assert tags == {
         "vsr.run_key": stage.run_key,
@@ -183,12 +222,22 @@ def test_a_prior_has_one_run(tmp_path: Path, where: str) -> None:
         "vsr.degradation": "bi_x4",
     }
     assert [given.dataset.name for given in kept.inputs.dataset_inputs] == ["data/lr/toy/bi_x4"]
-    files = [file.path for file in client.list_artifacts(kept.info.run_id, "images") if file.path.endswith(".png")]
+    files = [
+        file.path
+        for file in client.list_artifacts(kept.info.run_id, "images")
+        if file.path.endswith(".png")
+    ]
     assert sorted(file.split("+")[0] for file in files) == ["images/orbit _1_", "images/pan"]
     # Flows of HR frames under the same name are another run.
     stage = Stage("flows@toy", tmp_path, "fedcba9876543210", {}, {}, (), tmp_path / "work")
     dis = params.Dis(backend="dis", preset="fast", enlarge=1)
-    with tracked(stage, "flow", params.FramesPrior(prior="motion", frames="hr/toy"), weights.provenance(dis), ["toy"]):
+    with tracked(
+        stage,
+        "flow",
+        params.FramesPrior(prior="motion", frames="hr/toy"),
+        weights.provenance(dis),
+        ["toy"],
+    ):
         pass
     (other,) = client.search_runs(of, "tags.`vsr.prior` = 'flow'")
     assert other.info.run_name == "motion hr" and "vsr.degradation" not in other.data.tags
@@ -207,7 +256,9 @@ def test_without_mlflow_no_work_starts(tmp_path: Path, monkeypatch: pytest.Monke
     assert tracking.uri() == "http://127.0.0.1:9"
 
 
-def test_flows_are_measured_where_the_corpus_has_exact_ones(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_flows_are_measured_where_the_corpus_has_exact_ones(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(flows_stage, "data", lambda *parts: tmp_path.joinpath(*parts, "store"))
     made = write(tmp_path / "made", {"a": [uniform((12, 16), (3, 4))] * 2}, (12, 16))
     assert flows_stage.errors(made, "toy") == {}

@@ -69,26 +69,41 @@ def written(folder: Path, clips: dict[str, list[Frame]], **parameters: Any) -> S
 
 
 @pytest.mark.parametrize("name", [name for name in KINDS if name != "masks"])
-def test_what_a_network_sees_is_what_was_rendered(frames: list[dict[str, np.ndarray]], name: str, tmp_path: Path) -> None:
+def test_what_a_network_sees_is_what_was_rendered(
+    frames: list[dict[str, np.ndarray]], name: str, tmp_path: Path
+) -> None:
     kind = KINDS[name]
     store = written(tmp_path / "buffers", {CLIP: frames})  # type: ignore[dict-item]
     for index, frame in enumerate(frames):
         whole = kinds.planes(kind, frame)
         assert whole.shape == (kind.channels, 32, 40) and whole.dtype == kind.dtype
         expected = {
-            "flow": [frame["flow_forward"][..., 0], frame["flow_forward"][..., 1], *np.moveaxis(frame["flow_backward"], 2, 0)],
+            "flow": [
+                frame["flow_forward"][..., 0],
+                frame["flow_forward"][..., 1],
+                *np.moveaxis(frame["flow_backward"], 2, 0),
+            ],
             "occlusion": [frame["occlusion_forward"], frame["occlusion_backward"]],
             "motion": np.moveaxis(frame["flow_backward"], 2, 0),
             "depth": [frame["depth"]],
             "normals": np.moveaxis(frame["normals"], 2, 0),
             "albedo": np.moveaxis(frame["albedo"], 2, 0) / np.float32(255),
             "normalised_depth": [(frame["depth"] - frame["depth"].min()) / np.ptp(frame["depth"])],
-            "normalised_albedo": (np.moveaxis(frame["albedo"], 2, 0) - float(frame["albedo"].min())) / np.ptp(frame["albedo"]),
+            "normalised_albedo": (np.moveaxis(frame["albedo"], 2, 0) - float(frame["albedo"].min()))
+            / np.ptp(frame["albedo"]),
         }
-        np.testing.assert_allclose(whole.astype(float), np.stack(list(expected[name])).astype(float), atol=1e-6 * kind.normalise)
+        np.testing.assert_allclose(
+            whole.astype(float),
+            np.stack(list(expected[name])).astype(float),
+            atol=1e-6 * kind.normalise,
+        )
         cut = kinds.frame_planes(kind, store, CLIP, index, slice(3, 20), slice(5, 9))
-        np.testing.assert_allclose(cut.astype(float), whole[:, 3:20, 5:9].astype(float), atol=1 / 128)
-    with pytest.raises(VSRError, match="the prior has only the columns rgb, not .*: choose a prior that has them"):
+        np.testing.assert_allclose(
+            cut.astype(float), whole[:, 3:20, 5:9].astype(float), atol=1 / 128
+        )
+    with pytest.raises(
+        VSRError, match="the prior has only the columns rgb, not .*: choose a prior that has them"
+    ):
         kinds.planes(kind, {"rgb": frames[0]["rgb"]})
 
 
@@ -102,10 +117,15 @@ def tensor(array: np.ndarray) -> Tensor:
 
 
 @pytest.mark.parametrize("orientation", ORIENTATIONS, ids=str)
-def test_turned_flow_warps_the_turned_neighbour(frames: list[dict[str, np.ndarray]], orientation: Orientation) -> None:
+def test_turned_flow_warps_the_turned_neighbour(
+    frames: list[dict[str, np.ndarray]], orientation: Orientation
+) -> None:
     """Flipped flow warps the flipped neighbour correctly, and `motion` is the backward flow."""
     before, now, after = frames
-    turned = {name: tensor(orientation.turn_prior(KINDS[name], kinds.planes(KINDS[name], now))) for name in ("flow", "motion")}
+    turned = {
+        name: tensor(orientation.turn_prior(KINDS[name], kinds.planes(KINDS[name], now)))
+        for name in ("flow", "motion")
+    }
     plain = {name: tensor(kinds.planes(KINDS[name], now)) for name in turned}
     for neighbour, name, channels in (
         (after, "flow", slice(0, 2)),
@@ -121,11 +141,17 @@ def test_turned_flow_warps_the_turned_neighbour(frames: list[dict[str, np.ndarra
 
 
 @pytest.mark.parametrize("orientation", ORIENTATIONS, ids=str)
-def test_turned_normals_are_those_of_turned_depth(frames: list[dict[str, np.ndarray]], orientation: Orientation) -> None:
+def test_turned_normals_are_those_of_turned_depth(
+    frames: list[dict[str, np.ndarray]], orientation: Orientation
+) -> None:
     """Normals are perpendicular to the planes that follow from depth, and face the camera, whose axis is in the middle of the frame."""
     frame = frames[1]
-    normals = orientation.turn_prior(KINDS["normals"], kinds.planes(KINDS["normals"], frame)).astype(np.float64)
-    (depth,) = orientation.turn_prior(KINDS["depth"], kinds.planes(KINDS["depth"], frame)).astype(np.float64)
+    normals = orientation.turn_prior(
+        KINDS["normals"], kinds.planes(KINDS["normals"], frame)
+    ).astype(np.float64)
+    (depth,) = orientation.turn_prior(KINDS["depth"], kinds.planes(KINDS["depth"], frame)).astype(
+        np.float64
+    )
     ids = orientation.turn(frame["ids"][..., None])[..., 0]
     focal = parallax.scene(SPEC, CLIP).camera(1 / parallax.FPS).focal / 4
     height, width = depth.shape
@@ -135,16 +161,25 @@ def test_turned_normals_are_those_of_turned_depth(frames: list[dict[str, np.ndar
     for axis in (1, 2):
         step = np.diff(points, axis=axis)
         own = normals[:, :-1] if axis == 1 else normals[:, :, :-1]
-        plane = (np.diff(ids.astype(int), axis=axis - 1) == 0) & (np.abs(np.diff(normals, axis=axis)).max(0) == 0)
+        plane = (np.diff(ids.astype(int), axis=axis - 1) == 0) & (
+            np.abs(np.diff(normals, axis=axis)).max(0) == 0
+        )
         slope = np.abs((own * step).sum(0)) / np.linalg.norm(step, axis=0)
         assert plane.mean() > 0.5 and slope[plane].max() < 1e-3
 
 
-def test_priors_are_cropped_and_turned_with_their_frames(frames: list[dict[str, np.ndarray]], tmp_path: Path) -> None:
+def test_priors_are_cropped_and_turned_with_their_frames(
+    frames: list[dict[str, np.ndarray]], tmp_path: Path
+) -> None:
     """In crops of any position and orientation, flow aligns neighbouring frames and normals face the camera."""
     lr = written(tmp_path / "lr", {CLIP: [{"rgb": frame["rgb"]} for frame in frames]})
-    hr = written(tmp_path / "hr", {CLIP: [{"rgb": frame["rgb"]} for frame in parallax.render(SPEC, CLIP)]})
-    buffers = written(tmp_path / "buffers", {CLIP: [{k: v for k, v in frame.items() if k != "rgb"} for frame in frames]})
+    hr = written(
+        tmp_path / "hr", {CLIP: [{"rgb": frame["rgb"]} for frame in parallax.render(SPEC, CLIP)]}
+    )
+    buffers = written(
+        tmp_path / "buffers",
+        {CLIP: [{k: v for k, v in frame.items() if k != "rgb"} for frame in frames]},
+    )
     seen = dict.fromkeys(("flow", "occlusion", "normals", "albedo"), buffers)
     crops = PairCrops(hr, lr, split="train", crop=24, clip_length=3, seed=0, priors=seen)
     totals = dict.fromkeys(("warped", "still", "turned wrong"), 0.0)
@@ -155,7 +190,9 @@ def test_priors_are_cropped_and_turned_with_their_frames(frames: list[dict[str, 
         for t, other, way in ((0, 1, 0), (1, 0, 1)):
             here, there = crop["lr"][t : t + 1], crop["lr"][other : other + 1]
             flow = crop["flow"][t : t + 1, 2 * way : 2 * way + 2]
-            inside = (flow_warp(torch.ones_like(there), flow)[:, :1] > 0.999) & (crop["occlusion"][t, way] == 0)
+            inside = (flow_warp(torch.ones_like(there), flow)[:, :1] > 0.999) & (
+                crop["occlusion"][t, way] == 0
+            )
             totals["warped"] += float(((flow_warp(there, flow) - here).abs() * inside).sum())
             totals["still"] += float(((there - here).abs() * inside).sum())
             wrong = flow_warp(there, flow.flip(1), padding="border")
@@ -166,18 +203,29 @@ def test_priors_are_cropped_and_turned_with_their_frames(frames: list[dict[str, 
         PairCrops(hr, lr, split="train", crop=24, clip_length=3, seed=0, priors={"masks": buffers})
 
 
-def test_normals_in_the_world_s_axes_are_not_turned(frames: list[dict[str, np.ndarray]], tmp_path: Path) -> None:
+def test_normals_in_the_world_s_axes_are_not_turned(
+    frames: list[dict[str, np.ndarray]], tmp_path: Path
+) -> None:
     lr = written(tmp_path / "lr", {CLIP: [{"rgb": frame["rgb"]} for frame in frames]})
     stores = {
-        axes: written(tmp_path / axes, {CLIP: [{"normals": frame["normals"]} for frame in frames]}, normals=axes, crop=[128, 160])
+        axes: written(
+            tmp_path / axes,
+            {CLIP: [{"normals": frame["normals"]} for frame in frames]},
+            normals=axes,
+            crop=[128, 160],
+        )
         for axes in ("camera", "world")
     }
 
     def crops(axes: str, flips: bool) -> PairCrops:
         priors = {"normals": stores[axes]}
-        return PairCrops(lr, lr, split="train", crop=32, clip_length=3, seed=0, priors=priors, flips=flips)
+        return PairCrops(
+            lr, lr, split="train", crop=32, clip_length=3, seed=0, priors=priors, flips=flips
+        )
 
-    with pytest.raises(VSRError, match="in world space and cannot be flipped with their crops: set `upright: true`"):
+    with pytest.raises(
+        VSRError, match="in world space and cannot be flipped with their crops: set `upright: true`"
+    ):
         crops("world", True)
     whole = np.stack([kinds.planes(KINDS["normals"], frame) for frame in frames])
 
@@ -185,7 +233,9 @@ def test_normals_in_the_world_s_axes_are_not_turned(frames: list[dict[str, np.nd
         return any(np.allclose(crop, whole[..., left : left + 32], atol=1e-4) for left in range(9))
 
     assert all(as_it_lies(crops("world", False).sample(0, index)["normals"]) for index in range(8))
-    assert not all(as_it_lies(crops("camera", True).sample(0, index)["normals"]) for index in range(8))
+    assert not all(
+        as_it_lies(crops("camera", True).sample(0, index)["normals"]) for index in range(8)
+    )
 
 
 @pytest.mark.parametrize("name", ["flow", "occlusion", "masks", "depth"])
@@ -240,4 +290,8 @@ def test_records_say_which_prior_a_network_learnt_with(
     monkeypatch.setattr(common, "data", tmp_path.joinpath)
     store = prior_store(name, "lr/city/bi_x4")
     _store(store, **model, crop=[16, 16])
-    assert priors.learnt_with(name, store, params.load()) == {"kind": kind, "name": name, "model": model}
+    assert priors.learnt_with(name, store, params.load()) == {
+        "kind": kind,
+        "name": name,
+        "model": model,
+    }

@@ -8,7 +8,10 @@ from pipelines.priors import masks
 from pipelines.support.errors import VSRError
 
 Y, X = np.mgrid[:54, :96]
-SHAPES = {(220, 40, 40): (X - 26) ** 2 + (Y - 27) ** 2 < 17**2, (40, 60, 220): (abs(X - 70) < 15) & (abs(Y - 27) < 16)}
+SHAPES = {
+    (220, 40, 40): (X - 26) ** 2 + (Y - 27) ** 2 < 17**2,
+    (40, 60, 220): (abs(X - 70) < 15) & (abs(Y - 27) < 16),
+}
 
 
 @pytest.mark.slow

@@ -34,7 +34,12 @@ def params() -> Params:
     """Those of the repository with one suite of everything."""
     tree: dict[str, Any] = choices.shipped()
     tree["tests"]["degradations"] = list(SCALES)
-    shown = {"title": "All", "methods": [*LONG, "edvr_m_bi"], "corpora": ["parallax"], "degradations": list(SCALES)}
+    shown = {
+        "title": "All",
+        "methods": [*LONG, "edvr_m_bi"],
+        "corpora": ["parallax"],
+        "degradations": list(SCALES),
+    }
     tree["suites"] = {"all": {**shown, "metrics": ["psnr", "ssim"]}}
     return Params.model_validate(tree)
 
@@ -46,23 +51,38 @@ def cells(tmp_path: Path, params: Params) -> list[reading.Cell]:
     psnr(root, "basicvsr_bi", "bi_x2", (21.0, 25.1, 23.0))
     psnr(root, "seem_basicvsr_only_bi", "bi_x2", (21.4, 24.8, 23.1))
     psnr(root, "basicvsr_plusplus_metasr", "bi_x2", (20.3, 24.4, 22.5))
-    fabricated.change(root, "seem_basicvsr_only_bi", "bi_x8", applicable=False, reason="it enlarges 4 times", protocols={})
+    fabricated.change(
+        root,
+        "seem_basicvsr_only_bi",
+        "bi_x8",
+        applicable=False,
+        reason="it enlarges 4 times",
+        protocols={},
+    )
     return reading.load(root)
 
 
 def psnr(root: Path, method: str, degradation: str, values: tuple[float, ...]) -> None:
-    protocols = json.loads((root / method / "parallax" / degradation / "metrics.json").read_text())["protocols"]
+    protocols = json.loads((root / method / "parallax" / degradation / "metrics.json").read_text())[
+        "protocols"
+    ]
     protocols["y"]["metrics"]["psnr"] = float(np.mean(values))
     for clip, value in zip(protocols["y"]["clips"].values(), values, strict=True):
         clip["metrics"]["psnr"] = value
     fabricated.change(root, method, degradation, protocols=protocols)
 
 
-def test_the_best_and_the_next_are_held_against_bicubic_and_each_other(params: Params, cells: list[reading.Cell]) -> None:
+def test_the_best_and_the_next_are_held_against_bicubic_and_each_other(
+    params: Params, cells: list[reading.Cell]
+) -> None:
     found = answer.answers(tables.tested_pairs(params), list(params.tested), cells)
     assert [one.pair.degradation for one in found] == list(SCALES)
     one = found[0]
-    assert (one.reference, one.best.method, one.second.method) == ("bicubic", "seem_basicvsr_only_bi", "basicvsr_bi")
+    assert (one.reference, one.best.method, one.second.method) == (
+        "bicubic",
+        "seem_basicvsr_only_bi",
+        "basicvsr_bi",
+    )
     assert one.level == ("basicvsr_bi", "basicvsr_plusplus_metasr")
     expected = ttest_rel((21.4, 24.8, 23.1), (20.0, 24.0, 22.0)).confidence_interval(0.95)
     assert one.best.gain is not None
@@ -80,24 +100,34 @@ def test_the_best_and_the_next_are_held_against_bicubic_and_each_other(params: P
     assert answer.sentence(found).endswith(f" It is best on {same} of 8 pairs.")
 
 
-def test_the_best_is_held_against_all_others_not_only_the_next(tmp_path: Path, params: Params, cells: list[reading.Cell]) -> None:
+def test_the_best_is_held_against_all_others_not_only_the_next(
+    tmp_path: Path, params: Params, cells: list[reading.Cell]
+) -> None:
     """The next method is 0.10 dB behind on every clip, the third one 0.12 dB, but better on one of them."""
     psnr(tmp_path / "results", "basicvsr_bi", "bi_x2", (21.3, 24.7, 23.0))
     psnr(tmp_path / "results", "basicvsr_plusplus_metasr", "bi_x2", (20.8, 25.1, 23.04))
-    (one,) = answer.answers(tables.tested_pairs(params)[:1], list(params.tested), reading.load(tmp_path / "results"))
+    (one,) = answer.answers(
+        tables.tested_pairs(params)[:1], list(params.tested), reading.load(tmp_path / "results")
+    )
     assert one.second.method == "basicvsr_bi" and one.second.behind is not None
     assert one.second.behind.verdict == "worse" and one.level == ("basicvsr_plusplus_metasr",)
-    assert answer.sentence([one]).endswith("; its lead over basicvsr_plusplus_metasr is not significant.")
+    assert answer.sentence([one]).endswith(
+        "; its lead over basicvsr_plusplus_metasr is not significant."
+    )
     console = Console(file=io.StringIO(), width=80)
     console.print(answer.terminal([one], 80))
     rows = [line.split() for line in console.file.getvalue().splitlines()]  # type: ignore[attr-defined]
     assert rows[3][:3] == ["significant", "basicvsr_bi", "23.00"]
     assert rows[4] == ["not", "significant", "basicvsr_plusplus_metasr"]
     near = replace(one, ranked=one.ranked[:1] + one.ranked[2:3] * 6)
-    assert answer.sentence([near]).endswith("basicvsr_plusplus_metasr and 3 more is not significant.")
+    assert answer.sentence([near]).endswith(
+        "basicvsr_plusplus_metasr and 3 more is not significant."
+    )
 
 
-def test_seeds_of_an_experiment_count_as_one_method(tmp_path: Path, params: Params, cells: list[reading.Cell]) -> None:
+def test_seeds_of_an_experiment_count_as_one_method(
+    tmp_path: Path, params: Params, cells: list[reading.Cell]
+) -> None:
     """The luckiest seed does not stand for the method, and a difference within their deviation tells nothing."""
     root = tmp_path / "results"
     psnr(root, "basicvsr_bi", "bi_x2", (23.0, 27.0, 25.0))
@@ -112,32 +142,57 @@ def test_seeds_of_an_experiment_count_as_one_method(tmp_path: Path, params: Para
         ("bicubic", 22.0),
     ]
     assert one.best.seeds is not None and one.best.seeds.deviation == pytest.approx(0.4 / 2**0.5)
-    assert one.second.behind is not None and one.second.behind.verdict == "worse" and one.level == ("basicvsr_plusplus_metasr",)
+    assert (
+        one.second.behind is not None
+        and one.second.behind.verdict == "worse"
+        and one.level == ("basicvsr_plusplus_metasr",)
+    )
     assert answer.sentence([one]).startswith(
         "BasicVSR (small), run as basicvsr_bi (2 seeds), is best on parallax · bi_x2 with 24.80 dB, +2.80"
     )
-    (other,) = answer.answers(pairs, list(params.tested), reading.load(root), reference="seem_basicvsr_only_bi", replicates=seeds)
+    (other,) = answer.answers(
+        pairs,
+        list(params.tested),
+        reading.load(root),
+        reference="seem_basicvsr_only_bi",
+        replicates=seeds,
+    )
     assert other.best.gain is None and other.second.gain is not None
 
 
 def test_methods_have_the_names_of_their_papers(cells: list[reading.Cell]) -> None:
     assert {*titles.NETWORKS, "bicubic"} == {*TINY, "image", "star"}
-    cell = cells[0].model_copy(update={"network": "basicvsr_plusplus", "profile": "small", "weights": None})
+    cell = cells[0].model_copy(
+        update={"network": "basicvsr_plusplus", "profile": "small", "weights": None}
+    )
     assert titles.title(cell) == "BasicVSR++ (small)"
-    assert titles.title(cell.model_copy(update={"profile": "published", "weights": "file"})) == "BasicVSR++ (pretrained)"
+    assert (
+        titles.title(cell.model_copy(update={"profile": "published", "weights": "file"}))
+        == "BasicVSR++ (pretrained)"
+    )
     assert titles.title(cell.model_copy(update={"network": "mine"})) == ""
 
 
 def test_nothing_is_best_of_one(params: Params, cells: list[reading.Cell]) -> None:
     pairs = tables.tested_pairs(params)
-    assert answer.answers(pairs, ["bicubic"], cells) == [] == answer.answers(pairs, list(LONG), cells, "vmaf")
+    assert (
+        answer.answers(pairs, ["bicubic"], cells)
+        == []
+        == answer.answers(pairs, list(LONG), cells, "vmaf")
+    )
     (other, *_) = answer.answers(pairs, list(LONG), cells, reference="basicvsr_bi")
-    assert other.reference == "basicvsr_bi" and other.second.gain is None and other.best.gain is not None
+    assert (
+        other.reference == "basicvsr_bi"
+        and other.second.gain is None
+        and other.best.gain is not None
+    )
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("width", [80, 200])
-def test_it_fits_with_whole_names_and_only_what_was_run(params: Params, cells: list[reading.Cell], width: int) -> None:
+def test_it_fits_with_whole_names_and_only_what_was_run(
+    params: Params, cells: list[reading.Cell], width: int
+) -> None:
     console = Console(file=io.StringIO(), width=width)
     formats.show_tables(params, cells, console)
     formats.show_answers(params, cells, console)
@@ -150,7 +205,9 @@ def test_it_fits_with_whole_names_and_only_what_was_run(params: Params, cells: l
     count = len(params.tested) - len(LONG) + sum(method not in params.tested for method in LONG)
     assert f"Not run: {count} methods of params.yaml" in text
     assert "– seem_basicvsr_only_bi (not applicable: it enlarges 4 times)" in text
-    assert ("SSIM: in a wider terminal" in text) == (width == 80) and ("GMAC" in text) == (width == 200)
+    assert ("SSIM: in a wider terminal" in text) == (width == 80) and ("GMAC" in text) == (
+        width == 200
+    )
     first = next(line for line in lines if line.startswith("bi_x2 "))
     assert "seem_basicvsr_only_bi" in first and "23.10" in first
     shown = tables.suite(params, "all", cells)

@@ -20,8 +20,16 @@ METHODS = {
     "basicvsr_dcgu": ("published", "vimeo", "small"),
     "basicvsr_lte": ("published", "small"),
 }
-REDS4: dict[str, object] = {"corpus": "reds", "clips": ("000", "011", "015", "020"), "protocol": "reds4"}
-UDM10: dict[str, object] = {"corpus": "udm10", "clips": tuple(f"{n:03d}" for n in range(10)), "protocol": "udm10"}
+REDS4: dict[str, object] = {
+    "corpus": "reds",
+    "clips": ("000", "011", "015", "020"),
+    "protocol": "reds4",
+}
+UDM10: dict[str, object] = {
+    "corpus": "udm10",
+    "clips": tuple(f"{n:03d}" for n in range(10)),
+    "protocol": "udm10",
+}
 CLOSED: dict[str, object] = {"network": "bicubic", "weights": None}
 HERE: dict[str, object] = {"weights": None, "profile": "vimeo", "trained_on": "vimeo90k/bi_x4"}
 MASKS = {"backend": "sam", "weights": "sam_vit_h", "points_per_side": 8}
@@ -37,20 +45,41 @@ def _cell(**changes: object) -> Cell:
     protocol = changes.pop("protocol", "vid4")
     assert isinstance(clips, tuple) and isinstance(protocol, str)
     usual = 32 if changes.get("corpus") == "udm10" else 100
-    each = {name: ClipScores(metrics={"psnr": 27.0}, frames=VID4.get(name, usual)) for name in clips}
-    scores = Scores(metrics={"psnr": 27.0}, frames=sum(clip.frames for clip in each.values()), clips=each)
+    each = {
+        name: ClipScores(metrics={"psnr": 27.0}, frames=VID4.get(name, usual)) for name in clips
+    }
+    scores = Scores(
+        metrics={"psnr": 27.0}, frames=sum(clip.frames for clip in each.values()), clips=each
+    )
     values: dict[str, object] = {
-        **{"method": "published_basicvsr", "network": "basicvsr", "corpus": "vid4", "degradation": "bi_x4", "split": "test"},
-        **{"applicable": True, "lead_protocol": protocol, "protocols": {protocol: scores}, "folder": Path()},
+        **{
+            "method": "published_basicvsr",
+            "network": "basicvsr",
+            "corpus": "vid4",
+            "degradation": "bi_x4",
+            "split": "test",
+        },
+        **{
+            "applicable": True,
+            "lead_protocol": protocol,
+            "protocols": {protocol: scores},
+            "folder": Path(),
+        },
         **{"profile": "published", "weights": "basicvsr_vimeo90k_bi", "trained_on": None},
     }
     return Cell.model_validate({**values, **changes})
 
 
 def test_published_parameters_on_the_published_set_are_comparable() -> None:
-    assert comparable(_cell()) == (True, "pretrained weights basicvsr_vimeo90k_bi, trained on vimeo90k under bi_x4")
+    assert comparable(_cell()) == (
+        True,
+        "pretrained weights basicvsr_vimeo90k_bi, trained on vimeo90k under bi_x4",
+    )
     assert comparable(_cell(**CLOSED)) == (True, "closed form")
-    assert comparable(_cell(**HERE)) == (True, "the published network and recipe, trained on vimeo90k under bi_x4")
+    assert comparable(_cell(**HERE)) == (
+        True,
+        "the published network and recipe, trained on vimeo90k under bi_x4",
+    )
     any_scale = {**HERE, "network": "basicvsr_dcgu"}
     assert comparable(_cell(**any_scale)) == (
         True,
@@ -71,9 +100,18 @@ def test_published_parameters_on_the_published_set_are_comparable() -> None:
         (UDM10 | {"degradation": "bd_x4"}, "trained under bi_x4"),
         ({"weights": "basicvsr_vimeo90k_bd"}, "trained under bd_x4"),
         ({"degradation": "bi_x2"}, "trained under bi_x4"),
-        ({"degradation": "crf25_x4", "protocol": "compressed"}, "trained on vimeo90k, not on reds; trained under bi_x4"),
-        ({"weights": "basicvsr_retired"}, "the training data of the parameters basicvsr_retired is unknown"),
-        ({"weights": "./basicvsr_reds4"}, "the training data of the parameters ./basicvsr_reds4 is unknown"),
+        (
+            {"degradation": "crf25_x4", "protocol": "compressed"},
+            "trained on vimeo90k, not on reds; trained under bi_x4",
+        ),
+        (
+            {"weights": "basicvsr_retired"},
+            "the training data of the parameters basicvsr_retired is unknown",
+        ),
+        (
+            {"weights": "./basicvsr_reds4"},
+            "the training data of the parameters ./basicvsr_reds4 is unknown",
+        ),
         (
             {"weights": "edvr_m_reds4_without_tsa", "network": "edvr_m"},
             "trained on reds, not on vimeo90k; the network has no TSA",
@@ -81,7 +119,9 @@ def test_published_parameters_on_the_published_set_are_comparable() -> None:
         ({"weights": "raft_small"}, "the training data of the parameters raft_small is unknown"),
     ],
 )
-def test_published_parameters_are_held_against_what_they_were_trained_for(changes: dict[str, object], says: str) -> None:
+def test_published_parameters_are_held_against_what_they_were_trained_for(
+    changes: dict[str, object], says: str
+) -> None:
     assert comparable(_cell(**changes)) == (False, says)
 
 
@@ -97,7 +137,9 @@ def test_published_parameters_are_held_against_what_they_were_trained_for(change
         ("bicubic", None, "published"),
     ],
 )
-def test_each_training_set_has_its_published_profile(network: str, corpus: str | None, profile: str) -> None:
+def test_each_training_set_has_its_published_profile(
+    network: str, corpus: str | None, profile: str
+) -> None:
     assert published_profile(METHODS[network], corpus) == profile
 
 
@@ -107,15 +149,30 @@ def test_only_the_published_profile_of_a_training_set_is_comparable() -> None:
             corpus = trained.partition("/")[0]
             expected = published_profile(profiles, corpus)
             for profile in profiles:
-                cell = _cell(**{**HERE, **setting, "network": network, "profile": profile, "trained_on": trained})
+                cell = _cell(
+                    **{
+                        **HERE,
+                        **setting,
+                        "network": network,
+                        "profile": profile,
+                        "trained_on": trained,
+                    }
+                )
                 fits, why = comparable(cell)
                 assert fits == (profile == expected), (network, profile, trained)
-                assert fits or why == f"not the published network and recipe (profile {profile}, not {expected})"
+                assert (
+                    fits
+                    or why
+                    == f"not the published network and recipe (profile {profile}, not {expected})"
+                )
 
 
 def test_papers_train_in_single_precision() -> None:
     assert comparable(_cell(**HERE, training_precision="float32"))[0]
-    assert comparable(_cell(**HERE, training_precision="bfloat16")) == (False, "trained in bfloat16, not in float32")
+    assert comparable(_cell(**HERE, training_precision="bfloat16")) == (
+        False,
+        "trained in bfloat16, not in float32",
+    )
 
 
 def test_what_began_at_random_is_no_published_recipe() -> None:
@@ -141,7 +198,10 @@ def test_every_scale_is_comparable_to_a_network_for_all_of_them() -> None:
         (MASKS | {"pred_iou_threshold": 0.88, "sha256": "0" * 64}, ""),
         ({"backend": "felzenszwalb"}, "masks by felzenszwalb, not by SAM"),
         (MASKS | {"backend": "sam2", "weights": "local"}, "masks by sam2, not by SAM"),
-        (MASKS | {"weights": "sam_vit_b"}, "masks by SAM with the weights sam_vit_b, not sam_vit_h"),
+        (
+            MASKS | {"weights": "sam_vit_b"},
+            "masks by SAM with the weights sam_vit_b, not sam_vit_h",
+        ),
         (MASKS | {"points_per_side": 32}, "masks of 32 × 32 points, not of 8 × 8"),
         (
             MASKS | {"weights": "local", "points_per_side": 16},
@@ -149,7 +209,9 @@ def test_every_scale_is_comparable_to_a_network_for_all_of_them() -> None:
         ),
     ],
 )
-def test_guided_networks_are_held_against_those_with_the_papers_masks(masks: dict[str, object], says: str) -> None:
+def test_guided_networks_are_held_against_those_with_the_papers_masks(
+    masks: dict[str, object], says: str
+) -> None:
     prior = {"kind": "masks", "name": "here", "model": masks}
     fits, why = comparable(_cell(**HERE, network="seem_basicvsr", prior=prior))
     assert fits == (not says)
@@ -164,15 +226,26 @@ def test_guided_networks_are_held_against_those_with_the_papers_masks(masks: dic
         ("bitrate_x4", "dis", "not by RAFT"),
     ],
 )
-def test_sdatc_is_trained_under_random_bit_rates_with_raft(degradation: str, flow: str, says: str) -> None:
-    trained = {"weights": None, "trained_on": f"reds/{degradation}", "prior": {"kind": "flow", "model": {"backend": flow}}}
-    fits, why = comparable(_cell(**trained, network="sdatc", degradation="crf25_x4", protocol="compressed"))
+def test_sdatc_is_trained_under_random_bit_rates_with_raft(
+    degradation: str, flow: str, says: str
+) -> None:
+    trained = {
+        "weights": None,
+        "trained_on": f"reds/{degradation}",
+        "prior": {"kind": "flow", "model": {"backend": flow}},
+    }
+    fits, why = comparable(
+        _cell(**trained, network="sdatc", degradation="crf25_x4", protocol="compressed")
+    )
     assert says in why and fits == ("chosen" in says)
 
 
 def test_given_flow_is_not_the_published_network() -> None:
     prior = {"kind": "flow", "name": "here", "model": {"backend": "dis"}}
-    assert comparable(_cell(**HERE, network="seem_basicvsr", prior=prior)) == (False, "flow by dis, not by the network's own")
+    assert comparable(_cell(**HERE, network="seem_basicvsr", prior=prior)) == (
+        False,
+        "flow by dis, not by the network's own",
+    )
 
 
 @pytest.mark.parametrize(
@@ -190,18 +263,32 @@ def test_given_flow_is_not_the_published_network() -> None:
         ({"corpus": "holidays"}, ["holidays is not a published test set"]),
         ({"clips": ("calendar", "city")}, ["its 2 clips are not the 4 of Vid4"]),
         ({"clips": ("a", "b", "c", "d")}, ["not the 4 of Vid4"]),
-        ({"corpus": "vimeo90k", "protocol": "vimeo90k_t", "clips": ("00001_0266",)}, ["not the 7824 of Vimeo-90K-T"]),
-        ({"corpus": "vimeo90k", "protocol": "vimeo90k_fast", "clips": ("00001_0266",)}, ["not the 1225 of Vimeo-90K-T"]),
-        ({"corpus": "vimeo90k", "protocol": "y", "clips": tuple(map(str, range(7824)))}, ["scores all frames"]),
+        (
+            {"corpus": "vimeo90k", "protocol": "vimeo90k_t", "clips": ("00001_0266",)},
+            ["not the 7824 of Vimeo-90K-T"],
+        ),
+        (
+            {"corpus": "vimeo90k", "protocol": "vimeo90k_fast", "clips": ("00001_0266",)},
+            ["not the 1225 of Vimeo-90K-T"],
+        ),
+        (
+            {"corpus": "vimeo90k", "protocol": "y", "clips": tuple(map(str, range(7824)))},
+            ["scores all frames"],
+        ),
         ({"protocol": "vid4_duf"}, ["leaves out 8 pixels", "2 frames"]),
         ({"degradation": "aniso_x4"}, ["none of the papers uses the degradation aniso_x4"]),
         ({"degradation": "bitrate_x4"}, ["none of the papers uses the degradation bitrate_x4"]),
         ({"degradation": "realworld_x4"}, ["random"]),
         ({"degradation": "aniso_x4_t2"}, ["random"]),
-        ({"applicable": False, "reason": "the network upscales 2 times"}, ["the network upscales 2 times"]),
+        (
+            {"applicable": False, "reason": "the network upscales 2 times"},
+            ["the network upscales 2 times"],
+        ),
     ],
 )
-def test_another_setting_is_not_comparable_and_says_why(changes: dict[str, object], says: list[str]) -> None:
+def test_another_setting_is_not_comparable_and_says_why(
+    changes: dict[str, object], says: list[str]
+) -> None:
     fits, why = comparable(_cell(**changes))
     assert not fits
     assert all(part in why for part in says), why
@@ -219,6 +306,8 @@ def test_every_scale_of_bi_is_one_convention(scale: str) -> None:
     assert comparable(_cell(**CLOSED, degradation=f"bi_x{scale.replace('.', '_')}"))[0]
 
 
-@pytest.mark.parametrize("name", ["bi_x", "bi_x4_t2", "bi_xx", "blur_bi_x4", "crf25_x2", "bi_x2_5_1"])
+@pytest.mark.parametrize(
+    "name", ["bi_x", "bi_x4_t2", "bi_xx", "blur_bi_x4", "crf25_x2", "bi_x2_5_1"]
+)
 def test_other_names_are_no_convention(name: str) -> None:
     assert not comparable(_cell(degradation=name))[0]

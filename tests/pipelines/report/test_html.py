@@ -54,7 +54,10 @@ def test_the_pages_numbers_are_the_csvs(params: Params, results: Path, tmp_path:
 def test_the_page_needs_nothing_else(params: Params, results: Path, tmp_path: Path) -> None:
     root, text = fabricated.page(params, results, tmp_path)
     for element in root.iter():
-        assert element.tag.rpartition("}")[2] not in {"iframe", "object", "embed", "link"} or element.get("href") == "data:,"
+        assert (
+            element.tag.rpartition("}")[2] not in {"iframe", "object", "embed", "link"}
+            or element.get("href") == "data:,"
+        )
         for name, link in element.attrib.items():
             assert not name.startswith("on"), element.tag
             if name.rpartition("}")[2] in {"src", "href", "srcset", "action"}:
@@ -62,9 +65,16 @@ def test_the_page_needs_nothing_else(params: Params, results: Path, tmp_path: Pa
     assert not re.findall(r"url\((?!#)|@import", text)
     ids = [element.get("id") for element in root.iter() if element.get("id")]
     assert len(ids) == len(set(ids))
-    targets = {link[1:] for element in root.iter() for link in element.attrib.values() if re.fullmatch(r"#[\w-]+", link)}
+    targets = {
+        link[1:]
+        for element in root.iter()
+        for link in element.attrib.values()
+        if re.fullmatch(r"#[\w-]+", link)
+    }
     assert {target for target in targets if not re.fullmatch(r"[0-9a-f]{3,8}", target)} <= set(ids)
-    labelled = [element.get("aria-labelledby") for element in root.iter() if element.get("aria-labelledby")]
+    labelled = [
+        element.get("aria-labelledby") for element in root.iter() if element.get("aria-labelledby")
+    ]
     assert set(labelled) <= set(ids)
     assert all(image.get("alt") for image in root.iter("img"))
 
@@ -93,7 +103,9 @@ def test_the_same_results_give_the_same_bytes(
 
 
 @pytest.mark.slow
-def test_stand_ins_and_starts_are_said_openly(params: Params, results: Path, tmp_path: Path) -> None:
+def test_stand_ins_and_starts_are_said_openly(
+    params: Params, results: Path, tmp_path: Path
+) -> None:
     _, text = fabricated.page(params, results, tmp_path)
     for said in (
         "a classical method instead of Segment Anything",
@@ -115,7 +127,8 @@ def test_stand_ins_and_starts_are_said_openly(params: Params, results: Path, tmp
     raft = Raft(backend="raft", weights="raft_small", updates=12, enlarge=1, batch=8)
     priors = {name: sam if name == "segments" else raft for name in params.priors}
     starts = {
-        key: value.model_copy(update={"training": None, "weights": "spynet_published"}) for key, value in params.starts.items()
+        key: value.model_copy(update={"training": None, "weights": "spynet_published"})
+        for key, value in params.starts.items()
     }
     learned = params.model_copy(update={"priors": priors, "starts": starts})
     _, text = fabricated.page(learned, results, tmp_path)
@@ -141,25 +154,35 @@ def test_the_page_begins_with_the_answer(params: Params, results: Path, tmp_path
 
 def test_every_method_has_a_look_of_its_own() -> None:
     known = Params.model_validate(choices.shipped())
-    looks = [(one.colour, one.marker) for one in charts.series(list(known.tested), set(known.baselines))]
+    looks = [
+        (one.colour, one.marker) for one in charts.series(list(known.tested), set(known.baselines))
+    ]
     assert len(set(looks)) == len(looks)
 
 
 @pytest.mark.slow
-def test_legends_and_rows_are_of_what_was_run(params: Params, results: Path, tmp_path: Path) -> None:
+def test_legends_and_rows_are_of_what_was_run(
+    params: Params, results: Path, tmp_path: Path
+) -> None:
     shutil.rmtree(results / "basicvsr_crf25")
     shutil.rmtree(results / "basicvsr_bi" / "parallax" / "crf25_x4")
     root, text = fabricated.page(params, results, tmp_path)
     legends = [
-        ["".join(item.itertext()).split()[-1] for item in found.iter("li")] for found in root.iterfind(".//ul[@class='legend']")
+        ["".join(item.itertext()).split()[-1] for item in found.iter("li")]
+        for found in root.iterfind(".//ul[@class='legend']")
     ]
     assert legends == [["bicubic", "basicvsr_bi"]] * 3 + [["bicubic"]]
-    assert 'data-method="basicvsr_crf25"' not in text and "Without results: basicvsr_crf25 (not run)." in text
+    assert (
+        'data-method="basicvsr_crf25"' not in text
+        and "Without results: basicvsr_crf25 (not run)." in text
+    )
     assert "Not run: the method basicvsr_crf25 of params.yaml" in text
 
 
 @pytest.mark.slow
-def test_what_stands_between_backticks_is_code(params: Params, results: Path, tmp_path: Path) -> None:
+def test_what_stands_between_backticks_is_code(
+    params: Params, results: Path, tmp_path: Path
+) -> None:
     fabricated.change(results, "basicvsr_bi", "bi_x4", notes=["run `make <demo>` again"])
     root, _ = fabricated.page(params, results, tmp_path)
     assert "make <demo>" in {found.text for found in root.iter("code")}

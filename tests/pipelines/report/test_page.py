@@ -18,7 +18,9 @@ from tests.support import fabricated
 
 pytestmark = pytest.mark.slow
 
-sync_api = pytest.importorskip("playwright.sync_api", reason="needs playwright: pip install playwright")
+sync_api = pytest.importorskip(
+    "playwright.sync_api", reason="needs playwright: pip install playwright"
+)
 
 DEGRADATIONS = ("bi_x4", "crf15_x4", "crf25_x4")
 Open = Callable[..., Any]
@@ -29,9 +31,17 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A page of several methods, degradations, corpora and metrics, and its CSV."""
     folder = tmp_path_factory.mktemp("page")
     results = fabricated.results(
-        folder / "results", degradations=DEGRADATIONS, corpora=("parallax", "vid4"), extra=["niqe", "of_old"]
+        folder / "results",
+        degradations=DEGRADATIONS,
+        corpora=("parallax", "vid4"),
+        extra=["niqe", "of_old"],
     )
-    report.write(fabricated.params(DEGRADATIONS, vid4=True), load(results), folder / "report", fabricated.VERSIONS)
+    report.write(
+        fabricated.params(DEGRADATIONS, vid4=True),
+        load(results),
+        folder / "report",
+        fabricated.VERSIONS,
+    )
     return folder / "report"
 
 
@@ -45,7 +55,9 @@ def opened(browser: Any, made: Path) -> Iterator[Open]:
         route.abort()
 
     def open_page(width: int = 1280, **options: Any) -> Any:
-        context = browser.new_context(viewport={"width": width, "height": 900}, offline=True, **options)
+        context = browser.new_context(
+            viewport={"width": width, "height": 900}, offline=True, **options
+        )
         contexts.append(context)
         context.route(re.compile(r"^(?!file:|data:)"), refuse)
         shown = context.new_page()
@@ -70,7 +82,9 @@ VALUES = """() => [...document.querySelectorAll("td[data-value]")].map((cell) =>
 def test_no_number_differs_from_the_csv(opened: Open, made: Path) -> None:
     shown = opened().evaluate(VALUES)
     rows = pd.read_csv(made / "results.csv", keep_default_na=False, dtype=str)
-    rows = rows[rows["protocol"] != ""].set_index(["method", "corpus", "degradation", "protocol", "metric", "clip"])
+    rows = rows[rows["protocol"] != ""].set_index(
+        ["method", "corpus", "degradation", "protocol", "metric", "clip"]
+    )
     assert rows.index.is_unique
     known = rows.to_dict("index")
     seen = set()
@@ -93,7 +107,9 @@ def test_no_number_differs_from_the_csv(opened: Open, made: Path) -> None:
 
 def test_costs_are_the_csvs(opened: Open, made: Path) -> None:
     shown = opened()
-    numbers = shown.evaluate('[...document.querySelectorAll("table.cost data")].map((found) => Number(found.value))')
+    numbers = shown.evaluate(
+        '[...document.querySelectorAll("table.cost data")].map((found) => Number(found.value))'
+    )
     rows = pd.read_csv(made / "results.csv")
     assert numbers and set(numbers) <= set(rows[rows["protocol"].isna()]["value"])
 
@@ -170,7 +186,9 @@ def test_the_divider_moves_by_keyboard_and_mouse(opened: Open) -> None:
     area = viewer.locator(".compare")
     stage, divider = area.locator(".stage"), area.locator("input")
     sources = 'viewer => [...viewer.querySelectorAll(".stage img")].map((image) => image.src)'
-    chosen = [area.locator(f"select.{side} option:checked").text_content() for side in ("left", "right")]
+    chosen = [
+        area.locator(f"select.{side} option:checked").text_content() for side in ("left", "right")
+    ]
     assert chosen == ["basicvsr_bi", "basicvsr_crf25"] or chosen == ["bicubic", "basicvsr_crf25"]
     stage.scroll_into_view_if_needed()
     half = stage.screenshot()
@@ -253,7 +271,11 @@ def test_all_controls_are_reached_by_tab(opened: Open) -> None:
     reached = []
     for _ in range(4):
         shown.keyboard.press("Tab")
-        reached.append(shown.evaluate("`${document.activeElement.tagName}.${document.activeElement.className}`"))
+        reached.append(
+            shown.evaluate(
+                "`${document.activeElement.tagName}.${document.activeElement.className}`"
+            )
+        )
     assert reached == ["INPUT.size", "SELECT.left", "SELECT.right", "INPUT."]
     moving = "document.getAnimations().length + [...document.querySelectorAll('*')].filter((one) => parseFloat(getComputedStyle(one).transitionDuration)).length"
     assert shown.evaluate(moving) == 0
@@ -279,10 +301,15 @@ VISIBLE = """([kind, value]) => [...document.querySelectorAll(`main [data-${kind
 
 def test_what_is_shown_can_be_chosen_and_sent(opened: Open, made: Path) -> None:
     shown = opened()
-    shown.evaluate('document.querySelectorAll("details").forEach((details) => { details.open = true; })')
+    shown.evaluate(
+        'document.querySelectorAll("details").forEach((details) => { details.open = true; })'
+    )
     picker = shown.locator(".picker")
     wanted = {"corpus": "vid4", "degradation": "bi_x4", "method": "bicubic", "metric": "psnr"}
-    others = {kind: [box.get_attribute("value") for box in picker.locator(f'input[name="{kind}"]').all()] for kind in wanted}
+    others = {
+        kind: [box.get_attribute("value") for box in picker.locator(f'input[name="{kind}"]').all()]
+        for kind in wanted
+    }
     assert all(len(values) > 1 and wanted[kind] in values for kind, values in others.items())
     before = shown.evaluate(WIDTHS)
     for kind, value in wanted.items():
@@ -294,13 +321,18 @@ def test_what_is_shown_can_be_chosen_and_sent(opened: Open, made: Path) -> None:
                 assert not shown.evaluate(VISIBLE, [kind, other]), (kind, other)
     left = shown.evaluate(WIDTHS)
     assert left and all(len(set(rows)) == 1 for rows in [*before, *left])
-    assert shown.evaluate("location.hash") == "#corpus=vid4&degradation=bi_x4&method=bicubic&metric=psnr"
+    assert (
+        shown.evaluate("location.hash")
+        == "#corpus=vid4&degradation=bi_x4&method=bicubic&metric=psnr"
+    )
     picker.locator('input[name="metric"][value="psnr"]').click()  # the last one stays
     assert picker.locator('input[name="metric"][value="psnr"]').is_checked()
     sent = opened()
     sent.goto((made / "index.html").as_uri() + "#degradation=bi_x4&method=bicubic,unheard_of")
     sent.reload()
-    assert sent.locator(".picker input:checked").evaluate_all("(all) => all.map((one) => one.value)") == [
+    assert sent.locator(".picker input:checked").evaluate_all(
+        "(all) => all.map((one) => one.value)"
+    ) == [
         *others["corpus"],
         "bi_x4",
         "bicubic",
@@ -310,17 +342,27 @@ def test_what_is_shown_can_be_chosen_and_sent(opened: Open, made: Path) -> None:
     sent.locator('nav a[href="#cost"]').click()
     sent.wait_for_function("location.hash !== '#cost'")
     assert sent.evaluate("location.hash") == "#degradation=bi_x4&method=bicubic"
-    assert sent.evaluate("document.querySelector('#cost').getBoundingClientRect().top < innerHeight")
+    assert sent.evaluate(
+        "document.querySelector('#cost').getBoundingClientRect().top < innerHeight"
+    )
     sent.locator(".picker summary").click()
     sent.locator(".picker button").click()
-    assert sent.evaluate("location.hash") == "" and sent.evaluate(VISIBLE, ["degradation", "crf15_x4"])
+    assert sent.evaluate("location.hash") == "" and sent.evaluate(
+        VISIBLE, ["degradation", "crf15_x4"]
+    )
 
 
 @pytest.mark.parametrize("scheme", ["dark", pytest.param("light", marks=pytest.mark.long)])
 def test_axe_finds_nothing(opened: Open, scheme: str) -> None:
     shown = opened(color_scheme=scheme, bypass_csp=True)
-    shown.evaluate('document.querySelectorAll("details").forEach((details) => { details.open = true; })')
+    shown.evaluate(
+        'document.querySelectorAll("details").forEach((details) => { details.open = true; })'
+    )
     shown.add_script_tag(content=files("axe_playwright_python").joinpath("axe.min.js").read_text())
-    found = shown.evaluate("() => axe.run({resultTypes: ['violations'], selectors: false})")  # fewer details of what passes
+    found = shown.evaluate(
+        "() => axe.run({resultTypes: ['violations'], selectors: false})"
+    )  # fewer details of what passes
     assert found["passes"]
-    assert [(one["id"], [node["html"][:120] for node in one["nodes"]]) for one in found["violations"]] == []
+    assert [
+        (one["id"], [node["html"][:120] for node in one["nodes"]]) for one in found["violations"]
+    ] == []

@@ -39,7 +39,11 @@ def test_the_window_is_where_the_pictures_differ_most() -> None:
     luma = [np.floor(picture.astype(float) @ [77, 150, 29] / 256) for picture in frames]
     spread = np.var(luma, axis=0)
     best = max(
-        ((spread[top : top + 16, left : left + 16].sum(), top, left) for top in range(0, 25, 8) for left in range(0, 41, 8)),
+        (
+            (spread[top : top + 16, left : left + 16].sum(), top, left)
+            for top in range(0, 25, 8)
+            for left in range(0, 41, 8)
+        ),
         key=lambda found: found[0],
     )
     assert pictures.busiest_window(frames, 16) == best[1:]
@@ -67,33 +71,64 @@ def _tested(results: Path) -> tuple[tables.Pair, list[reading.Cell]]:
     return pair, sorted(cells, key=lambda cell: list(METHODS).index(cell.method))
 
 
-def test_viewers_hold_one_region_of_every_picture(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_viewers_hold_one_region_of_every_picture(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     pair, cells = _tested(tmp_path / "results")
     monkeypatch.setattr(pictures, "REGION", (48, 64))
     (album,) = pictures.albums([(pair, cells)])
     assert [viewer.clip for viewer in album.viewers] == sorted(CLIPS)
     for viewer in album.viewers:
         assert [tile.label for tile in viewer.tiles] == ["LR", *METHODS, "truth"]
-        assert {tile.title.partition(" ")[0] for tile in viewer.tiles if tile.label.startswith("basicvsr")} == {"BasicVSR"}
+        assert {
+            tile.title.partition(" ")[0]
+            for tile in viewer.tiles
+            if tile.label.startswith("basicvsr")
+        } == {"BasicVSR"}
         assert viewer.size == (64, 48)
         left, top, side = viewer.lens
         assert 0 <= left <= 64 - side and 0 <= top <= 48 - side
-        folder = tmp_path / "results" / "basicvsr_bi" / "parallax" / "bi_x4" / "samples" / quote(viewer.clip, safe=" ()")
+        folder = (
+            tmp_path
+            / "results"
+            / "basicvsr_bi"
+            / "parallax"
+            / "bi_x4"
+            / "samples"
+            / quote(viewer.clip, safe=" ()")
+        )
         truth = np.asarray(Image.open(folder / "truth.png"))
         shown = _decode(viewer.tiles[-1].source)
-        places = [(y, x) for y in range(25) for x in range(33) if np.array_equal(truth[y : y + 48, x : x + 64], shown)]
+        places = [
+            (y, x)
+            for y in range(25)
+            for x in range(33)
+            if np.array_equal(truth[y : y + 48, x : x + 64], shown)
+        ]
         assert len(places) == 1
         y, x = places[0]
         restored = np.asarray(Image.open(folder / "restored.png"))[y : y + 48, x : x + 64]
         np.testing.assert_array_equal(_decode(viewer.tiles[2].source), restored)
-        lr = np.asarray(Image.open(folder / "lr.png")).repeat(4, 0).repeat(4, 1)[y : y + 48, x : x + 64]
+        lr = (
+            np.asarray(Image.open(folder / "lr.png"))
+            .repeat(4, 0)
+            .repeat(4, 1)[y : y + 48, x : x + 64]
+        )
         np.testing.assert_array_equal(_decode(viewer.tiles[0].source), lr)
         assert [tile.label for tile in viewer.profiles] == [*METHODS, "truth"]
-        np.testing.assert_array_equal(_decode(viewer.profiles[-1].source), truth[: fabricated.FRAMES])
+        np.testing.assert_array_equal(
+            _decode(viewer.profiles[-1].source), truth[: fabricated.FRAMES]
+        )
         assert [tile.label for tile in viewer.invented] == ["basicvsr_bi", "basicvsr_crf25"]
         assert _decode(viewer.invented[0].source).shape == (48, 64, 3)
     (without,) = pictures.albums([(pair, cells[1:])])
-    assert [tile.label for tile in without.viewers[0].tiles] == ["LR", "bicubic", "basicvsr_bi", "basicvsr_crf25", "truth"]
+    assert [tile.label for tile in without.viewers[0].tiles] == [
+        "LR",
+        "bicubic",
+        "basicvsr_bi",
+        "basicvsr_crf25",
+        "truth",
+    ]
 
 
 @pytest.mark.slow
@@ -105,7 +140,9 @@ def test_pictures_and_videos_keep_to_their_room(tmp_path: Path) -> None:
     (whole,) = pictures.albums([(pair, cells)], videos=8100)
     first, *others = whole.viewers
     assert [tile.label for tile in first.videos] == ["bicubic", "basicvsr_bi"]
-    assert first.without_video == ("basicvsr_crf25",) and not any(viewer.videos or viewer.without_video for viewer in others)
+    assert first.without_video == ("basicvsr_crf25",) and not any(
+        viewer.videos or viewer.without_video for viewer in others
+    )
     weight = sum(len(tile.source) for tile in (*first.tiles, *first.profiles)) + len(first.whole)
     narrow = pictures.albums([(pair, cells), (pair, cells)], pictures=int(2.5 * weight))
     assert [len(album.viewers) for album in narrow] == [1, 1]
@@ -116,7 +153,9 @@ def test_pictures_and_videos_keep_to_their_room(tmp_path: Path) -> None:
 
 @settings(deadline=None)
 @given(st.integers(1, 400), st.integers(1, 60), st.data())
-def test_a_region_lies_inside_and_holds_its_window(whole: int, side: int, data: st.DataObject) -> None:
+def test_a_region_lies_inside_and_holds_its_window(
+    whole: int, side: int, data: st.DataObject
+) -> None:
     side = min(side, whole)
     start = data.draw(st.integers(0, (whole - side) // pictures.STEP)) * pictures.STEP
     kept = pictures.around(start, side, whole, 80)
@@ -146,7 +185,9 @@ def test_charts_carry_no_date_and_take_the_pages_colours(tmp_path: Path) -> None
         assert "date" not in chart.lower()
         assert "var(--c0)" in chart and "var(--c2)" in chart and "currentColor" in chart
         assert "#0a0b" not in chart
-        assert {"bicubic", *METHODS} <= {text.text for text in ET.fromstring(str(chart)).iter("{http://www.w3.org/2000/svg}text")}
+        assert {"bicubic", *METHODS} <= {
+            text.text for text in ET.fromstring(str(chart)).iter("{http://www.w3.org/2000/svg}text")
+        }
     assert charts.quality_against_cost(pair, cells[:1], styles, "seconds", "one") is None
     assert charts.quality_over_frames(pair, "nowhere", frames, styles, "two") is None
 
@@ -155,7 +196,9 @@ def test_perception_stands_against_distortion_where_both_were_measured(tmp_path:
     pair, cells = _tested(tmp_path / "results")
     styles = charts.series(list(METHODS), {"bicubic"})
     assert charts.perception_against_distortion(pair, cells, styles, "none") is None
-    measured = reading.load(fabricated.results(tmp_path / "measured", extra=["niqe", "lpips_squeeze"]))
+    measured = reading.load(
+        fabricated.results(tmp_path / "measured", extra=["niqe", "lpips_squeeze"])
+    )
     both = [cell for cell in measured if cell.degradation == pair.degradation]
     chart = charts.perception_against_distortion(pair, both, styles, "both")
     assert chart is not None
@@ -188,7 +231,9 @@ def test_families_differ_in_one_number() -> None:
     of = {family.label: [name for _, name in family.of] for family in found}
     assert of["CRF"] == ["crf15_x4", "crf25_x4", "crf35_x4"]
     assert of["scale"] == ["bi_x2", "bi_x2_5", "bi_x3", "bi_x3_5", "bi_x4", "bi_x8", "bi_x12"]
-    assert {name: family for name, family in of.items() if name not in ("CRF", "scale", "window")} == {}
+    assert {
+        name: family for name, family in of.items() if name not in ("CRF", "scale", "window")
+    } == {}
 
 
 @pytest.mark.slow
@@ -201,14 +246,33 @@ def test_robustness_is_the_means_over_a_family(tmp_path: Path) -> None:
         shutil.rmtree(root / "basicvsr_crf25" / "parallax" / crf)
     cells = reading.load(root)
     (family,) = families.families(chosen.recipes, chosen.tests.degradations)
-    chart = charts.robustness("parallax", "y", family, tables.heading("psnr"), cells, charts.series(list(METHODS), set()), "one")
+    chart = charts.robustness(
+        "parallax",
+        "y",
+        family,
+        tables.heading("psnr"),
+        cells,
+        charts.series(list(METHODS), set()),
+        "one",
+    )
     assert chart is not None
-    named = {text.text for text in ET.fromstring(str(chart)).iter("{http://www.w3.org/2000/svg}text")}
+    named = {
+        text.text for text in ET.fromstring(str(chart)).iter("{http://www.w3.org/2000/svg}text")
+    }
     assert {"15", "25", "35", "CRF", "bicubic", "basicvsr_bi"} <= named
     assert "basicvsr_crf25" not in named
     few = [cell for cell in cells if cell.degradation in ("bi_x4", "crf15_x4")]
     assert (
-        charts.robustness("parallax", "y", family, tables.heading("psnr"), few, charts.series(list(METHODS), set()), "x") is None
+        charts.robustness(
+            "parallax",
+            "y",
+            family,
+            tables.heading("psnr"),
+            few,
+            charts.series(list(METHODS), set()),
+            "x",
+        )
+        is None
     )
     text = _page(chosen, root, tmp_path / "out")
     assert "PSNR against CRF" in text and "PSNR against parameters" in text
@@ -227,13 +291,18 @@ def _linear(colour: str) -> np.ndarray:
 
 def _contrast(one: str, other: str) -> float:
     """WCAG 2.2, relative luminance and contrast ratio."""
-    light, dark = sorted((float(_linear(colour) @ [0.2126, 0.7152, 0.0722]) for colour in (one, other)), reverse=True)
+    light, dark = sorted(
+        (float(_linear(colour) @ [0.2126, 0.7152, 0.0722]) for colour in (one, other)), reverse=True
+    )
     return (light + 0.05) / (dark + 0.05)
 
 
 def _themes() -> list[dict[str, str]]:
     style = (ROOT / "pipelines" / "report" / "render" / "style.css.j2").read_text()
-    found = [dict(re.findall(r"--([\w-]+): (#[0-9a-f]{6});", block)) for block in re.findall(r":root \{(.*?)\}", style, re.S)]
+    found = [
+        dict(re.findall(r"--([\w-]+): (#[0-9a-f]{6});", block))
+        for block in re.findall(r":root \{(.*?)\}", style, re.S)
+    ]
     assert len(found) == 2 and found[0].keys() == found[1].keys()
     return found
 

@@ -18,7 +18,15 @@ from pipelines.support.errors import VSRError
 
 COUNTS = {
     "dcgu": {"Table 1": 32, "Table 2": 48, "Table 3": 16, "Table 4": 6, "Table 5": 5, "Table 6": 3},
-    "seem": {"Table 1": 90, "Table 2": 20, "Table 3": 32, "Table 4": 100, "Table 5": 8, "Table 6": 8, "text": 1},
+    "seem": {
+        "Table 1": 90,
+        "Table 2": 20,
+        "Table 3": 32,
+        "Table 4": 100,
+        "Table 5": 8,
+        "Table 6": 8,
+        "text": 1,
+    },
     "slides_rdg": {"results": 270, "text": 1},
     "slides_dap": {"ablation": 24, "results": 132, "text": 1},
     "slides_star": {"Table 1": 162, "Table 3": 18, "Table 4": 12, "Table 6": 25},
@@ -34,7 +42,11 @@ COUNTS = {
 
 def test_every_table_is_there_whole() -> None:
     found = Counter((figure.source, figure.table) for figure in load())
-    assert found == {(source, table): count for source, tables in COUNTS.items() for table, count in tables.items()}
+    assert found == {
+        (source, table): count
+        for source, tables in COUNTS.items()
+        for table, count in tables.items()
+    }
     assert len(load()) == 2043
     assert set(SOURCES) == set(COUNTS)
 
@@ -46,7 +58,11 @@ def test_figures_are_sane() -> None:
         assert re.fullmatch(r"[a-z0-9][a-z0-9_]*", figure.method), figure
         assert figure.corpus or not figure.channel, figure
         assert not figure.clip or figure.corpus, figure
-        assert figure.scale in (None, 2, 2.5, 3, 3.5, 4, 8, 12) and figure.time_scale in (None, 1, 2), figure
+        assert figure.scale in (None, 2, 2.5, 3, 3.5, 4, 8, 12) and figure.time_scale in (
+            None,
+            1,
+            2,
+        ), figure
     assert {figure.metric for figure in load()} == set(QUANTITIES)
     assert {figure.corpus for figure in load()} == {"", *TEST_SETS}
 
@@ -56,7 +72,10 @@ def test_clips_of_public_sets_have_their_names() -> None:
         clips = TEST_SETS[figure.corpus].clips if figure.corpus else ()
         if isinstance(clips, frozenset) and figure.clip:
             assert figure.clip in clips, figure
-    assert {figure.clip for figure in load() if figure.corpus == "vimeo90k"} == {"", *vimeo90k.RELEASE.motion}
+    assert {figure.clip for figure in load() if figure.corpus == "vimeo90k"} == {
+        "",
+        *vimeo90k.RELEASE.motion,
+    }
 
 
 @pytest.mark.parametrize(
@@ -89,12 +108,27 @@ def test_clips_of_public_sets_have_their_names() -> None:
     ],
 )
 def test_figures_are_those_of_the_papers(
-    source: str, method: str, corpus: str, clip: str, degradation: str, channel: str, metric: str, text: str
+    source: str,
+    method: str,
+    corpus: str,
+    clip: str,
+    degradation: str,
+    channel: str,
+    metric: str,
+    text: str,
 ) -> None:
     found = {
         figure.text
         for figure in load()
-        if (figure.source, figure.method, figure.corpus, figure.clip, figure.degradation, figure.channel, figure.metric)
+        if (
+            figure.source,
+            figure.method,
+            figure.corpus,
+            figure.clip,
+            figure.degradation,
+            figure.channel,
+            figure.metric,
+        )
         == (source, method, corpus, clip, degradation, channel, metric)
         and not figure.variant
     }
@@ -106,7 +140,15 @@ def test_printed_means_are_means_of_their_clips_or_say_that_they_are_not() -> No
     groups: dict[tuple[object, ...], dict[str, Published]] = {}
     for figure in load():
         if figure.corpus in ("reds4", "vid4", "rdg") and figure.scale == 4:
-            key = (figure.source, figure.table, figure.method, figure.variant, figure.corpus, figure.degradation, figure.metric)
+            key = (
+                figure.source,
+                figure.table,
+                figure.method,
+                figure.variant,
+                figure.corpus,
+                figure.degradation,
+                figure.metric,
+            )
             groups.setdefault(key, {})[figure.clip] = figure
     checked = 0
     for clips in groups.values():
@@ -129,12 +171,21 @@ def test_times_and_frame_rates_agree() -> None:
     pairs = [found for found in costs.values() if "fps" in found]
     assert len(pairs) >= 12
     assert all(abs(1000 / found["runtime"] - found["fps"]) <= 0.051 for found in pairs)
-    assert all(found["flops"] == pytest.approx(2 * found["macs"], rel=0.003) for found in pairs if "flops" in found)
+    assert all(
+        found["flops"] == pytest.approx(2 * found["macs"], rel=0.003)
+        for found in pairs
+        if "flops" in found
+    )
 
 
 def test_known_misprints_say_so() -> None:
-    misprints = {(figure.source, figure.method, figure.text): figure for figure in load() if figure.misprint}
-    assert set(misprints) == {("dcgu", "basicvsr_plusplus_lte", "6.67"), ("slides_rdg", "basicvsr_plusplus", "0.8716")}
+    misprints = {
+        (figure.source, figure.method, figure.text): figure for figure in load() if figure.misprint
+    }
+    assert set(misprints) == {
+        ("dcgu", "basicvsr_plusplus_lte", "6.67"),
+        ("slides_rdg", "basicvsr_plusplus", "0.8716"),
+    }
     assert "36.67" in misprints["dcgu", "basicvsr_plusplus_lte", "6.67"].doubt
     assert "0.8434" in misprints["slides_rdg", "basicvsr_plusplus", "0.8716"].doubt
     (lost,) = beside("basicvsr_plusplus_lte", "reds4", "bi_x2_5", "arbitrary_scale", "psnr")
@@ -159,11 +210,14 @@ def test_known_misprints_say_so() -> None:
         ("slides_star", "star", "psnr", "23.14", "damaged"),
     ],
 )
-def test_known_conflicts_say_so(source: str, method: str, metric: str, text: str, says: str) -> None:
+def test_known_conflicts_say_so(
+    source: str, method: str, metric: str, text: str, says: str
+) -> None:
     found = [
         figure
         for figure in load()
-        if (figure.source, figure.method, figure.metric, figure.text) == (source, method, metric, text)
+        if (figure.source, figure.method, figure.metric, figure.text)
+        == (source, method, metric, text)
     ]
     assert found and all(says in figure.doubt for figure in found)
 
@@ -199,14 +253,21 @@ def test_beside_gives_a_papers_figure_once() -> None:
     assert beside("basicvsr", "reds", "bi_x4", "y", "psnr") == []  # it is printed of RGB
     assert beside("basicvsr", "parallax", "bi_x4", "y", "psnr") == []
     assert beside("basicvsr", "vid4", "crf25_x4", "vid4", "psnr") == []
-    assert [figure.text for figure in beside("bicubic", "reds4", "bi_x4", "rgb", "psnr")] == ["26.1400", "26.14"]
+    assert [figure.text for figure in beside("bicubic", "reds4", "bi_x4", "rgb", "psnr")] == [
+        "26.1400",
+        "26.14",
+    ]
 
 
 def test_beside_takes_the_part_that_the_protocol_scores() -> None:
-    assert beside("seem_basicvsr", "vimeo90k", "bi_x4", "vimeo90k_fast", "psnr") == []  # it is printed of RGB
-    assert {figure.clip for figure in load() if figure.method == "seem_basicvsr" and figure.corpus == "vimeo90k"} == {
-        *("", "slow", "medium", "fast")
-    }
+    assert (
+        beside("seem_basicvsr", "vimeo90k", "bi_x4", "vimeo90k_fast", "psnr") == []
+    )  # it is printed of RGB
+    assert {
+        figure.clip
+        for figure in load()
+        if figure.method == "seem_basicvsr" and figure.corpus == "vimeo90k"
+    } == {*("", "slow", "medium", "fast")}
     (figure,) = beside("basicvsr", "vimeo90k", "bi_x4", "vimeo90k_t", "psnr")
     assert figure.text == "37.18"
     with pytest.raises(VSRError, match="unknown protocol"):
@@ -226,7 +287,17 @@ def test_every_kind_of_a_metric_has_the_printed_one_beside_it() -> None:
 def test_headlines_are_the_papers_own_claims() -> None:
     claims = {
         network: [figure.text for figure in headline(network)]
-        for network in ("basicvsr", "basicvsr_plusplus", "iconvsr", "dap_64", "rdg", "rdg_s", "sdatc", "star", "ada_vsr")
+        for network in (
+            "basicvsr",
+            "basicvsr_plusplus",
+            "iconvsr",
+            "dap_64",
+            "rdg",
+            "rdg_s",
+            "sdatc",
+            "star",
+            "ada_vsr",
+        )
     }
     assert claims == {
         "basicvsr": ["31.42", "0.8909"],
@@ -239,7 +310,10 @@ def test_headlines_are_the_papers_own_claims() -> None:
         "star": ["23.91", "0.7164"],
         "ada_vsr": ["26.98", "0.84"],
     }
-    assert [figure.text for figure in headline("basicvsr_plusplus_dcgu", 2.5)] == ["37.05", "0.9569"]
+    assert [figure.text for figure in headline("basicvsr_plusplus_dcgu", 2.5)] == [
+        "37.05",
+        "0.9569",
+    ]
     assert headline("basicvsr", 3) == [] and headline("nearest") == []
     assert headline("basicvsr")[0].setting == "REDS4, bi_x4, RGB"
     assert headline("basicvsr")[0].where == "Huang et al., AAAI 2024, Table 1"
@@ -281,11 +355,19 @@ def test_a_sound_line_is_read(tmp_path: Path) -> None:
     path = tmp_path / "published.csv"
     path.write_text(HEADER + LINE)
     (figure,) = published.read(path)
-    assert (figure.value, figure.degradation, figure.higher_is_better, figure.doubt) == (27.2383, "bi_x4", True, "")
+    assert (figure.value, figure.degradation, figure.higher_is_better, figure.doubt) == (
+        27.2383,
+        "bi_x4",
+        True,
+        "",
+    )
 
 
 def test_quantities_agree_with_the_metrics_of_the_same_name() -> None:
     for name, quantity in QUANTITIES.items():
         for metric in registry.METRICS.values():
             if metric.name == name or (name in FAMILIES and metric.name.startswith(f"{name}_")):
-                assert (metric.higher_is_better, (metric.unit,)) == (quantity.higher_is_better, quantity.units), metric.name
+                assert (metric.higher_is_better, (metric.unit,)) == (
+                    quantity.higher_is_better,
+                    quantity.units,
+                ), metric.name

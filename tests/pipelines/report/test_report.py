@@ -45,15 +45,33 @@ def results(tmp_path: Path) -> Path:
 
 
 @settings(deadline=None)
-@given(st.lists(st.none() | st.sampled_from([20.0, 20.001, 20.004, 20.006, 21.0, 22.5, float("inf")]), max_size=8))
+@given(
+    st.lists(
+        st.none() | st.sampled_from([20.0, 20.001, 20.004, 20.006, 21.0, 22.5, float("inf")]),
+        max_size=8,
+    )
+)
 def test_ranks_are_dense_ranks_of_what_is_shown(values: list[float | None]) -> None:
     shown = pd.Series(values, dtype=float).round(2)
-    expected = shown.rank(method="dense", ascending=False).map({1.0: "best", 2.0: "second"}).fillna("").tolist()
-    assert tables.rank(values, tables.heading("psnr")) == (expected if shown.notna().sum() > 1 else [""] * len(values))
+    expected = (
+        shown.rank(method="dense", ascending=False)
+        .map({1.0: "best", 2.0: "second"})
+        .fillna("")
+        .tolist()
+    )
+    assert tables.rank(values, tables.heading("psnr")) == (
+        expected if shown.notna().sum() > 1 else [""] * len(values)
+    )
 
 
 def test_ties_share_a_mark_and_a_lower_metric_is_ranked_upwards() -> None:
-    assert tables.rank([30.004, 29.996, 28.0, None, 27.0], tables.heading("psnr")) == ["best", "best", "second", "", ""]
+    assert tables.rank([30.004, 29.996, 28.0, None, 27.0], tables.heading("psnr")) == [
+        "best",
+        "best",
+        "second",
+        "",
+        "",
+    ]
     lower = tables.Heading("lpips", "LPIPS", "", 3, higher=False)
     assert tables.rank([0.3, 0.1, 0.2], lower) == ["", "best", "second"]
     assert tables.rank([0.3], lower) == [""]
@@ -63,14 +81,29 @@ def test_ties_share_a_mark_and_a_lower_metric_is_ranked_upwards() -> None:
 def test_the_suite_is_the_lead_protocols_means(params: Params, results: Path) -> None:
     cells = reading.load(results)
     frames = pd.concat(
-        cell.frames().assign(method=cell.method, corpus=cell.corpus, degradation=cell.degradation) for cell in cells
+        cell.frames().assign(method=cell.method, corpus=cell.corpus, degradation=cell.degradation)
+        for cell in cells
     )
-    clips = frames[frames["protocol"] == "y"].groupby(["method", "corpus", "degradation", "metric", "clip"])["value"].mean()
-    means = clips.groupby(["method", "corpus", "degradation", "metric"]).mean().unstack(["corpus", "degradation", "metric"])
+    clips = (
+        frames[frames["protocol"] == "y"]
+        .groupby(["method", "corpus", "degradation", "metric", "clip"])["value"]
+        .mean()
+    )
+    means = (
+        clips.groupby(["method", "corpus", "degradation", "metric"])
+        .mean()
+        .unstack(["corpus", "degradation", "metric"])
+    )
     best = tables.suite(params, "first_look", cells)
-    for column, (pair, metric) in enumerate((pair, metric) for pair in best.pairs for metric in best.metrics):
-        entries = [[entry for place in row.places for entry in place.entries][column] for row in best.rows]
-        expected = means.loc[:, (pair.corpus, pair.degradation, metric.name)].sort_values(ascending=False)
+    for column, (pair, metric) in enumerate(
+        (pair, metric) for pair in best.pairs for metric in best.metrics
+    ):
+        entries = [
+            [entry for place in row.places for entry in place.entries][column] for row in best.rows
+        ]
+        expected = means.loc[:, (pair.corpus, pair.degradation, metric.name)].sort_values(
+            ascending=False
+        )
         found = {row.name: entry.value for row, entry in zip(best.rows, entries, strict=True)}
         assert found == pytest.approx(expected.to_dict())
         order = expected.index
@@ -81,10 +114,21 @@ def test_the_suite_is_the_lead_protocols_means(params: Params, results: Path) ->
 @pytest.mark.slow
 def test_a_cell_without_values_says_why(params: Params, results: Path, tmp_path: Path) -> None:
     shutil.rmtree(results / "basicvsr_bi" / "parallax" / "bi_x4")
-    fabricated.change(results, "basicvsr_crf25", "crf25_x4", applicable=False, reason="needs 5 frames", protocols={}, cost=None)
+    fabricated.change(
+        results,
+        "basicvsr_crf25",
+        "crf25_x4",
+        applicable=False,
+        reason="needs 5 frames",
+        protocols={},
+        cost=None,
+    )
     rows = {row.name: row for row in tables.suite(params, "first_look", reading.load(results)).rows}
     assert [place.missing for place in rows["basicvsr_bi"].places] == ["not run", None]
-    assert [place.missing for place in rows["basicvsr_crf25"].places] == [None, "not applicable: needs 5 frames"]
+    assert [place.missing for place in rows["basicvsr_crf25"].places] == [
+        None,
+        "not applicable: needs 5 frames",
+    ]
     _, text = fabricated.page(params, results, tmp_path / "out")
     markdown = (tmp_path / "out" / "report.md").read_text()
     for said in ("not run", "not applicable: needs 5 frames"):
@@ -106,14 +150,26 @@ def test_a_report_of_nothing_says_so(params: Params, tmp_path: Path) -> None:
 def test_methods_of_every_kind_are_shown_where_they_are_tested(tmp_path: Path) -> None:
     tree = fabricated.params(["bi_x4", "bi_x2"]).model_dump()
     made = {"profile": "small", "corpus": "parallax", "start": "basicvsr_bi"}
-    tree["experiments"]["seem"] = {**made, "method": "seem_basicvsr", "degradation": "bi_x4", "prior": "segments"}
+    tree["experiments"]["seem"] = {
+        **made,
+        "method": "seem_basicvsr",
+        "degradation": "bi_x4",
+        "prior": "segments",
+    }
     free = {**made, "method": "basicvsr_dcgu", "degradation": "in_step", "prior": "none"}
     tree["experiments"] |= {name: free for name in ("dcgu", "later")}
     tree["suites"]["first_look"]["methods"] = ["bicubic", "basicvsr_bi", "seem", "dcgu", "later"]
     chosen = Params.model_validate(tree)
-    root = fabricated.results(tmp_path / "results", {"bicubic": "bicubic", "dcgu": "basicvsr_dcgu"}, ["bi_x4", "bi_x2"])
+    root = fabricated.results(
+        tmp_path / "results", {"bicubic": "bicubic", "dcgu": "basicvsr_dcgu"}, ["bi_x4", "bi_x2"]
+    )
     fabricated.results(root, {"basicvsr_bi": "basicvsr", "seem": "seem_basicvsr"}, ["bi_x4"])
-    fabricated.change(root, "seem", "bi_x4", prior={"kind": "masks", "name": "segments", "model": {"backend": "felzenszwalb"}})
+    fabricated.change(
+        root,
+        "seem",
+        "bi_x4",
+        prior={"kind": "masks", "name": "segments", "model": {"backend": "felzenszwalb"}},
+    )
     fabricated.results(root, {"basicvsr_bi": "basicvsr"}, ["bi_x2"])
     fabricated.change(root, "basicvsr_bi", "bi_x2", applicable=False, reason="it enlarges 4 times")
     rows = {row.name: row for row in tables.suite(chosen, "first_look", reading.load(root)).rows}
@@ -141,7 +197,10 @@ def test_methods_of_every_kind_are_shown_where_they_are_tested(tmp_path: Path) -
 
 
 def test_training_data_are_those_of_the_recipe() -> None:
-    rows = {row.name: (row.pair, row.recipe[:11]) for row in facts.trained(Params.model_validate(choices.shipped()))}
+    rows = {
+        row.name: (row.pair, row.recipe[:11])
+        for row in facts.trained(Params.model_validate(choices.shipped()))
+    }
     assert rows["basicvsr_bi"] == ("parallax · bi_x4", "1,000 steps")
     assert rows["basicvsr_dcgu"][0] == "parallax · one network for all scales of 1 to 4"
     assert rows["ada_vsr_first"][0] == "parallax · degraded during training"
@@ -149,7 +208,9 @@ def test_training_data_are_those_of_the_recipe() -> None:
 
 
 @pytest.mark.slow
-def test_results_that_params_no_longer_name_are_passed_over(params: Params, results: Path, tmp_path: Path) -> None:
+def test_results_that_params_no_longer_name_are_passed_over(
+    params: Params, results: Path, tmp_path: Path
+) -> None:
     fabricated.page(params, results, tmp_path / "a")
     fabricated.result(results / "retired" / "parallax" / "bi_x4", "retired", "edvr_m", 99)
     fabricated.page(params, results, tmp_path / "b")
@@ -158,7 +219,9 @@ def test_results_that_params_no_longer_name_are_passed_over(params: Params, resu
 
 
 def test_notes_stand_at_their_method_or_their_value(params: Params, results: Path) -> None:
-    fabricated.change(results, "basicvsr_bi", "crf25_x4", notes=[NOTE, "restored in windows of 30 frames"])
+    fabricated.change(
+        results, "basicvsr_bi", "crf25_x4", notes=[NOTE, "restored in windows of 30 frames"]
+    )
     table = tables.suite(params, "first_look", reading.load(results))
     assert table.notes == (NOTE, "restored in windows of 30 frames")
     assert [row.notes for row in table.rows] == [(), (1,), (1,)]
@@ -166,11 +229,15 @@ def test_notes_stand_at_their_method_or_their_value(params: Params, results: Pat
 
 
 def test_frames_that_equal_the_truth_are_owned_up(params: Params, results: Path) -> None:
-    protocols = json.loads((results / "bicubic/parallax/bi_x4/metrics.json").read_text())["protocols"]
+    protocols = json.loads((results / "bicubic/parallax/bi_x4/metrics.json").read_text())[
+        "protocols"
+    ]
     protocols["y"]["lossless"] = 3
     fabricated.change(results, "bicubic", "bi_x4", protocols=protocols)
     table = tables.suite(params, "first_look", reading.load(results))
-    assert table.notes[table.rows[0].places[0].notes[0] - 1].startswith("3 of 21 frames are identical to the ground truth")
+    assert table.notes[table.rows[0].places[0].notes[0] - 1].startswith(
+        "3 of 21 frames are identical to the ground truth"
+    )
 
 
 @pytest.mark.slow
@@ -182,7 +249,9 @@ def test_csv_has_each_value_once(params: Params, results: Path, tmp_path: Path) 
     costs = ["parameters", "gmacs", "gmacs_without_deform", "seconds_per_frame"]
     assert len(found) == 3 * 2 * (2 * 2 * (1 + len(CLIPS)) + len(costs))
     assert set(found["metric"]) == {"psnr", "ssim", *costs}
-    source = json.loads((results / "bicubic/parallax/bi_x4/metrics.json").read_text())["protocols"]["rgb"]["clips"][HOSTILE]
+    source = json.loads((results / "bicubic/parallax/bi_x4/metrics.json").read_text())["protocols"][
+        "rgb"
+    ]["clips"][HOSTILE]
     row = found.set_index(key).loc[("bicubic", "parallax", "bi_x4", "rgb", "ssim", HOSTILE)]
     assert (float(row["value"]), int(row["frames"])) == (source["metrics"]["ssim"], 7)
 
@@ -197,7 +266,11 @@ def test_markdown_and_terminal_show_the_same_values(params: Params, results: Pat
     printed = console.file.getvalue()  # type: ignore[attr-defined]
     for line, row in zip(lines[2:], table.rows, strict=True):
         for entry in (entry for place in row.places for entry in place.entries):
-            assert {"best": f"**{entry.text}**", "second": f"<ins>{entry.text}</ins>", "": f"| {entry.text}"}[entry.mark] in line
+            assert {
+                "best": f"**{entry.text}**",
+                "second": f"<ins>{entry.text}</ins>",
+                "": f"| {entry.text}",
+            }[entry.mark] in line
             assert entry.text in printed
     assert NOTE in written
 
@@ -224,14 +297,25 @@ def test_which_methods_hold_which_frame_rate(results: Path) -> None:
     (row, *_) = facts.costs(list(METHODS), reading.load(results))
 
     def measured(method: str, p99: float, **other: Any) -> facts.CostRow:
-        return replace(row, method=method, timing=row.timing.model_copy(update={"seconds_p99": p99, **other}))
+        return replace(
+            row, method=method, timing=row.timing.model_copy(update={"seconds_p99": p99, **other})
+        )
 
-    rows = [measured("slow", 0.1), measured("film", 1 / 24), measured("fast", 0.001), measured("elsewhere", 0.03, hardware="GPU")]
+    rows = [
+        measured("slow", 0.1),
+        measured("film", 1 / 24),
+        measured("fast", 0.001),
+        measured("elsewhere", 0.03, hardware="GPU"),
+    ]
     rows += [
-        replace(measured(method, p99), corpus="another") for method, p99 in (("slow", 0.001), ("film", 0.001), ("fast", 0.002))
+        replace(measured(method, p99), corpus="another")
+        for method, p99 in (("slow", 0.001), ("film", 0.001), ("fast", 0.002))
     ]
     here, there = facts.real_time(rows)
-    assert here.endswith(": 60 frames/s by fast; 30 frames/s by fast; 24 frames/s by film, fast.") and row.timing.place in here
+    assert (
+        here.endswith(": 60 frames/s by fast; 30 frames/s by fast; 24 frames/s by film, fast.")
+        and row.timing.place in here
+    )
     assert "GPU, 2 threads" in there and there.endswith(
         ": 60 frames/s by no method; 30 frames/s by elsewhere; 24 frames/s by elsewhere."
     )
@@ -271,7 +355,11 @@ def test_a_skipped_metric_says_why_everywhere(tmp_path: Path) -> None:
     assert notes.count(said) == 1 + 2 * 2  # the suite; of each pair all metrics, and the clips
     found = pd.read_csv(tmp_path / "out" / "results.csv", keep_default_na=False)
     skipped = found[found["metric"] == "vmaf"]
-    assert len(skipped) == 3 * 2 and set(skipped["value"]) == {""} and set(skipped["missing"]) == {said}
+    assert (
+        len(skipped) == 3 * 2
+        and set(skipped["value"]) == {""}
+        and set(skipped["missing"]) == {said}
+    )
     assert "of_old" in {"".join(head.itertext()) for head in tree.iter("th")}
     assert said.replace("&", "&amp;") in (tmp_path / "out" / "report.md").read_text()
     with pytest.raises(VSRError, match="psnr"):
@@ -290,14 +378,19 @@ def test_differences_are_paired_over_clips(params: Params, results: Path, tmp_pa
     for row in lead.rows[1:]:
         for entry in row.places[0].entries:
             ours, other = (
-                [scores.metrics[entry.metric.name] for _, scores in sorted(cells[name].protocols["y"].clips.items())]
+                [
+                    scores.metrics[entry.metric.name]
+                    for _, scores in sorted(cells[name].protocols["y"].clips.items())
+                ]
                 for name in (row.name, "bicubic")
             )
             expected = ttest_rel(ours, other)
             interval = expected.confidence_interval(0.95)
             assert entry.difference is not None
             assert entry.difference.mean == pytest.approx(np.mean(ours) - np.mean(other))
-            assert (entry.difference.low, entry.difference.high) == pytest.approx((interval.low, interval.high))
+            assert (entry.difference.low, entry.difference.high) == pytest.approx(
+                (interval.low, interval.high)
+            )
             assert (entry.difference.verdict == "not distinguishable") == (expected.pvalue > 0.05)
     page.write(params, reading.load(results), tmp_path, VERSIONS)
     rows = pd.read_csv(tmp_path / "results.csv", keep_default_na=False).set_index(
@@ -324,19 +417,29 @@ def test_published_figures_stand_beside_and_say_whether_they_compare(tmp_path: P
     assert said in table.notes[psnr.published.notes[0] - 1]
     assert table.rows[1].tag == "profile small" and table.rows[0].tag == ""
     path = root / "basicvsr_bi" / "vid4" / "bi_x4" / "metrics.json"
-    same = {**json.loads(path.read_text()), "profile": "published", "weights": "basicvsr_vimeo90k_bi_basicsr", "trained_on": None}
+    same = {
+        **json.loads(path.read_text()),
+        "profile": "published",
+        "weights": "basicvsr_vimeo90k_bi_basicsr",
+        "trained_on": None,
+    }
     path.write_text(json.dumps(same))
     again = tables.suite(chosen, "vid4", reading.load(root)).rows[1]
     beside = again.places[0].entries[0].published
     assert beside is not None and beside.comparable and again.tag == ""
     tree, text = fabricated.page(chosen, root, tmp_path / "out")
-    signs = {name: [small for small in tree.iter("small") if small.get("class") == name] for name in ("like", "unlike")}
+    signs = {
+        name: [small for small in tree.iter("small") if small.get("class") == name]
+        for name in ("like", "unlike")
+    }
     assert all("=" in "".join(small.itertext()) for small in signs["like"]) and signs["like"]
     assert all("≠" in "".join(small.itertext()) for small in signs["unlike"]) and signs["unlike"]
     assert "What the papers report for these networks on other test sets" in text
     markdown = (tmp_path / "out" / "report.md").read_text()
     assert (
-        f"27.24 {tables.heading('psnr').write_difference(beside.difference or 0)} = <sup>" in markdown and "≠ <sup>" in markdown
+        f"27.24 {tables.heading('psnr').write_difference(beside.difference or 0)} = <sup>"
+        in markdown
+        and "≠ <sup>" in markdown
     )
     found = pd.read_csv(tmp_path / "out" / "results.csv", keep_default_na=False)
     row = found.set_index(["method", "corpus", "degradation", "protocol", "metric", "clip"]).loc[
@@ -359,12 +462,19 @@ def test_figures_on_other_test_sets_say_what_differs(tmp_path: Path) -> None:
         "basicvsr_crf25": "profile small; masks by felzenszwalb, not by SAM; measured on parallax, not on REDS4",
     }
     there = [cell.model_copy(update={"corpus": "reds4"}) for cell in reading.load(root)]
-    assert facts.elsewhere(chosen, list(METHODS), there) == []  # the suites show the figure beside the result
+    assert (
+        facts.elsewhere(chosen, list(METHODS), there) == []
+    )  # the suites show the figure beside the result
 
 
 def test_differences_read_as_signs() -> None:
     psnr = tables.heading("psnr")
-    assert [psnr.write_difference(value) for value in (0.314, -0.314, 0.001, -0.001)] == ["+0.31", "−0.31", "0.00", "0.00"]
+    assert [psnr.write_difference(value) for value in (0.314, -0.314, 0.001, -0.001)] == [
+        "+0.31",
+        "−0.31",
+        "0.00",
+        "0.00",
+    ]
 
 
 # ---------------------------------------------------------------- damage and versions
@@ -398,6 +508,8 @@ def test_versions_are_found_without_importing_what_they_are_of() -> None:
         "import sys; from pipelines.report.render.versions import versions; found = versions(); "
         "assert not {'ray', 'mlflow', 'torch', 'dvc'} & set(sys.modules); print(','.join(found))"
     )
-    made = subprocess.run([sys.executable, "-c", program], cwd=ROOT, check=True, capture_output=True, text=True)
+    made = subprocess.run(
+        [sys.executable, "-c", program], cwd=ROOT, check=True, capture_output=True, text=True
+    )
     assert made.stdout.strip() == "python,torch,torchvision,ray,dvc,mlflow,numpy,opencv,ffmpeg"
     assert re.match(r"\d+\.\d+", versions()["torch"])

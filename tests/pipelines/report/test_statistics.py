@@ -14,7 +14,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from pipelines.params import Params
-from pipelines.report.analysis.statistics import Difference, over_seeds, paired, replicates, seed_of, spread
+from pipelines.report.analysis.statistics import (
+    Difference,
+    over_seeds,
+    paired,
+    replicates,
+    seed_of,
+    spread,
+)
 from pipelines.results import Cell
 from pipelines.support.errors import VSRError
 from pipelines.training.starting import Beginning
@@ -22,7 +29,11 @@ from stages import train as stage
 from tests.support import choices
 
 VALUES = st.lists(
-    st.tuples(st.floats(-100, 100, allow_subnormal=False), st.floats(-100, 100, allow_subnormal=False)), min_size=2, max_size=30
+    st.tuples(
+        st.floats(-100, 100, allow_subnormal=False), st.floats(-100, 100, allow_subnormal=False)
+    ),
+    min_size=2,
+    max_size=30,
 )
 
 
@@ -52,10 +63,14 @@ def test_the_interval_in_closed_form() -> None:
 
 @settings(deadline=None)
 @given(VALUES, st.floats(-50, 50))
-def test_differences_turn_and_shift_with_the_sides(values: list[tuple[float, float]], gain: float) -> None:
+def test_differences_turn_and_shift_with_the_sides(
+    values: list[tuple[float, float]], gain: float
+) -> None:
     one, other = (_clips(list(side)) for side in zip(*values, strict=True))
     forth, back = paired(one, other), paired(other, one)
-    assert (forth.mean, forth.low, forth.high) == pytest.approx((-back.mean, -back.high, -back.low), abs=1e-9)
+    assert (forth.mean, forth.low, forth.high) == pytest.approx(
+        (-back.mean, -back.high, -back.low), abs=1e-9
+    )
     shifted = paired({clip: value + gain for clip, value in one.items()}, other)
     assert (shifted.mean, shifted.low, shifted.high) == pytest.approx(
         (forth.mean + gain, forth.low + gain, forth.high + gain), abs=1e-6
@@ -93,7 +108,9 @@ def test_a_single_clip_tells_nothing() -> None:
         ([0.006] * 10, True, "better"),
     ],
 )
-def test_the_verdict_follows_the_interval(differences: list[float], higher: bool, expected: str) -> None:
+def test_the_verdict_follows_the_interval(
+    differences: list[float], higher: bool, expected: str
+) -> None:
     found = paired(_clips(differences), _clips([0.0] * len(differences)), higher, resolution=0.005)
     assert found.verdict == expected
 
@@ -151,22 +168,37 @@ def test_experiments_that_differ_by_their_seed_alone_are_replicates() -> None:
         basicvsr_bd={"degradation": "bd_x4", "seed": 1},
         basicvsr_whole={"profile": "published", "seed": 3},
     )
-    assert replicates(params) == {"basicvsr_bi": ("basicvsr_bi", "basicvsr_bi_s1", "basicvsr_bi_s2")}
-    assert [seed_of(params, name) for name in ("basicvsr_bi", "basicvsr_bi_s2", "basicvsr_whole")] == [0, 2, 3]
+    assert replicates(params) == {
+        "basicvsr_bi": ("basicvsr_bi", "basicvsr_bi_s1", "basicvsr_bi_s2")
+    }
+    assert [
+        seed_of(params, name) for name in ("basicvsr_bi", "basicvsr_bi_s2", "basicvsr_whole")
+    ] == [0, 2, 3]
     assert replicates(_params()) == {}
 
 
 def _cell(psnr: float, **changes: object) -> Cell:
     scores = {"metrics": {"psnr": psnr}, "frames": 1, "clips": {}}
     values = {
-        **{"method": "m", "network": "basicvsr", "corpus": "parallax", "degradation": "bi_x4", "split": "test", "folder": "."},
+        **{
+            "method": "m",
+            "network": "basicvsr",
+            "corpus": "parallax",
+            "degradation": "bi_x4",
+            "split": "test",
+            "folder": ".",
+        },
         **{"applicable": True, "lead_protocol": "y", "protocols": {"y": scores}},
     }
     return Cell.model_validate({**values, **changes})
 
 
 def test_a_pair_is_summarised_over_seeds() -> None:
-    cells = [_cell(30), _cell(32), _cell(0, applicable=False, reason="another scale", protocols={}, lead_protocol=None)]
+    cells = [
+        _cell(30),
+        _cell(32),
+        _cell(0, applicable=False, reason="another scale", protocols={}, lead_protocol=None),
+    ]
     (found,) = over_seeds(cells, "y").values()
     assert (found.mean, found.deviation, found.n) == (31, pytest.approx(math.sqrt(2)), 2)
     assert over_seeds(cells, "rgb") == {}

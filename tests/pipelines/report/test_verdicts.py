@@ -24,15 +24,32 @@ from pipelines.workspace import creating, editing, studies
 from tests.support import fabricated
 
 BASICVSR = "basicvsr_vimeo90k_bi_basicsr"
-BENCHMARK = editing.check(checkout.SHIPPED, {Path("params.yaml"): creating.params_of(["benchmark"]).text})
+BENCHMARK = editing.check(
+    checkout.SHIPPED, {Path("params.yaml"): creating.params_of(["benchmark"]).text}
+)
 
 
 def cell(psnr=27.2383, ssim=0.82506, protocols=("vid4",), longest=49, **changes):
     metrics = {"psnr": psnr, "ssim": ssim}
-    clips = {name: ClipScores(metrics=metrics, frames=min(frames, longest)) for name, frames in fabricated.VID4.items()}
+    clips = {
+        name: ClipScores(metrics=metrics, frames=min(frames, longest))
+        for name, frames in fabricated.VID4.items()
+    }
     scores = Scores(metrics=metrics, frames=171, clips=clips)
-    values = {"method": BASICVSR, "network": "basicvsr", "profile": "vimeo", "weights": BASICVSR, "folder": Path()}
-    values |= {"corpus": "vid4", "degradation": "bi_x4", "split": "test", "applicable": True, "lead_protocol": protocols[0]}
+    values = {
+        "method": BASICVSR,
+        "network": "basicvsr",
+        "profile": "vimeo",
+        "weights": BASICVSR,
+        "folder": Path(),
+    }
+    values |= {
+        "corpus": "vid4",
+        "degradation": "bi_x4",
+        "split": "test",
+        "applicable": True,
+        "lead_protocol": protocols[0],
+    }
     return Cell.model_validate(values | {"protocols": dict.fromkeys(protocols, scores)} | changes)
 
 
@@ -43,7 +60,13 @@ def cell(psnr=27.2383, ssim=0.82506, protocols=("vid4",), longest=49, **changes)
         ({"psnr": 27.26, "ssim": 0.8246}, "reproduced", "reproduced"),
         ({"psnr": 27.21, "ssim": 0.8257}, "differs by −0.03 dB", "differs by +0.0006"),
         (
-            {"psnr": 23.784, "ssim": 0.6347, "network": "bicubic", "weights": None, "profile": "published"},
+            {
+                "psnr": 23.784,
+                "ssim": 0.6347,
+                "network": "bicubic",
+                "weights": None,
+                "profile": "published",
+            },
             "reproduced",
             "reproduced",
         ),
@@ -60,10 +83,22 @@ def cell(psnr=27.2383, ssim=0.82506, protocols=("vid4",), longest=49, **changes)
             "reproduced",
             "reproduced",
         ),
-        ({"protocols": ("vid4_duf",)}, "not comparable: protocol vid4_duf leaves out 8 pixels", "not comparable"),
+        (
+            {"protocols": ("vid4_duf",)},
+            "not comparable: protocol vid4_duf leaves out 8 pixels",
+            "not comparable",
+        ),
         ({"protocols": ("vid4_duf", "vid4")}, "reproduced", "reproduced"),
-        ({"protocols": ("rgb",)}, "not comparable: protocol rgb scores RGB, the figure is of Y", "not comparable"),
-        ({"weights": "./changed.pth"}, "not comparable: the training data of the parameters ./changed.pth", "not comparable"),
+        (
+            {"protocols": ("rgb",)},
+            "not comparable: protocol rgb scores RGB, the figure is of Y",
+            "not comparable",
+        ),
+        (
+            {"weights": "./changed.pth"},
+            "not comparable: the training data of the parameters ./changed.pth",
+            "not comparable",
+        ),
         # mmagic's files are held to mmagic's figures, also where the papers used other training data.
         ({"weights": "basicvsr_vimeo90k_bi"}, "differs by −0.04 dB", "reproduced"),
         ({"weights": "basicvsr_reds4", "psnr": 27.27, "ssim": 0.8318}, "reproduced", "reproduced"),
@@ -80,8 +115,13 @@ def test_the_count_stands_on_top(tmp_path):
     count, *lines = console.export_text().splitlines()
     assert count == "Published figures: 1 reproduced, 1 differs, 0 not comparable."
     assert "PSNR 27.00, published 27.24" in lines[0] and "differs by −0.24 dB" in lines[0]
-    fabricated.report.write(BENCHMARK, [cell(psnr=27.0, folder=tmp_path)], tmp_path, {"python": "3"})
-    assert count in (tmp_path / "report.md").read_text().partition("##")[0] and count in (tmp_path / "index.html").read_text()
+    fabricated.report.write(
+        BENCHMARK, [cell(psnr=27.0, folder=tmp_path)], tmp_path, {"python": "3"}
+    )
+    assert (
+        count in (tmp_path / "report.md").read_text().partition("##")[0]
+        and count in (tmp_path / "index.html").read_text()
+    )
     rows = csv.DictReader((tmp_path / "results.csv").read_text().splitlines())
     assert [row["verdict"] for row in rows if row["published"]] == ["differs", "reproduced"]
 
@@ -93,14 +133,21 @@ def test_a_report_without_results_has_no_empty_table(tmp_path):
 
 
 def test_a_table_as_latex(tmp_path):
-    cells = [cell(folder=tmp_path), cell(23.784, 0.6347, method="bicubic", network="bicubic", weights=None, folder=tmp_path)]
+    cells = [
+        cell(folder=tmp_path),
+        cell(23.784, 0.6347, method="bicubic", network="bicubic", weights=None, folder=tmp_path),
+    ]
     fabricated.report.write(BENCHMARK, cells, tmp_path, {})
-    lines = [line.strip() for line in (tmp_path / "latex" / "benchmark.tex").read_text().splitlines()]
+    lines = [
+        line.strip() for line in (tmp_path / "latex" / "benchmark.tex").read_text().splitlines()
+    ]
     assert lines[lines.index(r"\midrule") + 1 : lines.index(r"\bottomrule")] == [
         r"bicubic & \underline{23.78} & \underline{0.6347} \\",
         r"basicvsr\_vimeo90k\_bi\_basicsr & \textbf{27.24} & \textbf{0.8251} \\",
     ]
-    assert latex.escape("\\input{x} 5% & $y_1$\n#") == r"\textbackslash{}input\{x\} 5\% \& \$y\_1\$ \#"
+    assert (
+        latex.escape("\\input{x} 5% & $y_1$\n#") == r"\textbackslash{}input\{x\} 5\% \& \$y\_1\$ \#"
+    )
 
 
 def test_names_are_no_formulas():
@@ -114,12 +161,19 @@ def test_an_answer_of_small_networks_says_so_first(tmp_path):
     console = Console(width=200, record=True)
     formats.show_answers(fabricated.params(), results.load(fabricated.results(tmp_path)), console)
     assert console.export_text().startswith("This answer rests on small networks")
-    formats.show_answers(BENCHMARK, [cell(), cell(20, method="bicubic", network="bicubic", profile="published")], console)
+    formats.show_answers(
+        BENCHMARK,
+        [cell(), cell(20, method="bicubic", network="bicubic", profile="published")],
+        console,
+    )
     assert console.export_text().startswith("Which method is best on vid4")
 
 
 def test_the_study_has_every_pretrained_network():
-    there = {entry.get("weights"): entry for entry in studies.shipped()["published"].tree["baselines"].values()}
+    there = {
+        entry.get("weights"): entry
+        for entry in studies.shipped()["published"].tree["baselines"].values()
+    }
     assert network_weights().keys() - there.keys() - {"lite_clean", "lite_blind"} == {
         "spynet_sintel",
         "spynet_mmagic",
@@ -127,12 +181,18 @@ def test_the_study_has_every_pretrained_network():
         "realesrgan_x2plus",
     }
     for name in there.keys() - {None}:
-        assert BENCHMARK.methods[there[name]["method"]][there[name]["profile"]].options == network_weights()[name].options
+        assert (
+            BENCHMARK.methods[there[name]["method"]][there[name]["profile"]].options
+            == network_weights()[name].options
+        )
 
 
 def test_a_file_is_recognised_by_its_content(shared_weights, tmp_path):
     content = (shared_weights / "basicvsr" / "BasicVSR_Vimeo90K_BIx4.pth").read_bytes()
-    for name, data, known in (("mine.pth", content, BASICVSR), ("changed.pth", content + b"\0", "./changed.pth")):
+    for name, data, known in (
+        ("mine.pth", content, BASICVSR),
+        ("changed.pth", content + b"\0", "./changed.pth"),
+    ):
         (tmp_path / name).write_bytes(data)
         assert weights.record(f"./{name}", tmp_path / name)["weights"] == known
 
@@ -155,7 +215,10 @@ def test_the_default_says_which_and_why(here):
     with pytest.raises(VSRError, match="the default is missing: no realesr_general_x4v3"):
         default.choose()
     here.update({BASICVSR, "lite_blind"})
-    assert "using lite_blind (realesr_general_x4v3 cannot be downloaded), this project's own" in default.choose()[1]
+    assert (
+        "using lite_blind (realesr_general_x4v3 cannot be downloaded), this project's own"
+        in default.choose()[1]
+    )
     here.add("realesr_general_x4v3")
     assert default.choose()[0] == "realesr_general_x4v3"
 
@@ -164,10 +227,22 @@ def test_the_best_pretrained_network_is_fine_tuned(here):
     assert not candidates(BENCHMARK, "mine", 4).methods
     here |= {BASICVSR, "safmn_ntire2023"}
     found = candidates(BENCHMARK, "mine", 4)
-    assert found.methods == ["bicubic", BASICVSR, "safmn_ntire2023", "mine_tuned"] and "smfanet_df2k" in found.notes[0]
-    assert found.entries.keys() == {"corpora", "experiments"} and found.entries["experiments"]["mine_tuned"]["start"] == BASICVSR
+    assert (
+        found.methods == ["bicubic", BASICVSR, "safmn_ntire2023", "mine_tuned"]
+        and "smfanet_df2k" in found.notes[0]
+    )
+    assert (
+        found.entries.keys() == {"corpora", "experiments"}
+        and found.entries["experiments"]["mine_tuned"]["start"] == BASICVSR
+    )
     found = candidates(fabricated.params(), "mine", 4, ["bicubic", "safmn_ntire2023"])
-    tuned = {"method": "safmn", "profile": "fine_tuned", "corpus": "parallax", "degradation": "mine", "prior": "none"}
+    tuned = {
+        "method": "safmn",
+        "profile": "fine_tuned",
+        "corpus": "parallax",
+        "degradation": "mine",
+        "prior": "none",
+    }
     assert found.entries["experiments"] == {"mine_tuned": tuned | {"start": "safmn_ntire2023"}}
     assert list(found.entries["baselines"]) == [BASICVSR, "safmn_ntire2023"]
 
@@ -178,11 +253,15 @@ def test_a_network_followed_by_a_resize():
     with torch.no_grad():
         large = network.restorer(clip)
         assert torch.equal(network(clip, (64, 64)), large)
-        assert torch.allclose(network(clip, (32, 48)), imresize_to(large.clamp(0, 1), (32, 48)), atol=1e-6)
+        assert torch.allclose(
+            network(clip, (32, 48)), imresize_to(large.clamp(0, 1), (32, 48)), atol=1e-6
+        )
 
 
 def test_a_repacked_copy_is_used_and_named(shared_weights, monkeypatch):
     monkeypatch.setenv("VSR_WEIGHTS", str(shared_weights))
     name = "realesr_animevideo_v3"
     path = weights.resolve(name)
-    assert ("repacked copy" in weights.describe(name, path)) == (weights.digest(path) != network_weights()[name].sha256)
+    assert ("repacked copy" in weights.describe(name, path)) == (
+        weights.digest(path) != network_weights()[name].sha256
+    )

@@ -30,7 +30,16 @@ from pipelines.training import loop
 from pipelines.training.batches.samplers import MetaTasks
 from pipelines.training.meta import Learn, MetaTransfer
 from pipelines.training.tasks import restoration_task
-from tests.support.networks.space_time import BLUR, CHOICE, TINY, hr_clips, in_step, lively, lr_clips, meta
+from tests.support.networks.space_time import (
+    BLUR,
+    CHOICE,
+    TINY,
+    hr_clips,
+    in_step,
+    lively,
+    lr_clips,
+    meta,
+)
 
 pytestmark = pytest.mark.usefixtures("one_thread")
 
@@ -47,7 +56,9 @@ def pairs(hr: Store, tmp_path_factory: pytest.TempPathFactory) -> dict[str, Stor
     return lr_clips(hr, tmp_path_factory.mktemp("lr"))
 
 
-def slow_gradient(network: Network, sample: dict[str, Tensor], steps: int, rate: float, order: int) -> list[Tensor]:
+def slow_gradient(
+    network: Network, sample: dict[str, Tensor], steps: int, rate: float, order: int
+) -> list[Tensor]:
     """The gradient of the outer loss by finite differences: of the outer loss alone (second order), or with the inner steps
     held fixed (first order)."""
     names = [name for name, _ in network.named_parameters()]
@@ -66,7 +77,9 @@ def slow_gradient(network: Network, sample: dict[str, Tensor], steps: int, rate:
                 work.ssr(between)[0], sample["lr"][first : first + count]
             )
             found = torch.autograd.grad(loss, list(work.parameters()))
-            weights = [value - rate * gradient for value, gradient in zip(weights, found, strict=True)]
+            weights = [
+                value - rate * gradient for value, gradient in zip(weights, found, strict=True)
+            ]
         return weights
 
     def outer(weights: list[Tensor]) -> Tensor:
@@ -82,12 +95,18 @@ def slow_gradient(network: Network, sample: dict[str, Tensor], steps: int, rate:
     found = []
     for index in range(len(names)):
         gradient = torch.zeros_like(start[index])
-        for place in itertools.islice(np.ndindex(*start[index].shape), 2):  # differences of all would take minutes
+        for place in itertools.islice(
+            np.ndindex(*start[index].shape), 2
+        ):  # differences of all would take minutes
             sides = []
             for sign in (1, -1):
                 weights = [value.clone() for value in start]
                 weights[index][place] += sign * 1e-6
-                weights = inner(weights) if order == 2 else [value + step for value, step in zip(weights, moved, strict=True)]
+                weights = (
+                    inner(weights)
+                    if order == 2
+                    else [value + step for value, step in zip(weights, moved, strict=True)]
+                )
                 sides.append(outer(weights))
             gradient[place] = (sides[0] - sides[1]) / 2e-6
         found.append(gradient)
@@ -100,16 +119,25 @@ def slow_gradient(network: Network, sample: dict[str, Tensor], steps: int, rate:
 def test_the_meta_gradient_is_that_of_the_outer_loss(hr: Store, steps: int, order: int) -> None:
     """In double precision, against finite differences of the outer loss around an explicit inner loop."""
     network = lively("ada_vsr", tsr_channels=2, channels=2).double()
-    sample = {name.partition(".")[2]: value for name, value in MetaTasks(meta(steps, order), hr).batch(0, [0]).items()}
-    sample = {name: value if name == "inner_first" else value.double() for name, value in sample.items()}
+    sample = {
+        name.partition(".")[2]: value
+        for name, value in MetaTasks(meta(steps, order), hr).batch(0, [0]).items()
+    }
+    sample = {
+        name: value if name == "inner_first" else value.double() for name, value in sample.items()
+    }
     task = MetaTransfer(network, meta(steps, order), MetaTasks(meta(steps, order), hr))
     terms = task.loss("restorer", {f"0.{name}": value for name, value in sample.items()})
     exact = torch.autograd.grad(torch.stack(list(terms.values())).sum(), list(network.parameters()))
     plain = task.terms(
-        Learn(network)(sample["lr"][None]), {name: value[None] for name, value in sample.items()}, sample["hr"][None]
+        Learn(network)(sample["lr"][None]),
+        {name: value[None] for name, value in sample.items()},
+        sample["hr"][None],
     )
     assert not torch.isclose(sum(terms.values()), sum(plain.values()), rtol=1e-3)  # type: ignore[arg-type]
-    for found, wanted in zip(exact, slow_gradient(network, sample, steps, 0.05, order), strict=True):
+    for found, wanted in zip(
+        exact, slow_gradient(network, sample, steps, 0.05, order), strict=True
+    ):
         where = wanted != 0
         assert torch.allclose(found[where], wanted[where], rtol=2e-3, atol=1e-6)
 
@@ -142,7 +170,11 @@ def test_a_meta_training_goes_on_where_it_stopped(hr: Store) -> None:
     def build() -> Any:
         return restoration_task("ada_vsr", TINY["ada_vsr"], recipe, hr.path)
 
-    whole = loop.fit(build(), recipe, on_checkpoint=lambda step, state: states.update({step: copy.deepcopy(state)}))
+    whole = loop.fit(
+        build(),
+        recipe,
+        on_checkpoint=lambda step, state: states.update({step: copy.deepcopy(state)}),
+    )
     resumed = loop.fit(build(), recipe, resume=states[2])
     network, again = (state["learners"]["restorer"]["network"] for state in (whole, resumed))
     assert all(torch.equal(network[key], again[key]) for key in network)
@@ -167,7 +199,10 @@ def test_a_copy_learns_and_the_network_stays(pairs: dict[str, Store]) -> None:
     assert all(torch.equal(network.state_dict()[key], value) for key, value in before.items())
     assert not any(parameter.grad is not None for parameter in network.parameters())
     firsts = [one.ssr.conv_first.weight for one in learnt.values()]
-    assert not any(torch.equal(one, other) for one, other in itertools.combinations([*firsts, network.ssr.conv_first.weight], 2))
+    assert not any(
+        torch.equal(one, other)
+        for one, other in itertools.combinations([*firsts, network.ssr.conv_first.weight], 2)
+    )
 
 
 def test_the_first_step_is_that_of_the_equation(pairs: dict[str, Store]) -> None:
@@ -178,11 +213,16 @@ def test_the_first_step_is_that_of_the_equation(pairs: dict[str, Store]) -> None
     found = adapted(network, frames, how, drawn=drawn)
     clip = torch.from_numpy(np.stack(frames)).permute(0, 3, 1, 2).double()
     shape = torch.tensor(drawn["steps"][1]["kernel"], dtype=torch.float64)
-    small = filtering.anisotropic(clip, shape[None], 4).add(0.5).floor().clamp(0, 255)[::2].float() / 255
+    small = (
+        filtering.anisotropic(clip, shape[None], 4).add(0.5).floor().clamp(0, 255)[::2].float()
+        / 255
+    )
     count = 2 * len(small) - 1
     loss = (network(small[None]) - clip[None, :count].float() / 255).abs().mean()
     for key, gradient in zip(
-        dict(network.named_parameters()), torch.autograd.grad(loss, list(network.parameters())), strict=True
+        dict(network.named_parameters()),
+        torch.autograd.grad(loss, list(network.parameters())),
+        strict=True,
     ):
         before, after = network.get_parameter(key), found.get_parameter(key)
         torch.testing.assert_close(after, before - 0.1 * gradient, atol=1e-6, rtol=1e-4)
@@ -192,8 +232,16 @@ def test_clips_do_not_learn_from_each_other(pairs: dict[str, Store], tmp_path: P
     models.save(lively("ada_vsr"), tmp_path / "net.safetensors")
 
     def frames(names: list[str]) -> dict[str, list[np.ndarray]]:
-        work = Restore(tmp_path / "net.safetensors", pairs["second"].path, Passes(window=9, overlap=1), adaptation=LEARNS)
-        return {name: [frame["rgb"] for batch in list(work(name))[:-1] for frame in batch] for name in names}  # type: ignore[union-attr]
+        work = Restore(
+            tmp_path / "net.safetensors",
+            pairs["second"].path,
+            Passes(window=9, overlap=1),
+            adaptation=LEARNS,
+        )
+        return {
+            name: [frame["rgb"] for batch in list(work(name))[:-1] for frame in batch]
+            for name in names
+        }  # type: ignore[union-attr]
 
     one, other = frames(["a", "z"]), frames(["z", "a"])
     assert all(np.array_equal(one[name], other[name]) for name in one)
@@ -219,13 +267,28 @@ class KilledOnce(Restore):
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("cluster")
-def test_a_killed_adaptation_starts_again_and_ends_with_the_same_bytes(pairs: dict[str, Store], tmp_path: Path) -> None:
+def test_a_killed_adaptation_starts_again_and_ends_with_the_same_bytes(
+    pairs: dict[str, Store], tmp_path: Path
+) -> None:
     models.save(lively("ada_vsr"), tmp_path / "net.safetensors")
-    given = (tmp_path / "net.safetensors", pairs["second"].path, Passes(window=9, overlap=1), "cpu", None, LEARNS)
+    given = (
+        tmp_path / "net.safetensors",
+        pairs["second"].path,
+        Passes(window=9, overlap=1),
+        "cpu",
+        None,
+        LEARNS,
+    )
 
     def restored(name: str, factory: Callable[[], Restore]) -> list[bytes]:
         jobs = {clip: clip for clip in ("a", "z")}
-        store_builder.build(jobs, factory, {"restored": (tmp_path / name, None)}, tmp_path / f"{name}-work", label=name)
+        store_builder.build(
+            jobs,
+            factory,
+            {"restored": (tmp_path / name, None)},
+            tmp_path / f"{name}-work",
+            label=name,
+        )
         return [path.read_bytes() for path in sorted((tmp_path / name).iterdir())]
 
     undisturbed = restored("undisturbed", partial(Restore, *given))
@@ -253,7 +316,9 @@ def test_what_cannot_be_learnt_from(pairs: dict[str, Store]) -> None:
         adapted(network, frames, wild)
 
 
-@pytest.mark.parametrize(("sigma_x", "sigma_y", "theta"), [(1.6, 1.6, 0.0), (2.4, 2.4, 0.0), (4.0, 1.6, 0.6)])
+@pytest.mark.parametrize(
+    ("sigma_x", "sigma_y", "theta"), [(1.6, 1.6, 0.0), (2.4, 2.4, 0.0), (4.0, 1.6, 0.6)]
+)
 def test_the_kernel_of_a_clip_is_found(sigma_x: float, sigma_y: float, theta: float) -> None:
     """On images whose spectrum falls by a power of the frequency, the variances are accurate to 1.5 squared HR pixels."""
     height = width = 288
@@ -270,9 +335,14 @@ def test_the_kernel_of_a_clip_is_found(sigma_x: float, sigma_y: float, theta: fl
         axes = np.array([[np.cos(theta), -np.sin(theta)], [np.sin(theta), np.cos(theta)]])
         return axes @ np.diag([sigma_x**2, sigma_y**2]) @ axes.T
 
-    found, wanted = covariance(entry["sigma_x"], entry["sigma_y"], entry["theta"]), covariance(sigma_x, sigma_y, theta)
+    found, wanted = (
+        covariance(entry["sigma_x"], entry["sigma_y"], entry["theta"]),
+        covariance(sigma_x, sigma_y, theta),
+    )
     assert np.abs(found - wanted).max() < 1.5
-    assert torch.allclose(torch.tensor(entry["kernel"]).sum(), torch.tensor(1.0)) and np.shape(entry["kernel"]) == (21, 21)
+    assert torch.allclose(torch.tensor(entry["kernel"]).sum(), torch.tensor(1.0)) and np.shape(
+        entry["kernel"]
+    ) == (21, 21)
 
 
 def test_a_clip_without_detail_has_a_kernel_all_the_same() -> None:

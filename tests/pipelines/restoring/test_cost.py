@@ -38,7 +38,11 @@ def test_cost_of_long_clips_is_that_of_counting_every_frame() -> None:
 
 
 def test_bicubic_costs_nothing() -> None:
-    assert cost(models.create("bicubic"), 180, 320) == {"parameters": 0, "gmacs": 0, "gmacs_without_deform": 0}
+    assert cost(models.create("bicubic"), 180, 320) == {
+        "parameters": 0,
+        "gmacs": 0,
+        "gmacs_without_deform": 0,
+    }
 
 
 def test_deformable_convolutions_are_counted_separately() -> None:
@@ -54,7 +58,9 @@ def test_deformable_convolutions_are_counted_separately() -> None:
             return self.deform(frames, frames)[None]
 
     found = cost(Deform(), 6, 7, frames=20)
-    assert found["gmacs_without_deform"] == pytest.approx(6 * 7 * 27 * 27 / 1e9)  # offsets and weights of 9 samples
+    assert found["gmacs_without_deform"] == pytest.approx(
+        6 * 7 * 27 * 27 / 1e9
+    )  # offsets and weights of 9 samples
     assert found["gmacs"] == pytest.approx(6 * 7 * (27 + 3) * 27 / 1e9)
 
 
@@ -69,7 +75,9 @@ def test_cost_of_a_network_with_masks() -> None:
     fr = 9 * c * (3 + 64) + 3 * 9 * c * c
     module = 9 * (2 * c) * c + 9 * c * c
     attention = c * c + 2 * c * (c // 16)  # once per frame: FC, FC_D and FC_U
-    assert other["gmacs"] - one["gmacs"] == pytest.approx((pixels * (fr + 4 * module) + 4 * attention) / 1e9, rel=1e-6)
+    assert other["gmacs"] - one["gmacs"] == pytest.approx(
+        (pixels * (fr + 4 * module) + 4 * attention) / 1e9, rel=1e-6
+    )
 
 
 def test_cost_at_any_size() -> None:
@@ -87,7 +95,9 @@ def test_cost_at_any_size() -> None:
             return self.conv(clip[0].new_zeros(clip.shape[1], 3, height, width))[None]
 
     for size, pixels in ((None, 24 * 28), ((24, 28), 24 * 28), ((13, 50), 13 * 50)):
-        assert cost(Sized(), 6, 7, frames=30, size=size)["gmacs"] == pytest.approx(pixels * 81 / 1e9)
+        assert cost(Sized(), 6, 7, frames=30, size=size)["gmacs"] == pytest.approx(
+            pixels * 81 / 1e9
+        )
 
 
 @pytest.mark.slow
@@ -97,7 +107,10 @@ def test_networks_for_any_scale_can_be_counted(head: str) -> None:
     """Also networks that sort and search. Tensors have no data, so no operation may depend on values."""
     with torch.device("meta"):
         network = models.create(f"basicvsr_{head}", channels=8, blocks=1, hidden=16)
-    at = [cost(network, 20, 24, frames=12, size=size)["gmacs"] for size in ((40, 48), (50, 61), (240, 288))]
+    at = [
+        cost(network, 20, 24, frames=12, size=size)["gmacs"]
+        for size in ((40, 48), (50, 61), (240, 288))
+    ]
     assert 0 < at[0] < at[1] < at[2]
 
 
@@ -112,5 +125,8 @@ def test_counting_leaves_no_empty_tables_behind() -> None:
     cost(models.create("basicvsr_liif", channels=4, blocks=1, hidden=4), 12, 16, frames=3)
     assert coordinates.neighbours.cache_info().currsize
     for length in (12, 16):
-        cached, computed = coordinates.neighbours(length, 4 * length), coordinates.neighbours.__wrapped__(length, 4 * length)
+        cached, computed = (
+            coordinates.neighbours(length, 4 * length),
+            coordinates.neighbours.__wrapped__(length, 4 * length),
+        )
         assert all(torch.equal(one, other) for one, other in zip(cached, computed, strict=True))

@@ -21,7 +21,15 @@ from models import Network
 from pipelines import weights
 from pipelines.params import Passes
 from pipelines.restoring import measure as measuring
-from pipelines.restoring.measure import FRAMES, WARM_UP, Footage, delay_frames, footage, measure, prepare
+from pipelines.restoring.measure import (
+    FRAMES,
+    WARM_UP,
+    Footage,
+    delay_frames,
+    footage,
+    measure,
+    prepare,
+)
 from pipelines.results import Timing
 
 BLOCK = 2**26
@@ -70,13 +78,18 @@ def test_footage_goes_forwards_and_backwards() -> None:
     made = clip(16)
     assert made.lr == (8, 13) and made.size == (16, 26) and len(made.frames) == 16
     order = [0, 1, 2, 3, 4, 5, 6, 5, 4, 3, 2, 1, 0, 1, 2, 3]
-    assert all(np.array_equal(frame, made.frames[index]) for frame, index in zip(made.frames, order, strict=True))
+    assert all(
+        np.array_equal(frame, made.frames[index])
+        for frame, index in zip(made.frames, order, strict=True)
+    )
     assert len(footage([np.zeros((8, 8, 3), np.uint8)], 4, 25.0, 3).frames) == 3
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("window", "frames"), [(100, 30), (12, 12)])
-def test_a_network_of_whole_clips(monkeypatch: pytest.MonkeyPatch, window: int, frames: int) -> None:
+def test_a_network_of_whole_clips(
+    monkeypatch: pytest.MonkeyPatch, window: int, frames: int
+) -> None:
     network = Whole()
     monkeypatch.setattr(measuring.networks, "load", lambda path: network)
     found = measure(Path("checkpoint"), clip(), Passes(window=window, overlap=1), "cpu")
@@ -90,12 +103,18 @@ def test_a_network_of_whole_clips(monkeypatch: pytest.MonkeyPatch, window: int, 
     # The first frame of a pass waits for the others, then for the pass.
     assert found.delay_frames == frames - 1
     assert found.delay == pytest.approx((frames - 1) / 25 + frames * found.seconds_per_frame)
-    assert (found.device, found.lr, found.precision) == ("cpu", (8, 13), "float32") and found.hardware
+    assert (found.device, found.lr, found.precision) == (
+        "cpu",
+        (8, 13),
+        "float32",
+    ) and found.hardware
     assert found.threads == torch.get_num_threads()
 
 
 @pytest.mark.parametrize(("per_frame", "passes"), [(2.0, [2, 2, 10, 10]), (100.0, [2, 2, 2])])
-def test_a_slow_network_is_timed_on_fewer_frames(monkeypatch: pytest.MonkeyPatch, per_frame: float, passes: list[int]) -> None:
+def test_a_slow_network_is_timed_on_fewer_frames(
+    monkeypatch: pytest.MonkeyPatch, per_frame: float, passes: list[int]
+) -> None:
     network, timed = Whole(), measuring.call_times
 
     def clock() -> float:
@@ -106,7 +125,9 @@ def test_a_slow_network_is_timed_on_fewer_frames(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(measuring.networks, "load", lambda path: network)
     found = measure(Path("checkpoint"), clip(), Passes(window=100, overlap=1), "cpu")
     assert network.passes == passes and found.window == found.frames == passes[-1]
-    assert found.seconds_per_frame == pytest.approx(per_frame) and found.delay == pytest.approx(29 / 25 + 30 * per_frame)
+    assert found.seconds_per_frame == pytest.approx(per_frame) and found.delay == pytest.approx(
+        29 / 25 + 30 * per_frame
+    )
 
 
 def peak() -> int | None:
@@ -116,7 +137,9 @@ def peak() -> int | None:
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not Path("/proc/self/clear_refs").exists(), reason="only Linux can reset the peak of a process")
+@pytest.mark.skipif(
+    not Path("/proc/self/clear_refs").exists(), reason="only Linux can reset the peak of a process"
+)
 def test_the_peak_of_memory() -> None:
     """In a process of its own: one that has run other tests gives their memory back at any time."""
     with ProcessPoolExecutor(1, get_context("spawn")) as another:
@@ -149,14 +172,20 @@ def test_a_network_of_windows(monkeypatch: pytest.MonkeyPatch) -> None:
     assert len(network.passes) == 5 + 30 * (
         WARM_UP["cpu"] + 1 + 4
     )  # to see that it is fast, to warm up, from disk to disk, and timed
-    assert found.delay_frames == 2 and found.delay == pytest.approx(2 / 25 + found.seconds_per_frame)
+    assert found.delay_frames == 2 and found.delay == pytest.approx(
+        2 / 25 + found.seconds_per_frame
+    )
 
 
 @pytest.mark.parametrize(("lookahead", "frames"), [(None, [14]), (0, [1] * 7)])
-def test_a_network_that_sees_no_later_frames_is_timed_on_the_clip_as_it_is(lookahead: int | None, frames: list[int]) -> None:
+def test_a_network_that_sees_no_later_frames_is_timed_on_the_clip_as_it_is(
+    lookahead: int | None, frames: list[int]
+) -> None:
     network = Whole()
     network.lookahead = lookahead
-    for _, restored in prepare(network, clip(7), Passes(window=7, overlap=0, mirrored=True), "cpu")():
+    for _, restored in prepare(
+        network, clip(7), Passes(window=7, overlap=0, mirrored=True), "cpu"
+    )():
         restored()
     assert network.passes == frames
 
@@ -176,7 +205,9 @@ def test_a_network_with_priors_is_given_some(monkeypatch: pytest.MonkeyPatch) ->
     assert set(seen) == {(1, 2, 64, 8, 13), (1, 30, 64, 8, 13)}
 
 
-@pytest.mark.parametrize(("network", "frames"), [(Whole(), 9), (Middle(), 2), (models.create("bicubic"), 0)])
+@pytest.mark.parametrize(
+    ("network", "frames"), [(Whole(), 9), (Middle(), 2), (models.create("bicubic"), 0)]
+)
 def test_delay_in_frames(network: Network, frames: int) -> None:
     assert delay_frames(network, 10) == frames
 
@@ -188,24 +219,37 @@ def beside_a_busy_loop() -> Timing:
     with subprocess.Popen([sys.executable, "-c", "while True: pass"]) as loop:
         try:
             frames = [np.zeros((24, 24, 3), np.uint8)] * 10
-            return measure(weights.checkpoint("lite_clean"), Footage(frames, 25, (96, 96)), Passes(window=10, overlap=0), "cpu")
+            return measure(
+                weights.checkpoint("lite_clean"),
+                Footage(frames, 25, (96, 96)),
+                Passes(window=10, overlap=0),
+                "cpu",
+            )
         finally:
             loop.kill()
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not hasattr(os, "sched_setaffinity"), reason="needs to confine processes to one core")
+@pytest.mark.skipif(
+    not hasattr(os, "sched_setaffinity"), reason="needs to confine processes to one core"
+)
 def test_a_measurement_beside_a_busy_loop_is_marked() -> None:
     with ProcessPoolExecutor(1, get_context("spawn")) as another:
         timing = another.submit(beside_a_busy_loop).result()
     assert timing.disturbed and timing.place.endswith("while other work ran")
 
 
-@pytest.mark.parametrize(("answers", "marked"), [([False], False), ([True, False], False), ([True, True], True)])
+@pytest.mark.parametrize(
+    ("answers", "marked"), [([False], False), ([True, False], False), ([True, True], True)]
+)
 def test_a_disturbed_measurement_is_repeated(
     answers: list[bool], marked: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     left = [*answers]
     monkeypatch.setattr(measuring.Watch, "disturbed", lambda self: left.pop(0))
     models.save(models.create("bicubic"), tmp_path / "weights")
-    assert measure(tmp_path / "weights", clip(), Passes(window=100, overlap=1), "cpu").disturbed is marked and not left
+    assert (
+        measure(tmp_path / "weights", clip(), Passes(window=100, overlap=1), "cpu").disturbed
+        is marked
+        and not left
+    )

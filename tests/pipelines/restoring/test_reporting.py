@@ -13,12 +13,18 @@ from pipelines.restoring.restore import restore
 from pipelines.support import progress
 
 
-@pytest.mark.parametrize("window, mirrored, first_pass", [(6, False, 6), (6, True, 6), (4, False, 3)])
-def test_every_frame_is_reported_before_its_pass_ends(window: int, mirrored: bool, first_pass: int) -> None:
+@pytest.mark.parametrize(
+    "window, mirrored, first_pass", [(6, False, 6), (6, True, 6), (4, False, 3)]
+)
+def test_every_frame_is_reported_before_its_pass_ends(
+    window: int, mirrored: bool, first_pass: int
+) -> None:
     network = models.create("basicvsr", channels=4, blocks=1, upsample_channels=4, flow="given")
     clip = np.random.default_rng(0).integers(0, 256, (6, 8, 8, 3), np.uint8)
     flow = np.zeros((6, 4, 8, 8), np.float32)
-    restored = partial(restore, network, clip, window=window, overlap=1, mirrored=mirrored, priors={"flow": flow})
+    restored = partial(
+        restore, network, clip, window=window, overlap=1, mirrored=mirrored, priors={"flow": flow}
+    )
     counts: list[int] = []
     with progress.listening(counts.append):
         frames = reported(network, restored(), mirrored)

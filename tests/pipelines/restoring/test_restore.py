@@ -77,7 +77,9 @@ def test_a_clip_that_fits_is_restored_in_one_pass() -> None:
         whole = network(to_tensor(clip)[None])[0]
     for window in (5, 6, 50):
         restored = list(restore(network, clip, window=window, overlap=2))
-        assert all(np.array_equal(one, to_frame(other)) for one, other in zip(restored, whole, strict=True))
+        assert all(
+            np.array_equal(one, to_frame(other)) for one, other in zip(restored, whole, strict=True)
+        )
 
 
 def test_independent_frames_are_restored_one_by_one() -> None:
@@ -93,11 +95,17 @@ def test_a_recurrent_network_is_restored_pass_by_pass() -> None:
     # passes: frames 0-4 give 0-3, frames 3-7 give 4-6, frames 4-8 give 7-8
     for start, first, last in ((0, 0, 4), (3, 4, 7), (4, 7, 9)):
         part = list(restore(network, clip[start : start + 5], window=5, overlap=0))
-        assert all(np.array_equal(restored[index], part[index - start]) for index in range(first, last))
+        assert all(
+            np.array_equal(restored[index], part[index - start]) for index in range(first, last)
+        )
 
 
 def test_quantisation_clips_and_rounds() -> None:
-    values = torch.tensor([-0.2, 0.0, 0.4999 / 255, 0.5001 / 255, 254.6 / 255, 1.0, 1.7]).view(1, 1, 7).expand(3, 1, 7)
+    values = (
+        torch.tensor([-0.2, 0.0, 0.4999 / 255, 0.5001 / 255, 254.6 / 255, 1.0, 1.7])
+        .view(1, 1, 7)
+        .expand(3, 1, 7)
+    )
     assert to_frame(values)[0, :, 0].tolist() == [0, 0, 0, 1, 255, 255, 255]
 
 
@@ -137,14 +145,23 @@ def test_inference_mode_does_not_leak() -> None:
         (0, 5, 0, 1, "has no frames"),
     ],
 )
-def test_clips_that_cannot_be_restored(frames: int, window: int, overlap: int, needed: int, message: str) -> None:
+def test_clips_that_cannot_be_restored(
+    frames: int, window: int, overlap: int, needed: int, message: str
+) -> None:
     with pytest.raises(VSRError, match=message):
         list(restore(Spy(needed), numbered(frames), window=window, overlap=overlap))
 
 
 def test_frames_that_cannot_be_restored() -> None:
     with pytest.raises(VSRError, match="frame 1 is 4x4 but the ones before are 4x6"):
-        list(restore(Spy(), [np.zeros((6, 4, 3), np.uint8), np.zeros((4, 4, 3), np.uint8)], window=4, overlap=0))
+        list(
+            restore(
+                Spy(),
+                [np.zeros((6, 4, 3), np.uint8), np.zeros((4, 4, 3), np.uint8)],
+                window=4,
+                overlap=0,
+            )
+        )
     with pytest.raises(VSRError, match="frame 0 is float32"):
         list(restore(Spy(), [np.zeros((6, 4, 3), np.float32)], window=4, overlap=0))
 
@@ -162,7 +179,10 @@ def test_a_mirrored_clip_is_the_mean_of_both_directions() -> None:
     found = list(restore(network, clip, window=5, overlap=0, mirrored=True))
     for t, frame in enumerate(found):
         assert np.array_equal(frame, to_frame((both[t] + both[9 - t]) / 2))
-    assert any(not np.array_equal(frame, to_frame(other)) for frame, other in zip(found, alone, strict=True))
+    assert any(
+        not np.array_equal(frame, to_frame(other))
+        for frame, other in zip(found, alone, strict=True)
+    )
 
 
 def test_a_mirrored_clip_runs_forwards_and_backwards() -> None:
@@ -202,13 +222,18 @@ def test_windows_are_not_mirrored() -> None:
 def test_any_size(size: tuple[int, int]) -> None:
     clip = noise(3, 3, 8, 11)
     found = list(restore(models.create("bicubic"), clip, window=2, overlap=0, size=size))
-    assert all((one == to_frame(imresize_to(to_tensor([lr])[0], size))).all() for one, lr in zip(found, clip, strict=True))
+    assert all(
+        (one == to_frame(imresize_to(to_tensor([lr])[0], size))).all()
+        for one, lr in zip(found, clip, strict=True)
+    )
     torch.manual_seed(0)
     network = models.create("basicvsr_liif", channels=4, blocks=1, hidden=8)
     with torch.no_grad():
         whole = network(to_tensor(clip)[None], size=size)[0]
     found = list(restore(network, clip, window=3, overlap=0, size=size))
-    assert all(np.array_equal(one, to_frame(other)) for one, other in zip(found, whole, strict=True))
+    assert all(
+        np.array_equal(one, to_frame(other)) for one, other in zip(found, whole, strict=True)
+    )
     with pytest.raises(VSRError, match="basicvsr restores only at scale 4"):
         list(restore(small(), clip, window=3, overlap=0, size=size))
 
@@ -244,7 +269,13 @@ def bits_of(frames: list[np.ndarray], kind: type = np.bool_) -> Iterator[np.ndar
 @pytest.mark.parametrize("kind", [np.bool_, np.uint8])
 @pytest.mark.parametrize("window", [None, 3])
 @pytest.mark.parametrize(
-    "how", [{"window": 20}, {"window": 5}, {"window": 6, "tile": 8, "tile_overlap": 1}, {"window": 4, "mirrored": True}]
+    "how",
+    [
+        {"window": 20},
+        {"window": 5},
+        {"window": 6, "tile": 8, "tile_overlap": 1},
+        {"window": 4, "mirrored": True},
+    ],
 )
 def test_priors_stay_with_their_frames(how: dict[str, Any], window: int | None, kind: type) -> None:
     clip, network = noise(4, 9, 12, 18), Guided(window)
@@ -266,7 +297,11 @@ def test_priors_that_do_not_fit() -> None:
             {"masks": bits_of([frame[1:] for frame in clip])},
             r"frame 0 is 8x8 but its prior is bool of shape \(8, 7, 8\)",
         ),
-        (Guided(), {"masks": (bits.astype(float) for bits in bits_of(clip))}, "its prior is float64"),
+        (
+            Guided(),
+            {"masks": (bits.astype(float) for bits in bits_of(clip))},
+            "its prior is float64",
+        ),
     ):
         with pytest.raises(VSRError, match=told):
             list(restore(network, clip, window=9, overlap=0, priors=priors))

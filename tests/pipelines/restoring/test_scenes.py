@@ -46,9 +46,20 @@ def test_cuts_are_found_but_not_motion_and_flashes() -> None:
 
 @pytest.mark.parametrize("begin", [0, 1, 3, 7])
 def test_no_state_crosses_a_cut(begin: int) -> None:
-    parts = [[np.full((8, 8, 3), level + t, np.uint8) for t in range(count)] for level, count in ((10, 3), (100, 1), (200, 5))]
-    restored = list(restore_scenes(Memory(), itertools.chain(*parts), [3, 4], priors={}, begin=begin, window=30, overlap=5))
-    expected = [np.full((8, 8, 3), level, np.uint8) for level, count in ((11, 3), (100, 1), (202, 5)) for _ in range(count)]
+    parts = [
+        [np.full((8, 8, 3), level + t, np.uint8) for t in range(count)]
+        for level, count in ((10, 3), (100, 1), (200, 5))
+    ]
+    restored = list(
+        restore_scenes(
+            Memory(), itertools.chain(*parts), [3, 4], priors={}, begin=begin, window=30, overlap=5
+        )
+    )
+    expected = [
+        np.full((8, 8, 3), level, np.uint8)
+        for level, count in ((11, 3), (100, 1), (202, 5))
+        for _ in range(count)
+    ]
     assert same(restored, expected[begin:])
 
 
@@ -68,7 +79,9 @@ class Running(OnlineNetwork):
 
     scale = 1
 
-    def step(self, frame: Tensor, state: State | None = None, **priors: Tensor) -> tuple[Tensor, State]:
+    def step(
+        self, frame: Tensor, state: State | None = None, **priors: Tensor
+    ) -> tuple[Tensor, State]:
         mean = frame if state is None else (frame + state[0]) / 2  # type: ignore[index]
         return mean, (mean,)  # type: ignore[return-value]
 
@@ -76,7 +89,9 @@ class Running(OnlineNetwork):
 def test_a_scene_shorter_than_the_network_needs() -> None:
     clip = moving(9, 8, 8)
     restored = list(restore_scenes(Middle(), clip, [2], priors={}, window=30, overlap=5))
-    assert len(restored) == 9 and same(restored[2:], list(restore(Middle(), clip[2:], window=30, overlap=5)))
+    assert len(restored) == 9 and same(
+        restored[2:], list(restore(Middle(), clip[2:], window=30, overlap=5))
+    )
     there_and_back = [clip[index] for index in (0, 1, 0, 1, 0)]
     assert same(restored[:2], list(restore(Middle(), there_and_back, window=30, overlap=5))[:2])
 
@@ -87,7 +102,9 @@ def test_restoring_resumes_at_any_frame() -> None:
     for network in (Memory(), Middle(), Running()):
         whole = list(restore(network, clip, window=7, overlap=2))
         for begin in range(23):
-            assert same(list(restore(network, clip, window=7, overlap=2, begin=begin)), whole[begin:])
+            assert same(
+                list(restore(network, clip, window=7, overlap=2, begin=begin)), whole[begin:]
+            )
 
 
 def test_single_frame_networks_need_no_cuts() -> None:
@@ -95,7 +112,9 @@ def test_single_frame_networks_need_no_cuts() -> None:
 
 
 def same(ours: Sequence[np.ndarray], theirs: Sequence[np.ndarray]) -> bool:
-    return len(ours) == len(theirs) and all((a == b).all() for a, b in zip(ours, theirs, strict=True))
+    return len(ours) == len(theirs) and all(
+        (a == b).all() for a, b in zip(ours, theirs, strict=True)
+    )
 
 
 def test_no_frames_are_interpolated_across_a_cut() -> None:
@@ -111,4 +130,6 @@ def test_no_frames_are_interpolated_across_a_cut() -> None:
         assert all((one == other).all() for one, other in zip(restored, expected, strict=True))
         for begin in (3, 8, 9, 10, 12):
             rest = list(restore_scenes(network, frames, [5], begin=begin, **how))
-            assert all((one == other).all() for one, other in zip(rest, expected[begin:], strict=True))
+            assert all(
+                (one == other).all() for one, other in zip(rest, expected[begin:], strict=True)
+            )

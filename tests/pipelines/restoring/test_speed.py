@@ -20,7 +20,15 @@ from models.native import sampling
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.metrics import psnr
 from pipelines.restoring.restore import neighbours, restore
-from pipelines.restoring.speed import Precision, Speed, accelerate, fastest_precision, is_emulated, replayed, running
+from pipelines.restoring.speed import (
+    Precision,
+    Speed,
+    accelerate,
+    fastest_precision,
+    is_emulated,
+    replayed,
+    running,
+)
 from pipelines.support.errors import VSRError
 
 torch.set_num_threads(1)  # tiny tensors; more threads only wait for each other
@@ -30,7 +38,13 @@ def clip(count: int = 5) -> list[np.ndarray]:
     """Waves that move."""
     y, x = np.mgrid[:16, :24].astype(float)
     return [
-        np.stack([128 + 90 * np.sin(a * (x + t) + b * y) for a, b in ((0.5, 0.2), (0.3, -0.4), (0.1, 0.7))], -1).astype(np.uint8)
+        np.stack(
+            [
+                128 + 90 * np.sin(a * (x + t) + b * y)
+                for a, b in ((0.5, 0.2), (0.3, -0.4), (0.1, 0.7))
+            ],
+            -1,
+        ).astype(np.uint8)
         for t in range(count)
     ]
 
@@ -52,14 +66,18 @@ def network(name: str) -> Network:
 
 
 def restored(name: str, speed: Speed, device: str = "cpu") -> np.ndarray:
-    return np.stack(list(restore(network(name), clip(), window=5, overlap=0, speed=speed, device=device)))
+    return np.stack(
+        list(restore(network(name), clip(), window=5, overlap=0, speed=speed, device=device))
+    )
 
 
 def as_defined(name: str) -> np.ndarray:
     """The output of the unmodified network, with PyTorch's warping and torchvision's deformable convolution."""
     made, seen = network(name).eval(), to_tensor(clip())[None]
     if made.window:
-        seen = torch.stack([seen[0, neighbours(t, made.window, len(clip()))] for t in range(len(clip()))])
+        seen = torch.stack(
+            [seen[0, neighbours(t, made.window, len(clip()))] for t in range(len(clip()))]
+        )
     with torch.inference_mode(), pytest.MonkeyPatch.context() as patch:
         patch.setattr(sampling, "fits", lambda *tensors, groups=1: False)
         patch.setattr(deform, "by_grid", deform.by_operator)
@@ -89,7 +107,9 @@ class Spy(Network):
 
     def forward(self, x: Tensor) -> Tensor:
         made = self.conv(x.flatten(0, 1))
-        self.seen.append((made.dtype, self.conv.weight.is_contiguous(memory_format=torch.channels_last)))
+        self.seen.append(
+            (made.dtype, self.conv.weight.is_contiguous(memory_format=torch.channels_last))
+        )
         return made.unflatten(0, x.shape[:2])
 
 
@@ -109,22 +129,32 @@ def test_a_network_runs_in_the_chosen_precision() -> None:
     [
         pytest.param(["avx512_f"], True, True, "float32", id="Skylake"),
         pytest.param(["avx512_f", "avx512_bf16"], True, False, "float32", id="Zen 4"),
-        pytest.param(["avx512_f", "avx512_bf16", "amx_bf16"], True, False, "bfloat16", id="Sapphire Rapids"),
+        pytest.param(
+            ["avx512_f", "avx512_bf16", "amx_bf16"], True, False, "bfloat16", id="Sapphire Rapids"
+        ),
         pytest.param(["neon"], False, True, "float32", id="Graviton 2"),
         pytest.param(["neon", "bf16"], False, False, "bfloat16", id="Graviton 3"),
     ],
 )
 def test_the_precisions_of_a_processor(
-    monkeypatch: pytest.MonkeyPatch, instructions: list[str], native: bool, emulated: bool, fastest: str
+    monkeypatch: pytest.MonkeyPatch,
+    instructions: list[str],
+    native: bool,
+    emulated: bool,
+    fastest: str,
 ) -> None:
     monkeypatch.setattr(torch.cpu, "get_capabilities", lambda: dict.fromkeys(instructions, True))
     monkeypatch.setattr("models.native.routine._AVAILABLE", native)
-    assert is_emulated(Speed(precision="bfloat16"), "cpu") == emulated and not is_emulated(Speed(), "cpu")
+    assert is_emulated(Speed(precision="bfloat16"), "cpu") == emulated and not is_emulated(
+        Speed(), "cpu"
+    )
     assert fastest_precision("cpu")[0] == fastest
 
 
 def test_bfloat16_is_emulated_unless_linux_lists_it() -> None:
-    assert is_emulated(Speed(precision="bfloat16"), "cpu") == ("bf16" not in Path("/proc/cpuinfo").read_text())
+    assert is_emulated(Speed(precision="bfloat16"), "cpu") == (
+        "bf16" not in Path("/proc/cpuinfo").read_text()
+    )
 
 
 def test_an_unknown_precision() -> None:
@@ -147,13 +177,13 @@ def test_parts_are_compiled_once(monkeypatch: pytest.MonkeyPatch) -> None:
     names = {name for name, module in plus.named_modules() if module in asked}
     branches = ("backward_1", "forward_1", "backward_2", "forward_2")
     aligned = {f"{part}.{branch}" for part in ("deform_align", "backbone") for branch in branches}
-    assert names == {"spynet", "feat_extract", "reconstruction", *aligned} and len(asked) == len(names)
+    assert names == {"spynet", "feat_extract", "reconstruction", *aligned} and len(asked) == len(
+        names
+    )
 
 
 def test_a_missing_compiler() -> None:
-    told = (
-        r"^this machine cannot compile the network \(InvalidCxxCompiler: No working C\+\+ compiler.*\): install a C\+\+ compiler"
-    )
+    told = r"^this machine cannot compile the network \(InvalidCxxCompiler: No working C\+\+ compiler.*\): install a C\+\+ compiler"
     with pytest.raises(VSRError, match=told), running(Speed(compile=True), "cpu"):
         raise InductorError(InvalidCxxCompiler(), None)
     with pytest.raises(ZeroDivisionError), running(Speed(compile=True), "cpu"):
@@ -188,4 +218,10 @@ def test_a_compiled_step() -> None:
 @pytest.mark.parametrize(("precision", "least"), [("float32", 60), ("bfloat16", 45)])
 def test_an_online_network_replays_its_step_on_a_gpu(precision: Precision, least: float) -> None:
     plain = restored("dap_64", Speed(), "cuda").astype(float)
-    assert psnr(restored("dap_64", Speed(compile=True, precision=precision), "cuda").astype(float), plain) > least
+    assert (
+        psnr(
+            restored("dap_64", Speed(compile=True, precision=precision), "cuda").astype(float),
+            plain,
+        )
+        > least
+    )

@@ -69,9 +69,13 @@ def test_parts_cover_an_axis_once(length: int, scale: Fraction, side: int, overl
         found = extents(length, restored, side, overlap)
     except VSRError:
         assume(False)
-    assert [place for part in found for place in range(part.place.start, part.place.stop)] == list(range(restored))
+    assert [place for part in found for place in range(part.place.start, part.place.stop)] == list(
+        range(restored)
+    )
     for part in found:
-        begin = Fraction(part.lr.start * restored, length)  # where the part lies among restored pixels
+        begin = Fraction(
+            part.lr.start * restored, length
+        )  # where the part lies among restored pixels
         assert part.place.start - part.kept.start == part.place.stop - part.kept.stop == begin
         assert part.length == Fraction((part.lr.stop - part.lr.start) * restored, length)
         assert 0 <= part.kept.start <= part.kept.stop <= part.length
@@ -83,14 +87,23 @@ def test_parts_cover_an_axis_once(length: int, scale: Fraction, side: int, overl
 
 
 def test_the_number_of_extents_is_minimal() -> None:
-    assert [(part.lr.start, part.place.start) for part in extents(180, 720, 64, 8)] == [(0, 0), (48, 224), (96, 416), (116, 552)]
+    assert [(part.lr.start, part.place.start) for part in extents(180, 720, 64, 8)] == [
+        (0, 0),
+        (48, 224),
+        (96, 416),
+        (116, 552),
+    ]
     assert len(extents(64, 256, 64, 16)) == 1 and len(extents(60, 240, 64, 200)) == 1
     assert [part.lr.start for part in extents(68, 272, 64, 16)] == [0, 4]
 
 
 def test_a_grid_of_tiles() -> None:
     found = list(tiles((20, 36), (50, 90), 20, 4))
-    assert [(tile.rows.lr.start, tile.columns.lr.start) for tile in found] == [(0, 0), (0, 12), (0, 16)]
+    assert [(tile.rows.lr.start, tile.columns.lr.start) for tile in found] == [
+        (0, 0),
+        (0, 12),
+        (0, 16),
+    ]
     assert {tile.size for tile in found} == {(50, 50)}
 
 
@@ -127,11 +140,16 @@ def test_tiles_equal_whole_frames(height: int, width: int, window: int | None) -
 
 def test_without_overlap_only_borders_differ() -> None:
     clip = noise(1, 2, 12, 40)
-    whole, cut = (list(restore(Near(), clip, window=4, overlap=1, tile=tile, tile_overlap=0)) for tile in (None, 12))
+    whole, cut = (
+        list(restore(Near(), clip, window=4, overlap=1, tile=tile, tile_overlap=0))
+        for tile in (None, 12)
+    )
     off = np.abs(np.stack(whole).astype(int) - np.stack(cut)).max((0, 1, 3))  # of columns
     # Tiles begin at 0, 12, 24 and 28; only the last two share pixels, which are enough.
     seen = {column for column in range(80) if off[column] > 1}
-    assert seen and all(min(abs(column + 0.5 - border) for border in (24, 48)) < 4 for column in seen)
+    assert seen and all(
+        min(abs(column + 0.5 - border) for border in (24, 48)) < 4 for column in seen
+    )
 
 
 @pytest.mark.parametrize("size", [(60, 100), (72, 80), (24, 40), (48, 110)])
@@ -139,7 +157,17 @@ def test_tiles_of_any_scale(size: tuple[int, int]) -> None:
     """Also with a scale per axis: every pixel depends on the same LR pixels at the same distances."""
     clip = noise(2, 3, 24, 40)
     whole, cut = (
-        list(restore(models.create("bicubic"), clip, window=4, overlap=1, size=size, tile=tile, tile_overlap=3))
+        list(
+            restore(
+                models.create("bicubic"),
+                clip,
+                window=4,
+                overlap=1,
+                size=size,
+                tile=tile,
+                tile_overlap=3,
+            )
+        )
         for tile in (None, 16)
     )
     assert whole[0].shape == (*size, 3)
@@ -156,7 +184,9 @@ def test_tiles_of_a_recurrent_network_approximate_whole_frames() -> None:
     clip = [np.kron(frame, np.ones((4, 4, 1), np.uint8)) for frame in noise(3, 2, 8, 24)]
     whole = np.stack(list(restore(network, clip, window=4, overlap=1)))
     for overlap, most in ((4, 10), (12, 1)):  # two frames of 5 + 2 x 2 convolutions
-        cut = np.stack(list(restore(network, clip, window=4, overlap=1, tile=32, tile_overlap=overlap)))
+        cut = np.stack(
+            list(restore(network, clip, window=4, overlap=1, tile=32, tile_overlap=overlap))
+        )
         assert np.abs(whole.astype(int) - cut).max() <= most
 
 
@@ -164,8 +194,20 @@ def test_unsupported_tiles() -> None:
     clip = noise(0, 2, 21, 40)
     with pytest.raises(VSRError, match="use a multiple of 4"):
         list(restore(Near(), clip, window=4, overlap=1, tile=10))
-    with pytest.raises(VSRError, match="21 pixels restored to 50 cannot be cut .*restore whole frames"):
-        list(restore(models.create("bicubic"), clip, window=4, overlap=1, size=(50, 80), tile=16, tile_overlap=2))
+    with pytest.raises(
+        VSRError, match="21 pixels restored to 50 cannot be cut .*restore whole frames"
+    ):
+        list(
+            restore(
+                models.create("bicubic"),
+                clip,
+                window=4,
+                overlap=1,
+                size=(50, 80),
+                tile=16,
+                tile_overlap=2,
+            )
+        )
 
     class Other(Near):
         name = "other"

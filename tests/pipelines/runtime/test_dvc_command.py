@@ -42,7 +42,9 @@ def project(tmp_path: Path) -> Path:
 
 
 def dvc(folder: Path, module: str, *words: str) -> None:
-    subprocess.run([sys.executable, "-m", module, *words], cwd=folder, check=True, capture_output=True)
+    subprocess.run(
+        [sys.executable, "-m", module, *words], cwd=folder, check=True, capture_output=True
+    )
 
 
 def test_params_are_parsed_once_for_each_text(tmp_path: Path) -> None:
@@ -80,6 +82,9 @@ def test_the_entries_of_other_stages_stay() -> None:
     assert with_entries("", {"a": {"cmd": "a"}}) == f"{HEADER}  a:\n    cmd: a\n"
 
 
-@pytest.mark.parametrize("text", ["stages: {}\n", f"{HEADER}  a:\n    cmd: a\ndatasets: []\n", "schema: '2.0'\nstages: {}\n"])
+@pytest.mark.parametrize(
+    "text",
+    ["stages: {}\n", f"{HEADER}  a:\n    cmd: a\ndatasets: []\n", "schema: '2.0'\nstages: {}\n"],
+)
 def test_an_unusual_file_is_left_to_dvc(text: str) -> None:
     assert with_entries(text, {"a": {"cmd": "new"}}) is None

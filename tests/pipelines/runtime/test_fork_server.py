@@ -16,13 +16,25 @@ import pytest
 import ray
 
 from pipelines.runtime.ray.cluster import connect
-from pipelines.runtime.shortcuts.fork_server import ADDRESS, CLIENT, WORKER_MODULES, forked_python, forked_workers, preload
+from pipelines.runtime.shortcuts.fork_server import (
+    ADDRESS,
+    CLIENT,
+    WORKER_MODULES,
+    forked_python,
+    forked_workers,
+    preload,
+)
 from tests.support import forking
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="workers are forked only on Linux")]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(sys.platform != "linux", reason="workers are forked only on Linux"),
+]
 
 
-def test_workers_are_forked_with_the_libraries_and_without_the_project(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_workers_are_forked_with_the_libraries_and_without_the_project(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setenv("VSR_WORKERS", "2")
 
     @ray.remote
@@ -33,9 +45,18 @@ def test_workers_are_forked_with_the_libraries_and_without_the_project(monkeypat
         import torch
 
         names = {name.partition(".")[0] for name in sys.modules}
-        ours = [name for name in sys.modules if name.partition(".")[0] in ("pipelines", "stages", "models")]
+        ours = [
+            name
+            for name in sys.modules
+            if name.partition(".")[0] in ("pipelines", "stages", "models")
+        ]
         parent = psutil.Process().parent()
-        return sorted(names), ours, torch.get_num_threads(), "" if parent is None else " ".join(parent.cmdline())
+        return (
+            sorted(names),
+            ours,
+            torch.get_num_threads(),
+            "" if parent is None else " ".join(parent.cmdline()),
+        )
 
     @ray.remote
     def variable() -> str | None:
@@ -49,18 +70,26 @@ def test_workers_are_forked_with_the_libraries_and_without_the_project(monkeypat
         # So are workers with environment variables of their own, as all of Ray Train's are; Ray's own script sets up anything else.
         assert "xmlrpc" not in names
         preload(["xmlrpc.server"])
-        names, *_, parent = ray.get(seen.options(runtime_env={"env_vars": {"VSR_TEST": "1"}}).remote())
+        names, *_, parent = ray.get(
+            seen.options(runtime_env={"env_vars": {"VSR_TEST": "1"}}).remote()
+        )
         assert "xmlrpc" in names
         assert (
-            "fork_server.py" in parent and ray.get(variable.options(runtime_env={"env_vars": {"VSR_TEST": "1"}}).remote()) == "1"
+            "fork_server.py" in parent
+            and ray.get(variable.options(runtime_env={"env_vars": {"VSR_TEST": "1"}}).remote())
+            == "1"
         )
-        *_, parent = ray.get(seen.options(runtime_env={"env_vars": {"VSR_TEST": "${VSR_ABSENT}"}}).remote())
+        *_, parent = ray.get(
+            seen.options(runtime_env={"env_vars": {"VSR_TEST": "${VSR_ABSENT}"}}).remote()
+        )
         assert "raylet" in parent
         # Servers may be killed when memory runs out: workers then start in Ray's usual way.
         killed = servers()
         for server in killed:
             server.kill()
-        psutil.wait_procs(killed, timeout=5)  # a dying one would take the request, and Ray asks again only after a minute
+        psutil.wait_procs(
+            killed, timeout=5
+        )  # a dying one would take the request, and Ray asks again only after a minute
         *_, parent = ray.get(seen.options(runtime_env={"env_vars": {"VSR_TEST": "2"}}).remote())
         assert "raylet" in parent
     assert ADDRESS not in os.environ and not folder.exists() and not servers()
@@ -75,7 +104,9 @@ def test_workers_draw_different_ids(monkeypatch: pytest.MonkeyPatch) -> None:
     class Worker:
         def draw(self) -> tuple[str, str]:
             parent = psutil.Process().parent()
-            return ray.ObjectRef.from_random().hex(), "" if parent is None else " ".join(parent.cmdline())
+            return ray.ObjectRef.from_random().hex(), "" if parent is None else " ".join(
+                parent.cmdline()
+            )
 
     with connect():
         workers = [Worker.remote() for _ in range(2)]
@@ -91,14 +122,22 @@ def test_one_server_forks_the_workers_of_several_clusters() -> None:
         "    for _ in range(2):\n"
         "        with connect(): print(ray.get(ray.remote(lambda: 'done').remote()))"
     )
-    environment = {name: value for name, value in os.environ.items() if name not in ("RAY_ADDRESS", ADDRESS)}
-    shown = subprocess.run([sys.executable, "-c", code], env=environment, capture_output=True, text=True, timeout=120).stdout
+    environment = {
+        name: value for name, value in os.environ.items() if name not in ("RAY_ADDRESS", ADDRESS)
+    }
+    shown = subprocess.run(
+        [sys.executable, "-c", code], env=environment, capture_output=True, text=True, timeout=120
+    ).stdout
     assert shown == "done\n" * 2
 
 
 def servers() -> list[psutil.Process]:
     """The fork servers of this process, and those of its jobs, without the one that other tests share."""
-    found = [process for process in psutil.Process().children(recursive=True) if "fork_server.py" in " ".join(process.cmdline())]
+    found = [
+        process
+        for process in psutil.Process().children(recursive=True)
+        if "fork_server.py" in " ".join(process.cmdline())
+    ]
     return [process for process in found if not set(forking.addresses) & set(process.cmdline())]
 
 
@@ -128,7 +167,9 @@ def test_the_server_of_a_job_ends_when_it_is_idle() -> None:
         "fork_server._serve_job(sys.argv[1], fork_server._listen(sys.argv[1]), dict(os.environ))\n"
     )
     with tempfile.TemporaryDirectory(dir="/tmp") as folder:  # a socket's path must be short
-        with subprocess.Popen([sys.executable, "-c", code, f"{folder}/fork"], stdin=subprocess.PIPE) as server:
+        with subprocess.Popen(
+            [sys.executable, "-c", code, f"{folder}/fork"], stdin=subprocess.PIPE
+        ) as server:
             assert server.wait(60) == 0
         assert not os.listdir(folder)
 
@@ -180,17 +221,31 @@ def test_a_module_runs_as_with_python(probe: Path) -> None:
     process = started(probe, "pass", "a b")
     assert process.communicate() == (said(probe, "pass", "a b"), "") and process.returncode == 0
     process = started(probe, "fail")
-    assert process.communicate() == (said(probe, "fail"), "error: told\n") and process.returncode == 1
+    assert (
+        process.communicate() == (said(probe, "fail"), "error: told\n") and process.returncode == 1
+    )
     process = started(probe, "die")
-    assert process.communicate() == (said(probe, "die"), "") and process.returncode == -signal.SIGKILL
-    missing = subprocess.run([forked_python() or "", "-m", "missing"], cwd=probe, capture_output=True, text=True)
+    assert (
+        process.communicate() == (said(probe, "die"), "") and process.returncode == -signal.SIGKILL
+    )
+    missing = subprocess.run(
+        [forked_python() or "", "-m", "missing"], cwd=probe, capture_output=True, text=True
+    )
     assert missing.returncode == 1 and "No module named missing" in missing.stderr
 
 
 def test_a_script_runs_as_with_python(probe: Path) -> None:
     """A stage that someone adds may be `python script.py`."""
-    (probe / "script.py").write_text("import sys, time; time.sleep(0.5); print(sys.argv[1:]); sys.exit(3)")
-    done = subprocess.run([forked_python() or "", "script.py", "a b"], cwd=probe, capture_output=True, text=True, timeout=60)
+    (probe / "script.py").write_text(
+        "import sys, time; time.sleep(0.5); print(sys.argv[1:]); sys.exit(3)"
+    )
+    done = subprocess.run(
+        [forked_python() or "", "script.py", "a b"],
+        cwd=probe,
+        capture_output=True,
+        text=True,
+        timeout=60,
+    )
     assert (done.returncode, done.stdout) == (3, "['a b']\n"), done.stderr
 
 
@@ -206,7 +261,9 @@ def test_a_module_gets_signals_and_ends_with_its_client(probe: Path) -> None:
         process = started(probe, "wait")
         assert process.stdout and process.stdout.readline() == said(probe, "wait")
         program = psutil.Process(int(process.stdout.readline()))
-        (psutil.Process(process.pid) if client else program.parent()).kill()  # the parent waits for its exit status
+        (
+            psutil.Process(process.pid) if client else program.parent()
+        ).kill()  # the parent waits for its exit status
         program.wait(30)
         process.communicate()
 
@@ -214,7 +271,9 @@ def test_a_module_gets_signals_and_ends_with_its_client(probe: Path) -> None:
 def test_a_module_is_interrupted_if_the_process_that_started_it_is_killed(probe: Path) -> None:
     start = f"import subprocess; subprocess.run([{str(forked_python())!r}, '-m', 'probe', 'wait'])"
     environment = {**os.environ, "WORD": "as given"}
-    parent = subprocess.Popen([sys.executable, "-c", start], cwd=probe, env=environment, stdout=subprocess.PIPE, text=True)
+    parent = subprocess.Popen(
+        [sys.executable, "-c", start], cwd=probe, env=environment, stdout=subprocess.PIPE, text=True
+    )
     assert parent.stdout and parent.stdout.readline()
     program = psutil.Process(int(parent.stdout.readline()))
     parent.kill()
@@ -230,7 +289,9 @@ def test_an_interruption_while_the_client_starts() -> None:
         "sys.meta_path.insert(0, Interrupting())\n"
         f"runpy.run_path({str(CLIENT)!r}, run_name='__main__')"
     )
-    client = subprocess.run([sys.executable, "-ISc", code, "-m", "json"], capture_output=True, text=True)
+    client = subprocess.run(
+        [sys.executable, "-ISc", code, "-m", "json"], capture_output=True, text=True
+    )
     assert (client.returncode, client.stderr) == (-signal.SIGINT, "")
 
 
@@ -243,7 +304,14 @@ def test_a_module_may_have_more_threads(probe: Path) -> None:
     )
     environment = {key: value for key, value in os.environ.items() if key != "OMP_NUM_THREADS"}
     forked, real = (
-        subprocess.run([python, "-m", "threads"], cwd=probe, env=environment, capture_output=True, text=True, check=True).stdout
+        subprocess.run(
+            [python, "-m", "threads"],
+            cwd=probe,
+            env=environment,
+            capture_output=True,
+            text=True,
+            check=True,
+        ).stdout
         for python in (forked_python() or "", sys.executable)
     )
     count = real.split()[0]
@@ -255,4 +323,7 @@ def test_a_module_runs_without_a_server(probe: Path) -> None:
     server.kill()
     server.wait()
     process = started(probe, "pass")
-    assert process.communicate() == (said(probe, "pass").replace("True", "False"), "") and process.returncode == 0
+    assert (
+        process.communicate() == (said(probe, "pass").replace("True", "False"), "")
+        and process.returncode == 0
+    )

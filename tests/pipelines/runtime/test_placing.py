@@ -39,7 +39,9 @@ OWN = {"RAY_ADDRESS": "127.0.0.1:1", resources.OWN_CLUSTER: "127.0.0.1:1"}
         (1, {"VSR_GPUS": "1"}, True, False, False),
     ],
 )
-def test_only_small_work_for_the_cpu_of_this_machine_stays_here(tmp_path, monkeypatch, seconds, variables, network, gpu, here):
+def test_only_small_work_for_the_cpu_of_this_machine_stays_here(
+    tmp_path, monkeypatch, seconds, variables, network, gpu, here
+):
     for name in ("RAY_ADDRESS", "VSR_GPUS", placing.SMALL, resources.OWN_CLUSTER):
         monkeypatch.setenv(name, variables.get(name, ""))
     connections = []
@@ -48,23 +50,36 @@ def test_only_small_work_for_the_cpu_of_this_machine_stays_here(tmp_path, monkey
     monkeypatch.setattr(cluster, "gpu_share", lambda: float(gpu))
     with placing.placed(seconds, tmp_path, network) as place:
         assert place.here == here == (not connections)
-        assert place.device == devices_used.of(tmp_path) == ("cuda" if network and gpu and not here else "cpu")
+        assert (
+            place.device
+            == devices_used.of(tmp_path)
+            == ("cuda" if network and gpu and not here else "cpu")
+        )
 
 
 @pytest.mark.parametrize("variable", [placing.SMALL, "VSR_WORKERS"])
 def test_a_wrong_setting_is_named(monkeypatch, variable):
     monkeypatch.setenv(variable, "few")
-    with pytest.raises(VSRError, match=f"{variable} is 'few': set it to a whole number"), placing.placed(0):
+    with (
+        pytest.raises(VSRError, match=f"{variable} is 'few': set it to a whole number"),
+        placing.placed(0),
+    ):
         pass
 
 
 def test_pixels(tmp_path):
     store = black_store(tmp_path / "store", 4, 6, frames=3)
-    assert (placing.pixels(store), placing.pixels(store, ["clip"]), placing.pixels(store, [])) == (72, 72, 0)
+    assert (placing.pixels(store), placing.pixels(store, ["clip"]), placing.pixels(store, [])) == (
+        72,
+        72,
+        0,
+    )
 
 
 def threads():
-    blas = max(library["num_threads"] for library in threadpool_info() if library["user_api"] == "blas")
+    blas = max(
+        library["num_threads"] for library in threadpool_info() if library["user_api"] == "blas"
+    )
     return torch.get_num_threads(), cv2.getNumThreads(), blas
 
 
@@ -73,7 +88,9 @@ def test_the_own_process_has_one_thread_while_it_works(tmp_path, monkeypatch):
     kept = SavedResults(tmp_path, lambda result: 1)
     with limit_threads(2), threadpool_limits(2, "blas"):
         before = threads()
-        workers.run_here({"clip": None}, lambda: lambda job: iter([threads()]), kept, label="threads")
+        workers.run_here(
+            {"clip": None}, lambda: lambda job: iter([threads()]), kept, label="threads"
+        )
         assert kept.results(["clip"]) == [(1, 1, 1)] and threads() == before
 
 
@@ -82,7 +99,13 @@ def test_native_code_gets_the_cores_of_the_stage(tmp_path, monkeypatch, stages, 
     monkeypatch.setenv("VSR_WORKERS", "4")
     monkeypatch.setenv("VSR_PARALLEL_STAGES", str(stages))
     kept, before = SavedResults(tmp_path, lambda result: 1), routine.threads()
-    workers.run_here({"clip": None}, lambda: lambda job: iter([routine.threads()]), kept, label="threads", native=True)
+    workers.run_here(
+        {"clip": None},
+        lambda: lambda job: iter([routine.threads()]),
+        kept,
+        label="threads",
+        native=True,
+    )
     assert kept.results(["clip"]) == [share] and routine.threads() == before
 
 
@@ -107,7 +130,12 @@ def test_a_full_disk_ends_the_stage_and_not_only_a_clip(tmp_path):
         raise OSError(errno.ENOSPC, "full")
 
     with pytest.raises(OSError, match="full"):
-        workers.run_here({"clip": None}, lambda: lambda job: iter([1]), SavedResults(tmp_path, full), label="full")
+        workers.run_here(
+            {"clip": None},
+            lambda: lambda job: iter([1]),
+            SavedResults(tmp_path, full),
+            label="full",
+        )
 
 
 AHEAD = """
@@ -133,5 +161,9 @@ with ahead.importing_ahead():
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="forks")
 def test_another_process_logs_and_hands_back_its_errors():
-    logged, refused, lost = subprocess.check_output([sys.executable, "-c", AHEAD], text=True, timeout=60).splitlines()
-    assert (logged, refused) == ("logged True True", "refused.") and lost.startswith("the process that logs to MLflow has ended")
+    logged, refused, lost = subprocess.check_output(
+        [sys.executable, "-c", AHEAD], text=True, timeout=60
+    ).splitlines()
+    assert (logged, refused) == ("logged True True", "refused.") and lost.startswith(
+        "the process that logs to MLflow has ended"
+    )

@@ -30,7 +30,9 @@ SECRETS = {"AWS_ACCESS_KEY_ID": "idNotToBeShown", "AWS_SECRET_ACCESS_KEY": "keyN
 
 
 def git(root: Path, *words: str) -> str:
-    return subprocess.run(["git", *IDENTITY, *words], cwd=root, check=True, capture_output=True, text=True).stdout
+    return subprocess.run(
+        ["git", *IDENTITY, *words], cwd=root, check=True, capture_output=True, text=True
+    ).stdout
 
 
 @pytest.fixture
@@ -38,7 +40,9 @@ def root(initialised: Path, tmp_path: Path) -> Path:
     """A DVC repository with a commit and a remote."""
     root = tmp_path / "home"
     shutil.copytree(initialised, root)
-    (root / ".dvc" / "config").write_text("[core]\n    remote = store\n['remote \"store\"']\n    url = s3://bucket/vsr\n")
+    (root / ".dvc" / "config").write_text(
+        "[core]\n    remote = store\n['remote \"store\"']\n    url = s3://bucket/vsr\n"
+    )
     (root / "models").mkdir()
     (root / ".gitignore").write_text("ignored\n")
     (root / "code.py").write_text("one = 1\n")
@@ -54,13 +58,22 @@ def of(root: Path, *targets: str, **environment: str) -> Submission:
 @pytest.mark.slow
 def test_the_same_work_has_the_same_key(root: Path) -> None:
     clean = of(root)
-    assert not clean.diff and clean.edited == "" and clean.key == of(root, VSR_TRAIN_WORKERS="2").key
-    assert clean.key.startswith(git(root, "rev-parse", "HEAD")[:8]) and of(root, "bicubic").key != clean.key
+    assert (
+        not clean.diff and clean.edited == "" and clean.key == of(root, VSR_TRAIN_WORKERS="2").key
+    )
+    assert (
+        clean.key.startswith(git(root, "rev-parse", "HEAD")[:8])
+        and of(root, "bicubic").key != clean.key
+    )
     (root / "ignored").write_text("x")
     assert of(root).key == clean.key
     (root / "code.py").write_text("one = 2\n")
     edited = of(root)
-    assert edited.key != clean.key and edited.edited in edited.description() and edited.files == ("code.py",)
+    assert (
+        edited.key != clean.key
+        and edited.edited in edited.description()
+        and edited.files == ("code.py",)
+    )
     (root / "nohup.out").write_text("x")
     (root / "key.pem").write_text("x")
     assert of(root) == edited
@@ -69,7 +82,9 @@ def test_the_same_work_has_the_same_key(root: Path) -> None:
     made = of(root)
     assert made.files == ("code.py", "models/new.bin")
     (root / "dvc.lock").write_text("stages: {}\n")
-    assert of(root).key == made.key and "dvc.lock" in of(root).files  # it is sent, but does not change the key
+    assert (
+        of(root).key == made.key and "dvc.lock" in of(root).files
+    )  # it is sent, but does not change the key
     (root / "dvc.lock").unlink()
     assert git(root, "status", "--porcelain").splitlines() == [
         " M code.py",
@@ -88,9 +103,16 @@ def test_what_travels_is_checked_out_as_it_is_here(root: Path, tmp_path: Path) -
         spec = json.loads((package / "job.json").read_text())
         assert spec["key"] == wanted.key and spec["targets"] == ["bicubic"] and spec["jobs"] == 2
         assert spec["remote"] == {"core.remote": "store", "remote.store.url": "s3://bucket/vsr"}
-        assert {path.name for path in package.iterdir()} == {"commit.bundle", "changes.diff", "job.json", "job.py"}
+        assert {path.name for path in package.iterdir()} == {
+            "commit.bundle",
+            "changes.diff",
+            "job.json",
+            "job.py",
+        }
         job._check_out(package, there, spec["commit"])
-    assert not package.exists() and git(there, "rev-parse", "HEAD") == git(root, "rev-parse", "HEAD")
+    assert not package.exists() and git(there, "rev-parse", "HEAD") == git(
+        root, "rev-parse", "HEAD"
+    )
     for name in ("code.py", "models/new.bin", ".dvc/config"):
         assert (there / name).read_bytes() == (root / name).read_bytes()
     # Runs there are of the commit, and say that it was edited.
@@ -101,15 +123,36 @@ def test_what_travels_is_checked_out_as_it_is_here(root: Path, tmp_path: Path) -
 def test_secrets_stay_here(root: Path) -> None:
     config = "['remote \"store\"']\n    access_key_id = idNotToBeShown\n    endpointurl = https://s3.example.org\n"
     (root / ".dvc" / "config.local").write_text(config)
-    wanted = of(root, VSR_GPU_SHARE="0.5", MLFLOW_TRACKING_URI="https://tracker.example.org", **SECRETS)
-    assert wanted.remote["remote.store.endpointurl"] == "https://s3.example.org" and set(not_forwarded(SECRETS)) == set(SECRETS)
-    assert wanted.variables == {"VSR_GPU_SHARE": "0.5", "MLFLOW_TRACKING_URI": "https://tracker.example.org"}
+    wanted = of(
+        root, VSR_GPU_SHARE="0.5", MLFLOW_TRACKING_URI="https://tracker.example.org", **SECRETS
+    )
+    assert wanted.remote["remote.store.endpointurl"] == "https://s3.example.org" and set(
+        not_forwarded(SECRETS)
+    ) == set(SECRETS)
+    assert wanted.variables == {
+        "VSR_GPU_SHARE": "0.5",
+        "MLFLOW_TRACKING_URI": "https://tracker.example.org",
+    }
     with submit._packed(wanted) as package:
         assert not any(b"NotToBeShown" in path.read_bytes() for path in package.iterdir())
-    with pytest.raises(VSRError, match="MLFLOW_TRACKING_URI contains a password, .*: set it in the environment of the cluster"):
+    with pytest.raises(
+        VSRError,
+        match="MLFLOW_TRACKING_URI contains a password, .*: set it in the environment of the cluster",
+    ):
         of(root, MLFLOW_TRACKING_URI="https://me:word@tracker.example.org")
     subprocess.run(
-        [sys.executable, "-m", "dvc", "remote", "modify", "store", "url", "s3://me:word@bucket/vsr"], cwd=root, check=True
+        [
+            sys.executable,
+            "-m",
+            "dvc",
+            "remote",
+            "modify",
+            "store",
+            "url",
+            "s3://me:word@bucket/vsr",
+        ],
+        cwd=root,
+        check=True,
     )
     with pytest.raises(VSRError, match="the address of the DVC remote 'store' contains a password"):
         of(root)
@@ -118,7 +161,9 @@ def test_secrets_stay_here(root: Path) -> None:
 @pytest.mark.slow
 def test_what_cannot_be_submitted_is_told(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     subprocess.run([sys.executable, "-m", "dvc", "remote", "remove", "store"], cwd=root, check=True)
-    with pytest.raises(VSRError, match="there is no default DVC remote, .*`dvc remote add --default store"):
+    with pytest.raises(
+        VSRError, match="there is no default DVC remote, .*`dvc remote add --default store"
+    ):
         of(root)
     monkeypatch.delenv("RAY_API_SERVER_ADDRESS", raising=False)
     with pytest.raises(VSRError, match="no cluster is given: set --address"):
@@ -132,7 +177,8 @@ def test_what_cannot_be_submitted_is_told(root: Path, monkeypatch: pytest.Monkey
     )
     with (
         pytest.raises(
-            VSRError, match=r"a:1 rejects the request \(ValueError: Package size .* remove large files from the commit"
+            VSRError,
+            match=r"a:1 rejects the request \(ValueError: Package size .* remove large files from the commit",
         ),
         submit._translate_errors("a:1"),
     ):
@@ -142,7 +188,10 @@ def test_what_cannot_be_submitted_is_told(root: Path, monkeypatch: pytest.Monkey
 def test_a_lock_that_was_changed_meanwhile_is_left_alone(root: Path) -> None:
     lock = root / "dvc.lock"
     assert job.unpack(job.pack(b"x" * 10**5)) == b"x" * 10**5 and len(job.pack(b"x" * 10**5)) < 1000
-    none, made, more, old = "", *(hashlib.sha256(text).hexdigest() for text in (b"made", b"more", b"old"))
+    none, made, more, old = (
+        "",
+        *(hashlib.sha256(text).hexdigest() for text in (b"made", b"more", b"old")),
+    )
     assert save_lock(root, "vsr-1", none, b"made") == lock and lock.read_bytes() == b"made"
     assert save_lock(root, "vsr-2", made, b"more") == lock and lock.read_bytes() == b"more"
     lock.write_bytes(b"changed here")
@@ -164,7 +213,9 @@ class Cluster:
         return self.jobs
 
     def submit_job(self, submission_id: str, metadata: dict[str, str], **options: object) -> None:
-        self.jobs.append(SimpleNamespace(submission_id=submission_id, metadata=metadata, status="SUCCEEDED"))
+        self.jobs.append(
+            SimpleNamespace(submission_id=submission_id, metadata=metadata, status="SUCCEEDED")
+        )
 
     def get_job_info(self, name: str) -> SimpleNamespace:
         return self.jobs[0]
@@ -188,7 +239,10 @@ def test_a_job_that_is_followed_later_leaves_a_changed_lock_alone(root: Path) ->
     (root / "dvc.lock").write_text("changed here")
     assert submit.attach_or_start(cluster, of(root)) == (name, False)
     said: list[str] = []
-    assert submit.follow(cluster, name, root, said.append) == ("SUCCEEDED", root / ".vsr/jobs" / f"{name}.dvc.lock")
+    assert submit.follow(cluster, name, root, said.append) == (
+        "SUCCEEDED",
+        root / ".vsr/jobs" / f"{name}.dvc.lock",
+    )
     assert (root / "dvc.lock").read_text() == "changed here" and said == ["working"]
 
 
@@ -210,11 +264,15 @@ def test_a_stopped_job_ends_when_its_command_has_cleaned_up(tmp_path: Path) -> N
         "import signal, sys; from pathlib import Path; from pipelines.runtime import job\n"
         f"signal.signal(signal.SIGTERM, job._end); job._run(Path.cwd(), sys.executable, '-c', {command!r})"
     )
-    with subprocess.Popen([sys.executable, "-c", script], cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(
+        [sys.executable, "-c", script], cwd=tmp_path, stdout=subprocess.PIPE, text=True
+    ) as process:
         assert process.stdout and process.stdout.readline() == "started\n"
         process.terminate()
         try:
-            assert process.wait(timeout=100) == 128 + signal.SIGTERM and (tmp_path / "clean").exists()
+            assert (
+                process.wait(timeout=100) == 128 + signal.SIGTERM and (tmp_path / "clean").exists()
+            )
         finally:
             process.kill()
 
@@ -226,13 +284,36 @@ def head(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
     (folder / "token").write_text(secrets.token_hex(32))
     client = {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN_PATH": str(folder / "token")}
     port, dashboard, agent, rpc, metrics, remote = (str(free_port()) for _ in range(6))
-    environment = {key: value for key, value in os.environ.items() if not key.startswith(("VSR_", "RAY_", "MLFLOW_", "AWS_"))}
+    environment = {
+        key: value
+        for key, value in os.environ.items()
+        if not key.startswith(("VSR_", "RAY_", "MLFLOW_", "AWS_"))
+    }
     environment["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     environment.pop("PYTHONPATH", None)
-    with tempfile.TemporaryDirectory(prefix="ray", ignore_cleanup_errors=True) as temporary, (folder / "log").open("w") as log:
-        command = ["ray", "start", "--head", "--block", "--num-cpus=2", "--disable-usage-stats", f"--temp-dir={temporary}"]
-        ports = [f"--port={port}", f"--dashboard-port={dashboard}", f"--dashboard-agent-listen-port={agent}"]
-        ports += [f"--dashboard-agent-grpc-port={rpc}", f"--metrics-export-port={metrics}", f"--ray-client-server-port={remote}"]
+    with (
+        tempfile.TemporaryDirectory(prefix="ray", ignore_cleanup_errors=True) as temporary,
+        (folder / "log").open("w") as log,
+    ):
+        command = [
+            "ray",
+            "start",
+            "--head",
+            "--block",
+            "--num-cpus=2",
+            "--disable-usage-stats",
+            f"--temp-dir={temporary}",
+        ]
+        ports = [
+            f"--port={port}",
+            f"--dashboard-port={dashboard}",
+            f"--dashboard-agent-listen-port={agent}",
+        ]
+        ports += [
+            f"--dashboard-agent-grpc-port={rpc}",
+            f"--metrics-export-port={metrics}",
+            f"--ray-client-server-port={remote}",
+        ]
         process = subprocess.Popen(
             [*command, *ports, "--node-ip-address=127.0.0.1", "--include-dashboard=true"],
             cwd=folder,
@@ -242,7 +323,11 @@ def head(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
             start_new_session=True,
         )
         try:
-            yield {**client, "RAY_API_SERVER_ADDRESS": f"http://127.0.0.1:{dashboard}", "LOG": str(folder / "log")}
+            yield {
+                **client,
+                "RAY_API_SERVER_ADDRESS": f"http://127.0.0.1:{dashboard}",
+                "LOG": str(folder / "log"),
+            }
         finally:
             process.send_signal(signal.SIGTERM)  # it ends its processes
             process.wait(timeout=60)
@@ -261,9 +346,13 @@ def test_from_here_to_a_cluster_and_home(head: dict[str, str], tmp_path: Path) -
         said, _ = listing.communicate(timeout=120)
         if listing.returncode == 0:
             break
-        assert time.monotonic() < deadline and "does not answer" in said, said + Path(head["LOG"]).read_text()
+        assert time.monotonic() < deadline and "does not answer" in said, (
+            said + Path(head["LOG"]).read_text()
+        )
     assert said == "There are no jobs.\n"
-    no_token = {name: value for name, value in head.items() if name != "RAY_AUTH_TOKEN_PATH"} | {"RAY_AUTH_TOKEN": "f" * 64}
+    no_token = {name: value for name, value in head.items() if name != "RAY_AUTH_TOKEN_PATH"} | {
+        "RAY_AUTH_TOKEN": "f" * 64
+    }
     assert "rejects the token" in project.run("vsr", "jobs", status=1, **no_token)
 
     (project.root / "recipes/notes.txt").write_text("not committed")
@@ -274,7 +363,10 @@ def test_from_here_to_a_cluster_and_home(head: dict[str, str], tmp_path: Path) -
     assert name.startswith("vsr-"), "".join([*lines, process.communicate()[0]])
     assert "degrade of commit" in lines[0] and "with uncommitted edits" in lines[0]
     assert lines[1] == "sent with the commit: .dvc/config, recipes/notes.txt\n"
-    assert lines[2] == "not sent, must be set on the cluster: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY\n"
+    assert (
+        lines[2]
+        == "not sent, must be set on the cluster: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY\n"
+    )
     lines.append(process.stdout.readline())
     process.send_signal(signal.SIGINT)
     rest, _ = process.communicate(timeout=60)
@@ -292,16 +384,25 @@ def test_from_here_to_a_cluster_and_home(head: dict[str, str], tmp_path: Path) -
     assert f"{name}: degrade of commit" in said and "(already submitted)" in said.splitlines()[0]
     (tmp_path / "remote").write_text("where the folder of the remote would be")
     rest, _ = following.communicate(timeout=600)
-    assert following.returncode == 1 and f"[{DEGRADE}] done" in rest and "error: the results were not uploaded: check" in rest
+    assert (
+        following.returncode == 1
+        and f"[{DEGRADE}] done" in rest
+        and "error: the results were not uploaded: check" in rest
+    )
     assert not (project.root / "dvc.lock").exists()
     (tmp_path / "remote").unlink()
 
     said = project.run("vsr", "submit", "--jobs", "2", "degrade", **environment)
     again = said.split(":")[0]
     assert again != name and f"[{DEGRADE}]" not in said
-    assert "uploading finished results" in said and f"{again}: wrote the dvc.lock of the job to dvc.lock" in said
+    assert (
+        "uploading finished results" in said
+        and f"{again}: wrote the dvc.lock of the job to dvc.lock" in said
+    )
     made = project.locked()
-    assert set(made) == {"code", "ingest@parallax", DEGRADE} and not (project.root / "data").exists()
+    assert (
+        set(made) == {"code", "ingest@parallax", DEGRADE} and not (project.root / "data").exists()
+    )
     listed = [line.split()[:2] for line in project.run("vsr", "jobs", **head).splitlines()]
     assert listed == [[again, "SUCCEEDED"], [name, "FAILED"]]
 

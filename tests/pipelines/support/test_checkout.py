@@ -26,7 +26,10 @@ def other(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.mark.slow
 def test_another_checkout_is_reported(vsr: Vsr, other: Path) -> None:
     told = error(vsr("report"))
-    assert f"runs the code of {ROOT}, but the working directory is in another checkout, {other}: run `make setup`" in told
+    assert (
+        f"runs the code of {ROOT}, but the working directory is in another checkout, {other}: run `make setup`"
+        in told
+    )
     assert f"NO  checkout: this `vsr` runs the code of {ROOT}" in vsr("doctor").out
 
 
@@ -43,8 +46,12 @@ def test_a_moved_environment_is_created_again(tmp_path: Path, moved: bool) -> No
         shutil.copyfile(ROOT / name, tmp_path / name)
     binaries = tmp_path / ".venv" / "bin"
     binaries.mkdir(parents=True)
-    (binaries / "activate").write_text(f'VIRTUAL_ENV="{"/elsewhere" if moved else tmp_path}/.venv"\n')
+    (binaries / "activate").write_text(
+        f'VIRTUAL_ENV="{"/elsewhere" if moved else tmp_path}/.venv"\n'
+    )
     (tmp_path / ".venv" / ".ready").touch()
-    shown = subprocess.run(["make", "--dry-run", "setup"], cwd=tmp_path, capture_output=True, text=True, check=True).stdout
+    shown = subprocess.run(
+        ["make", "--dry-run", "setup"], cwd=tmp_path, capture_output=True, text=True, check=True
+    ).stdout
     assert ("rm -rf .venv" in shown and "-m venv .venv" in shown) == moved
     assert ("Nothing to be done" in shown) == (not moved)

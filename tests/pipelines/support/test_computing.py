@@ -53,7 +53,10 @@ print(memory_per_pixel(models.create("basicvsr", flow="dis", channels=32, blocks
 def test_memory_per_pixel() -> None:
     """On one thread, every frame keeps its features of one direction, 128 bytes, and its restored pixels, 192. The peak varies by 60 MB, or 16 kB
     per pixel."""
-    short, long = (float(subprocess.check_output([sys.executable, "-c", PER_PIXEL, frames])) for frames in ("5", "205"))
+    short, long = (
+        float(subprocess.check_output([sys.executable, "-c", PER_PIXEL, frames]))
+        for frames in ("5", "205")
+    )
     assert 200 * (128 + 192) < long - short < 200 * 4 * (128 + 192)
 
 
@@ -73,7 +76,11 @@ next(restore(models.create("basicvsr", flow="dis", blocks=1), clip, window=30, o
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux limits the memory that a process may allocate")
+@pytest.mark.skipif(
+    sys.platform != "linux", reason="only Linux limits the memory that a process may allocate"
+)
 def test_too_large_frames_are_an_error_instead_of_the_end_of_the_process() -> None:
     ended = subprocess.run([sys.executable, "-c", BEYOND_MEMORY], capture_output=True, text=True)
-    assert ended.stderr.endswith("TooLarge: 30 frames of 160x160 at once do not fit into memory: use a smaller window or tile.\n")
+    assert ended.stderr.endswith(
+        "TooLarge: 30 frames of 160x160 at once do not fit into memory: use a smaller window or tile.\n"
+    )

@@ -46,7 +46,9 @@ class Restorer(models.Network):
         self.spynet, self.head = nn.Conv2d(3, 4, 3, padding=1), nn.Conv2d(4, 48, 3, padding=1)
 
     def forward(self, clip: Tensor) -> Tensor:
-        return nn.functional.pixel_shuffle(self.head(self.spynet(clip.flatten(0, 1)).tanh()), 4).unflatten(0, clip.shape[:2])
+        return nn.functional.pixel_shuffle(
+            self.head(self.spynet(clip.flatten(0, 1)).tanh()), 4
+        ).unflatten(0, clip.shape[:2])
 
 
 class Flow(nn.Conv2d):
@@ -65,16 +67,23 @@ def build(kind: str, folder: Path) -> tuple[loop.Task, Schedule]:
         return FlowTask(Flow(3, 2, 1), short, hr, Store(folder / "truth")), short
     terms: list[Any] = losses("sum")
     if kind == "gan":
-        learning = schedule().model_dump(include={"optimiser", "rate", "final_rate", "clip_gradients", "ema"})
+        learning = schedule().model_dump(
+            include={"optimiser", "rate", "final_rate", "clip_gradients", "ema"}
+        )
         judge = {"network": "unet_discriminator", "options": {"channels": 2}, **learning}
-        terms = [{"kind": "mse", "weight": 1}, {"kind": "adversarial", "weight": 1, "form": "vanilla", "discriminator": judge}]
+        terms = [
+            {"kind": "mse", "weight": 1},
+            {"kind": "adversarial", "weight": 1, "form": "vanilla", "discriminator": judge},
+        ]
     chosen = training(groups=flow(1, 0.5), losses=terms, clip_length=1, **common)
     return Restoration(Restorer(), chosen, Stored(chosen, hr, Store(folder / "all"))), chosen
 
 
 def _rank(rank: int, folder: Path, world: int) -> None:
     torch.set_num_threads(1)
-    torch.distributed.init_process_group("gloo", init_method=f"file://{folder}/meet{world}", rank=rank, world_size=world)
+    torch.distributed.init_process_group(
+        "gloo", init_method=f"file://{folder}/meet{world}", rank=rank, world_size=world
+    )
     for kind in KINDS:
         for microbatch in (size for count, size in DIVISIONS if count == world):
             state = loop.fit(*build(kind, folder), rank=rank, world=world, microbatch=microbatch)
@@ -91,10 +100,24 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     degraded(hr, folder, "all", [BLUR])
 
     def truth(t: int) -> dict[str, np.ndarray]:
-        motion, hidden = np.full((HEIGHT, WIDTH, 2), t - 4, np.float32), np.full((HEIGHT, WIDTH), t % 2 == 0)
-        return {"flow_forward": motion, "flow_backward": -motion, "occlusion_forward": hidden, "occlusion_backward": hidden}
+        motion, hidden = (
+            np.full((HEIGHT, WIDTH, 2), t - 4, np.float32),
+            np.full((HEIGHT, WIDTH), t % 2 == 0),
+        )
+        return {
+            "flow_forward": motion,
+            "flow_backward": -motion,
+            "occlusion_forward": hidden,
+            "occlusion_backward": hidden,
+        }
 
-    store(folder / "truth", {name: (split, [truth(t) for t in range(hr.clips[name].frames)]) for name, split in SPLITS.items()})
+    store(
+        folder / "truth",
+        {
+            name: (split, [truth(t) for t in range(hr.clips[name].frames)])
+            for name, split in SPLITS.items()
+        },
+    )
     for world in (2, 3):
         run_ranks(_rank, folder, world, world=world)
     return folder
@@ -106,7 +129,9 @@ def assert_same(state: State, whole: State) -> None:
         found = state["learners"][name]
         torch.testing.assert_close(found["network"], expected["network"], rtol=1e-4, atol=1e-5)
         moments, wanted = (
-            torch.cat([own["exp_avg"].flatten() for _, own in sorted(each["optimiser"]["state"].items())])
+            torch.cat(
+                [own["exp_avg"].flatten() for _, own in sorted(each["optimiser"]["state"].items())]
+            )
             for each in (found, expected)
         )
         assert (moments - wanted).norm() < 1e-4 * wanted.norm()
@@ -118,7 +143,11 @@ def assert_same(state: State, whole: State) -> None:
 def test_every_division_of_a_batch_learns_the_same(folder: Path, kind: str) -> None:
     def alone(microbatch: int | None) -> tuple[State, list[float]]:
         logged: list[float] = []
-        return loop.fit(*build(kind, folder), microbatch=microbatch, on_log=lambda _, found: logged.append(found["loss"])), logged
+        return loop.fit(
+            *build(kind, folder),
+            microbatch=microbatch,
+            on_log=lambda _, found: logged.append(found["loss"]),
+        ), logged
 
     whole, curve = alone(None)
     for world, microbatch in DIVISIONS:
@@ -131,14 +160,25 @@ def test_every_division_of_a_batch_learns_the_same(folder: Path, kind: str) -> N
 
 
 def test_every_sample_is_in_one_micro_batch() -> None:
-    assert [[list(part) for part in divide(8, rank, 3, 2)] for rank in range(3)] == [[[0, 1]], [[2, 3], [4]], [[5, 6], [7]]]
+    assert [[list(part) for part in divide(8, rank, 3, 2)] for rank in range(3)] == [
+        [[0, 1]],
+        [[2, 3], [4]],
+        [[5, 6], [7]],
+    ]
     for batch in range(1, 13):
         for world in range(1, batch + 1):
-            assert [index for rank in range(world) for part in divide(batch, rank, world, 3) for index in part] == [*range(batch)]
+            assert [
+                index
+                for rank in range(world)
+                for part in divide(batch, rank, world, 3)
+                for index in part
+            ] == [*range(batch)]
 
 
 def test_out_of_memory_is_recognised_in_libraries() -> None:
-    assert is_out_of_memory(RuntimeError("CUDA error: CUBLAS_STATUS_ALLOC_FAILED when calling `cublasCreate(handle)`"))
+    assert is_out_of_memory(
+        RuntimeError("CUDA error: CUBLAS_STATUS_ALLOC_FAILED when calling `cublasCreate(handle)`")
+    )
     assert is_out_of_memory(RuntimeError("CUDA error: out of memory")) and not is_out_of_memory(
         RuntimeError("CUDA error: misaligned")
     )
@@ -162,13 +202,26 @@ def greedy(room: int) -> Greedy:
 
 
 @pytest.mark.slow
-def test_out_of_memory_halves_the_micro_batch(cluster: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_out_of_memory_halves_the_micro_batch(
+    cluster: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     said: list[str] = []
-    run = partial(trainer.run, schedule=recipe(), storage=tmp_path, workers=trainer.Workers(1, 1, False), say=said.append)
+    run = partial(
+        trainer.run,
+        schedule=recipe(),
+        storage=tmp_path,
+        workers=trainer.Workers(1, 1, False),
+        say=said.append,
+    )
     assert_same(load(run(partial(greedy, 3), name="halved")), loop.fit(greedy(4), recipe()))
-    assert said[0] == "the GPU ran out of memory with 4 samples at a time: resuming with 2; the batch stays the same"
+    assert (
+        said[0]
+        == "the GPU ran out of memory with 4 samples at a time: resuming with 2; the batch stays the same"
+    )
     said.clear()
     monkeypatch.setenv("VSR_TRAIN_MICROBATCH", "1")
-    with pytest.raises(VSRError, match="^the GPU ran out of memory with a single sample: use a larger GPU"):
+    with pytest.raises(
+        VSRError, match="^the GPU ran out of memory with a single sample: use a larger GPU"
+    ):
         run(partial(greedy, 0), name="hopeless")
     assert not said

@@ -24,24 +24,39 @@ pytestmark = pytest.mark.usefixtures("one_thread")
 def places(height: int, width: int, clip: int, frames: int) -> list[dict[str, np.ndarray]]:
     """Frames whose pixels encode their position: (row, column, 16 x clip + frame)."""
     rows, columns = np.mgrid[:height, :width]
-    return [{"rgb": np.stack([rows, columns, np.full_like(rows, 16 * clip + t)], -1).astype(np.uint8)} for t in range(frames)]
+    return [
+        {"rgb": np.stack([rows, columns, np.full_like(rows, 16 * clip + t)], -1).astype(np.uint8)}
+        for t in range(frames)
+    ]
 
 
 @pytest.fixture(scope="module")
 def placed(tmp_path_factory: pytest.TempPathFactory) -> tuple[Store, Store]:
     folder = tmp_path_factory.mktemp("placed")
-    large = {name: (SPLITS[name], places(HEIGHT, WIDTH, clip, 5 + clip)) for clip, name in enumerate(SPLITS)}
-    small = {name: (SPLITS[name], places(HEIGHT // 4, WIDTH // 4, clip, 5 + clip)) for clip, name in enumerate(SPLITS)}
+    large = {
+        name: (SPLITS[name], places(HEIGHT, WIDTH, clip, 5 + clip))
+        for clip, name in enumerate(SPLITS)
+    }
+    small = {
+        name: (SPLITS[name], places(HEIGHT // 4, WIDTH // 4, clip, 5 + clip))
+        for clip, name in enumerate(SPLITS)
+    }
     return store(folder / "hr", large), store(folder / "lr", small)
 
 
 @settings(max_examples=50, deadline=None)
 @given(step=st.integers(0, 10**6), index=st.integers(0, 63), seed=st.integers(-5, 10**12))
-def test_pair_crops_are_windows_of_both_stores(placed: tuple[Store, Store], step: int, index: int, seed: int) -> None:
+def test_pair_crops_are_windows_of_both_stores(
+    placed: tuple[Store, Store], step: int, index: int, seed: int
+) -> None:
     crops = PairCrops(*placed, split="train", crop=8, clip_length=3, seed=seed)
     assert crops.scale == 4
     small, large = crops.sample(step, index).values()
-    assert small.shape == (3, 3, 8, 8) and large.shape == (3, 3, 32, 32) and small.dtype == large.dtype == torch.float32
+    assert (
+        small.shape == (3, 3, 8, 8)
+        and large.shape == (3, 3, 32, 32)
+        and small.dtype == large.dtype == torch.float32
+    )
     again = crops.sample(step, index)
     assert torch.equal(small, again["lr"]) and torch.equal(large, again["hr"])
     lr, hr = ((part * 255).round().int() for part in (small, large))
@@ -49,13 +64,24 @@ def test_pair_crops_are_windows_of_both_stores(placed: tuple[Store, Store], step
     blocks = lr.repeat_interleave(4, -1).repeat_interleave(4, -2)
     assert torch.equal(hr[:, :2] // 4, blocks[:, :2]) and torch.equal(hr[:, 2], blocks[:, 2])
     frames = lr[:, 2].flatten(1)
-    assert (frames == frames[:, :1]).all() and (frames[1:] - frames[:-1] == 1).all() and frames.max() < 32
+    assert (
+        (frames == frames[:, :1]).all()
+        and (frames[1:] - frames[:-1] == 1).all()
+        and frames.max() < 32
+    )
     # Rows and columns run evenly along the axes, one way in all frames: a square window in one of eight orientations.
     for part, side in ((lr, 8), (hr, 32)):
         place = part[:, :2]
         assert (place == place[:1]).all()
-        steps = torch.stack([(place[0, :, 1:] - place[0, :, :-1])[:, :, 0], (place[0, :, :, 1:] - place[0, :, :, :-1])[:, 0]])
-        assert (steps.abs().sum(1) == 1).all() and (place.amax((0, 2, 3)) - place.amin((0, 2, 3)) == side - 1).all()
+        steps = torch.stack(
+            [
+                (place[0, :, 1:] - place[0, :, :-1])[:, :, 0],
+                (place[0, :, :, 1:] - place[0, :, :, :-1])[:, 0],
+            ]
+        )
+        assert (steps.abs().sum(1) == 1).all() and (
+            place.amax((0, 2, 3)) - place.amin((0, 2, 3)) == side - 1
+        ).all()
 
 
 def test_crops_come_from_all_clips_and_positions(hr: Store, lr: Store) -> None:
@@ -70,7 +96,9 @@ def test_the_global_batch_does_not_depend_on_the_workers(hr: Store, lr: Store) -
     for world in (2, 4):
         share = 4 // world
         parts = [
-            PairCrops(hr, lr, split="train", crop=8, clip_length=3, seed=7).batch(5, range(rank * share, (rank + 1) * share))
+            PairCrops(hr, lr, split="train", crop=8, clip_length=3, seed=7).batch(
+                5, range(rank * share, (rank + 1) * share)
+            )
             for rank in range(world)
         ]
         for name in ("lr", "hr"):
@@ -80,9 +108,12 @@ def test_the_global_batch_does_not_depend_on_the_workers(hr: Store, lr: Store) -
 
 
 @pytest.mark.parametrize(
-    "changes, words", [({"crop": 17}, "smaller than `crop` 17"), ({"clip_length": 9}, "fewer than `clip_length` 9")]
+    "changes, words",
+    [({"crop": 17}, "smaller than `crop` 17"), ({"clip_length": 9}, "fewer than `clip_length` 9")],
 )
-def test_clips_too_small_or_short(hr: Store, lr: Store, changes: dict[str, int], words: str) -> None:
+def test_clips_too_small_or_short(
+    hr: Store, lr: Store, changes: dict[str, int], words: str
+) -> None:
     with pytest.raises(VSRError, match=words):
         PairCrops(hr, lr, **{"split": "train", "crop": 8, "clip_length": 3, "seed": 0, **changes})  # type: ignore[arg-type]
 
@@ -94,7 +125,10 @@ def test_stores_that_do_not_belong_together(hr: Store, lr: Store, tmp_path: Path
         ("a", [f[::4, ::4] for f in hr.read("a", 0, 4)], "has 4 frames"),
         ("a", [f[::4, ::5] for f in hr.frames("a")], "one integer scale"),
     ]:
-        odd = store(tmp_path / words.replace(" ", "-"), {name: ("train", [{"rgb": frame.copy()} for frame in frames])})
+        odd = store(
+            tmp_path / words.replace(" ", "-"),
+            {name: ("train", [{"rgb": frame.copy()} for frame in frames])},
+        )
         with pytest.raises(VSRError, match=words):
             PairCrops(hr, odd, **options)  # type: ignore[arg-type]
     with pytest.raises(VSRError, match="did you mean 'train'"):
@@ -109,21 +143,41 @@ def test_turned_flow_warps_turned_frames(turn: int) -> None:
     flow = np.stack([2 + columns / 40 - rows / 25, -1 + rows / 30 + columns / 60], -1)
 
     def pattern(x: np.ndarray, y: np.ndarray) -> np.ndarray:
-        return np.stack([0.5 + 0.4 * np.sin(0.13 * x + 0.07 * y), 0.5 + 0.4 * np.cos(0.11 * y - 0.05 * x), x / 80], -1)
+        return np.stack(
+            [
+                0.5 + 0.4 * np.sin(0.13 * x + 0.07 * y),
+                0.5 + 0.4 * np.cos(0.11 * y - 0.05 * x),
+                x / 80,
+            ],
+            -1,
+        )
 
     supp, ref = pattern(columns, rows), pattern(columns + flow[..., 0], rows + flow[..., 1])
-    ref, supp = (torch.from_numpy(orientation.turn(frame).copy()).permute(2, 0, 1)[None].float() for frame in (ref, supp))
-    turned = torch.from_numpy(orientation.turn_prior(KINDS["motion"], np.moveaxis(flow, -1, 0)).copy())[None].float()
+    ref, supp = (
+        torch.from_numpy(orientation.turn(frame).copy()).permute(2, 0, 1)[None].float()
+        for frame in (ref, supp)
+    )
+    turned = torch.from_numpy(
+        orientation.turn_prior(KINDS["motion"], np.moveaxis(flow, -1, 0)).copy()
+    )[None].float()
     error = (flow_warp(supp, turned) - ref).abs()[..., 6:-6, 6:-6].max()
     assert error < 5e-3
 
 
 @pytest.mark.parametrize("index", range(12))
 def test_flow_crops_warp_supp_to_ref(hr: Store, truth: Store, index: int) -> None:
-    ref, supp, flow, visible = FlowCrops(hr, truth, split="train", crop=16, seed=3).sample(0, index).values()
-    assert ref.shape == supp.shape == (3, 16, 16) and flow.shape == (2, 16, 16) and visible.shape == (1, 16, 16)
+    ref, supp, flow, visible = (
+        FlowCrops(hr, truth, split="train", crop=16, seed=3).sample(0, index).values()
+    )
+    assert (
+        ref.shape == supp.shape == (3, 16, 16)
+        and flow.shape == (2, 16, 16)
+        and visible.shape == (1, 16, 16)
+    )
     assert visible.min() >= 0 and visible.max() <= 1
-    assert torch.allclose(flow.abs().sum(0), torch.tensor(np.abs(MOTION).sum() / 4).float(), atol=2e-3)
+    assert torch.allclose(
+        flow.abs().sum(0), torch.tensor(np.abs(MOTION).sum() / 4).float(), atol=2e-3
+    )
     inner = (..., slice(3, -3), slice(3, -3))
     still = (supp - ref)[inner].abs().mean()
     assert (flow_warp(supp[None], flow[None])[0] - ref)[inner].abs().mean() < 0.25 * still + 0.004
@@ -145,9 +199,20 @@ def test_flow_is_visible_only_within_the_crop(hr: Store, truth: Store) -> None:
     for index in range(20):
         _, _, flow, visible = crops.sample(1, index).values()
         rows, columns = torch.meshgrid(torch.arange(16), torch.arange(16), indexing="ij")
-        inside = (columns + flow[0] >= 0) & (columns + flow[0] <= 15) & (rows + flow[1] >= 0) & (rows + flow[1] <= 15)
+        inside = (
+            (columns + flow[0] >= 0)
+            & (columns + flow[0] <= 15)
+            & (rows + flow[1] >= 0)
+            & (rows + flow[1] <= 15)
+        )
         assert not visible[0][~inside].any()
-        assert visible[0][inside].mean().item() > 0.4 and set(visible[0][inside].tolist()) <= {0.0, 0.25, 0.5, 0.75, 1.0}
+        assert visible[0][inside].mean().item() > 0.4 and set(visible[0][inside].tolist()) <= {
+            0.0,
+            0.25,
+            0.5,
+            0.75,
+            1.0,
+        }
 
 
 def test_flow_crops_need_exact_flow(hr: Store, tmp_path: Path) -> None:

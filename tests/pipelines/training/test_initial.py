@@ -36,7 +36,13 @@ def test_initial_weights_are_near_the_base(hr: Store, lr: Store) -> None:
 
 
 OPTIONS = {
-    "basicvsr_plusplus": {"channels": 8, "blocks": 1, "outer_blocks": 1, "groups": 2, "upsample_channels": 8},
+    "basicvsr_plusplus": {
+        "channels": 8,
+        "blocks": 1,
+        "outer_blocks": 1,
+        "groups": 2,
+        "upsample_channels": 8,
+    },
     "edvr_m": {
         "channels": 8,
         "frames": 3,
@@ -60,10 +66,18 @@ def test_initialisation_keeps_zero_layers(name: str) -> None:
     """Layers that start at zero stay so. The first residual is zero, and after a few steps all layers have gradients."""
     torch.manual_seed(0)
     network = models.create(name, **OPTIONS[name], base="bicubic")
-    still = {key for key, value in network.state_dict().items() if key.endswith("weight") and not value.any()}
+    still = {
+        key
+        for key, value in network.state_dict().items()
+        if key.endswith("weight") and not value.any()
+    }
     initialise_near_base(network)
     (last,) = (key for key, module in network.named_modules() if module is network.last)
-    zero = {key for key, value in network.state_dict().items() if key.endswith("weight") and not value.any()}
+    zero = {
+        key
+        for key, value in network.state_dict().items()
+        if key.endswith("weight") and not value.any()
+    }
     assert zero == still | {f"{last}.weight"}
     clip = torch.rand(1, 3, 3, 8, 8)
     priors = {name: torch.rand(1, 3, 64, 8, 8).round() for name in network.priors}
@@ -75,13 +89,20 @@ def test_initialisation_keeps_zero_layers(name: str) -> None:
         optimiser.zero_grad()
         (network(clip, **priors) - truth - 0.1 * clip.mean()).square().mean().backward()
         optimiser.step()
-    earlier = [parameter for key, parameter in network.named_parameters() if "extract" in key or "trunk.main.0" in key]
-    assert earlier and all(parameter.grad is not None and parameter.grad.any() for parameter in earlier)
+    earlier = [
+        parameter
+        for key, parameter in network.named_parameters()
+        if "extract" in key or "trunk.main.0" in key
+    ]
+    assert earlier and all(
+        parameter.grad is not None and parameter.grad.any() for parameter in earlier
+    )
 
 
 def test_near_base_needs_the_last_layer() -> None:
     with pytest.raises(
-        VSRError, match="`initial: near_base` needs the last convolution or linear layer of bicubic as its attribute `last`"
+        VSRError,
+        match="`initial: near_base` needs the last convolution or linear layer of bicubic as its attribute `last`",
     ):
         initialise_near_base(models.create("bicubic"))
 

@@ -21,7 +21,16 @@ from pipelines.training.loop import fit
 from pipelines.training.starting import begin_with
 from pipelines.training.state import final_weights
 from pipelines.training.tasks import restoration_task
-from tests.support.moving import FRAMES, MOTION, SPLITS, hr_store, lr_store, schedule, store, training
+from tests.support.moving import (
+    FRAMES,
+    MOTION,
+    SPLITS,
+    hr_store,
+    lr_store,
+    schedule,
+    store,
+    training,
+)
 from tests.support.networks.tiny_networks import TINY
 
 pytest.importorskip("diffusers")
@@ -42,11 +51,20 @@ def flow_store(lr: Store, path: Path) -> Store:
     clips = {}
     for name, clip in lr.clips.items():
         size = (clip.attributes.height, clip.attributes.width, 2)
-        still, moved = np.zeros(size, np.float32), np.broadcast_to(MOTION / 4, size).astype(np.float32)
+        still, moved = (
+            np.zeros(size, np.float32),
+            np.broadcast_to(MOTION / 4, size).astype(np.float32),
+        )
         ends = clip.frames - 1
         clips[name] = (
             SPLITS[name],
-            [{"flow_forward": moved if t < ends else still, "flow_backward": -moved if t else still} for t in range(clip.frames)],
+            [
+                {
+                    "flow_forward": moved if t < ends else still,
+                    "flow_backward": -moved if t else still,
+                }
+                for t in range(clip.frames)
+            ],
         )
     return store(path, clips)
 
@@ -65,7 +83,9 @@ def test_every_stage_starts_from_the_one_before(tmp_path: Path) -> None:
     hr = hr_store(tmp_path / "hr")
     lr = lr_store(hr, tmp_path / "lr")
     flow = flow_store(lr, tmp_path / "flow")
-    plan = schedule(iterations=30, batch=2, crop=16, clip_length=1, rate=3e-3, ema=None, validate_every=30)
+    plan = schedule(
+        iterations=30, batch=2, crop=16, clip_length=1, rate=3e-3, ema=None, validate_every=30
+    )
     plain = {**AUTOENCODER, "base": "none"}
     task, psnr = autoencoding_task(plain, plan, hr.path), []
     state = fit(task, plan, on_validate=lambda step, metrics, images: psnr.append(metrics["psnr"]))
@@ -76,10 +96,16 @@ def test_every_stage_starts_from_the_one_before(tmp_path: Path) -> None:
     own = {name: NetworkLoss(kind="own", weight=1, of=name) for name in ("residual", "frequency")}
     frozen = [{"prefix": "vae.", "rate": 0, "frozen": 0}]
     first = {**TINY["sdatc_mini"], "stage": "denoiser"}
-    learning = training(**recipe, losses=[own["residual"], {"kind": "l1", "weight": 1, "of": "cleaned"}], groups=frozen)
+    learning = training(
+        **recipe,
+        losses=[own["residual"], {"kind": "l1", "weight": 1, "of": "cleaned"}],
+        groups=frozen,
+    )
     states = []
     for _ in range(2):
-        task = restoration_task("sdatc_mini", first, learning, hr.path, lr.path, vae, {"flow": flow.path})
+        task = restoration_task(
+            "sdatc_mini", first, learning, hr.path, lr.path, vae, {"flow": flow.path}
+        )
         states.append(fit(task, learning))
     one, again = (final_weights(state) for state in states)
     assert all(torch.equal(one[key], again[key]) for key in one)
@@ -89,11 +115,17 @@ def test_every_stage_starts_from_the_one_before(tmp_path: Path) -> None:
 
     groups = [{"prefix": "", "rate": 0, "frozen": 0}, {"prefix": "cfw.", "rate": 1, "frozen": 0}]
     learning = training(**recipe, losses=[{"kind": "l1", "weight": 1}], groups=groups)
-    task = restoration_task("sdatc_mini", TINY["sdatc_mini"], learning, hr.path, lr.path, denoiser, {"flow": flow.path})
+    task = restoration_task(
+        "sdatc_mini", TINY["sdatc_mini"], learning, hr.path, lr.path, denoiser, {"flow": flow.path}
+    )
     found = []
-    after = final_weights(fit(task, learning, on_validate=lambda step, metrics, images: found.append(metrics["psnr"])))
+    after = final_weights(
+        fit(task, learning, on_validate=lambda step, metrics, images: found.append(metrics["psnr"]))
+    )
     assert len(found) == 2 and all(torch.equal(one[key], after[key]) for key in one)
-    assert not torch.equal(after["cfw.1.correct.4.weight"], torch.zeros_like(after["cfw.1.correct.4.weight"]))
+    assert not torch.equal(
+        after["cfw.1.correct.4.weight"], torch.zeros_like(after["cfw.1.correct.4.weight"])
+    )
 
     learning = training(**recipe, losses=[own["residual"], own["frequency"]], groups=frozen)
     task = restoration_task("star_mini", TINY["star_mini"], learning, hr.path, lr.path, vae)
@@ -103,7 +135,9 @@ def test_every_stage_starts_from_the_one_before(tmp_path: Path) -> None:
 def test_the_start_is_noted(tmp_path: Path) -> None:
     torch.manual_seed(0)
     saved_network.write(
-        tmp_path / "vae", networks.create("autoencoder", **AUTOENCODER), {"name": "vae", "notes": ["an autoencoder"]}
+        tmp_path / "vae",
+        networks.create("autoencoder", **AUTOENCODER),
+        {"name": "vae", "notes": ["an autoencoder"]},
     )
     network = models.create("star_mini", **TINY["star_mini"])
     note, random, _ = begin_with(network, tmp_path / "vae")
@@ -112,7 +146,10 @@ def test_the_start_is_noted(tmp_path: Path) -> None:
 
 def test_crops_are_multiples_of_latents(tmp_path: Path) -> None:
     hr = hr_store(tmp_path / "hr")
-    with pytest.raises(VSRError, match="^`crop` is 18 and a latent covers 4 pixels: set `crop` to a multiple of that.$"):
+    with pytest.raises(
+        VSRError,
+        match="^`crop` is 18 and a latent covers 4 pixels: set `crop` to a multiple of that.$",
+    ):
         autoencoding_task(AUTOENCODER, schedule(crop=18, clip_length=1), hr.path)
 
 
@@ -122,5 +159,9 @@ def test_long_clips_are_restored_in_chunks(tmp_path: Path) -> None:
     lr = lr_store(hr_store(tmp_path / "hr"), tmp_path / "lr")
     network = models.create("star_mini", **{**TINY["star_mini"], "chunk": 3})
     clip = next(iter(lr.clips))
-    first, again = (list(restore(network, lr.frames(clip), window=100, overlap=10)) for _ in range(2))
-    assert len(first) == FRAMES and all(np.array_equal(*pair) for pair in zip(first, again, strict=True))
+    first, again = (
+        list(restore(network, lr.frames(clip), window=100, overlap=10)) for _ in range(2)
+    )
+    assert len(first) == FRAMES and all(
+        np.array_equal(*pair) for pair in zip(first, again, strict=True)
+    )

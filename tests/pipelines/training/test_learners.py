@@ -39,7 +39,10 @@ def of_ranks(tmp_path_factory: pytest.TempPathFactory) -> dict[str, list[State]]
     ("name", "count"),
     [
         ("gan", 2),
-        *(pytest.param(name, count, marks=pytest.mark.long) for name, count in (("gan", 1), ("inner", 1), ("inner", 2))),
+        *(
+            pytest.param(name, count, marks=pytest.mark.long)
+            for name, count in (("gan", 1), ("inner", 1), ("inner", 2))
+        ),
     ],
 )
 def test_a_killed_run_ends_with_the_same_bits(
@@ -49,13 +52,22 @@ def test_a_killed_run_ends_with_the_same_bits(
     said: list[str] = []
     workers = trainer.Workers(count, 1, False)
     final = trainer.run(
-        partial(make, name, tmp_path, 6), recipe(), name="run", storage=tmp_path, workers=workers, say=said.append
+        partial(make, name, tmp_path, 6),
+        recipe(),
+        name="run",
+        storage=tmp_path,
+        workers=workers,
+        say=said.append,
     )
     assert (tmp_path / "killed").exists() and "resuming at step 4/8" in said
     whole = train(name) if count == 1 else of_ranks[name][0]
-    assert whole["step"] == 8 and equal(load(final), {key: value for key, value in whole.items() if key != "seen"})
+    assert whole["step"] == 8 and equal(
+        load(final), {key: value for key, value in whole.items() if key != "seen"}
+    )
     first = next(iter(whole["learners"].values()))
-    assert equal(final_weights(whole), first["average"]) and not equal(first["average"], first["network"])
+    assert equal(final_weights(whole), first["average"]) and not equal(
+        first["average"], first["network"]
+    )
 
 
 def test_a_state_with_the_memory_layout_of_a_gpu() -> None:
@@ -79,7 +91,11 @@ def test_a_state_with_the_memory_layout_of_a_gpu() -> None:
 @pytest.mark.parametrize("name", TOYS)
 def test_a_resumed_run_ends_with_the_same_bits(name: str) -> None:
     states: dict[int, State] = {}
-    whole = loop.fit(make(name, Path()), recipe(), on_checkpoint=lambda step, state: states.update({step: copy.deepcopy(state)}))
+    whole = loop.fit(
+        make(name, Path()),
+        recipe(),
+        on_checkpoint=lambda step, state: states.update({step: copy.deepcopy(state)}),
+    )
     assert equal(loop.fit(make(name, Path()), recipe(), resume=states[4]), whole)
 
 
@@ -92,7 +108,9 @@ def test_two_ranks_learn_and_validate_what_one_does(of_ranks: dict[str, list[Sta
     seen = alone["seen"]
     for name, learner in alone["learners"].items():
         for key, value in learner["network"].items():
-            torch.testing.assert_close(first["learners"][name]["network"][key], value, rtol=1e-4, atol=1e-5)
+            torch.testing.assert_close(
+                first["learners"][name]["network"][key], value, rtol=1e-4, atol=1e-5
+            )
     assert list(first["seen"]) == list(seen) == [0, 2, 4, 6, 8]
     assert first["seen"][0] == seen[0]  # before any step to the bit
     assert first["seen"][8]["sum"] == pytest.approx(seen[8]["sum"], rel=1e-3)
@@ -133,11 +151,17 @@ def test_an_adversarial_step_is_a_generators_then_a_discriminators(tmp_path: Pat
         for mine, its in zip(average.parameters(), generator.parameters(), strict=True):
             mine.data.mul_(0.7).add_(0.3 * its.data)
         told = seen[step]
-        assert told["loss/near"] == pytest.approx(near.item()) and told["loss/adversarial"] == pytest.approx(adversarial.item())
+        assert told["loss/near"] == pytest.approx(near.item()) and told[
+            "loss/adversarial"
+        ] == pytest.approx(adversarial.item())
         assert told["loss"] == pytest.approx((near + adversarial).item(), rel=1e-5)
         assert told["discriminator/loss/real"] == pytest.approx((1 - real).relu().mean().item())
         assert told["discriminator/rate"] == pytest.approx(cosine(step, 5, 0.05, 0.01))
-    for ours, theirs in ((task.generator, generator), (task.discriminator, discriminator), (task.learners[0].final, average)):
+    for ours, theirs in (
+        (task.generator, generator),
+        (task.discriminator, discriminator),
+        (task.learners[0].final, average),
+    ):
         for key, value in theirs.state_dict().items():
             torch.testing.assert_close(ours.state_dict()[key], value)
 
@@ -145,9 +169,16 @@ def test_an_adversarial_step_is_a_generators_then_a_discriminators(tmp_path: Pat
 def test_a_run_goes_on_only_with_the_same_networks(tmp_path: Path) -> None:
     """Those that learn, and those that are frozen in the losses."""
     states: list[State] = []
-    loop.fit(Line(tmp_path, frozen={"vae": "a" * 64}), recipe(ema=None), on_checkpoint=lambda step, state: states.append(state))
+    loop.fit(
+        Line(tmp_path, frozen={"vae": "a" * 64}),
+        recipe(ema=None),
+        on_checkpoint=lambda step, state: states.append(state),
+    )
     assert states[0]["frozen"] == {"vae": "a" * 64}
-    with pytest.raises(VSRError, match="the file of vae changed .* its sha256 starts with bbbbbbbbbbbb instead of aaaaaaaaaaaa"):
+    with pytest.raises(
+        VSRError,
+        match="the file of vae changed .* its sha256 starts with bbbbbbbbbbbb instead of aaaaaaaaaaaa",
+    ):
         loop.fit(Line(tmp_path, frozen={"vae": "b" * 64}), recipe(ema=None), resume=states[0])
     with pytest.raises(VSRError, match="belongs to another network"):
         loop.fit(make("gan", tmp_path), recipe(ema=None), resume=states[0])
@@ -215,8 +246,14 @@ def test_optimisers_are_the_recipes(tmp_path: Path) -> None:
     """AdamW's decay takes from a weight without a gradient; Adam's goes through its own scaling."""
     task = Line(tmp_path)
     how = {"kind": "adamw", "betas": [0.9, 0.999], "decay": 0.1}
-    task.learners = [Learner("line", task.network, schedule(optimiser=how, rate=0.5, final_rate=0.5, iterations=1))]
+    task.learners = [
+        Learner(
+            "line", task.network, schedule(optimiser=how, rate=0.5, final_rate=0.5, iterations=1)
+        )
+    ]
     task.slope = 1e-30
     before = task.network.weight.detach().clone()
     loop.fit(task, schedule(optimiser=how, rate=0.5, final_rate=0.5, iterations=1))
-    torch.testing.assert_close(task.network.weight.detach(), before * (1 - 0.5 * 0.1), atol=1e-6, rtol=0)
+    torch.testing.assert_close(
+        task.network.weight.detach(), before * (1 - 0.5 * 0.1), atol=1e-6, rtol=0
+    )

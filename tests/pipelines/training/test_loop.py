@@ -36,7 +36,9 @@ def pairs() -> Batch:
     generator = torch.Generator().manual_seed(0)
     ref, supp = torch.rand(2, 4, 3, 6, 5, generator=generator, dtype=torch.float64)
     flow = torch.randn(4, 2, 6, 5, generator=generator)
-    visible = torch.rand(4, 1, 6, 5, generator=generator) < torch.tensor([0.05, 0.1, 0.9, 1.0]).view(4, 1, 1, 1)
+    visible = torch.rand(4, 1, 6, 5, generator=generator) < torch.tensor(
+        [0.05, 0.1, 0.9, 1.0]
+    ).view(4, 1, 1, 1)
     return {"ref": ref, "supp": supp, "flow": flow, "visible": visible.float()}
 
 
@@ -51,8 +53,13 @@ def slope(batch: Batch) -> Tensor:
 
 def _rank(rank: int, folder: Path) -> None:
     torch.set_num_threads(1)
-    torch.distributed.init_process_group("gloo", init_method=f"file://{folder}/meet", rank=rank, world_size=2)
-    torch.save(slope({name: part[2 * rank : 2 * rank + 2] for name, part in pairs().items()}), folder / f"{rank}.pt")
+    torch.distributed.init_process_group(
+        "gloo", init_method=f"file://{folder}/meet", rank=rank, world_size=2
+    )
+    torch.save(
+        slope({name: part[2 * rank : 2 * rank + 2] for name, part in pairs().items()}),
+        folder / f"{rank}.pt",
+    )
     torch.distributed.destroy_process_group()
 
 
@@ -72,14 +79,22 @@ def test_the_flow_loss_is_weighted_over_all_ranks(tmp_path: Path) -> None:
 
 def test_offsets_are_measured_in_pixels() -> None:
     conv = GuidedDeformConv(4, 2).train()
-    conv.conv_offset.bias.data[:36] = torch.tensor([-3.0, 1.0] * 18)  # 2 coordinates of 9 samples of 2 groups
+    conv.conv_offset.bias.data[:36] = torch.tensor(
+        [-3.0, 1.0] * 18
+    )  # 2 coordinates of 9 samples of 2 groups
     conv(torch.rand(1, 4, 5, 5), torch.rand(1, 4, 5, 5))
     assert conv.mean_offset is not None and conv.mean_offset.item() == pytest.approx(2.0)
 
 
 def test_large_offsets_are_reported_once(hr: Store, lr: Store) -> None:
     recipe = training(iterations=3, clip_length=5, ema=None, groups=())
-    options = {"channels": 4, "extraction_blocks": 1, "reconstruction_blocks": 1, "groups": 2, "upsample_channels": 4}
+    options = {
+        "channels": 4,
+        "extraction_blocks": 1,
+        "reconstruction_blocks": 1,
+        "groups": 2,
+        "upsample_channels": 4,
+    }
     task = restoration_task("edvr_m", options, recipe, hr.path, lr.path)
     for conv in task.network.modules():
         if isinstance(conv, GuidedDeformConv):
@@ -96,4 +111,6 @@ def test_large_offsets_are_reported_once(hr: Store, lr: Store) -> None:
     loop.fit(task, recipe, on_log=log)
     assert all(metrics["offset"] > 60 for metrics in seen)
     warnings = [line for line in said if line.startswith("warning")]
-    assert len(warnings) == 1 and "reached 80 pixels" in warnings[0] and "lower `rate`" in warnings[0]
+    assert (
+        len(warnings) == 1 and "reached 80 pixels" in warnings[0] and "lower `rate`" in warnings[0]
+    )

@@ -44,7 +44,9 @@ def test_the_psnr_loss_is_the_mean_over_clips_of_a_weighted_psnr():
     truth = torch.zeros(2, 3, 3, 4, 4)
     grey = truth + torch.tensor([10, 40]).view(2, 1, 1, 1, 1) / 255  # has no error in chroma
     luma = np.mean([10 * np.log10(255**2 / (error**2 + 1.5**2)) for error in (10, 40)])
-    assert -value(grey, truth, kind="psnr") == pytest.approx((6 * luma + 2 * 20 * np.log10(255 / 1.5)) / 8, abs=1e-4)
+    assert -value(grey, truth, kind="psnr") == pytest.approx(
+        (6 * luma + 2 * 20 * np.log10(255 / 1.5)) / 8, abs=1e-4
+    )
 
 
 def test_plain_losses_are_their_closed_forms() -> None:
@@ -66,9 +68,13 @@ def test_fourier_loss_against_the_definition() -> None:
         for u in range(5):
             for v in range(4):  # the others of a real frame are conjugates of these
                 phase = 2 * np.pi * (u * rows / 5 + v * columns / 6)
-                total += abs(((a - b)[frame] * np.cos(phase)).sum()) + abs(((a - b)[frame] * np.sin(phase)).sum())
+                total += abs(((a - b)[frame] * np.cos(phase)).sum()) + abs(
+                    ((a - b)[frame] * np.sin(phase)).sum()
+                )
                 count += 2
-    assert value(torch.tensor(a), torch.tensor(b), kind="fft") == pytest.approx(total / count, rel=1e-5)
+    assert value(torch.tensor(a), torch.tensor(b), kind="fft") == pytest.approx(
+        total / count, rel=1e-5
+    )
 
 
 def test_frame_difference_ignores_constant_errors() -> None:
@@ -77,18 +83,30 @@ def test_frame_difference_ignores_constant_errors() -> None:
     assert value(truth + 0.3, truth, kind="frame_difference") == pytest.approx(0, abs=1e-6)
     flicker = 0.1 * torch.tensor([1.0, -1.0, 1.0, -1.0]).view(1, 4, 1, 1, 1)
     assert value(truth + flicker, truth, kind="frame_difference") == pytest.approx(0.2, abs=1e-6)
-    assert value(truth + flicker, truth, kind="frame_difference", squared=True) == pytest.approx(0.04, abs=1e-6)
+    assert value(truth + flicker, truth, kind="frame_difference", squared=True) == pytest.approx(
+        0.04, abs=1e-6
+    )
     with pytest.raises(VSRError, match="frame_difference compares neighbouring frames"):
-        term(models.create("edvr_m", channels=4, frames=3, groups=2, upsample_channels=4), kind="frame_difference")
+        term(
+            models.create("edvr_m", channels=4, frames=3, groups=2, upsample_channels=4),
+            kind="frame_difference",
+        )
 
 
 @pytest.mark.parametrize("form", ["vanilla", "lsgan", "hinge"])
 def test_adversarial_losses_are_their_closed_forms(form: losses.Form) -> None:
     real, fake = torch.tensor([2.0, -0.5]), torch.tensor([0.3, -3.0])
     found = losses.discriminate(form, fake, real)
-    one, other, deceived = found["real"].item(), found["restored"].item(), losses.deceive(form, fake).item()
+    one, other, deceived = (
+        found["real"].item(),
+        found["restored"].item(),
+        losses.deceive(form, fake).item(),
+    )
     if form == "vanilla":
-        log = [math.log(1 + math.exp(-x)) for x in (2.0, -0.5)], [math.log(1 + math.exp(x)) for x in (0.3, -3.0)]
+        log = (
+            [math.log(1 + math.exp(-x)) for x in (2.0, -0.5)],
+            [math.log(1 + math.exp(x)) for x in (0.3, -3.0)],
+        )
         assert (one, other) == (pytest.approx(np.mean(log[0])), pytest.approx(np.mean(log[1])))
         assert deceived == pytest.approx(np.mean([math.log(1 + math.exp(-x)) for x in (0.3, -3.0)]))
     elif form == "lsgan":
@@ -129,11 +147,15 @@ def test_perceptual_loss_against_the_layers_one_by_one(vgg: Path) -> None:
 
     def features(clip: Tensor) -> tuple[Tensor, Tensor]:
         x = clip.flatten(0, 1).clone()
-        for channel, (mean, deviation) in enumerate(((0.485, 0.229), (0.456, 0.224), (0.406, 0.225))):
+        for channel, (mean, deviation) in enumerate(
+            ((0.485, 0.229), (0.456, 0.224), (0.406, 0.225))
+        ):
             x[:, channel] = (x[:, channel] - mean) / deviation
 
         def conv(x: Tensor, index: int) -> Tensor:
-            return nn.functional.conv2d(x, state[f"features.{index}.weight"], state[f"features.{index}.bias"], padding=1)
+            return nn.functional.conv2d(
+                x, state[f"features.{index}.weight"], state[f"features.{index}.bias"], padding=1
+            )
 
         first = conv(conv(x, 0).clamp_min(0), 2)
         return first, conv(nn.functional.max_pool2d(first.clamp_min(0), 2), 5)
@@ -146,19 +168,25 @@ def test_perceptual_loss_against_the_layers_one_by_one(vgg: Path) -> None:
     assert restored.grad is not None and restored.grad.any()
 
 
-def test_perceptual_parameters_are_named_and_checked(vgg: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_perceptual_parameters_are_named_and_checked(
+    vgg: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with pytest.raises(VSRError, match=r"unknown layer of vgg16 'conv3_4': did you mean 'conv3_3'"):
         losses.Perceptual("vgg16", vgg, {"conv3_4": 1})
     (tmp_path / "torn.pth").write_bytes(b"PK torn")
     with pytest.raises(VSRError, match="does not hold the parameters of vgg16"):
         losses.Perceptual("vgg16", tmp_path / "torn.pth", {"conv1_1": 1})
     monkeypatch.setenv("VSR_WEIGHTS", str(vgg.parent))
-    chosen = training(losses=[{"kind": "perceptual", "weight": 1, "weights": "vgg16", "layers": {"conv1_1": 1}}]).losses
+    chosen = training(
+        losses=[{"kind": "perceptual", "weight": 1, "weights": "vgg16", "layers": {"conv1_1": 1}}]
+    ).losses
     with pytest.raises(VSRError, match="is not the published vgg16"):
         objective.backbones(chosen)
     # These parameters take the place of the published ones.
     sha256 = weights.digest(vgg)
-    monkeypatch.setitem(registry.REGISTRY, "vgg16", registry.Weights("https://nowhere/", {vgg.name: sha256}, "none"))
+    monkeypatch.setitem(
+        registry.REGISTRY, "vgg16", registry.Weights("https://nowhere/", {vgg.name: sha256}, "none")
+    )
     assert objective.backbones(chosen) == {"vgg16": sha256}
     assert [found.name for found in objective.terms(chosen, Shifted())] == ["perceptual"]
 
@@ -182,7 +210,11 @@ class Shifted(models.Network):
 
     def learn(self, clip: Tensor, **given: Any) -> dict[str, Tensor]:
         cleaned = clip - self.dirt
-        return {"restored": self.base(cleaned) + self.shift, "cleaned": cleaned, "size": self.dirt.square()}
+        return {
+            "restored": self.base(cleaned) + self.shift,
+            "cleaned": cleaned,
+            "size": self.dirt.square(),
+        }
 
 
 def test_terms_use_all_outputs_of_the_network(hr: Store, lr: Store) -> None:
@@ -199,22 +231,42 @@ def test_terms_use_all_outputs_of_the_network(hr: Store, lr: Store) -> None:
     found = task.loss("restorer", batch)
     assert list(found) == ["mse", "l1_cleaned", "size"]
     small = batch["hr"].reshape(2, 3, 3, 8, 4, 8, 4).mean((-1, -3))
-    assert found["mse"].item() == pytest.approx(2 * (network(batch["lr"]) - batch["hr"]).square().mean().item(), rel=1e-5)
-    assert found["l1_cleaned"].item() == pytest.approx(0.5 * (batch["lr"] - 0.02 - small).abs().mean().item(), rel=1e-5)
+    assert found["mse"].item() == pytest.approx(
+        2 * (network(batch["lr"]) - batch["hr"]).square().mean().item(), rel=1e-5
+    )
+    assert found["l1_cleaned"].item() == pytest.approx(
+        0.5 * (batch["lr"] - 0.02 - small).abs().mean().item(), rel=1e-5
+    )
     assert found["size"].item() == pytest.approx(10 * 0.02**2)
     seen: list[dict[str, float]] = []
     loop.fit(task, recipe, on_log=lambda step, metrics: seen.append(metrics))
-    assert {"loss", "loss/mse", "loss/l1_cleaned", "loss/size", "rate", "gradient", "waiting"} == set(seen[0])
-    assert seen[0]["loss"] == pytest.approx(sum(seen[0][f"loss/{name}"] for name in found), rel=1e-5)
+    assert {
+        "loss",
+        "loss/mse",
+        "loss/l1_cleaned",
+        "loss/size",
+        "rate",
+        "gradient",
+        "waiting",
+    } == set(seen[0])
+    assert seen[0]["loss"] == pytest.approx(
+        sum(seen[0][f"loss/{name}"] for name in found), rel=1e-5
+    )
 
 
 def test_terms_that_do_not_fit(hr: Store, lr: Store) -> None:
     recipe = training(losses=[{"kind": "l1", "weight": 1, "of": "cleand"}], groups=[])
     task = Restoration(Shifted(), recipe, Stored(recipe, hr, lr))
-    with pytest.raises(VSRError, match="unknown output of the network, for its losses, 'cleand': did you mean 'cleaned'"):
+    with pytest.raises(
+        VSRError,
+        match="unknown output of the network, for its losses, 'cleand': did you mean 'cleaned'",
+    ):
         task.loss("restorer", task.batch(0, range(1)))
     with pytest.raises(VSRError, match="has l1 twice"):
-        objective.terms(training(losses=[{"kind": "l1", "weight": 1}, {"kind": "l1", "weight": 2}]).losses, Shifted())
+        objective.terms(
+            training(losses=[{"kind": "l1", "weight": 1}, {"kind": "l1", "weight": 2}]).losses,
+            Shifted(),
+        )
 
 
 # ---------------------------------------------------------------- an adversarial recipe
@@ -228,7 +280,9 @@ class Judge(models.Network):
     def __init__(self, channels: int = 4) -> None:
         super().__init__()
         normed = torch.nn.utils.parametrizations.spectral_norm
-        self.layers = nn.Sequential(normed(nn.Conv2d(3, channels, 3)), nn.LeakyReLU(0.2), nn.Conv2d(channels, 1, 3))
+        self.layers = nn.Sequential(
+            normed(nn.Conv2d(3, channels, 3)), nn.LeakyReLU(0.2), nn.Conv2d(channels, 1, 3)
+        )
 
     def forward(self, frames: Tensor) -> Tensor:
         return self.layers(frames)
@@ -236,13 +290,21 @@ class Judge(models.Network):
 
 def adversarial(**changes: Any) -> params.Training:
     adam = {"kind": "adam", "betas": [0.9, 0.99], "decay": 0}
-    learning = {"optimiser": adam, "rate": 1e-3, "final_rate": 1e-3, "clip_gradients": None, "ema": None}
+    learning = {
+        "optimiser": adam,
+        "rate": 1e-3,
+        "final_rate": 1e-3,
+        "clip_gradients": None,
+        "ema": None,
+    }
     judge = {"network": "judge", "options": {"channels": 3}, **learning}
     gan = {"kind": "adversarial", "weight": 0.05, "form": "vanilla", "discriminator": judge}
     return training(losses=[{"kind": "l1", "weight": 1}, gan], groups=[], **changes)
 
 
-def test_an_adversarial_recipe_trains_and_resumes(hr: Store, lr: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_adversarial_recipe_trains_and_resumes(
+    hr: Store, lr: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setitem(networks._IMPORTED, "judge", Judge)
     Judge.name = "judge"
     recipe = adversarial(iterations=4)
@@ -260,9 +322,15 @@ def test_an_adversarial_recipe_trains_and_resumes(hr: Store, lr: Store, tmp_path
         logits = judge(restored.flatten(0, 1)), judge(batch["hr"].flatten(0, 1))
         found, told = task.loss("restorer", batch), task.loss(DISCRIMINATOR, batch)
     # Spectral norms iterate once with every pass, so that passes differ a little.
-    assert found["adversarial"].item() == pytest.approx(0.05 * nn.functional.softplus(-logits[0]).mean().item(), rel=0.05)
-    assert told["restored"].item() == pytest.approx(nn.functional.softplus(logits[0]).mean().item(), rel=0.05)
-    assert told["real"].item() == pytest.approx(nn.functional.softplus(-logits[1]).mean().item(), rel=0.05)
+    assert found["adversarial"].item() == pytest.approx(
+        0.05 * nn.functional.softplus(-logits[0]).mean().item(), rel=0.05
+    )
+    assert told["restored"].item() == pytest.approx(
+        nn.functional.softplus(logits[0]).mean().item(), rel=0.05
+    )
+    assert told["real"].item() == pytest.approx(
+        nn.functional.softplus(-logits[1]).mean().item(), rel=0.05
+    )
 
     def keep(step: int, state: State) -> None:
         save(state, tmp_path / f"{step}.pt")
@@ -271,9 +339,14 @@ def test_an_adversarial_recipe_trains_and_resumes(hr: Store, lr: Store, tmp_path
     resumed = loop.fit(build(), recipe, resume=load(tmp_path / "2.pt"))
     for name in ("restorer", DISCRIMINATOR):
         ours, theirs = (state["learners"][name]["network"] for state in (resumed, whole))
-        assert ours.keys() == theirs.keys() and all(torch.equal(ours[key], theirs[key]) for key in theirs)
+        assert ours.keys() == theirs.keys() and all(
+            torch.equal(ours[key], theirs[key]) for key in theirs
+        )
     first = build().learners[1].network.state_dict()
-    assert any(not torch.equal(value, whole["learners"][DISCRIMINATOR]["network"][key]) for key, value in first.items())
+    assert any(
+        not torch.equal(value, whole["learners"][DISCRIMINATOR]["network"][key])
+        for key, value in first.items()
+    )
 
 
 def test_an_unknown_discriminator(hr: Store, lr: Store) -> None:
@@ -295,8 +368,12 @@ def test_charbonnier_is_its_closed_form() -> None:
 def test_endpoint_error_is_its_closed_form() -> None:
     flow, true = torch.zeros(1, 2, 1, 2), torch.tensor([[[[3.0, 0.0]], [[4.0, 1.0]]]])
     assert losses.endpoint_error(flow, true, eps=0).item() == pytest.approx(3)
-    assert losses.endpoint_error(flow, true, torch.tensor([[[[1.0, 3.0]]]]), eps=0).item() == pytest.approx((5 + 3) / 4)
+    assert losses.endpoint_error(
+        flow, true, torch.tensor([[[[1.0, 3.0]]]]), eps=0
+    ).item() == pytest.approx((5 + 3) / 4)
     assert losses.endpoint_error(flow, true, torch.zeros(1, 1, 1, 2)).item() == 0
     assert torch.isfinite(
-        torch.autograd.grad(losses.endpoint_error(flow.requires_grad_(), torch.zeros_like(flow)), flow)[0]
+        torch.autograd.grad(
+            losses.endpoint_error(flow.requires_grad_(), torch.zeros_like(flow)), flow
+        )[0]
     ).all()

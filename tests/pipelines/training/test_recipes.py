@@ -30,13 +30,44 @@ from pipelines.training.starting import begin_with
 from pipelines.training.state import State, final_weights, load, save
 from pipelines.training.tasks import restoration_task
 from stages.train import profile_note
-from tests.support.moving import HEIGHT, MOTION, SPLITS, WIDTH, flow, levels, losses, masks_store, store, training
+from tests.support.moving import (
+    HEIGHT,
+    MOTION,
+    SPLITS,
+    WIDTH,
+    flow,
+    levels,
+    losses,
+    masks_store,
+    store,
+    training,
+)
 
-WINDOW = {"channels": 4, "frames": 3, "extraction_blocks": 1, "reconstruction_blocks": 1, "groups": 2, "upsample_channels": 4}
+WINDOW = {
+    "channels": 4,
+    "frames": 3,
+    "extraction_blocks": 1,
+    "reconstruction_blocks": 1,
+    "groups": 2,
+    "upsample_channels": 4,
+}
 TINY: dict[str, dict[str, Any]] = {
     "basicvsr": {"channels": 4, "blocks": 2, "upsample_channels": 4},
-    "basicvsr_plusplus": {"channels": 4, "blocks": 1, "outer_blocks": 1, "groups": 2, "upsample_channels": 4},
-    "iconvsr": {"channels": 4, "blocks": 1, "temporal_padding": 1, "extraction_blocks": 1, "groups": 2, "upsample_channels": 4},
+    "basicvsr_plusplus": {
+        "channels": 4,
+        "blocks": 1,
+        "outer_blocks": 1,
+        "groups": 2,
+        "upsample_channels": 4,
+    },
+    "iconvsr": {
+        "channels": 4,
+        "blocks": 1,
+        "temporal_padding": 1,
+        "extraction_blocks": 1,
+        "groups": 2,
+        "upsample_channels": 4,
+    },
     "edvr_m": WINDOW,
     "seem_edvr": WINDOW,
     "seem_basicvsr": {"channels": 4, "blocks": 1, "upsample_channels": 4},
@@ -55,7 +86,9 @@ def masks(lr: Store) -> Store:
 
 def validated(task: Restoration) -> tuple[Metrics, Images]:
     """Validate on all views as the loop does."""
-    return task.summary([task.validate(task.network, view, torch.device("cpu")) for view in task.views], 0)
+    return task.summary(
+        [task.validate(task.network, view, torch.device("cpu")) for view in task.views], 0
+    )
 
 
 def equal(a: dict[str, Tensor], b: dict[str, Tensor]) -> bool:
@@ -85,7 +118,12 @@ class Nested(models.Network):
 )
 def test_the_longest_prefix_wins(chosen: dict[str, tuple[float, int]]) -> None:
     network = Nested()
-    recipe = training(groups=[{"prefix": prefix, "rate": rate, "frozen": frozen} for prefix, (rate, frozen) in chosen.items()])
+    recipe = training(
+        groups=[
+            {"prefix": prefix, "rate": rate, "frozen": frozen}
+            for prefix, (rate, frozen) in chosen.items()
+        ]
+    )
     expected = {}
     for name, _ in network.named_parameters():
         best: str | None = None
@@ -100,24 +138,38 @@ def test_the_longest_prefix_wins(chosen: dict[str, tuple[float, int]]) -> None:
         return
     names = {id(parameter): name for name, parameter in network.named_parameters()}
     made = groups.groups(network, recipe)
-    found = [(names[id(parameter)], (group.factor, group.frozen)) for group in made for parameter in group.parameters]
+    found = [
+        (names[id(parameter)], (group.factor, group.frozen))
+        for group in made
+        for parameter in group.parameters
+    ]
     assert len(found) == len(names) and dict(found) == expected
 
 
 def test_invalid_groups() -> None:
     with pytest.raises(
-        VSRError, match=r"unknown prefix of parameters 'sem\.': did you mean 'seem\.'\? Known: fusion\., fusion_more"
+        VSRError,
+        match=r"unknown prefix of parameters 'sem\.': did you mean 'seem\.'\? Known: fusion\., fusion_more",
     ):
         groups.groups(Nested(), training(groups=[{"prefix": "sem.", "rate": 1, "frozen": 0}]))
     with pytest.raises(VSRError, match="has the prefix 'seem.' twice"):
-        groups.groups(Nested(), training(groups=[{"prefix": "seem.", "rate": rate, "frozen": 0} for rate in (0, 1)]))
+        groups.groups(
+            Nested(),
+            training(groups=[{"prefix": "seem.", "rate": rate, "frozen": 0} for rate in (0, 1)]),
+        )
 
 
 def test_another_profile_than_the_published_one_is_noted() -> None:
     methods = params.load().methods
 
     def notes(method: str, profile: str) -> list[str]:
-        experiment = {"method": method, "profile": profile, "corpus": "reds", "degradation": "bi_x4", "prior": "none"}
+        experiment = {
+            "method": method,
+            "profile": profile,
+            "corpus": "reds",
+            "degradation": "bi_x4",
+            "prior": "none",
+        }
         return profile_note(methods[method], params.Experiment(**experiment, start="scratch"))
 
     assert notes("safmn", "published") == notes("star_mini", "small") == []
@@ -128,7 +180,15 @@ def test_frozen_parameters_have_no_gradient(hr: Store, lr: Store, masks: Store) 
     """Only SEEM's own modules change; all other parameters stay bit-identical."""
     only = [{"prefix": "", "rate": 0, "frozen": 0}, {"prefix": "seem.", "rate": 1, "frozen": 0}]
     recipe = training(groups=only, ema=None, iterations=3, batch=1)
-    task = restoration_task("seem_basicvsr", TINY["seem_basicvsr"], recipe, hr.path, lr.path, None, {"masks": masks.path})
+    task = restoration_task(
+        "seem_basicvsr",
+        TINY["seem_basicvsr"],
+        recipe,
+        hr.path,
+        lr.path,
+        None,
+        {"masks": masks.path},
+    )
     first = copy.deepcopy(task.network.state_dict())
     state = loop.fit(task, recipe)
     for name, parameter in task.network.named_parameters():
@@ -136,7 +196,9 @@ def test_frozen_parameters_have_no_gradient(hr: Store, lr: Store, masks: Store) 
     network = state["learners"]["restorer"]["network"]
     for name, value in network.items():
         assert torch.equal(value, first[name]) or name.startswith("seem.")
-    assert not torch.equal(network["seem.forward_pre.conv2.weight"], first["seem.forward_pre.conv2.weight"])
+    assert not torch.equal(
+        network["seem.forward_pre.conv2.weight"], first["seem.forward_pre.conv2.weight"]
+    )
 
 
 # ---------------------------------------------------------------- masks
@@ -148,7 +210,9 @@ def test_masks_are_cropped_and_turned_with_their_frames(
     hr: Store, lr: Store, masks: Store, step: int, index: int, seed: int
 ) -> None:
     """The masks encode the frames, so they still have to match after both were cropped and turned."""
-    crops = PairCrops(hr, lr, split="train", crop=8, clip_length=3, seed=seed, priors={"masks": masks})
+    crops = PairCrops(
+        hr, lr, split="train", crop=8, clip_length=3, seed=seed, priors={"masks": masks}
+    )
     small, _, planes = crops.sample(step, index).values()
     assert planes.shape == (3, 64, 8, 8) and planes.dtype == torch.float32
     present = []
@@ -164,17 +228,25 @@ def test_masks_are_cropped_and_turned_with_their_frames(
 
 def test_masks_of_other_frames(hr: Store, lr: Store, masks: Store, tmp_path: Path) -> None:
     def odd(name: str, frames: list[np.ndarray], called: str = "a") -> Store:
-        return store(tmp_path / name, {called: ("train", [{"masks": levels(frame)} for frame in frames])})
+        return store(
+            tmp_path / name, {called: ("train", [{"masks": levels(frame)} for frame in frames])}
+        )
 
     whole = list(lr.frames("a"))
-    for made in (odd("short", whole[:-1]), odd("small", [frame[:-1] for frame in whole]), odd("other", whole, "c")):
+    for made in (
+        odd("short", whole[:-1]),
+        odd("small", [frame[:-1] for frame in whole]),
+        odd("other", whole, "c"),
+    ):
         with pytest.raises(VSRError, match="does not match the frames of clip 'a'"):
             PairCrops(hr, lr, split="train", crop=8, clip_length=3, seed=0, priors={"masks": made})
     options = TINY["seem_basicvsr"]
     with pytest.raises(VSRError, match="the network takes masks and got no priors"):
         restoration_task("seem_basicvsr", options, training(), hr.path, lr.path)
     with pytest.raises(VSRError, match="the network takes no priors and got masks"):
-        restoration_task("basicvsr", TINY["basicvsr"], training(), hr.path, lr.path, None, {"masks": masks.path})
+        restoration_task(
+            "basicvsr", TINY["basicvsr"], training(), hr.path, lr.path, None, {"masks": masks.path}
+        )
 
 
 class Seen(models.Network):
@@ -200,19 +272,27 @@ def test_mirrored_clips_run_forwards_and_backwards(hr: Store, lr: Store, masks: 
     network = Seen()
     recipe = training(mirror=True, groups=[])
     task = Restoration(network, recipe, Stored(recipe, hr, lr, {"masks": masks}))
-    small, large, planes = Stored(training(groups=[]), hr, lr, {"masks": masks}).batch(0, range(2)).values()
+    small, large, planes = (
+        Stored(training(groups=[]), hr, lr, {"masks": masks}).batch(0, range(2)).values()
+    )
     loss = task.loss("restorer", task.batch(0, range(2)))["charbonnier"]
     clip, seen = network.given[-1]
     order = [0, 1, 2, 2, 1, 0]
     assert torch.equal(clip, small[:, order]) and torch.equal(seen, planes[:, order])
     with torch.no_grad():
-        assert torch.equal(loss, charbonnier(network(small[:, order], masks=planes[:, order]), large[:, order]))
+        assert torch.equal(
+            loss, charbonnier(network(small[:, order], masks=planes[:, order]), large[:, order])
+        )
     # In validation the two that are made of every frame are averaged.
     restored = task.restored(network, small[0], {"masks": planes[0]})
     both = network(small[:1, order], masks=planes[:1, order])[0]
-    torch.testing.assert_close(restored, torch.stack([(both[t] + both[5 - t]) / 2 for t in range(3)]))
+    torch.testing.assert_close(
+        restored, torch.stack([(both[t] + both[5 - t]) / 2 for t in range(3)])
+    )
     metrics, _ = validated(task)
-    assert network.given[-1][0].shape[1] == network.given[-1][1].shape[1] == 6 and np.isfinite(metrics["psnr"])
+    assert network.given[-1][0].shape[1] == network.given[-1][1].shape[1] == 6 and np.isfinite(
+        metrics["psnr"]
+    )
 
 
 def test_summed_losses_cover_all_workers(hr: Store, lr: Store) -> None:
@@ -222,7 +302,10 @@ def test_summed_losses_cover_all_workers(hr: Store, lr: Store) -> None:
     whole = task.batch(0, range(4))
     with torch.no_grad():
         expected = torch.sqrt((task.network(whole["lr"]) - whole["hr"]).square() + 1e-12).sum()
-        halves = [task.loss("restorer", task.batch(0, range(first, first + 2)))["charbonnier"] for first in (0, 2)]
+        halves = [
+            task.loss("restorer", task.batch(0, range(first, first + 2)))["charbonnier"]
+            for first in (0, 2)
+        ]
         torch.testing.assert_close(task.loss("restorer", whole)["charbonnier"], expected)
         torch.testing.assert_close(torch.stack(halves).mean(), expected)
 
@@ -235,18 +318,33 @@ def test_a_network_that_is_given_flow_learns(hr: Store, lr: Store, tmp_path: Pat
     options = {**TINY["basicvsr"], "flow": "given"}
     still = np.zeros((HEIGHT // 4, WIDTH // 4, 2), np.float32)
     clips = {
-        name: (SPLITS[name], [{"flow_forward": still + MOTION / 4, "flow_backward": still - MOTION / 4}] * clip.frames)
+        name: (
+            SPLITS[name],
+            [{"flow_forward": still + MOTION / 4, "flow_backward": still - MOTION / 4}]
+            * clip.frames,
+        )
         for name, clip in lr.clips.items()
     }
     made = store(tmp_path / "flows", clips, flows.SCALES)
-    with pytest.raises(VSRError, match="the network takes flow and got no priors: train it with flow"):
+    with pytest.raises(
+        VSRError, match="the network takes flow and got no priors: train it with flow"
+    ):
         restoration_task("basicvsr", options, training(groups=[]), hr.path, lr.path)
     torch.manual_seed(1)
-    saved_network.write(tmp_path / "own", models.create("basicvsr", **TINY["basicvsr"]), {"name": "own", "notes": ["made here"]})
+    saved_network.write(
+        tmp_path / "own",
+        models.create("basicvsr", **TINY["basicvsr"]),
+        {"name": "own", "notes": ["made here"]},
+    )
     network = models.create("basicvsr", **options)
-    assert "begins with own (made here); not used of it: spynet" in begin_with(network, tmp_path / "own").note
+    assert (
+        "begins with own (made here); not used of it: spynet"
+        in begin_with(network, tmp_path / "own").note
+    )
     recipe = training(groups=[], mirror=True, batch=1, iterations=2)
-    task = restoration_task("basicvsr", options, recipe, hr.path, lr.path, tmp_path / "own", {"flow": made.path})
+    task = restoration_task(
+        "basicvsr", options, recipe, hr.path, lr.path, tmp_path / "own", {"flow": made.path}
+    )
     batch = task.batch(0, [0])
     turned = [batch["flow"][0, 0, 2 * way : 2 * way + 2, 0, 0] for way in (0, 1)]
     assert batch["flow"].shape == (1, 6, 4, 8, 8) and torch.equal(turned[0], -turned[1])
@@ -273,8 +371,12 @@ def test_windows_train_their_middle_frame(hr: Store, lr: Store, masks: Store, na
         assert torch.equal(loss, charbonnier(restored, large[:, 1]))
         metrics, images = validated(task)
     # Of eight frames, 2 to 4 are the window in the middle.
-    assert np.array_equal(images["v/truth"], hr.frame("v", 3)) and np.array_equal(images["v/lr"], lr.frame("v", 3))
-    bicubic = models.create("bicubic", scale=4)(torch.tensor(lr.frame("v", 3)).permute(2, 0, 1) / 255)
+    assert np.array_equal(images["v/truth"], hr.frame("v", 3)) and np.array_equal(
+        images["v/lr"], lr.frame("v", 3)
+    )
+    bicubic = models.create("bicubic", scale=4)(
+        torch.tensor(lr.frame("v", 3)).permute(2, 0, 1) / 255
+    )
     shown = torch.tensor(images["v/bicubic"]).permute(2, 0, 1) / 255
     assert (bicubic.clamp(0, 1) - shown).abs().max() <= 0.51 / 255
     assert images["v/restored"].shape == (HEIGHT, WIDTH, 3) and np.isfinite(metrics["gain"])
@@ -286,12 +388,16 @@ def test_recipes_that_do_not_fit_the_window(hr: Store, lr: Store) -> None:
         ({"mirror": True}, "set `mirror` to false"),
     ):
         with pytest.raises(VSRError, match=words):
-            restoration_task("edvr_m", TINY["edvr_m"], training(groups=[], **changes), hr.path, lr.path)
+            restoration_task(
+                "edvr_m", TINY["edvr_m"], training(groups=[], **changes), hr.path, lr.path
+            )
     short = training(groups=[], clip_length=2)
     with pytest.raises(VSRError, match="needs at least 3 frames: raise `clip_length` from 2"):
         restoration_task("iconvsr", TINY["iconvsr"], short, hr.path, lr.path)
     # Shown twice they are long enough.
-    restoration_task("iconvsr", TINY["iconvsr"], short.model_copy(update={"mirror": True}), hr.path, lr.path)
+    restoration_task(
+        "iconvsr", TINY["iconvsr"], short.model_copy(update={"mirror": True}), hr.path, lr.path
+    )
 
 
 def test_a_clip_too_short_to_validate(hr: Store, lr: Store, tmp_path: Path) -> None:
@@ -299,13 +405,18 @@ def test_a_clip_too_short_to_validate(hr: Store, lr: Store, tmp_path: Path) -> N
         return store(
             tmp_path / name,
             {
-                clip: (split, [{"rgb": frame} for frame in of.read(clip, 0, 2 if clip == "v" else None)])
+                clip: (
+                    split,
+                    [{"rgb": frame} for frame in of.read(clip, 0, 2 if clip == "v" else None)],
+                )
                 for clip, split in SPLITS.items()
             },
         )
 
     with pytest.raises(VSRError, match="clip 'v' has 2 frames, and the network needs at least 3"):
-        restoration_task("edvr_m", TINY["edvr_m"], training(groups=[]), cut("hr", hr).path, cut("lr", lr).path)
+        restoration_task(
+            "edvr_m", TINY["edvr_m"], training(groups=[]), cut("hr", hr).path, cut("lr", lr).path
+        )
 
 
 # ---------------------------------------------------------------- recomputed activations
@@ -319,7 +430,9 @@ def test_recomputed_gradients_are_the_same(name: str) -> None:
     torch.manual_seed(0)
     network = models.create(name, **TINY[name])
     for parameter in network.parameters():
-        parameter.data += 0.05 * torch.randn_like(parameter)  # nothing is zero, or gradients would be
+        parameter.data += 0.05 * torch.randn_like(
+            parameter
+        )  # nothing is zero, or gradients would be
     clip = torch.rand(1, 3, 3, 12, 12)
     priors = {name: torch.rand(1, 3, 64, 12, 12).round() for name in network.priors}
 
@@ -332,7 +445,9 @@ def test_recomputed_gradients_are_the_same(name: str) -> None:
 
         with torch.autograd.graph.saved_tensors_hooks(pack, lambda saved: saved):
             loss = network(clip, **priors).square().mean()
-        return list(torch.autograd.grad(loss, list(network.parameters()), allow_unused=True)), sum(kept.values())
+        return list(torch.autograd.grad(loss, list(network.parameters()), allow_unused=True)), sum(
+            kept.values()
+        )
 
     plain, memory = gradients(network)
     recompute(network)
@@ -366,7 +481,9 @@ def resumes(build: Any, recipe: Training, folder: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_resumed_guided_run_ends_with_the_same_bits(hr: Store, lr: Store, masks: Store, tmp_path: Path) -> None:
+def test_a_resumed_guided_run_ends_with_the_same_bits(
+    hr: Store, lr: Store, masks: Store, tmp_path: Path
+) -> None:
     """With periods, an unfrozen group, mirrored clips and activation checkpointing."""
     recipe = training(
         batch=1,
@@ -378,6 +495,14 @@ def test_a_resumed_guided_run_ends_with_the_same_bits(hr: Store, lr: Store, mask
     )
 
     def build() -> Restoration:
-        return restoration_task("seem_basicvsr", TINY["seem_basicvsr"], recipe, hr.path, lr.path, None, {"masks": masks.path})
+        return restoration_task(
+            "seem_basicvsr",
+            TINY["seem_basicvsr"],
+            recipe,
+            hr.path,
+            lr.path,
+            None,
+            {"masks": masks.path},
+        )
 
     resumes(build, recipe, tmp_path)

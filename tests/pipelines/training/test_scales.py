@@ -44,7 +44,9 @@ def made(network: models.Network, hr: Store, chosen: Training) -> Restoration:
 def validated(task: Restoration, step: int = 0) -> tuple[Metrics, Images]:
     """Validate on all views as the loop does."""
     with torch.no_grad():
-        return task.summary([task.validate(task.network, view, torch.device("cpu")) for view in task.views], step)
+        return task.summary(
+            [task.validate(task.network, view, torch.device("cpu")) for view in task.views], step
+        )
 
 
 class Enlarged(models.Network):
@@ -66,14 +68,28 @@ class Enlarged(models.Network):
 
 
 @settings(max_examples=60, deadline=None)
-@given(step=st.integers(0, 10**6), seed=st.integers(0, 10**12), low=st.floats(1, 2.5), more=st.floats(1, 1.5))
-def test_a_step_has_one_size_for_all_workers(hr: Store, step: int, seed: int, low: float, more: float) -> None:
+@given(
+    step=st.integers(0, 10**6),
+    seed=st.integers(0, 10**12),
+    low=st.floats(1, 2.5),
+    more=st.floats(1, 1.5),
+)
+def test_a_step_has_one_size_for_all_workers(
+    hr: Store, step: int, seed: int, low: float, more: float
+) -> None:
     chosen = recipe(low, low + more, seed=seed)
     crops = Degraded(chosen, hr)
     whole = crops.batch(step, range(2))
     side = whole["hr"].shape[-1]
-    assert whole["hr"].shape == (2, 3, 3, side, side) and whole["lr"].shape == (2, 3, 3, 8, 8) and side == crops.side(step)
-    assert whole["hr"].dtype == whole["lr"].dtype == torch.float32 and 8 * low - 0.5 <= side <= 8 * (low + more) + 0.5
+    assert (
+        whole["hr"].shape == (2, 3, 3, side, side)
+        and whole["lr"].shape == (2, 3, 3, 8, 8)
+        and side == crops.side(step)
+    )
+    assert (
+        whole["hr"].dtype == whole["lr"].dtype == torch.float32
+        and 8 * low - 0.5 <= side <= 8 * (low + more) + 0.5
+    )
     for index in range(2):
         alone = Degraded(chosen, hr).batch(step, [index])
         assert all(torch.equal(alone[name][0], whole[name][index]) for name in ("lr", "hr"))
@@ -124,10 +140,18 @@ def test_lr_clips_equal_those_of_the_degradation(hr: Store, step: int) -> None:
     for clip, expected in zip(batch["hr"], batch["lr"], strict=True):
         frames = list((clip * 255).round().byte().permute(0, 2, 3, 1).numpy())
         made, drawn = recipes.degrade(
-            [params.Bicubic(op="bicubic", scale=side / 8)], frames, degradation="x", clip="y", count=3, size=(side, side), fps=25
+            [params.Bicubic(op="bicubic", scale=side / 8)],
+            frames,
+            degradation="x",
+            clip="y",
+            count=3,
+            size=(side, side),
+            fps=25,
         )
         assert drawn["crop"] == [side, side]
-        assert np.array_equal(np.stack(list(made)), (expected * 255).round().byte().permute(0, 2, 3, 1).numpy())
+        assert np.array_equal(
+            np.stack(list(made)), (expected * 255).round().byte().permute(0, 2, 3, 1).numpy()
+        )
 
 
 def test_the_loss_is_computed_at_hr_size(hr: Store) -> None:
@@ -138,7 +162,9 @@ def test_the_loss_is_computed_at_hr_size(hr: Store) -> None:
         loss = task.loss("restorer", batch)["charbonnier"]
         height, width = batch["hr"].shape[-2:]
         assert network.sizes[-1] == ((8, 8), (height, width))
-        assert torch.equal(loss, charbonnier(imresize_to(batch["lr"], (height, width)), batch["hr"]))
+        assert torch.equal(
+            loss, charbonnier(imresize_to(batch["lr"], (height, width)), batch["hr"])
+        )
 
 
 def test_validation_uses_integer_scales(hr: Store) -> None:
@@ -149,10 +175,14 @@ def test_validation_uses_integer_scales(hr: Store) -> None:
         metrics, images = validated(task)
         assert set(metrics) == {"psnr_x2", "psnr_x3", "psnr_x4", "psnr", "gain"}
         assert metrics["gain"] == pytest.approx(0, abs=0.01)
-        assert metrics["psnr"] == pytest.approx(np.mean([metrics[f"psnr_x{scale}"] for scale in (2, 3, 4)]))
+        assert metrics["psnr"] == pytest.approx(
+            np.mean([metrics[f"psnr_x{scale}"] for scale in (2, 3, 4)])
+        )
         assert metrics["psnr_x2"] > metrics["psnr_x3"] > metrics["psnr_x4"]
         assert network.sizes == [((32, 48), (64, 96)), ((21, 32), (63, 96)), ((16, 24), (64, 96))]
-        assert set(images) == {"v/lr", "v/bicubic", "v/restored", "v/truth"} and images["v/lr"].shape == (16, 24, 3)
+        assert set(images) == {"v/lr", "v/bicubic", "v/restored", "v/truth"} and images[
+            "v/lr"
+        ].shape == (16, 24, 3)
         assert np.array_equal(images["v/truth"], hr.frame("v", 3))
         network.gain.fill_(0.8)
         assert validated(task, 2)[0]["gain"] < -1
@@ -164,7 +194,13 @@ def test_validation_uses_integer_scales(hr: Store) -> None:
 
 def test_validated_crops_are_multiples_of_the_scale(hr: Store) -> None:
     window = Window.middle(hr.clips["v"], 3, 50, multiple=4)
-    assert (window.height, window.width, window.top, window.left, list(window.frames)) == (48, 48, 8, 24, [2, 3, 4])
+    assert (window.height, window.width, window.top, window.left, list(window.frames)) == (
+        48,
+        48,
+        8,
+        24,
+        [2, 3, 4],
+    )
 
 
 def test_invalid_recipes(hr: Store) -> None:
@@ -178,14 +214,26 @@ def test_invalid_recipes(hr: Store) -> None:
     options = {"channels": 4, "blocks": 1}
     with pytest.raises(VSRError, match="the recipe has no `degradation`"):
         restoration_task("basicvsr", options, training(), hr.path)
-    with pytest.raises(VSRError, match="degrades HR clips in every step and cannot use stored LR clips"):
+    with pytest.raises(
+        VSRError, match="degrades HR clips in every step and cannot use stored LR clips"
+    ):
         restoration_task("basicvsr", options, recipe(), hr.path, hr.path)
-    with pytest.raises(VSRError, match="has the scale 4 and the LR clips have a different scale in every step"):
+    with pytest.raises(
+        VSRError, match="has the scale 4 and the LR clips have a different scale in every step"
+    ):
         restoration_task("basicvsr", options, recipe(), hr.path)
     with pytest.raises(VSRError, match="the network does not interpolate frames"):
-        every_second = training(degradation=[{"op": "temporal", "factor": 2, "window": 1}, {"op": "bicubic", "scale": 4}])
+        every_second = training(
+            degradation=[
+                {"op": "temporal", "factor": 2, "window": 1},
+                {"op": "bicubic", "scale": 4},
+            ]
+        )
         restoration_task("basicvsr", options, every_second, hr.path)
-    steps = [{"op": "bicubic", "scale": {"low": 1, "high": 2}}, {"op": "gaussian", "sigma": 1, "scale": 2, "convention": "duf"}]
+    steps = [
+        {"op": "bicubic", "scale": {"low": 1, "high": 2}},
+        {"op": "gaussian", "sigma": 1, "scale": 2, "convention": "duf"},
+    ]
     with pytest.raises(VSRError, match="may have no other step that resizes frames"):
         Degraded(training(degradation=steps), hr)
     with pytest.raises(VSRError, match="scales 2 and 4: train with one scale"):
@@ -222,7 +270,9 @@ def test_any_degradation_is_drawn_in_the_step(hr: Store) -> None:
     whole = crops.batch(5, range(2))
     assert whole["lr"].shape == (2, 3, 3, 16, 16) and whole["hr"].shape == (2, 3, 3, 64, 64)
     alone = Degraded(chosen, hr).batch(5, [1])
-    assert torch.equal(alone["lr"][0], whole["lr"][1]) and torch.equal(alone["hr"][0], whole["hr"][1])
+    assert torch.equal(alone["lr"][0], whole["lr"][1]) and torch.equal(
+        alone["hr"][0], whole["hr"][1]
+    )
     assert not torch.equal(crops.batch(6, [1])["lr"], alone["lr"])
     assert torch.equal((whole["lr"] * 255).round() / 255, whole["lr"])
     # It looks like its HR clip, and not like bicubic reduction.
@@ -235,14 +285,23 @@ def test_any_degradation_is_drawn_in_the_step(hr: Store) -> None:
 def test_crops_at_fractional_scales(hr: Store) -> None:
     """LR crops have the side in the recipe. HR crops have the size that the degradation uses."""
     for scale, crop in ((2.7, 11), (3.3, 16), (1.1, 9)):
-        batch = Degraded(training(degradation=[{"op": "bicubic", "scale": scale}], groups=[], crop=crop), hr).batch(0, range(2))
-        assert batch["lr"].shape[-2:] == (crop, crop) and batch["hr"].shape[-1] == round(crop * scale)
+        batch = Degraded(
+            training(degradation=[{"op": "bicubic", "scale": scale}], groups=[], crop=crop), hr
+        ).batch(0, range(2))
+        assert batch["lr"].shape[-2:] == (crop, crop) and batch["hr"].shape[-1] == round(
+            crop * scale
+        )
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["basicvsr_metasr", "basicvsr_dcgu"])
 def test_a_resumed_run_ends_with_the_same_bits(hr: Store, tmp_path: Path, name: str) -> None:
-    chosen = recipe(batch=1, initial="near_base", recompute=True, groups=[{"prefix": "spynet.", "rate": 0.5, "frozen": 2}])
+    chosen = recipe(
+        batch=1,
+        initial="near_base",
+        recompute=True,
+        groups=[{"prefix": "spynet.", "rate": 0.5, "frozen": 2}],
+    )
 
     def build() -> Restoration:
         return restoration_task(name, {"channels": 4, "blocks": 1, "hidden": 8}, chosen, hr.path)

@@ -30,20 +30,29 @@ def test_cosine_is_its_closed_form() -> None:
     periods=st.lists(st.tuples(st.integers(1, 12), st.floats(0.05, 1)), min_size=1, max_size=4),
     factor=st.sampled_from([1.0, 0.125]),
 )
-def test_the_rate_restarts_with_every_period(periods: list[tuple[int, float]], factor: float) -> None:
+def test_the_rate_restarts_with_every_period(
+    periods: list[tuple[int, float]], factor: float
+) -> None:
     """Compared with PyTorch's cosine schedule, restarted for each period."""
     iterations = sum(length for length, _ in periods)
-    recipe = schedule(iterations=iterations, periods=[Period(iterations=length, weight=weight) for length, weight in periods])
+    recipe = schedule(
+        iterations=iterations,
+        periods=[Period(iterations=length, weight=weight) for length, weight in periods],
+    )
     expected = []
     for length, weight in periods:
         above = recipe.rate * factor - recipe.final_rate
-        optimiser = torch.optim.SGD([torch.nn.Parameter(torch.zeros(1))], recipe.final_rate + weight * above)
+        optimiser = torch.optim.SGD(
+            [torch.nn.Parameter(torch.zeros(1))], recipe.final_rate + weight * above
+        )
         cosines = torch.optim.lr_scheduler.CosineAnnealingLR(optimiser, length, recipe.final_rate)
         for _ in range(length):
             expected.append(cosines.get_last_lr()[0])
             optimiser.step()
             cosines.step()
-    assert [rate(recipe, iterations, step, factor) for step in range(iterations)] == pytest.approx(expected, rel=1e-6)
+    assert [rate(recipe, iterations, step, factor) for step in range(iterations)] == pytest.approx(
+        expected, rel=1e-6
+    )
     assert rate(recipe, iterations, iterations, factor) == pytest.approx(recipe.final_rate)
 
 

@@ -48,7 +48,9 @@ class Walk:
 
 def walking(**changes):
     constant = {"rate": 1.0, "final_rate": 1.0, "ema": None, "clip_gradients": None}
-    return training(**{"iterations": 12, "validate_every": 4, "keep": "best", **constant, **changes})
+    return training(
+        **{"iterations": 12, "validate_every": 4, "keep": "best", **constant, **changes}
+    )
 
 
 def peak_at(best):
@@ -69,14 +71,20 @@ def test_the_best_of_all_candidates_is_kept(best, weight, step, blend, said):
     state = loop.fit(Walk(recipe, peak_at(best)), recipe)
     outcome = state["selection"]["outcome"]
     assert final_weights(state)["weight"].item() == pytest.approx(weight)
-    assert (outcome["step"], outcome["blend"], outcome["psnr"]) == (step, blend, pytest.approx(peak_at(best)(weight)))
+    assert (outcome["step"], outcome["blend"], outcome["psnr"]) == (
+        step,
+        blend,
+        pytest.approx(peak_at(best)(weight)),
+    )
     assert said in describe(outcome, 12, True)[-1]
     assert state["learners"]["restorer"]["network"]["weight"].item() == pytest.approx(12)
 
 
 def test_a_collapse_is_reported_although_the_last_weights_are_kept():
     recipe, lines = walking(keep="last"), []
-    state = loop.fit(Walk(recipe, peak_at(4)), recipe, on_validate=TrainingLog(12, lines.append).validated)
+    state = loop.fit(
+        Walk(recipe, peak_at(4)), recipe, on_validate=TrainingLog(12, lines.append).validated
+    )
     assert final_weights(state)["weight"].item() == pytest.approx(12)
     assert len(lines) == 1 and "fell from 30.00 to 26.00 dB at step 8" in lines[0]
     (note,) = describe(state["selection"]["outcome"], 12, False)
@@ -90,24 +98,37 @@ def test_patience_stops_early(keep, weight):
     recipe = walking(iterations=100, validate_every=2, patience=2, keep=keep)
     state = loop.fit(Walk(recipe, peak_at(4)), recipe)
     assert state["step"] == 8 and final_weights(state)["weight"].item() == pytest.approx(weight)
-    assert any("stopped early, at step 8 of 100" in note for note in describe(state["selection"]["outcome"], 100, keep == "best"))
+    assert any(
+        "stopped early, at step 8 of 100" in note
+        for note in describe(state["selection"]["outcome"], 100, keep == "best")
+    )
 
 
 @pytest.mark.parametrize("patience", [None, 2])
 def test_a_resumed_training_keeps_the_same_weights(patience, tmp_path):
     """From every checkpoint: before the best step, after it, and at the end."""
     recipe = walking(validate_every=2, patience=patience)
-    whole = loop.fit(Walk(recipe, peak_at(3.1)), recipe, on_checkpoint=lambda step, state: save(state, tmp_path / f"{step}.pt"))
+    whole = loop.fit(
+        Walk(recipe, peak_at(3.1)),
+        recipe,
+        on_checkpoint=lambda step, state: save(state, tmp_path / f"{step}.pt"),
+    )
     assert whole["selection"]["outcome"]["blend"] == 0.75
     for step in range(2, whole["step"] + 1, 2):
         resumed = loop.fit(Walk(recipe, peak_at(3.1)), recipe, resume=load(tmp_path / f"{step}.pt"))
-        assert resumed["selection"]["outcome"] == whole["selection"]["outcome"] and resumed["step"] == whole["step"]
+        assert (
+            resumed["selection"]["outcome"] == whole["selection"]["outcome"]
+            and resumed["step"] == whole["step"]
+        )
         assert torch.equal(final_weights(resumed)["weight"], final_weights(whole)["weight"])
 
 
 def clips(path, **sizes):
     """A store of clips with a split, a number of frames and a side each."""
-    frames = {name: [{"rgb": picture(t, 0, side, side)} for t in range(count)] for name, (_, count, side) in sizes.items()}
+    frames = {
+        name: [{"rgb": picture(t, 0, side, side)} for t in range(count)]
+        for name, (_, count, side) in sizes.items()
+    }
     return store(path, {name: (sizes[name][0], frames[name]) for name in sizes})
 
 
@@ -117,10 +138,15 @@ def test_a_choice_is_never_made_on_test_clips(tmp_path):
     assert [view.clip.name for view in Degraded(last, hr).views] == ["t"]
     for changes in ({"keep": "best"}, {"patience": 3}):
         source = Degraded(last.model_copy(update=changes), hr)
-        assert [view.clip.name for view in source.views] == ["c"] and source.notes == ["held out for validation: c"]
+        assert [view.clip.name for view in source.views] == ["c"] and source.notes == [
+            "held out for validation: c"
+        ]
         assert {source._crops.sample(step, 0)[0] for step in range(60)} == {"a", "b", "d"}
     with pytest.raises(VSRError, match="one usable train clip and no validation split"):
-        Degraded(last.model_copy(update={"keep": "best"}), clips(tmp_path / "one", a=("train", 9, 32), t=("test", 9, 32)))
+        Degraded(
+            last.model_copy(update={"keep": "best"}),
+            clips(tmp_path / "one", a=("train", 9, 32), t=("test", 9, 32)),
+        )
 
 
 def test_a_choice_is_made_on_whole_clips(hr: Store, lr: Store):
@@ -128,36 +154,63 @@ def test_a_choice_is_made_on_whole_clips(hr: Store, lr: Store):
         source = Stored(training(clip_length=2, **changes), hr, lr)
         return source.middle(source.views[0])["lr"].shape
 
-    assert validated() == (2, 3, 16, 24) and validated(keep="best") == (hr.clips["v"].frames, 3, 16, 24)
+    assert validated() == (2, 3, 16, 24) and validated(keep="best") == (
+        hr.clips["v"].frames,
+        3,
+        16,
+        24,
+    )
     assert validated(keep="best", validate_on={"frames": 5, "crop": 12}) == (5, 3, 12, 12)
 
 
 def test_clips_that_fit_no_crop_are_all_named_and_left_out(tmp_path):
-    hr = clips(tmp_path / "hr", good=("train", 4, 32), brief=("train", 2, 32), tiny=("train", 4, 12), v=("validation", 4, 32))
-    source = Degraded(training(crop=8, clip_length=3, degradation=[{"op": "bicubic", "scale": 2}]), hr)
+    hr = clips(
+        tmp_path / "hr",
+        good=("train", 4, 32),
+        brief=("train", 2, 32),
+        tiny=("train", 4, 12),
+        v=("validation", 4, 32),
+    )
+    source = Degraded(
+        training(crop=8, clip_length=3, degradation=[{"op": "bicubic", "scale": 2}]), hr
+    )
     (note,) = source.notes
     assert "'brief' has 2 frames" in note and "'tiny' is 12x12" in note
     assert {source._crops.sample(step, 0)[0] for step in range(20)} == {"good"}
 
 
 def test_a_training_state_loads_as_its_network(hr: Store, lr: Store, tmp_path):
-    recipe = training(iterations=2, initial="default", groups=[], optimiser={"kind": "muon", "betas": [0.9, 0.99], "decay": 0.1})
+    recipe = training(
+        iterations=2,
+        initial="default",
+        groups=[],
+        optimiser={"kind": "muon", "betas": [0.9, 0.99], "decay": 0.1},
+    )
 
     def task():
         return restoration_task("lite", {"channels": 4, "blocks": 1}, recipe, hr.path, lr.path)
 
     state = loop.fit(
-        task(), recipe.model_copy(update={"validate_every": 1}), on_checkpoint=lambda n, one: save(one, tmp_path / f"{n}.pt")
+        task(),
+        recipe.model_copy(update={"validate_every": 1}),
+        on_checkpoint=lambda n, one: save(one, tmp_path / f"{n}.pt"),
     )
-    network, resumed = models.load(tmp_path / "2.pt"), loop.fit(task(), recipe, resume=load(tmp_path / "1.pt"))
+    network, resumed = (
+        models.load(tmp_path / "2.pt"),
+        loop.fit(task(), recipe, resume=load(tmp_path / "1.pt")),
+    )
     assert (network.name, network.options["channels"]) == ("lite", 4)
     for name, value in final_weights(state).items():
-        assert torch.equal(network.state_dict()[name], value) and torch.equal(final_weights(resumed)[name], value)
+        assert torch.equal(network.state_dict()[name], value) and torch.equal(
+            final_weights(resumed)[name], value
+        )
 
 
 def test_warmup_scales_the_first_rates():
     recipe = training(iterations=10, rate=1.0, final_rate=0.0, warmup=4)
-    assert [rate(recipe, 10, step) for step in range(6)] == [min(1, (step + 1) / 4) * cosine(step, 10, 1, 0) for step in range(6)]
+    assert [rate(recipe, 10, step) for step in range(6)] == [
+        min(1, (step + 1) / 4) * cosine(step, 10, 1, 0) for step in range(6)
+    ]
 
 
 def test_new_keys_stay_out_of_the_records_of_old_recipes():
@@ -169,7 +222,10 @@ def test_orthogonalising_keeps_the_singular_vectors(shape):
     matrix = torch.randn(shape, generator=torch.Generator().manual_seed(0), dtype=torch.float64)
     left, _, right = torch.linalg.svd(matrix, full_matrices=False)
     middle = left.T @ orthogonalise(matrix) @ right.T
-    assert torch.allclose(middle, middle.diag().diag(), atol=1e-9) and 0.65 < middle.diag().min() < middle.diag().max() < 1.25
+    assert (
+        torch.allclose(middle, middle.diag().diag(), atol=1e-9)
+        and 0.65 < middle.diag().min() < middle.diag().max() < 1.25
+    )
 
 
 def test_muon_follows_the_optimisers_of_pytorch():
@@ -178,7 +234,9 @@ def test_muon_follows_the_optimisers_of_pytorch():
     theirs.load_state_dict(ours.state_dict())
     optimisers = [
         Muon(ours.parameters(), (0.9, 0.99), 0.1, lr=0.01),
-        torch.optim.Muon([theirs.weight], lr=0.01, weight_decay=0.1, momentum=0.9, adjust_lr_fn="match_rms_adamw"),
+        torch.optim.Muon(
+            [theirs.weight], lr=0.01, weight_decay=0.1, momentum=0.9, adjust_lr_fn="match_rms_adamw"
+        ),
         torch.optim.AdamW([theirs.bias], lr=0.01, betas=(0.9, 0.99), weight_decay=0.1),
     ]
     for _ in range(5):
@@ -188,4 +246,6 @@ def test_muon_follows_the_optimisers_of_pytorch():
         for optimiser in optimisers:
             optimiser.step()
     assert torch.allclose(ours.bias, theirs.bias, atol=1e-6)
-    assert torch.allclose(ours.weight, theirs.weight, atol=5e-4)  # of about 1e-2 moved; PyTorch iterates in bfloat16
+    assert torch.allclose(
+        ours.weight, theirs.weight, atol=5e-4
+    )  # of about 1e-2 moved; PyTorch iterates in bfloat16

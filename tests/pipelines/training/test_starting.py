@@ -27,8 +27,22 @@ from tests.support import choices
 from tests.support.moving import flow, hr_store, lr_store, training
 
 BASICVSR = {"channels": 4, "blocks": 1, "upsample_channels": 4}
-EDVR = {"channels": 4, "frames": 3, "extraction_blocks": 1, "reconstruction_blocks": 1, "groups": 2, "upsample_channels": 4}
-ICONVSR = {"channels": 4, "blocks": 1, "temporal_padding": 1, "extraction_blocks": 1, "groups": 2, "upsample_channels": 4}
+EDVR = {
+    "channels": 4,
+    "frames": 3,
+    "extraction_blocks": 1,
+    "reconstruction_blocks": 1,
+    "groups": 2,
+    "upsample_channels": 4,
+}
+ICONVSR = {
+    "channels": 4,
+    "blocks": 1,
+    "temporal_padding": 1,
+    "extraction_blocks": 1,
+    "groups": 2,
+    "upsample_channels": 4,
+}
 NEAR = training(initial="near_base")
 
 
@@ -50,14 +64,25 @@ def check(network: Network, taken: dict[str, Tensor], prefix: str = "") -> None:
 
 def test_a_flow_network_becomes_a_part(tmp_path: Path) -> None:
     start, state = made(tmp_path, "spynet")
-    for name, options, more in (("basicvsr", BASICVSR, ""), ("iconvsr", ICONVSR, "; its edvr begins at random")):
+    for name, options, more in (
+        ("basicvsr", BASICVSR, ""),
+        ("iconvsr", ICONVSR, "; its edvr begins at random"),
+    ):
         network = models.create(name, **options)
-        assert begin_with(network, start).note == f"its spynet begins with spynet_5 (trained somehow){more}"
+        assert (
+            begin_with(network, start).note
+            == f"its spynet begins with spynet_5 (trained somehow){more}"
+        )
         check(network, state, "spynet.")
-    task = restoration_task("basicvsr", BASICVSR, training(groups=flow(2, 0.5)), *stores(tmp_path), start)
+    task = restoration_task(
+        "basicvsr", BASICVSR, training(groups=flow(2, 0.5)), *stores(tmp_path), start
+    )
     check(task.network, state, "spynet.")
     outer, inner = task.learners[0].groups
-    assert sum(parameter.numel() for parameter in inner.parameters) == 1_440_300 and (inner.factor, inner.frozen) == (0.5, 2)
+    assert sum(parameter.numel() for parameter in inner.parameters) == 1_440_300 and (
+        inner.factor,
+        inner.frozen,
+    ) == (0.5, 2)
     assert len(outer.parameters) + len(inner.parameters) == len(list(task.network.parameters()))
 
 
@@ -73,7 +98,9 @@ def test_added_modules_are_new(tmp_path: Path) -> None:
     check(guided, state)
     clip, masks = torch.rand(1, 3, 3, 8, 8), torch.rand(1, 3, 64, 8, 8).round()
     with torch.no_grad():
-        assert torch.equal(guided(clip, masks=masks), models.load(start / saved_network.WEIGHTS)(clip))
+        assert torch.equal(
+            guided(clip, masks=masks), models.load(start / saved_network.WEIGHTS)(clip)
+        )
     note = begin_with(models.create("seem_basicvsr", **BASICVSR), start).note
     assert note == "begins with basicvsr_5 (trained somehow); new: seem"
     control = initial_network("basicvsr", BASICVSR, NEAR, start)
@@ -85,9 +112,14 @@ def test_a_head_replaces_the_upsampler(tmp_path: Path) -> None:
     start, state = made(tmp_path, "basicvsr", **BASICVSR)
     options = {"channels": 4, "blocks": 1, "hidden": 8}
     network = initial_network("basicvsr_liif", options, NEAR, start)
-    check(network, {name: value for name, value in state.items() if not name.startswith(("up", "conv"))})
+    check(
+        network,
+        {name: value for name, value in state.items() if not name.startswith(("up", "conv"))},
+    )
     note = begin_with(models.create("basicvsr_liif", **options), start).note
-    assert note == ("begins with basicvsr_5 (trained somehow); not used of it: upconv1, upconv2, conv_hr, conv_last; new: head")
+    assert note == (
+        "begins with basicvsr_5 (trained somehow); not used of it: upconv1, upconv2, conv_hr, conv_last; new: head"
+    )
     # What is new begins near the base: its last layer adds nothing.
     assert not network.last.weight.any() and network.head.imnet.layers[0].weight.any()  # type: ignore[operator,union-attr,index]
 
@@ -108,7 +140,9 @@ def join(folder: Path, *starts: Path) -> Path:
     for number, start in enumerate(starts):
         (out / f"{number}.safetensors").write_bytes((start / saved_network.WEIGHTS).read_bytes())
         parts.append({**saved_network.read(start), "file": f"{number}.safetensors"})
-    (out / saved_network.RECORD).write_text(json.dumps({"name": "join", "notes": [], "parts": parts}))
+    (out / saved_network.RECORD).write_text(
+        json.dumps({"name": "join", "notes": [], "parts": parts})
+    )
     return out
 
 
@@ -123,7 +157,11 @@ def test_a_network_starts_from_two_others(tmp_path: Path) -> None:
     )
     check(network, of_flow, "spynet.")
     unused = ("reconstruction.", "up", "conv_hr.", "conv_last.")
-    check(network, {name: value for name, value in of_edvr.items() if not name.startswith(unused)}, "edvr.")
+    check(
+        network,
+        {name: value for name, value in of_edvr.items() if not name.startswith(unused)},
+        "edvr.",
+    )
 
 
 def test_an_extractor_without_a_flow_network(tmp_path: Path) -> None:
@@ -149,7 +187,9 @@ def test_iconvsr_for_vimeo90k_starts_from_networks_trained_there(tmp_path: Path)
     assert begin_with(network, join(tmp_path, flow_network, trained)).random == ()
     check(network, of_flow, "spynet.")
     own = {name for name in network.state_dict() if name.startswith("edvr.")}
-    check(network, {name: value for name, value in of_edvr.items() if f"edvr.{name}" in own}, "edvr.")
+    check(
+        network, {name: value for name, value in of_edvr.items() if f"edvr.{name}" in own}, "edvr."
+    )
     assert own == {f"edvr.{name}" for name in of_edvr if f"edvr.{name}" in own}
 
 
@@ -165,7 +205,9 @@ def test_the_later_of_two_networks_wins(tmp_path: Path) -> None:
 
 def scratch(folder: Path) -> Path:
     """The output folder of `stages.scratch`."""
-    (folder / saved_network.RECORD).write_text(json.dumps({"name": "scratch", "notes": [], "parts": []}))
+    (folder / saved_network.RECORD).write_text(
+        json.dumps({"name": "scratch", "notes": [], "parts": []})
+    )
     return folder
 
 
@@ -183,17 +225,26 @@ def test_scratch_copies_nothing(tmp_path: Path) -> None:
     torch.manual_seed(0)
     network = models.create("basicvsr", **BASICVSR)
     before = {name: value.clone() for name, value in network.state_dict().items()}
-    assert begin_with(network, scratch(tmp_path))[:2] == ("its spynet begins at random", ("spynet",))
+    assert begin_with(network, scratch(tmp_path))[:2] == (
+        "its spynet begins at random",
+        ("spynet",),
+    )
     check(network, before)
 
 
 @pytest.mark.sampled(5)
-@pytest.mark.parametrize("name", [name for name in models.names() if name not in ("bicubic", "image", "spynet")])
+@pytest.mark.parametrize(
+    "name", [name for name in models.names() if name not in ("bicubic", "image", "spynet")]
+)
 def test_random_subnetworks_are_noted(tmp_path: Path, name: str) -> None:
     with torch.device("meta"):
         network = models.create(name)
     outermost = {key.partition(".")[0] for key in network.state_dict()}
-    expected = [f"its {part} begins at random" for part in ("edvr", "spynet", "vae", "ssr") if part in outermost]
+    expected = [
+        f"its {part} begins at random"
+        for part in ("edvr", "spynet", "vae", "ssr")
+        if part in outermost
+    ]
     found = begin_with(network, scratch(tmp_path))
     assert found.note == "; ".join(expected) and len(found.random) == len(expected)
     assert ("spynet" in outermost) or "basicvsr" not in name.removeprefix("realbasicvsr")
@@ -202,10 +253,14 @@ def test_random_subnetworks_are_noted(tmp_path: Path, name: str) -> None:
 def test_random_subnetworks_are_noted_in_later_networks(tmp_path: Path) -> None:
     """Until a trained network replaces them."""
     base, _ = made(tmp_path, "basicvsr", **BASICVSR)
-    (base / saved_network.RECORD).write_text(json.dumps({**saved_network.read(base), "random": ["spynet"]}))
+    (base / saved_network.RECORD).write_text(
+        json.dumps({**saved_network.read(base), "random": ["spynet"]})
+    )
     network = models.create("seem_basicvsr", **BASICVSR)
     note, random, _ = begin_with(network, base)
-    assert note.endswith("; new: seem; the spynet of basicvsr_5 began at random") and random == ("spynet",)
+    assert note.endswith("; new: seem; the spynet of basicvsr_5 began at random") and random == (
+        "spynet",
+    )
     flow_network, _ = made(tmp_path, "spynet")
     note, random, _ = begin_with(network, join(tmp_path, base, flow_network))
     assert "at random" not in note and random == ()
@@ -214,7 +269,13 @@ def test_random_subnetworks_are_noted_in_later_networks(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "name, options, start, of, words",
     [
-        ("edvr_m", EDVR, "spynet", {}, "edvr_m can use no module of spynet_5 (spynet): choose another start."),
+        (
+            "edvr_m",
+            EDVR,
+            "spynet",
+            {},
+            "edvr_m can use no module of spynet_5 (spynet): choose another start.",
+        ),
         (
             "basicvsr",
             BASICVSR,
@@ -265,18 +326,34 @@ def test_a_folder_without_a_network(tmp_path: Path) -> None:
 def published(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A folder in which `stages.adopt` and `stages.start` use small networks, and `<name>.pth` as the published weights `<name>`."""
     tree = choices.shipped()
-    tree["methods"]["edvr_m"] |= {f"frames_{frames}": {"options": {**EDVR, "frames": frames}} for frames in (3, 5)}
+    tree["methods"]["edvr_m"] |= {
+        f"frames_{frames}": {"options": {**EDVR, "frames": frames}} for frames in (3, 5)
+    }
     for profile in ("frames_3", "frames_5"):
-        tree["baselines"][profile] = {"method": "edvr_m", "profile": profile, "prior": "none", "weights": "mine"}
+        tree["baselines"][profile] = {
+            "method": "edvr_m",
+            "profile": profile,
+            "prior": "none",
+            "weights": "mine",
+        }
         options = tree["methods"]["edvr_m"][profile]["options"]
-        tree["starts"][f"start_{profile}"] = {"network": "edvr_m", "options": options, "corpus": "parallax", "weights": "mine"}
+        tree["starts"][f"start_{profile}"] = {
+            "network": "edvr_m",
+            "options": options,
+            "corpus": "parallax",
+            "weights": "mine",
+        }
     tree["starts"]["flow"] = {"network": "spynet", "corpus": "parallax", "weights": "mine"}
     choices.put(tmp_path, tree)
     (tmp_path / "dvc.yaml").touch()
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path))
     any_file = {"mine.pth": ""}  # no digits of its sha256
-    monkeypatch.setitem(weights.REGISTRY, "mine", weights.Weights("https://nowhere.example/", any_file, "Apache-2.0"))
+    monkeypatch.setitem(
+        weights.REGISTRY,
+        "mine",
+        weights.Weights("https://nowhere.example/", any_file, "Apache-2.0"),
+    )
     for stage in (adopt, starting):
         monkeypatch.setattr(stage, "begin", lambda name: (begun(name, tmp_path), params.load()))
         monkeypatch.setattr(stage, "verify", lambda stage: None)
@@ -293,12 +370,18 @@ def begun(name: str, root: Path) -> Stage:
 def publish(folder: Path, name: str, **options: Any) -> dict[str, Tensor]:
     """Random parameters in BasicSR's format, in which only names and shapes identify the network."""
     torch.manual_seed(3)
-    state = {key: torch.randn_like(value) for key, value in models.create(name, **options).state_dict().items()}
+    state = {
+        key: torch.randn_like(value)
+        for key, value in models.create(name, **options).state_dict().items()
+    }
     torch.save({"params": state}, folder / "mine.pth")
     return state
 
 
-STAGES = [(adopt, "baseline", "frames_3", "frames_5"), (starting, "start", "start_frames_3", "start_frames_5")]
+STAGES = [
+    (adopt, "baseline", "frames_3", "frames_5"),
+    (starting, "start", "start_frames_3", "start_frames_5"),
+]
 
 
 @pytest.mark.parametrize(("stage", "argument", "fitting", "other"), STAGES)
@@ -309,18 +392,30 @@ def test_published_parameters_must_fit_the_network(
     stage.run(Namespace(**{argument: fitting}))
     check(models.load(published / "trained" / fitting / saved_network.WEIGHTS), state)
     record = saved_network.read(published / "trained" / fitting)
-    assert (record["method"], record["network"]) == ("edvr_m", "edvr_m") and record["params"]["options.frames"] == 3
-    with pytest.raises(VSRError, match=r"mine\.pth is a checkpoint of edvr_m with frames 3, not frames 5: choose other weights"):
+    assert (record["method"], record["network"]) == ("edvr_m", "edvr_m") and record["params"][
+        "options.frames"
+    ] == 3
+    with pytest.raises(
+        VSRError,
+        match=r"mine\.pth is a checkpoint of edvr_m with frames 3, not frames 5: choose other weights",
+    ):
         stage.run(Namespace(**{argument: other}))
     publish(published, "basicvsr", **BASICVSR)
-    with pytest.raises(VSRError, match=r"mine\.pth looks like a checkpoint of basicvsr, not of edvr_m"):
+    with pytest.raises(
+        VSRError, match=r"mine\.pth looks like a checkpoint of basicvsr, not of edvr_m"
+    ):
         stage.run(Namespace(**{argument: fitting}))
     assert not (published / "trained" / other).exists()
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("stage", "argument", "place"), [(adopt, "baseline", "baselines"), (starting, "start", "starts")])
-def test_a_file_must_have_the_given_sha256(published: Path, stage: ModuleType, argument: str, place: str) -> None:
+@pytest.mark.parametrize(
+    ("stage", "argument", "place"),
+    [(adopt, "baseline", "baselines"), (starting, "start", "starts")],
+)
+def test_a_file_must_have_the_given_sha256(
+    published: Path, stage: ModuleType, argument: str, place: str
+) -> None:
     state = publish(published, "edvr_m", **EDVR)
     path, sha256 = published / "mine.pth", weights.digest(published / "mine.pth")
     tree = choices.shipped(published)
@@ -330,8 +425,14 @@ def test_a_file_must_have_the_given_sha256(published: Path, stage: ModuleType, a
     stage.run(Namespace(**{argument: "own"}))
     check(models.load(published / "trained" / "own" / saved_network.WEIGHTS), state)
     record = saved_network.read(published / "trained" / "own")
-    assert (record["params"]["weights"], record["params"]["weights_sha256"]) == ("./mine.pth", sha256)
-    assert str(published) not in json.dumps(record) and "parameters of the file mine.pth" in record["notes"][0]
+    assert (record["params"]["weights"], record["params"]["weights_sha256"]) == (
+        "./mine.pth",
+        sha256,
+    )
+    assert (
+        str(published) not in json.dumps(record)
+        and "parameters of the file mine.pth" in record["notes"][0]
+    )
     publish(published, "edvr_m", **EDVR | {"reconstruction_blocks": 2})
     with pytest.raises(VSRError, match=rf"but params\.yaml has {sha256[:12]}: update params\.yaml"):
         stage.run(Namespace(**{argument: "own"}))

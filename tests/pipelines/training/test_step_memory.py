@@ -46,24 +46,36 @@ def test_views_share_memory_and_autograd_keeps_it() -> None:
 @pytest.mark.sampled(3)
 @pytest.mark.filterwarnings("ignore:.*Profiler clears events")
 @pytest.mark.parametrize(
-    ("method", "changes"), [("basicvsr", {}), ("basicvsr", {"recompute": True}), ("safmn", {"mirror": True})]
+    ("method", "changes"),
+    [("basicvsr", {}), ("basicvsr", {"recompute": True}), ("safmn", {"mirror": True})],
 )
-def test_the_estimate_is_what_a_real_training_allocates(method: str, changes: dict[str, Any]) -> None:
+def test_the_estimate_is_what_a_real_training_allocates(
+    method: str, changes: dict[str, Any]
+) -> None:
     recipe = step_memory.shortened(training(crop=32, clip_length=2, **changes))
-    assert total(method, recipe) == pytest.approx(step_memory.measured(method, TINY[method], recipe), rel=0.1)
+    assert total(method, recipe) == pytest.approx(
+        step_memory.measured(method, TINY[method], recipe), rel=0.1
+    )
 
 
 @pytest.mark.slow
 def test_what_is_counted_for_every_parameter() -> None:
-    size = sum(parameter.nbytes for parameter in networks.create("safmn", **TINY["safmn"]).parameters())
+    size = sum(
+        parameter.nbytes for parameter in networks.create("safmn", **TINY["safmn"]).parameters()
+    )
     for ema, copies in (None, 4), (0.9, 5):
-        assert estimate("safmn", TINY["safmn"], training(groups=[], ema=ema)).networks == copies * size
+        assert (
+            estimate("safmn", TINY["safmn"], training(groups=[], ema=ema)).networks == copies * size
+        )
 
 
 @pytest.mark.slow
 def test_a_perceptual_loss_counts_without_its_file() -> None:
     vgg = {"kind": "perceptual", "weight": 1, "weights": "vgg19", "layers": {"conv1_2": 1}}
-    plain, with_vgg = (estimate("safmn", TINY["safmn"], training(groups=[], losses=terms)) for terms in ([L1], [L1, vgg]))
+    plain, with_vgg = (
+        estimate("safmn", TINY["safmn"], training(groups=[], losses=terms))
+        for terms in ([L1], [L1, vgg])
+    )
     assert with_vgg.networks - plain.networks == pytest.approx(4 * 9 * 64 * (3 + 64), rel=0.01)
     assert with_vgg.sample - plain.sample > 2 * 4 * 3 * 64 * 32 * 32  # the features of both clips
 
@@ -72,7 +84,9 @@ def test_a_perceptual_loss_counts_without_its_file() -> None:
 def test_a_discriminator_and_an_inner_loop_count() -> None:
     gan = params.load().methods["realesrgan"]["small"].training
     assert gan is not None
-    assert total("realesrgan", gan) > 1.5 * total("realesrgan", gan.model_copy(update={"losses": gan.losses[:1]}))
+    assert total("realesrgan", gan) > 1.5 * total(
+        "realesrgan", gan.model_copy(update={"losses": gan.losses[:1]})
+    )
     assert total("ada_vsr", meta(2, 2, crop=16)) > total("ada_vsr", meta(2, 1, crop=16))
 
 
@@ -83,12 +97,17 @@ def test_a_frozen_part_counts_once(monkeypatch: pytest.MonkeyPatch) -> None:
     def with_part(name: str, **options: Any) -> Any:
         network = create(name, **options)
         network.frozen = {"vae": Frozen("vae", blank=lambda: torch.nn.Linear(32, 32, bias=False))}
-        network.register_forward_hook(lambda _, x, y: network.frozen["vae"].module(y)(network.frozen["vae"].module(y)(y)))
+        network.register_forward_hook(
+            lambda _, x, y: network.frozen["vae"].module(y)(network.frozen["vae"].module(y)(y))
+        )
         return network
 
     plain = estimate("safmn", TINY["safmn"], training(groups=[]))
     monkeypatch.setattr(networks, "create", with_part)
-    assert estimate("safmn", TINY["safmn"], training(groups=[])).networks == plain.networks + 4 * 32 * 32
+    assert (
+        estimate("safmn", TINY["safmn"], training(groups=[])).networks
+        == plain.networks + 4 * 32 * 32
+    )
 
 
 def test_attention_keeps_no_scores() -> None:
@@ -100,24 +119,40 @@ def test_attention_keeps_no_scores() -> None:
 
 def test_samples_at_a_time() -> None:
     size = RESERVE / 1e9 + 2
-    assert [Memory(10**9, 10**9).samples(size + more) for more in (-2, -0.1, 0, 3.5)] == [0, 0, 1, 4]
+    assert [Memory(10**9, 10**9).samples(size + more) for more in (-2, -0.1, 0, 3.5)] == [
+        0,
+        0,
+        1,
+        4,
+    ]
 
 
 @pytest.mark.slow
 def test_the_card_of_a_profile(vsr: Vsr) -> None:
     command = ("card", "safmn", "--lr", "16x16", "--profile")
-    found, small = json.loads(vsr(*command, "small", "--json").out), params.load().methods["safmn"]["small"]
+    found, small = (
+        json.loads(vsr(*command, "small", "--json").out),
+        params.load().methods["safmn"]["small"],
+    )
     assert small.training is not None
-    assert Memory(found["networks_bytes"], found["sample_bytes"]) == estimate("safmn", small.options, small.training)
+    assert Memory(found["networks_bytes"], found["sample_bytes"]) == estimate(
+        "safmn", small.options, small.training
+    )
     assert found["networks_bytes"] == 20 * found["parameters"]
     assert f"{found['batch']} in 24 GB" in vsr(*command, "small").out
     assert "unknown profile of safmn 'smal': did you mean 'small'?" in error(vsr(*command, "smal"))
-    assert vsr("card", "bicubic", "--profile", "published").out.endswith("published has no training\n")
+    assert vsr("card", "bicubic", "--profile", "published").out.endswith(
+        "published has no training\n"
+    )
 
 
 @pytest.mark.slow
 def test_the_docs_have_every_published_recipe(capsys: pytest.CaptureFixture[str]) -> None:
     page = (params.ROOT / "benchmarks/README.md").read_text()
-    assert set(re.findall(r"^\| `(\w+)` \| \d", page, re.MULTILINE)) == step_memory.published().keys()
+    assert (
+        set(re.findall(r"^\| `(\w+)` \| \d", page, re.MULTILINE)) == step_memory.published().keys()
+    )
     step_memory.main(["smfanet"])
-    assert capsys.readouterr().out.splitlines()[-1].replace(" `published` |", "") in page.splitlines()
+    assert (
+        capsys.readouterr().out.splitlines()[-1].replace(" `published` |", "") in page.splitlines()
+    )

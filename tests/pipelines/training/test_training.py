@@ -53,7 +53,9 @@ class Small(models.Network):
         self.base = models.create("bicubic", scale=4)
 
     def forward(self, clip: Tensor) -> Tensor:
-        residual = nn.functional.pixel_shuffle(self.head(self.blocks(torch.tanh(self.spynet(clip.flatten(0, 1))))), 4)
+        residual = nn.functional.pixel_shuffle(
+            self.head(self.blocks(torch.tanh(self.spynet(clip.flatten(0, 1))))), 4
+        )
         return self.base(clip) + residual.unflatten(0, clip.shape[:2])
 
 
@@ -69,7 +71,9 @@ def plain(state: State) -> dict[str, Tensor]:
 
 def validated(task: loop.Task, network: nn.Module, step: int) -> tuple[Metrics, Images]:
     """Validate on all views as the loop does."""
-    return task.summary([task.validate(network, view, torch.device("cpu")) for view in task.views], step)
+    return task.summary(
+        [task.validate(network, view, torch.device("cpu")) for view in task.views], step
+    )
 
 
 def equal(a: dict[str, Tensor], b: dict[str, Tensor]) -> bool:
@@ -88,7 +92,9 @@ def test_a_resumed_run_ends_with_the_same_bits(hr: Store, lr: Store, tmp_path: P
         saved = load(tmp_path / f"{step}.pt")
         assert saved["step"] == step
         resumed = loop.fit(small_task(hr, lr, recipe), recipe, resume=saved)
-        assert equal(plain(resumed), plain(whole)) and equal(final_weights(resumed), final_weights(whole))
+        assert equal(plain(resumed), plain(whole)) and equal(
+            final_weights(resumed), final_weights(whole)
+        )
     assert not list(tmp_path.glob("*.partial"))
     average = whole["learners"]["restorer"]["average"]
     assert equal(final_weights(whole), average) and not equal(average, plain(whole))
@@ -99,7 +105,11 @@ def test_the_flow_network_is_frozen_then_has_a_lower_rate(hr: Store, lr: Store) 
     task = small_task(hr, lr, recipe)
     first = copy.deepcopy(task.network.state_dict())
     seen: dict[int, dict[str, Tensor]] = {0: first}
-    loop.fit(task, recipe, on_log=lambda step, _: seen.update({step: copy.deepcopy(task.network.state_dict())}))
+    loop.fit(
+        task,
+        recipe,
+        on_log=lambda step, _: seen.update({step: copy.deepcopy(task.network.state_dict())}),
+    )
     for step in range(1, 7):
         before, after = seen[step - 1], seen[step]
         assert torch.equal(before["spynet.weight"], after["spynet.weight"]) == (step <= 3)
@@ -171,9 +181,16 @@ class Enlarged(models.Network):
 
 def in_splits(folder: Path, splits: dict[str, str]) -> tuple[Store, Store]:
     """Stores of different HR clips by name and split, and of the same clips reduced by four."""
-    frames = {name: [picture(t, seed, 32, 48) for t in range(3)] for seed, name in enumerate(splits)}
-    hr = {name: (split, [{"rgb": frame} for frame in frames[name]]) for name, split in splits.items()}
-    lr = {name: (split, [{"rgb": frame[::4, ::4].copy()} for frame in frames[name]]) for name, split in splits.items()}
+    frames = {
+        name: [picture(t, seed, 32, 48) for t in range(3)] for seed, name in enumerate(splits)
+    }
+    hr = {
+        name: (split, [{"rgb": frame} for frame in frames[name]]) for name, split in splits.items()
+    }
+    lr = {
+        name: (split, [{"rgb": frame[::4, ::4].copy()} for frame in frames[name]])
+        for name, split in splits.items()
+    }
     return store(folder / "hr", hr), store(folder / "lr", lr)
 
 
@@ -182,8 +199,15 @@ def bicubic_psnr(hr: Store, lr: Store, clip: str) -> float:
     found = []
     for t in range(hr.clips[clip].frames):
         small = torch.tensor(lr.frame(clip, t)).permute(2, 0, 1)[None] / 255
-        enlarged = (models.create("bicubic", scale=4)(small).clamp(0, 1) * 255).round()[0].permute(1, 2, 0).numpy()
-        error = (enlarged.astype(float) - hr.frame(clip, t)) @ (np.array([65.481, 128.553, 24.966]) / 255)
+        enlarged = (
+            (models.create("bicubic", scale=4)(small).clamp(0, 1) * 255)
+            .round()[0]
+            .permute(1, 2, 0)
+            .numpy()
+        )
+        error = (enlarged.astype(float) - hr.frame(clip, t)) @ (
+            np.array([65.481, 128.553, 24.966]) / 255
+        )
         found.append(-10 * math.log10((error**2).mean() / 255**2))
     return float(np.mean(found))
 
@@ -193,8 +217,13 @@ def test_without_a_validation_split_the_first_test_clips_are_used(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, split: str, seen: int
 ) -> None:
     """All clips of a validation split are used, or the first eight of the test split. Frames of two are logged."""
-    names = [f"z{9 - index % 10}_{index}" for index in range(11)]  # in the store's order, not that of their names
-    hr, lr = in_splits(tmp_path, {"a": "train", **dict.fromkeys(names, split), **({"t": "test"} if split != "test" else {})})
+    names = [
+        f"z{9 - index % 10}_{index}" for index in range(11)
+    ]  # in the store's order, not that of their names
+    hr, lr = in_splits(
+        tmp_path,
+        {"a": "train", **dict.fromkeys(names, split), **({"t": "test"} if split != "test" else {})},
+    )
     assert [clip.name for clip in validation.clips(lr)] == names[:seen]
     kept: list[validation.Compared] = []
     images = validation.images
@@ -210,9 +239,13 @@ def test_without_a_validation_split_the_first_test_clips_are_used(
         task = Restoration(network, recipe, Stored(recipe, hr, lr))
         metrics, shown = validated(task, network, 0)
     assert network.restored == seen and metrics["gain"] == 0
-    assert metrics["psnr"] == pytest.approx(np.mean([bicubic_psnr(hr, lr, name) for name in names[:seen]]), abs=1e-4)
+    assert metrics["psnr"] == pytest.approx(
+        np.mean([bicubic_psnr(hr, lr, name) for name in names[:seen]]), abs=1e-4
+    )
     assert [bool(one.frames) for one in kept] == [True] * 2 + [False] * (seen - 2)
-    assert set(shown) == {f"{name}/{part}" for name in names[:2] for part in ("lr", "bicubic", "restored", "truth")}
+    assert set(shown) == {
+        f"{name}/{part}" for name in names[:2] for part in ("lr", "bicubic", "restored", "truth")
+    }
     assert all(np.array_equal(shown[f"{name}/truth"], hr.frame(name, 1)) for name in names[:2])
 
 
@@ -252,12 +285,16 @@ class Overflowing(Broken):
 
 
 def test_an_infinite_loss_ends_the_training() -> None:
-    with pytest.raises(VSRError, match=r"the loss is inf and its gradient 0 at step 0 with the rate"):
+    with pytest.raises(
+        VSRError, match=r"the loss is inf and its gradient 0 at step 0 with the rate"
+    ):
         loop.fit(Overflowing(), schedule())
 
 
 def test_a_batch_that_cannot_be_shared() -> None:
-    with pytest.raises(VSRError, match="5 workers cannot share a batch of 4: lower VSR_TRAIN_WORKERS to 4"):
+    with pytest.raises(
+        VSRError, match="5 workers cannot share a batch of 4: lower VSR_TRAIN_WORKERS to 4"
+    ):
         loop.fit(Broken(), schedule(), world=5)
 
 
@@ -274,7 +311,9 @@ def test_states_of_another_run(hr: Store, lr: Store, tmp_path: Path) -> None:
 
 def _rank(rank: int, folder: Path, recipe: Training) -> None:
     torch.set_num_threads(1)
-    torch.distributed.init_process_group("gloo", init_method=f"file://{folder}/meet", rank=rank, world_size=2)
+    torch.distributed.init_process_group(
+        "gloo", init_method=f"file://{folder}/meet", rank=rank, world_size=2
+    )
     task = small_task(Store(folder / "hr"), Store(folder / "lr"), recipe)
     state = loop.fit(task, recipe, rank=rank, world=2)
     save(state, folder / f"rank{rank}.pt")
@@ -282,7 +321,9 @@ def _rank(rank: int, folder: Path, recipe: Training) -> None:
 
 
 def test_two_ranks_learn_what_one_does(hr: Store, lr: Store, tmp_path: Path) -> None:
-    recipe = training(iterations=5, groups=flow(2, 0.5), ema=None, recompute=True, losses=losses("sum"))
+    recipe = training(
+        iterations=5, groups=flow(2, 0.5), ema=None, recompute=True, losses=losses("sum")
+    )
     (tmp_path / "hr").symlink_to(hr.path)
     (tmp_path / "lr").symlink_to(lr.path)
     run_ranks(_rank, tmp_path, recipe)
@@ -295,13 +336,25 @@ def test_two_ranks_learn_what_one_does(hr: Store, lr: Store, tmp_path: Path) -> 
 
 def _sharded_rank(rank: int, folder: Path, recipe: Training) -> None:
     torch.set_num_threads(1)
-    torch.distributed.init_process_group("gloo", init_method=f"file://{folder}/meet", rank=rank, world_size=2)
+    torch.distributed.init_process_group(
+        "gloo", init_method=f"file://{folder}/meet", rank=rank, world_size=2
+    )
     found: dict[str, Any] = {}
-    for name, sharded, resume in (("whole", False, None), ("sharded", True, None), ("resumed", True, folder / "4.pt")):
+    for name, sharded, resume in (
+        ("whole", False, None),
+        ("sharded", True, None),
+        ("resumed", True, folder / "4.pt"),
+    ):
         task = small_task(Store(folder / "hr"), Store(folder / "lr"), recipe)
-        keep = (lambda step, state: save(state, folder / f"{step}.pt")) if name == "sharded" and rank == 0 else None
+        keep = (
+            (lambda step, state: save(state, folder / f"{step}.pt"))
+            if name == "sharded" and rank == 0
+            else None
+        )
         state = load(resume) if resume else None
-        found[name] = loop.fit(task, recipe, rank=rank, world=2, sharded=sharded, resume=state, on_checkpoint=keep)
+        found[name] = loop.fit(
+            task, recipe, rank=rank, world=2, sharded=sharded, resume=state, on_checkpoint=keep
+        )
         optimiser = task.learners[0]._optimiser
         states = (optimiser.optim if sharded else optimiser).state.values()
         found[f"{name} size"] = sum(moments["exp_avg"].numel() for moments in states if moments)
@@ -318,7 +371,9 @@ def test_ranks_that_share_the_state_of_the_optimiser(hr: Store, lr: Store, tmp_p
     (tmp_path / "lr").symlink_to(lr.path)
     run_ranks(_sharded_rank, tmp_path, recipe)
     first, second = (load(tmp_path / f"rank{rank}.pt") for rank in range(2))
-    assert same_state(first["sharded"], first["whole"]) and same_state(first["resumed"], first["whole"])
+    assert same_state(first["sharded"], first["whole"]) and same_state(
+        first["resumed"], first["whole"]
+    )
     assert equal(plain(second["sharded"]), plain(first["whole"]))
     sizes = [found["sharded size"] for found in (first, second)]
     assert min(sizes) > 0 and sum(sizes) == first["whole size"]
@@ -348,7 +403,9 @@ def test_a_compiled_training(hr: Store, lr: Store, tmp_path: Path) -> None:
     """It learns the same up to rounding, and continues without compiling."""
     plain, compiled = training(), training(compile=True)
     task = small_task(hr, lr, compiled)
-    found = loop.fit(task, compiled, on_checkpoint=lambda step, state: save(state, tmp_path / f"{step}.pt"))
+    found = loop.fit(
+        task, compiled, on_checkpoint=lambda step, state: save(state, tmp_path / f"{step}.pt")
+    )
     assert task.network.blocks._compiled_call_impl is not None
     resumed = loop.fit(small_task(hr, lr, plain), plain, resume=load(tmp_path / "2.pt"))
     expected = final_weights(loop.fit(small_task(hr, lr, plain), plain))
@@ -356,19 +413,27 @@ def test_a_compiled_training(hr: Store, lr: Store, tmp_path: Path) -> None:
         torch.testing.assert_close(dict(final_weights(state)), dict(expected), rtol=1e-3, atol=1e-5)
 
 
-def test_a_training_without_a_compiler(hr: Store, lr: Store, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_training_without_a_compiler(
+    hr: Store, lr: Store, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def fail(*_: object) -> None:
         raise InductorError(InvalidCxxCompiler(), None)
 
-    monkeypatch.setattr(nn.Module, "compile", lambda module, **how: module.register_forward_pre_hook(fail))
+    monkeypatch.setattr(
+        nn.Module, "compile", lambda module, **how: module.register_forward_pre_hook(fail)
+    )
     recipe = training(compile=True)
-    with pytest.raises(VSRError, match=r"^this machine cannot compile the network .*: install a C\+\+ compiler"):
+    with pytest.raises(
+        VSRError, match=r"^this machine cannot compile the network .*: install a C\+\+ compiler"
+    ):
         loop.fit(small_task(hr, lr, recipe), recipe)
 
 
 @pytest.mark.slow
 def test_a_small_network_overfits_one_crop(hr: Store, lr: Store) -> None:
-    recipe = training(iterations=600, rate=5e-3, batch=1, groups=flow(0, 1.0), ema=None, validate_every=600)
+    recipe = training(
+        iterations=600, rate=5e-3, batch=1, groups=flow(0, 1.0), ema=None, validate_every=600
+    )
     task = small_task(hr, lr, recipe)
     crop = task.batch(0, [0])
     task.batch = lambda step, indices, device: dict(crop)  # type: ignore[method-assign]
@@ -381,7 +446,10 @@ def test_a_small_network_overfits_one_crop(hr: Store, lr: Store) -> None:
 
 
 def test_a_pair_of_another_scale(hr: Store, tmp_path: Path) -> None:
-    clips = {name: (SPLITS[name], [{"rgb": frame[::2, ::2].copy()} for frame in hr.frames(name)]) for name in SPLITS}
+    clips = {
+        name: (SPLITS[name], [{"rgb": frame[::2, ::2].copy()} for frame in hr.frames(name)])
+        for name in SPLITS
+    }
     half = store(tmp_path / "half", clips)
     with pytest.raises(VSRError, match="has the scale 4 and the LR clips have the scale 2"):
         Restoration(Small(), training(), Stored(training(), hr, half))
@@ -418,7 +486,11 @@ def test_spynet_learns(hr: Store, truth: Store) -> None:
         on_log=lambda step, metrics: losses.append(metrics["loss"]),
         on_validate=lambda step, metrics, images: validated.append(metrics["epe"]),
     )
-    assert len(losses) == 3 and all(math.isfinite(loss) for loss in losses) and validated[0] != validated[-1]
+    assert (
+        len(losses) == 3
+        and all(math.isfinite(loss) for loss in losses)
+        and validated[0] != validated[-1]
+    )
 
 
 def test_progress_is_printed_and_tracked() -> None:
@@ -439,6 +511,12 @@ def test_progress_is_printed_and_tracked() -> None:
     for step in 398, 399, 400:
         progress.log(step, {"loss": 0.5, "waiting": 0.0})
     assert [[*points] for points in sent] == [[2], [398, 400]]
-    expected = {"loss": 2.0, "discriminator/loss/real": 6.0, "rate": 1.0, "waiting": pytest.approx(0.5), "validation/psnr": 30.0}
+    expected = {
+        "loss": 2.0,
+        "discriminator/loss/real": 6.0,
+        "rate": 1.0,
+        "waiting": pytest.approx(0.5),
+        "validation/psnr": 30.0,
+    }
     assert {name: sent[0][2][name] for name in expected} == expected
     assert lines == [lines[-1]] and lines[-1].startswith("step 400/400  loss 0.50000  psnr 30.000")

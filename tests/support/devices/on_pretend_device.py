@@ -51,12 +51,24 @@ class Noise:
     def __init__(self, network: Network, length: int) -> None:
         self.scale, self.time_scale, self.views = network.scale, network.time_scale, []
         frames, side = network.output_frames(length), round(network.scale * SIDE)
-        self._shapes = {"lr": (length, 3, SIDE, SIDE), "between": (frames, 3, SIDE, SIDE), "hr": (frames, 3, side, side)}
-        self._shapes |= {name: (length, kinds.get(name).channels, SIDE, SIDE) for name in network.priors}
+        self._shapes = {
+            "lr": (length, 3, SIDE, SIDE),
+            "between": (frames, 3, SIDE, SIDE),
+            "hr": (frames, 3, side, side),
+        }
+        self._shapes |= {
+            name: (length, kinds.get(name).channels, SIDE, SIDE) for name in network.priors
+        }
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device) -> Batch:
         generator = torch.Generator().manual_seed(step)
-        return to_device({name: torch.rand(1, *shape, generator=generator) for name, shape in self._shapes.items()}, device)
+        return to_device(
+            {
+                name: torch.rand(1, *shape, generator=generator)
+                for name, shape in self._shapes.items()
+            },
+            device,
+        )
 
 
 def _create(name: str, **options: Any) -> Network:
@@ -71,7 +83,9 @@ def _of_spandrel() -> Network:
     from spandrel.architectures.ESRGAN import ESRGAN
 
     network = models.create("image")
-    network.load_state_dict(network.build(ESRGAN(num_filters=8, num_blocks=1, scale=4).state_dict()))
+    network.load_state_dict(
+        network.build(ESRGAN(num_filters=8, num_blocks=1, scale=4).state_dict())
+    )
     return network
 
 
@@ -80,11 +94,16 @@ def _stored(state: State) -> State:
 
 
 def _difference(one: State, other: State) -> float:
-    ours, theirs = (torch.cat([part.cpu().float().flatten() for part in final_weights(state).values()]) for state in (one, other))
+    ours, theirs = (
+        torch.cat([part.cpu().float().flatten() for part in final_weights(state).values()])
+        for state in (one, other)
+    )
     return float((ours - theirs).abs().max())
 
 
-def _train_and_resume(build: Callable[[], loop.Task], chosen: params.Schedule, **options: Any) -> tuple[int, float]:
+def _train_and_resume(
+    build: Callable[[], loop.Task], chosen: params.Schedule, **options: Any
+) -> tuple[int, float]:
     """Train two steps, and the second again from a checkpoint. Returns the syncs of that step, and by how much the weights differ."""
     states: list[State] = []
     counts: list[int] = []
@@ -93,7 +112,14 @@ def _train_and_resume(build: Callable[[], loop.Task], chosen: params.Schedule, *
         states.append(state if states else _stored(state))  # only the first is resumed
         syncs.clear()
 
-    whole = loop.fit(build(), chosen, device=DEVICE, on_checkpoint=keep, on_log=lambda *_: counts.append(len(syncs)), **options)
+    whole = loop.fit(
+        build(),
+        chosen,
+        device=DEVICE,
+        on_checkpoint=keep,
+        on_log=lambda *_: counts.append(len(syncs)),
+        **options,
+    )
     return counts[1], _difference(loop.fit(build(), chosen, device=DEVICE, resume=states[0]), whole)
 
 
@@ -104,12 +130,22 @@ def train(name: str, profile: str) -> tuple[int, float]:
     """`_train_and_resume` a tiny network with the losses of a profile, except those that need pretrained weights."""
     published = METHODS[name][profile]
     assert published.training is not None
-    options = {key: value for key, value in published.options.items() if key in ("stage", "predicts")}
+    options = {
+        key: value for key, value in published.options.items() if key in ("stage", "predicts")
+    }
     network = _create(name, **options)
     terms = [loss for loss in published.training.losses if loss.kind != "perceptual"]
     length = network.window or max(2, network.min_frames)
-    chosen = training(groups=(), losses=terms, clip_length=length, recompute=published.training.recompute, **TWO_STEPS)
-    return _train_and_resume(lambda: Restoration(_create(name, **options), chosen, Noise(network, length)), chosen)  # type: ignore[arg-type]
+    chosen = training(
+        groups=(),
+        losses=terms,
+        clip_length=length,
+        recompute=published.training.recompute,
+        **TWO_STEPS,
+    )
+    return _train_and_resume(
+        lambda: Restoration(_create(name, **options), chosen, Noise(network, length)), chosen
+    )  # type: ignore[arg-type]
 
 
 def train_pretrained(name: str, folder: Path) -> tuple[int, float]:
@@ -120,7 +156,10 @@ def train_pretrained(name: str, folder: Path) -> tuple[int, float]:
         tiny_star.save_parts(folder)
         published = METHODS[name]["published"].training
         assert published is not None
-        create, options = partial(tiny_star.lively, folder), {"losses": published.losses, "recompute": True}
+        create, options = (
+            partial(tiny_star.lively, folder),
+            {"losses": published.losses, "recompute": True},
+        )
     else:
         create, options = partial(_create, name), {}
     chosen = training(groups=(), clip_length=1, **options, **TWO_STEPS)
@@ -161,32 +200,59 @@ def feed(kind: str, folder: Path) -> tuple[int, set[tuple[str, bool]], bool]:
 
     builds: dict[str, Callable[[], loop.Task]] = {
         "stored": lambda: task("safmn", training(groups=(), mirror=True), lr.path),
-        "masks": lambda: task("seem_basicvsr", training(), lr.path, None, {"masks": masks_store(lr, folder / "masks").path}),
-        "degraded": lambda: task("safmn", training(groups=(), degradation=real.degradation, crop=12)),
-        "sharpened": lambda: task("safmn", training(groups=(), degradation=real.degradation[:1] + [BLUR], sharpened=True)),
+        "masks": lambda: task(
+            "seem_basicvsr",
+            training(),
+            lr.path,
+            None,
+            {"masks": masks_store(lr, folder / "masks").path},
+        ),
+        "degraded": lambda: task(
+            "safmn", training(groups=(), degradation=real.degradation, crop=12)
+        ),
+        "sharpened": lambda: task(
+            "safmn", training(groups=(), degradation=real.degradation[:1] + [BLUR], sharpened=True)
+        ),
         "meta": lambda: task("ada_vsr", meta(1, 1)),
-        "autoencoder": lambda: autoencoding_task({"channels": [4, 4], "groups": 2}, schedule(), hr.path),
+        "autoencoder": lambda: autoencoding_task(
+            {"channels": [4, 4], "groups": 2}, schedule(), hr.path
+        ),
     }
     built = builds[kind]()
     syncs.clear()
     uploads.clear()
-    with Feeder(lambda step, part: built.batch(step, part, DEVICE), range(1), [range(2)], DEVICE) as feeder:
+    with Feeder(
+        lambda step, part: built.batch(step, part, DEVICE), range(1), [range(2)], DEVICE
+    ) as feeder:
         (batch,) = feeder.next_step()
     count, expected = len(syncs), built.batch(0, range(2), torch.device("cpu"))
-    same = batch.keys() == expected.keys() and all(torch.equal(batch[name].cpu(), expected[name]) for name in batch)
-    return count, {(str(upload.dtype).removeprefix("torch."), upload.hidden) for upload in uploads}, same
+    same = batch.keys() == expected.keys() and all(
+        torch.equal(batch[name].cpu(), expected[name]) for name in batch
+    )
+    return (
+        count,
+        {(str(upload.dtype).removeprefix("torch."), upload.hidden) for upload in uploads},
+        same,
+    )
 
 
 def train_without(safeguard: str) -> None:
     """Train a step without `wait_event` or `record_stream`."""
-    with patch.object(Stream if safeguard == "wait_event" else OnDevice, safeguard, lambda *_: None):
+    with patch.object(
+        Stream if safeguard == "wait_event" else OnDevice, safeguard, lambda *_: None
+    ):
         loop.fit(Gan(Path()), schedule(iterations=1), device=DEVICE)
 
 
 def logged_memory() -> tuple[float, int]:
     """The `gpu_memory` of a step, and the bytes that the device claims."""
     logged: list[float] = []
-    loop.fit(Gan(Path()), schedule(iterations=1), device=DEVICE, on_log=lambda _, metrics: logged.append(metrics["gpu_memory"]))
+    loop.fit(
+        Gan(Path()),
+        schedule(iterations=1),
+        device=DEVICE,
+        on_log=lambda _, metrics: logged.append(metrics["gpu_memory"]),
+    )
     return logged[0], PEAK
 
 
@@ -196,19 +262,28 @@ def on_apple(name: str, *arguments: Any) -> Any:
         return globals()[name](*arguments)
 
 
-def _restored(name: str, size: tuple[int, int], deep: bool, device: torch.device | str = "cpu") -> np.ndarray:
+def _restored(
+    name: str, size: tuple[int, int], deep: bool, device: torch.device | str = "cpu"
+) -> np.ndarray:
     network = _create(name)
     clip = [picture(t, 0, *size) for t in range(max(3, network.min_frames))]
     clip = [frame.astype(np.uint16) * 257 for frame in clip] if deep else clip
-    priors = {key: [np.ones((kinds.get(key).channels, *size), kinds.get(key).dtype)] * len(clip) for key in network.priors}
+    priors = {
+        key: [np.ones((kinds.get(key).channels, *size), kinds.get(key).dtype)] * len(clip)
+        for key in network.priors
+    }
     made = (40, 40) if network.any_scale else None
-    return np.stack(list(restore(network, clip, window=15, overlap=3, device=device, priors=priors, size=made))).astype(int)
+    return np.stack(
+        list(restore(network, clip, window=15, overlap=3, device=device, priors=priors, size=made))
+    ).astype(int)
 
 
 _restored_on_cpu = cache(_restored)
 
 
-def restore_clip(name: str, size: tuple[int, int] = (SIDE, SIDE), deep: bool = False) -> tuple[float, int]:
+def restore_clip(
+    name: str, size: tuple[int, int] = (SIDE, SIDE), deep: bool = False
+) -> tuple[float, int]:
     """Returns the syncs per restored frame, and by how many levels the frames differ from those of the CPU; of 16 bits if `deep`."""
 
     expected = _restored_on_cpu(name, size, deep)
@@ -232,7 +307,9 @@ def restore_pretrained(name: str, folder: Path) -> tuple[float, int]:
     clip = [picture(t, 0, 4, 8) for t in range(2)]
     priors = {key: [np.ones((4, 4, 8), np.float32)] * len(clip) for key in network.priors}
     expected, found, waited = _on_both(
-        lambda device: np.stack(list(restore(network, clip, window=4, overlap=1, device=device, priors=priors))).astype(int)
+        lambda device: np.stack(
+            list(restore(network, clip, window=4, overlap=1, device=device, priors=priors))
+        ).astype(int)
     )
     return waited / len(found), int(np.abs(found - expected).max())
 
@@ -248,8 +325,20 @@ def segment(backend: Any, folder: Path) -> tuple[Any, Any, int]:
     """`_on_both` for the masks of a frame, by a tiny SAM or SAM 2."""
     NETWORKS[backend]().save_pretrained(folder)  # type: ignore[operator]
     likely, stable = THRESHOLDS[backend]
-    limits = {"pred_iou_threshold": likely, "stability_threshold": stable, "nms_threshold": 0.7, "max_masks": 8}
-    model = params.Sam(backend=backend, weights=str(folder), points_per_side=8, masks_per_point=3, batch=64, **limits)
+    limits = {
+        "pred_iou_threshold": likely,
+        "stability_threshold": stable,
+        "nms_threshold": 0.7,
+        "max_masks": 8,
+    }
+    model = params.Sam(
+        backend=backend,
+        weights=str(folder),
+        points_per_side=8,
+        masks_per_point=3,
+        batch=64,
+        **limits,
+    )
     return _on_both(lambda device: masks.Masks(model, device).frame(picture(0, 0))["masks"])
 
 
@@ -258,10 +347,16 @@ def estimate_flow(folder: Path) -> tuple[Any, Any, int]:
     path = folder / "raft_small.pth"
     torch.save(torchvision.models.optical_flow.raft_small().state_dict(), path)
     os.environ["VSR_WEIGHTS"] = str(folder)
-    weights.REGISTRY["raft_small"] = weights.Weights("https://nowhere.example/", {path.name: weights.digest(path)}, "none")
+    weights.REGISTRY["raft_small"] = weights.Weights(
+        "https://nowhere.example/", {path.name: weights.digest(path)}, "none"
+    )
     model = params.Raft(backend="raft", weights="raft_small", updates=2, enlarge=1, batch=1)
     clip = [picture(t, 0) for t in range(2)]
-    return _on_both(lambda device: next(flows.Flows(model, device).stream(clip, clip[0].shape[:2]))["flow_forward"])
+    return _on_both(
+        lambda device: next(flows.Flows(model, device).stream(clip, clip[0].shape[:2]))[
+            "flow_forward"
+        ]
+    )
 
 
 def compare_features(kind: str, folder: Path) -> tuple[Any, Any, int]:
@@ -274,7 +369,8 @@ def compare_features(kind: str, folder: Path) -> tuple[Any, Any, int]:
 
     def loss(device: str) -> float:
         restored, truth = (
-            torch.tensor(frame / 255, dtype=torch.float32, device=device).permute(2, 0, 1)[None] for frame in frames
+            torch.tensor(frame / 255, dtype=torch.float32, device=device).permute(2, 0, 1)[None]
+            for frame in frames
         )
         value = losses.Perceptual("vgg16", path, {"conv2_2": 1.0})(restored.requires_grad_(), truth)
         return float(torch.autograd.grad(value, restored)[0].norm())
@@ -291,14 +387,21 @@ def resume_sharded(mended: bool) -> float:
     """Resume a sharded training in micro-batches; returns by how much its weights differ from those of a whole run on the CPU. Unless
     `mended`, the optimiser is left as PyTorch loads it."""
     states: list[State] = []
-    whole = loop.fit(Gan(Path()), recipe(), on_checkpoint=lambda step, state: states.append(_stored(state)))
+    whole = loop.fit(
+        Gan(Path()), recipe(), on_checkpoint=lambda step, state: states.append(_stored(state))
+    )
     task = Gan(Path())
     if not mended:
         first = task.learners[0]
         first.restore = lambda state: first._optimiser.load_state_dict(state["optimiser"])  # type: ignore[method-assign]
-    torch.distributed.init_process_group("gloo", store=torch.distributed.HashStore(), rank=0, world_size=1)
+    torch.distributed.init_process_group(
+        "gloo", store=torch.distributed.HashStore(), rank=0, world_size=1
+    )
     try:
-        return _difference(loop.fit(task, recipe(), device=DEVICE, sharded=True, microbatch=3, resume=states[1]), whole)
+        return _difference(
+            loop.fit(task, recipe(), device=DEVICE, sharded=True, microbatch=3, resume=states[1]),
+            whole,
+        )
     finally:
         torch.distributed.destroy_process_group()
 
@@ -318,7 +421,9 @@ class Planted(Gan):
             "item": lambda: x.sum().item(),
             "mask": lambda: x[x > 0],
             "double": lambda: x.double(),
-            "border": lambda: F.grid_sample(x[None, None], x.view(1, 1, -1, 2), padding_mode="border", align_corners=True),
+            "border": lambda: F.grid_sample(
+                x[None, None], x.view(1, 1, -1, 2), padding_mode="border", align_corners=True
+            ),
             "pooling": lambda: F.adaptive_max_pool2d(x[None], 3),
             "operator": lambda: torch.frexp(x),
             "none": lambda: x * torch.tensor(2.0),

@@ -28,21 +28,36 @@ _OF_TORCHVISION = {"torchvision::deform_conv2d", "torchvision::nms"}
 def _operators() -> set[str]:
     """The operators that have a kernel for Apple's GPU or for all devices, by the list that PyTorch is built from."""
     listed = Path(torchgen.__file__).parent / "packaged/ATen/native/native_functions.yaml"
-    entries = {entry["func"].partition("(")[0]: entry for entry in yaml.load(listed.read_text(), yaml.CSafeLoader)}
+    entries = {
+        entry["func"].partition("(")[0]: entry
+        for entry in yaml.load(listed.read_text(), yaml.CSafeLoader)
+    }
 
     def kernels(name: str) -> set[str]:
         """For which devices an operator has them; none if it is made of other operators."""
         entry = entries[name]
         own = {key for keys in entry.get("dispatch", ()) for key in keys.split(", ")}
-        return own | kernels(entry["structured_delegate"]) if "structured_delegate" in entry else own
+        return (
+            own | kernels(entry["structured_delegate"]) if "structured_delegate" in entry else own
+        )
 
     def runs(name: str) -> bool:
         keys = kernels(name)
-        return not keys or "MPS" in keys or any(key.startswith("Composite") and "Nested" not in key for key in keys)
+        return (
+            not keys
+            or "MPS" in keys
+            or any(key.startswith("Composite") and "Nested" not in key for key in keys)
+        )
 
     # A kernel for all devices often only calls the form with `out`.
-    lacking = {name.partition(".")[0] for name in entries if name.endswith("out") and not runs(name)}
-    found = (name for name in entries if "MPS" in kernels(name) or runs(name) and name.partition(".")[0] not in lacking)
+    lacking = {
+        name.partition(".")[0] for name in entries if name.endswith("out") and not runs(name)
+    }
+    found = (
+        name
+        for name in entries
+        if "MPS" in kernels(name) or runs(name) and name.partition(".")[0] not in lacking
+    )
     return {f"aten::{name}" for name in found} | _OF_TORCHVISION
 
 
@@ -50,7 +65,9 @@ def _compute(compute: Any, operator: OpOverload, *args: Any, **kwargs: Any) -> A
     if operator.namespace == "vsr":  # written in Python, of operators that have to be checked
         return operator._op_dk(torch._C.DispatchKey.CompositeExplicitAutograd, *args, **kwargs)
     if operator.name() not in _operators():
-        raise NotImplementedError(f"The operator '{operator.name()}' is not currently implemented for the MPS device.")
+        raise NotImplementedError(
+            f"The operator '{operator.name()}' is not currently implemented for the MPS device."
+        )
     if operator is aten.grid_sampler_2d.default and args[3] == _BORDER:
         raise RuntimeError("MPS: Unsupported Border padding mode")
     pools = operator.overloadpacket in (aten.adaptive_max_pool2d, aten._adaptive_avg_pool2d)
@@ -58,8 +75,13 @@ def _compute(compute: Any, operator: OpOverload, *args: Any, **kwargs: Any) -> A
         raise RuntimeError("Adaptive pool MPS: input sizes must be divisible by output sizes.")
     result = compute(operator, *args, **kwargs)
     results = result if isinstance(result, list | tuple) else [result]
-    if any(isinstance(leaf, OnDevice) and leaf.dtype in (torch.float64, torch.complex128) for leaf in results):
-        raise TypeError("Cannot convert a MPS Tensor to float64 dtype as the MPS framework doesn't support float64.")
+    if any(
+        isinstance(leaf, OnDevice) and leaf.dtype in (torch.float64, torch.complex128)
+        for leaf in results
+    ):
+        raise TypeError(
+            "Cannot convert a MPS Tensor to float64 dtype as the MPS framework doesn't support float64."
+        )
     return result
 
 

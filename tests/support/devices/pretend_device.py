@@ -24,10 +24,26 @@ from torch.utils._python_dispatch import return_and_correct_aliasing
 
 aten = torch.ops.aten
 
-_READING = {aten._local_scalar_dense, aten.equal, aten.nonzero, aten.masked_select, aten._unique2, aten.unique_dim, aten.bincount}
+_READING = {
+    aten._local_scalar_dense,
+    aten.equal,
+    aten.nonzero,
+    aten.masked_select,
+    aten._unique2,
+    aten.unique_dim,
+    aten.bincount,
+}
 """Operators whose result, or the shape of it, the host has to fetch."""
 _INDEXING = {aten.index, aten.index_put, aten.index_put_, aten._index_put_impl_}
-_FACTORIES = (aten.empty, aten.empty_strided, aten.arange, aten.linspace, aten.eye, aten.randint, aten.randperm)
+_FACTORIES = (
+    aten.empty,
+    aten.empty_strided,
+    aten.arange,
+    aten.linspace,
+    aten.eye,
+    aten.randint,
+    aten.randperm,
+)
 _COMPOSITE = torch._C.DispatchKey.CompositeImplicitAutograd
 _COPY, _FILL = aten.copy_.default, aten._copy_from.default
 """The second is how `torch.tensor` fills what it has made on a device."""
@@ -123,9 +139,17 @@ class OnDevice(Tensor):
 
     @staticmethod
     def __new__(cls, host: Tensor) -> OnDevice:
-        layout = {"strides": host.stride(), "storage_offset": host.storage_offset(), "dtype": host.dtype}
+        layout = {
+            "strides": host.stride(),
+            "storage_offset": host.storage_offset(),
+            "dtype": host.dtype,
+        }
         inference = host.is_inference()
-        with nullcontext() if inference == torch.is_inference_mode_enabled() else torch.inference_mode(inference):
+        with (
+            nullcontext()
+            if inference == torch.is_inference_mode_enabled()
+            else torch.inference_mode(inference)
+        ):
             tensor = Tensor._make_wrapper_subclass(cls, host.shape, device=DEVICE, **layout)
         tensor.host = host
         if _thread.stream is not _DEFAULT:
@@ -136,7 +160,9 @@ class OnDevice(Tensor):
         self.recorded = stream
 
     @classmethod
-    def __torch_dispatch__(cls, operator: OpOverload, types: object, args: Any = (), kwargs: Any = None) -> Any:
+    def __torch_dispatch__(
+        cls, operator: OpOverload, types: object, args: Any = (), kwargs: Any = None
+    ) -> Any:
         # In inference mode, operators such as `item` and `to` arrive before they are split into those that do their work.
         if _rules(operator).composite:
             return operator._op_dk(_COMPOSITE, *args, **(kwargs or {}))
@@ -144,7 +170,11 @@ class OnDevice(Tensor):
 
     def __deepcopy__(self, memo: dict[int, Any]) -> Tensor:
         twin = memo[id(self)] = OnDevice(self.host.clone())
-        return torch.nn.Parameter(twin, self.requires_grad) if isinstance(self, torch.nn.Parameter) else twin
+        return (
+            torch.nn.Parameter(twin, self.requires_grad)
+            if isinstance(self, torch.nn.Parameter)
+            else twin
+        )
 
     def __reduce_ex__(self, protocol: Any) -> Any:
         """Saved as a tensor of the CPU, which is how checkpoints are loaded."""
@@ -176,7 +206,9 @@ def _rules(operator: OpOverload) -> _Rules:
         reads=kind in _READING,
         indexes=kind in _INDEXING,
         copies=kind in (aten.copy_, aten._copy_from, aten._has_compatible_shallow_copy_type),
-        takes_numbers=not kind.__name__.startswith("_fused"),  # one kernel reads all tensors of a fused optimiser
+        takes_numbers=not kind.__name__.startswith(
+            "_fused"
+        ),  # one kernel reads all tensors of a fused optimiser
     )
 
 
@@ -202,11 +234,19 @@ def _to_host(value: Any, theirs: list[OnDevice], ours: list[Tensor]) -> Any:
 def _to_device(result: Any, written: dict[int, OnDevice]) -> Any:
     if isinstance(result, Tensor):
         return written[id(result)] if id(result) in written else OnDevice(result)
-    return type(result)([_to_device(each, written) for each in result]) if isinstance(result, list | tuple) else result
+    return (
+        type(result)([_to_device(each, written) for each in result])
+        if isinstance(result, list | tuple)
+        else result
+    )
 
 
 def _check(
-    operator: OpOverload, args: tuple[Any, ...], kwargs: dict[str, Any], theirs: list[OnDevice], ours: list[Tensor]
+    operator: OpOverload,
+    args: tuple[Any, ...],
+    kwargs: dict[str, Any],
+    theirs: list[OnDevice],
+    ours: list[Tensor],
 ) -> None:
     """Refuse what CUDA refuses. It takes single numbers and indices from the host, and copies in both directions."""
     if kwargs.get("generator") is not None:
@@ -214,14 +254,20 @@ def _check(
     for tensor in theirs:
         if tensor.made and tensor.made[0] is not _thread.stream:
             if _thread.stream.seen.get(tensor.made[0], -1) < tensor.made[1]:
-                raise RuntimeError(f"{operator} got a tensor of another stream without waiting for it")
+                raise RuntimeError(
+                    f"{operator} got a tensor of another stream without waiting for it"
+                )
             if tensor.recorded is not _thread.stream:
-                raise RuntimeError(f"{operator} got a tensor of another stream without `record_stream`")
+                raise RuntimeError(
+                    f"{operator} got a tensor of another stream without `record_stream`"
+                )
     if not ours or (rules := _rules(operator)).copies:
         return
     if rules.indexes:
         ours = [value for value in (args[0], *args[2:]) if _is_on_host(value)]
-    if (rules.mutable and _is_on_host(args[0])) or any(tensor.dim() or not rules.takes_numbers for tensor in ours):
+    if (rules.mutable and _is_on_host(args[0])) or any(
+        tensor.dim() or not rules.takes_numbers for tensor in ours
+    ):
         raise RuntimeError(f"{operator} got tensors of both the device and the CPU")
 
 
@@ -253,17 +299,24 @@ def _compute(operator: OpOverload, *args: Any, **kwargs: Any) -> Any:
         return return_and_correct_aliasing(operator, args, kwargs, args[0])
     if not rules.mutable:
         return _to_device(result, {})
-    return _to_device(result, {id(tensor.host): tensor for tensor in theirs} | {id(tensor): tensor for tensor in ours})
+    return _to_device(
+        result,
+        {id(tensor.host): tensor for tensor in theirs} | {id(tensor): tensor for tensor in ours},
+    )
 
 
 def _make(operator: OpOverload, *args: Any, **kwargs: Any) -> Any:
-    return _compute(operator, *args, **kwargs)  # looked up at every call, because the second form replaces it
+    return _compute(
+        operator, *args, **kwargs
+    )  # looked up at every call, because the second form replaces it
 
 
 # Operators that make tensors do not reach `OnDevice`.
 _aten = torch.library.Library("aten", "IMPL")
 _aten.impl(aten._copy_from.default, partial(_make, aten._copy_from.default), "PrivateUse1")
-_aten.impl("_efficientzerotensor", partial(_make, aten.zeros.default), "PrivateUse1")  # second derivatives make these
+_aten.impl(
+    "_efficientzerotensor", partial(_make, aten.zeros.default), "PrivateUse1"
+)  # second derivatives make these
 for _factory in _FACTORIES:
     for _overload in (getattr(_factory, name) for name in _factory.overloads()):
         if any(argument.name == "device" for argument in _overload._schema.arguments):
@@ -285,5 +338,7 @@ def _pin(tensor: Tensor) -> Tensor:
 
 Tensor.pin_memory = _pin  # type: ignore[assignment,method-assign]
 torch.load = partial(_load, torch.load)
-torch.__future__.set_swap_module_params_on_conversion(True)  # parameters stay the same objects when they move, as on a GPU
+torch.__future__.set_swap_module_params_on_conversion(
+    True
+)  # parameters stay the same objects when they move, as on a GPU
 torch.autograd.set_multithreading_enabled(False)

@@ -18,7 +18,12 @@ from tests.support.moving import SPLITS, picture, store, training
 TINY: dict[str, dict[str, Any]] = {
     "ada_vsr": {"tsr_channels": 3, "tsr_blocks": 1, "channels": 3, "blocks": 1},
     "temporal_profile": {"channels": 4, "profile_blocks": 1, "blocks": 1},
-    "zooming_slowmo": {"channels": 4, "extraction_blocks": 1, "reconstruction_blocks": 1, "groups": 2},
+    "zooming_slowmo": {
+        "channels": 4,
+        "extraction_blocks": 1,
+        "reconstruction_blocks": 1,
+        "groups": 2,
+    },
 }
 SECOND = {"op": "temporal", "factor": 2, "window": 1}
 MEAN = {"op": "temporal", "factor": 2, "window": 3}
@@ -30,7 +35,10 @@ BLUR = {
     "size": 21,
     "scale": 4,
 }
-CHOICE = {"op": "choice", "of": [{"share": 0.5, "steps": [SECOND]}, {"share": 0.5, "steps": [MEAN]}]}
+CHOICE = {
+    "op": "choice",
+    "of": [{"share": 0.5, "steps": [SECOND]}, {"share": 0.5, "steps": [MEAN]}],
+}
 LOSSES = [{"kind": "l1", "weight": 1}, {"kind": "l1", "weight": 1, "of": "between"}]
 
 
@@ -45,18 +53,32 @@ def lively(name: str, seed: int = 0, **options: object) -> Network:
 
 
 def in_step(*steps: dict[str, Any], **changes: object) -> params.Training:
-    recipe = {"degradation": [*steps], "groups": [], "losses": LOSSES, "clip_length": 5, "batch": 2, "ema": None}
+    recipe = {
+        "degradation": [*steps],
+        "groups": [],
+        "losses": LOSSES,
+        "clip_length": 5,
+        "batch": 2,
+        "ema": None,
+    }
     return training(**{**recipe, **changes})
 
 
 def meta(steps: int, order: int, rate: float = 0.05, **changes: object) -> params.Training:
-    return in_step(CHOICE, BLUR, **{"meta": {"steps": steps, "rate": rate, "order": order}, "batch": 1, **changes})
+    return in_step(
+        CHOICE,
+        BLUR,
+        **{"meta": {"steps": steps, "rate": rate, "order": order}, "batch": 1, **changes},
+    )
 
 
 def hr_clips(folder: Path) -> Store:
     """Clips of 12 to 14 frames: two to train on, one to validate and one to test."""
     splits = {**SPLITS, "z": "test"}
-    clips = {name: (splits[name], [{"rgb": picture(t, seed)} for t in range(12 + seed)]) for seed, name in enumerate(splits)}
+    clips = {
+        name: (splits[name], [{"rgb": picture(t, seed)} for t in range(12 + seed)])
+        for seed, name in enumerate(splits)
+    }
     return store(folder / "hr", clips)
 
 

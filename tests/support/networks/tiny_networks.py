@@ -21,9 +21,20 @@ Options = dict[str, Any]
 
 RECURRENT: Options = {"channels": 4, "blocks": 1}
 SECOND_ORDER: Options = {**RECURRENT, "outer_blocks": 1, "groups": 4}
-WINDOW: Options = {"channels": 4, "frames": 3, "extraction_blocks": 1, "reconstruction_blocks": 1, "groups": 2}
+WINDOW: Options = {
+    "channels": 4,
+    "frames": 3,
+    "extraction_blocks": 1,
+    "reconstruction_blocks": 1,
+    "groups": 2,
+}
 SUB_PIXEL: Options = {"upsample_channels": 3}
-KEYFRAMES: Options = {"temporal_padding": 1, "keyframe_stride": 2, "extraction_blocks": 1, "groups": 2}
+KEYFRAMES: Options = {
+    "temporal_padding": 1,
+    "keyframe_stride": 2,
+    "extraction_blocks": 1,
+    "groups": 2,
+}
 PERCEPTRON: Options = {"hidden": 6}
 FRAMEWISE: Options = {"channels": 4, "blocks": 2}
 LATENT: Options = {
@@ -46,7 +57,13 @@ CLEANED: Options = {
     "window": 2,
     "prompts": 2,
 }
-CONTROLLED: Options = {"control_channels": 4, "control_multiples": [1, 1], "attention": [False, True], "layers": 1, "tokens": 2}
+CONTROLLED: Options = {
+    "control_channels": 4,
+    "control_multiples": [1, 1],
+    "attention": [False, True],
+    "layers": 1,
+    "tokens": 2,
+}
 PYRAMID: Options = {"channels": 4, "encoder_channels": 4, "levels": 2, "samples": 2, "blocks": 1}
 
 TINY: dict[str, Options] = {
@@ -80,7 +97,10 @@ TINY: dict[str, Options] = {
     "rdg_s": {"channels": 4},
     "realbasicvsr": RECURRENT
     | SUB_PIXEL
-    | {"cleaning_blocks": 1, "threshold": 1e5},  # else a pass more for a difference in the last digits
+    | {
+        "cleaning_blocks": 1,
+        "threshold": 1e5,
+    },  # else a pass more for a difference in the last digits
     "realesr_animevideo": {"channels": 4, "layers": 2},
     "realesr_general": {"channels": 4, "layers": 2},
     "realesrgan": {"channels": 4, "blocks": 1, "growth": 2},
@@ -88,17 +108,29 @@ TINY: dict[str, Options] = {
     "seem_edvr": WINDOW | SUB_PIXEL,
     "smfanet": FRAMEWISE,
     "temporal_profile": {"channels": 4, "profile_blocks": 1, "blocks": 1},
-    "zooming_slowmo": {"channels": 4, "extraction_blocks": 1, "reconstruction_blocks": 1, "groups": 2},
+    "zooming_slowmo": {
+        "channels": 4,
+        "extraction_blocks": 1,
+        "reconstruction_blocks": 1,
+        "groups": 2,
+    },
 }
 """Options for a network that has all its parts and runs in milliseconds."""
 
-RESTORING = [name for name in models.names() if network_class(name).restores and name not in ("image", "star")]
+RESTORING = [
+    name
+    for name in models.names()
+    if network_class(name).restores and name not in ("image", "star")
+]
 """All restoration networks except `image`, which has no layers without a checkpoint (test_image.py), and `star`, which needs
 the files of its frozen parts (test_star_restoring.py)."""
 
 
 TWINS = {
-    **{f"basicvsr_plusplus_{head}": f"basicvsr_plusplus, and basicvsr_{head}" for head in ("liif", "lte", "dcgu")},
+    **{
+        f"basicvsr_plusplus_{head}": f"basicvsr_plusplus, and basicvsr_{head}"
+        for head in ("liif", "lte", "dcgu")
+    },
     "basicvsr_metasr": "basicvsr, and basicvsr_plusplus_metasr",
     "ada_ssr": "ada_vsr",
     "ada_tsr": "ada_vsr",
@@ -124,24 +156,38 @@ def each(names: Iterable[str]) -> pytest.MarkDecorator:
 def small(name: str, **options: object) -> Network:
     """A network with random parameters of realistic size, in double precision so that the order of additions hardly matters."""
     if name not in TINY:
-        pytest.fail(f"the network {name} has no tiny options: add them to TINY in {Path(__file__).name}.")
+        pytest.fail(
+            f"the network {name} has no tiny options: add them to TINY in {Path(__file__).name}."
+        )
     torch.manual_seed(0)
     network = models.create(name, **{**TINY[name], **options})
     liven(network)
     return network.eval().double()
 
 
-def example(network: Network, height: int = 8, width: int = 12, frames: int = 3, count: int = 1, seed: int = 1) -> list[Tensor]:
+def example(
+    network: Network,
+    height: int = 8,
+    width: int = 12,
+    frames: int = 3,
+    count: int = 1,
+    seed: int = 1,
+) -> list[Tensor]:
     """A clip and its priors."""
     torch.manual_seed(seed)
     frames = network.window or max(frames, network.min_frames)
     given = {"flow": 2 * torch.randn(count, frames, 4, height, width, dtype=torch.float64)}
     given |= {
-        "masks": (torch.randint(0, 9, (count, frames, 1, height, width)) == torch.arange(MASK_CHANNELS)[:, None, None]).double()
+        "masks": (
+            torch.randint(0, 9, (count, frames, 1, height, width))
+            == torch.arange(MASK_CHANNELS)[:, None, None]
+        ).double()
     }
     for name in ("motion", "normalised_depth", "normals", "normalised_albedo"):
         planes = torch.rand(count, frames, KINDS[name].channels, height, width, dtype=torch.float64)
-        given[name] = 4 * planes - 2 if name == "motion" else 2 * planes - 1 if name == "normals" else planes
+        given[name] = (
+            4 * planes - 2 if name == "motion" else 2 * planes - 1 if name == "normals" else planes
+        )
     clip = torch.rand(count, frames, 3, height, width, dtype=torch.float64)
     precision = next((parameter.dtype for parameter in network.parameters()), torch.float64)
     return [x.to(precision) for x in (clip, *(given[prior] for prior in network.priors))]

@@ -8,7 +8,14 @@ import torch
 CONTEXT, TOKENS = 16, 8
 SDATC_OPTIONS = {
     "pretrained": ["unet", "vae"],
-    **{"dcm_channels": 8, "dcm_blocks": 1, "dcm_layers": 1, "dcm_heads": 2, "window": 4, "dcm_hidden": 4},
+    **{
+        "dcm_channels": 8,
+        "dcm_blocks": 1,
+        "dcm_layers": 1,
+        "dcm_heads": 2,
+        "window": 4,
+        "dcm_hidden": 4,
+    },
     **{
         "control_channels": 8,
         "control_multiples": [1, 1],
@@ -17,7 +24,14 @@ SDATC_OPTIONS = {
         "layers": 1,
         "head": 4,
     },
-    **{"context": CONTEXT, "tokens": TOKENS, "vae_channels": [8, 8, 8, 8], "vae_layers": 1, "groups": 4, "steps": 2},
+    **{
+        "context": CONTEXT,
+        "tokens": TOKENS,
+        "vae_channels": [8, 8, 8, 8],
+        "vae_layers": 1,
+        "groups": 4,
+        "steps": 2,
+    },
 }
 """Of an SDATC that fits `save_stable_diffusion`."""
 
@@ -30,17 +44,35 @@ def save_text(folder, context=CONTEXT, tokens=TOKENS):
     words = [*letters, *(f"{letter}</w>" for letter in letters), "<|startoftext|>", "<|endoftext|>"]
     vocabulary = folder / "tokenizer"
     vocabulary.mkdir(parents=True, exist_ok=True)
-    special = {"bos_token": "<|startoftext|>", "eos_token": "<|endoftext|>", "unk_token": "<|endoftext|>"}
-    (vocabulary / "vocab.json").write_text(json.dumps({word: index for index, word in enumerate(words)}))
+    special = {
+        "bos_token": "<|startoftext|>",
+        "eos_token": "<|endoftext|>",
+        "unk_token": "<|endoftext|>",
+    }
+    (vocabulary / "vocab.json").write_text(
+        json.dumps({word: index for index, word in enumerate(words)})
+    )
     (vocabulary / "merges.txt").write_text("#version: 0.2\n")
     # As in Stable Diffusion 2, the two files disagree on the padding, and the map wins.
     (vocabulary / "special_tokens_map.json").write_text(json.dumps({**special, "pad_token": "!"}))
-    config = {**special, "pad_token": "<|endoftext|>", "model_max_length": tokens, "tokenizer_class": "CLIPTokenizer"}
+    config = {
+        **special,
+        "pad_token": "<|endoftext|>",
+        "model_max_length": tokens,
+        "tokenizer_class": "CLIPTokenizer",
+    }
     (vocabulary / "tokenizer_config.json").write_text(json.dumps(config))
-    sizes = {"hidden_size": context, "intermediate_size": 2 * context, "num_hidden_layers": 2, "num_attention_heads": 2}
+    sizes = {
+        "hidden_size": context,
+        "intermediate_size": 2 * context,
+        "num_hidden_layers": 2,
+        "num_attention_heads": 2,
+    }
     ids = {"bos_token_id": len(words) - 2, "eos_token_id": len(words) - 1}
     torch.manual_seed(0)
-    encoder = CLIPTextModel(CLIPTextConfig(vocab_size=len(words), max_position_embeddings=tokens, **sizes, **ids))
+    encoder = CLIPTextModel(
+        CLIPTextConfig(vocab_size=len(words), max_position_embeddings=tokens, **sizes, **ids)
+    )
     encoder.save_pretrained(folder / "text_encoder")
     return encoder.eval(), CLIPTokenizer.from_pretrained(vocabulary)
 
@@ -61,7 +93,10 @@ def save_stable_diffusion(folder, prediction="epsilon"):
         use_linear_projection=True,
         sample_size=64,
     )
-    blocks = {"down_block_types": ("DownEncoderBlock2D",) * 4, "up_block_types": ("UpDecoderBlock2D",) * 4}
+    blocks = {
+        "down_block_types": ("DownEncoderBlock2D",) * 4,
+        "up_block_types": ("UpDecoderBlock2D",) * 4,
+    }
     vae = diffusers.AutoencoderKL(block_out_channels=(8,) * 4, norm_num_groups=4, **blocks)
     scheduler = diffusers.DDPMScheduler(
         beta_start=0.00085,
@@ -71,7 +106,11 @@ def save_stable_diffusion(folder, prediction="epsilon"):
         clip_sample=False,
         steps_offset=1,
     )
-    pipeline = diffusers.StableDiffusionPipeline(vae.eval(), encoder, tokenizer, unet.eval(), scheduler, None, None, None, False)
+    pipeline = diffusers.StableDiffusionPipeline(
+        vae.eval(), encoder, tokenizer, unet.eval(), scheduler, None, None, None, False
+    )
     pipeline.save_pretrained(folder)
-    (folder / "README.md").write_text("---\nlicense: openrail++\ntags:\n- stable-diffusion\n---\n# Random weights\n")
+    (folder / "README.md").write_text(
+        "---\nlicense: openrail++\ntags:\n- stable-diffusion\n---\n# Random weights\n"
+    )
     return pipeline

@@ -47,7 +47,14 @@ def sam_network() -> torch.nn.Module:
         "mlp_dim": 32,
     }
     prompt = {**PROMPT, "patch_size": 8}
-    return restless(SamModel(SamConfig(vision_config=vision, prompt_encoder_config=prompt, mask_decoder_config=DECODER)), 20)
+    return restless(
+        SamModel(
+            SamConfig(
+                vision_config=vision, prompt_encoder_config=prompt, mask_decoder_config=DECODER
+            )
+        ),
+        20,
+    )
 
 
 def sam2_parts() -> dict[str, dict]:
@@ -68,7 +75,11 @@ def sam2_parts() -> dict[str, dict]:
         "backbone_feature_sizes": [[16, 16], [8, 8], [4, 4]],
         "fpn_hidden_size": 32,
     }
-    return {"vision_config": vision, "prompt_encoder_config": {**PROMPT, "patch_size": 16}, "mask_decoder_config": DECODER}
+    return {
+        "vision_config": vision,
+        "prompt_encoder_config": {**PROMPT, "patch_size": 16},
+        "mask_decoder_config": DECODER,
+    }
 
 
 def sam2_network() -> torch.nn.Module:

@@ -10,7 +10,13 @@ from tests.support.networks.tiny_pipelines import CONTEXT, save_text
 PARTS = ("vae", "text_encoder", "tokenizer")
 
 OPTIONS = {
-    **{"channels": [32, 64], "attention": [False, True], "blocks": 1, "first_heads": 1, "context": CONTEXT},
+    **{
+        "channels": [32, 64],
+        "attention": [False, True],
+        "blocks": 1,
+        "first_heads": 1,
+        "context": CONTEXT,
+    },
     **{"learns": "control", "steps": 2, "canvas": [16, 16], "chunk": 4, "overlap": 1},
 }
 """Of a STAR that fits `save_parts`. Heads and groups are the published ones, which a file in the released layout cannot state."""
@@ -23,7 +29,9 @@ def save_parts(folder):
     save_text(folder)
     torch.manual_seed(0)
     # Its normalisations always have 32 groups.
-    vae = AutoencoderKLTemporalDecoder(down_block_types=("DownEncoderBlock2D",) * 3, block_out_channels=(32,) * 3)
+    vae = AutoencoderKLTemporalDecoder(
+        down_block_types=("DownEncoderBlock2D",) * 3, block_out_channels=(32,) * 3
+    )
     vae.save_pretrained(folder / "vae")
     index = {
         "_class_name": "DiffusionPipeline",

@@ -23,7 +23,9 @@ from tests.support.moving import schedule
 
 
 def recipe(**changes: object) -> Schedule:
-    return schedule(**{"iterations": 8, "batch": 4, "rate": 0.02, "final_rate": 0.01, "ema": 0.7, **changes})
+    return schedule(
+        **{"iterations": 8, "batch": 4, "rate": 0.02, "final_rate": 0.01, "ema": 0.7, **changes}
+    )
 
 
 @dataclass
@@ -60,14 +62,20 @@ class Gan(Toy):
         torch.manual_seed(0)
         self.generator = nn.Sequential(nn.Linear(8, 8), nn.Tanh(), nn.Linear(8, 8))
         normed = torch.nn.utils.parametrizations.spectral_norm
-        self.discriminator = nn.Sequential(normed(nn.Linear(8, 4)), nn.LeakyReLU(0.2), nn.Linear(4, 1))
+        self.discriminator = nn.Sequential(
+            normed(nn.Linear(8, 4)), nn.LeakyReLU(0.2), nn.Linear(4, 1)
+        )
         first, *others = list(self.discriminator.parameters())
         self.learners = [
             Learner("generator", self.generator, recipe()),
             Learner(
                 "discriminator",
                 self.discriminator,
-                recipe(ema=None, rate=0.05, optimiser={"kind": "adamw", "betas": [0.5, 0.9], "decay": 0.01}),
+                recipe(
+                    ema=None,
+                    rate=0.05,
+                    optimiser={"kind": "adamw", "betas": [0.5, 0.9], "decay": 0.01},
+                ),
                 [Group(others), Group([first], 0.5, 3)],
             ),
         ]
@@ -78,7 +86,10 @@ class Gan(Toy):
             return {"real": (1 - real).relu().mean(), "made": (1 + made).relu().mean()}
         made = self.generator(batch["x"])
         batch["made"] = made.detach()
-        return {"near": 0.1 * (made - batch["x"].square()).abs().mean(), "adversarial": -self.discriminator(made).mean()}
+        return {
+            "near": 0.1 * (made - batch["x"].square()).abs().mean(),
+            "adversarial": -self.discriminator(made).mean(),
+        }
 
 
 class Inner(Toy):
@@ -95,9 +106,16 @@ class Inner(Toy):
         weights = dict(self.network.named_parameters())
         inner = (functional_call(self.network, weights, (x[:, :],)) - target).square().mean()
         gradients = torch.autograd.grad(inner, list(weights.values()), create_graph=True)
-        adapted = {name: weight - 0.1 * gradient for (name, weight), gradient in zip(weights.items(), gradients, strict=True)}
+        adapted = {
+            name: weight - 0.1 * gradient
+            for (name, weight), gradient in zip(weights.items(), gradients, strict=True)
+        }
         query = x + 0.1 * torch.randn_like(x)
-        return {"query": (functional_call(self.network, adapted, (query,)) - query.cumsum(1)).square().mean()}
+        return {
+            "query": (functional_call(self.network, adapted, (query,)) - query.cumsum(1))
+            .square()
+            .mean()
+        }
 
 
 TOYS = {"gan": Gan, "inner": Inner}
@@ -111,14 +129,22 @@ def train(name: str, rank: int = 0, world: int = 1) -> State:
     """The state that an undisturbed run ends with, and what was `seen` in validation."""
     seen: dict[int, dict[str, float]] = {}
     task = make(name, Path())
-    state = loop.fit(task, recipe(), rank=rank, world=world, on_validate=lambda step, metrics, _: seen.update({step: metrics}))
+    state = loop.fit(
+        task,
+        recipe(),
+        rank=rank,
+        world=world,
+        on_validate=lambda step, metrics, _: seen.update({step: metrics}),
+    )
     return {**state, "seen": seen}
 
 
 def train_rank(rank: int, folder: Path) -> None:
     """Train every toy as one of two ranks, in a process of its own."""
     torch.set_num_threads(1)
-    torch.distributed.init_process_group("gloo", init_method=f"file://{folder}/meet", rank=rank, world_size=2)
+    torch.distributed.init_process_group(
+        "gloo", init_method=f"file://{folder}/meet", rank=rank, world_size=2
+    )
     for name in TOYS:
         save(train(name, rank, 2), folder / f"{name}{rank}.pt")
     torch.distributed.destroy_process_group()

@@ -28,10 +28,18 @@ from tests.support.films import picture, remade, run, same_times, told
     ("name", "options", "count"),
     [
         ("xvid.avi", ["-c:v", "mpeg4", "-vtag", "XVID", "-bf", "2", "-c:a", "libmp3lame"], 24),
-        ("div3.avi", ["-c:v", "msmpeg4v3", "-c:a", "libmp3lame"], 25),  # whose second chunk is empty
+        (
+            "div3.avi",
+            ["-c:v", "msmpeg4v3", "-c:a", "libmp3lame"],
+            25,
+        ),  # whose second chunk is empty
         ("h264.avi", ["-c:v", "copy", "-bsf:v", "h264_mp4toannexb", "-c:a", "libmp3lame"], 24),
         ("dvd.mpg", ["-r", "25", "-c:v", "mpeg2video", "-bf", "2", "-c:a", "ac3", "-f", "vob"], 25),
-        ("vcd.mpg", ["-r", "25", "-c:v", "mpeg1video", "-bf", "2", "-c:a", "mp2", "-f", "mpeg"], 25),
+        (
+            "vcd.mpg",
+            ["-r", "25", "-c:v", "mpeg1video", "-bf", "2", "-c:a", "mp2", "-f", "mpeg"],
+            25,
+        ),
         ("old.wmv", ["-c:v", "wmv2", "-c:a", "wmav2"], 24),
         ("free.ogv", ["-c:v", "libtheora", "-c:a", "libvorbis"], 24),
         ("HOLIDAY.DIVX", ["-c:v", "mpeg4", "-an", "-f", "avi"], 24),
@@ -39,15 +47,23 @@ from tests.support.films import picture, remade, run, same_times, told
         ("web.webm", ["-c:v", "libvpx-vp9", "-b:v", "1M", "-c:a", "libopus"], 24),
     ],
 )
-def test_common_containers_and_codecs(recording: Path, tmp_path: Path, name: str, options: list[str], count: int) -> None:
+def test_common_containers_and_codecs(
+    recording: Path, tmp_path: Path, name: str, options: list[str], count: int
+) -> None:
     source = tmp_path / name
     run("-i", recording, *options, source)
     (clip,) = open_source(source).values()
     assert clip.count == count and clip.info and not clip.info.variable
     target = tmp_path / "out.mp4"
-    assert remade(source, tmp_path / "out.mkv")["frames"] == remade(source, target)["frames"] == count
-    if name == "old.wmv":  # whose first sound is not decoded, so that the file begins with the picture
-        assert video.probe(target).origin == pytest.approx(float(video.probe(source).start), abs=1e-3)
+    assert (
+        remade(source, tmp_path / "out.mkv")["frames"] == remade(source, target)["frames"] == count
+    )
+    if (
+        name == "old.wmv"
+    ):  # whose first sound is not decoded, so that the file begins with the picture
+        assert video.probe(target).origin == pytest.approx(
+            float(video.probe(source).start), abs=1e-3
+        )
     elif name not in ("h264.avi", "div3.avi"):  # of which ffmpeg gives no steady times
         same_times(source, target)
     assert video.probe(target).has_audio == ("-an" not in options)
@@ -66,7 +82,20 @@ def null_avi(path: Path, count: int = 12, dropped: Iterable[int] = (4, 5, 8)) ->
     stream_header = b"vidsMJPG" + struct.pack(
         "<IHHIIIIIIIIhhhh", 0, 0, 0, 0, 1, 25, 0, count, 100000, 0xFFFFFFFF, 0, 0, 0, 96, 64
     )
-    form = struct.pack("<IiiHHIIiiII", 40, 96, 64, 1, 24, int.from_bytes(b"MJPG", "little"), 96 * 64 * 3, 0, 0, 0, 0)
+    form = struct.pack(
+        "<IiiHHIIiiII",
+        40,
+        96,
+        64,
+        1,
+        24,
+        int.from_bytes(b"MJPG", "little"),
+        96 * 64 * 3,
+        0,
+        0,
+        0,
+        0,
+    )
     streams = chunk(b"LIST", b"strl" + chunk(b"strh", stream_header) + chunk(b"strf", form))
     date = chunk(b"IDIT", b"Mon Mar 10 15:04:43 2003\n\0")
     lists = chunk(b"LIST", b"hdrl" + chunk(b"avih", header) + streams + date)
@@ -75,7 +104,9 @@ def null_avi(path: Path, count: int = 12, dropped: Iterable[int] = (4, 5, 8)) ->
         made = chunk(b"00dc", frame)
         index += b"00dc" + struct.pack("<III", 0x10 if frame else 0, position, len(frame))
         movie, position = movie + made, position + len(made)
-    path.write_bytes(chunk(b"RIFF", b"AVI " + lists + chunk(b"LIST", b"movi" + movie) + chunk(b"idx1", index)))
+    path.write_bytes(
+        chunk(b"RIFF", b"AVI " + lists + chunk(b"LIST", b"movi" + movie) + chunk(b"idx1", index))
+    )
 
 
 def test_dropped_frames_of_avi_repeat_the_frame_before(tmp_path: Path) -> None:
@@ -87,26 +118,47 @@ def test_dropped_frames_of_avi_repeat_the_frame_before(tmp_path: Path) -> None:
     assert same == [4, 5, 8]
     report = remade(tmp_path / "null.avi", tmp_path / "out.mp4")
     assert "dropped frames, which repeat the frame before: 3" in report["on_purpose"]
-    assert told(tmp_path / "out.mp4")[0] == pytest.approx([index / 25 for index in range(12)], abs=1e-3)
+    assert told(tmp_path / "out.mp4")[0] == pytest.approx(
+        [index / 25 for index in range(12)], abs=1e-3
+    )
 
 
-@pytest.mark.parametrize(("target", "codec"), [("out.mp4", "h264"), ("out.mkv", "h264"), ("out.mov", "prores")])
-def test_the_date_and_the_full_range_of_an_avi(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, target: str, codec: str) -> None:
+@pytest.mark.parametrize(
+    ("target", "codec"), [("out.mp4", "h264"), ("out.mkv", "h264"), ("out.mov", "prores")]
+)
+def test_the_date_and_the_full_range_of_an_avi(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, target: str, codec: str
+) -> None:
     monkeypatch.setenv("TZ", "America/New_York")  # an AVI has no time zone
     null_avi(tmp_path / "camera.avi")
     report = remade(tmp_path / "camera.avi", tmp_path / target, codec=codec)
     found = video.probe(tmp_path / target)
     assert dict(found.extras.tags)["creation_time"] == "2003-03-10T15:04:43.000000Z"
     assert found.range == ("tv" if codec == "prores" else "pc")
-    assert ("its full range becomes limited, the only one of ProRes" in report["on_purpose"]) == (codec == "prores")
-    ours, theirs = (next(video.decode(tmp_path / name, deep=True)) for name in (target, "camera.avi"))
+    assert ("its full range becomes limited, the only one of ProRes" in report["on_purpose"]) == (
+        codec == "prores"
+    )
+    ours, theirs = (
+        next(video.decode(tmp_path / name, deep=True)) for name in (target, "camera.avi")
+    )
     assert np.abs(ours[::2, ::2] / np.iinfo(ours.dtype).max - theirs / 255).mean() < 0.02
 
 
 def test_fractions_of_a_second_in_a_date(recording: Path, tmp_path: Path) -> None:
-    run("-i", recording, "-c", "copy", "-metadata", "creation_time=2019-07-01T12:00:00.5Z", tmp_path / "in.mkv")
+    run(
+        "-i",
+        recording,
+        "-c",
+        "copy",
+        "-metadata",
+        "creation_time=2019-07-01T12:00:00.5Z",
+        tmp_path / "in.mkv",
+    )
     remade(tmp_path / "in.mkv", tmp_path / "out.mp4")
-    assert dict(video.probe(tmp_path / "out.mp4").extras.tags)["creation_time"] == "2019-07-01T12:00:00.000000Z"
+    assert (
+        dict(video.probe(tmp_path / "out.mp4").extras.tags)["creation_time"]
+        == "2019-07-01T12:00:00.000000Z"
+    )
 
 
 def test_a_recording_that_begins_within_a_group_of_pictures(tmp_path: Path) -> None:
@@ -135,7 +187,9 @@ def test_a_recording_that_begins_within_a_group_of_pictures(tmp_path: Path) -> N
     assert info.lost[0] > 0 and info.frames + info.lost[0] < 75
     report = remade(tmp_path / "cut.ts", tmp_path / "out.mp4")
     assert "frames left out at its start" in report["on_purpose"][0]
-    assert told(tmp_path / "out.mp4")[0][0] == pytest.approx(float(info.start), abs=1e-3)  # the sound begins before
+    assert told(tmp_path / "out.mp4")[0][0] == pytest.approx(
+        float(info.start), abs=1e-3
+    )  # the sound begins before
 
 
 @pytest.mark.parametrize("suffix", [".mp4", ".ts", ".mov"])
@@ -154,10 +208,16 @@ def test_jitter_is_not_a_variable_rate(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("suffix", "target"), [(".mp4", ".mp4"), (".mkv", ".mkv"), (".mkv", ".mp4"), (".mp4", ".mkv")])
-def test_frames_of_a_variable_rate_keep_their_times(tmp_path: Path, suffix: str, target: str) -> None:
+@pytest.mark.parametrize(
+    ("suffix", "target"), [(".mp4", ".mp4"), (".mkv", ".mkv"), (".mkv", ".mp4"), (".mp4", ".mkv")]
+)
+def test_frames_of_a_variable_rate_keep_their_times(
+    tmp_path: Path, suffix: str, target: str
+) -> None:
     source, made = tmp_path / f"phone{suffix}", tmp_path / f"out{target}"
-    run(*picture(30), "-vf", r"select='not(eq(mod(n\,5)\,3))'", "-fps_mode", "vfr", "-bf", 2, source)
+    run(
+        *picture(30), "-vf", r"select='not(eq(mod(n\,5)\,3))'", "-fps_mode", "vfr", "-bf", 2, source
+    )
     info = video.probe(source)
     assert info.variable and info.frames == 24
     assert "every frame keeps its own time" in remade(source, made)["on_purpose"][0]
@@ -167,9 +227,16 @@ def test_frames_of_a_variable_rate_keep_their_times(tmp_path: Path, suffix: str,
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "options"),
-    [("a.mkv", ["-c", "copy"]), ("b.mp4", ["-c", "copy"]), ("c.avi", ["-c:v", "mpeg4"]), ("d.webm", ["-c:v", "libvpx-vp9"])],
+    [
+        ("a.mkv", ["-c", "copy"]),
+        ("b.mp4", ["-c", "copy"]),
+        ("c.avi", ["-c:v", "mpeg4"]),
+        ("d.webm", ["-c:v", "libvpx-vp9"]),
+    ],
 )
-def test_the_containers_pixel_aspect_is_kept(recording: Path, tmp_path: Path, name: str, options: list[str]) -> None:
+def test_the_containers_pixel_aspect_is_kept(
+    recording: Path, tmp_path: Path, name: str, options: list[str]
+) -> None:
     run("-i", recording, "-an", *options, "-aspect", "24:11", tmp_path / name)
     remade(tmp_path / name, tmp_path / "out.mkv")
     assert "DAR 24:11" in told(tmp_path / "out.mkv")[1] or abs(
@@ -177,7 +244,9 @@ def test_the_containers_pixel_aspect_is_kept(recording: Path, tmp_path: Path, na
     ) < Fraction(1, 100)
 
 
-@pytest.mark.parametrize(("size", "aspect"), [((88, 192), Fraction(1)), ((128, 280), Fraction(384, 385))])
+@pytest.mark.parametrize(
+    ("size", "aspect"), [((88, 192), Fraction(1)), ((128, 280), Fraction(384, 385))]
+)
 def test_a_new_frame_shape_keeps_the_shape_of_the_picture(
     recording: Path, tmp_path: Path, size: tuple[int, int], aspect: Fraction
 ) -> None:
@@ -200,9 +269,21 @@ def test_rotation_matches_ffmpeg(recording: Path, tmp_path: Path, turn: int | st
     )
     frames = np.stack(list(itertools.islice(video.decode(tmp_path / "a.mp4"), 3)))
     raw = run(
-        "-i", tmp_path / "a.mp4", "-frames:v", 3, "-vf", f"scale=flags={SWSCALE}", "-f", "rawvideo", "-pix_fmt", "rgb24", "-"
+        "-i",
+        tmp_path / "a.mp4",
+        "-frames:v",
+        3,
+        "-vf",
+        f"scale=flags={SWSCALE}",
+        "-f",
+        "rawvideo",
+        "-pix_fmt",
+        "rgb24",
+        "-",
     ).stdout
-    assert np.abs(frames - np.frombuffer(raw, np.uint8).reshape(frames.shape).astype(int)).max() <= 1
+    assert (
+        np.abs(frames - np.frombuffer(raw, np.uint8).reshape(frames.shape).astype(int)).max() <= 1
+    )
 
 
 # ---------------------------------------------------------------- colours
@@ -211,19 +292,34 @@ def test_rotation_matches_ffmpeg(recording: Path, tmp_path: Path, turn: int | st
 @pytest.mark.parametrize(
     ("tags", "expected"),
     [
-        ("colorspace=bt2020nc:color_primaries=bt2020:color_trc=arib-std-b67", ("bt2020nc", "bt2020", "arib-std-b67", None)),
+        (
+            "colorspace=bt2020nc:color_primaries=bt2020:color_trc=arib-std-b67",
+            ("bt2020nc", "bt2020", "arib-std-b67", None),
+        ),
         (
             "colorspace=smpte170m:color_primaries=smpte170m:color_trc=smpte170m:range=tv",
             ("smpte170m", "smpte170m", "smpte170m", "tv"),
         ),
-        ("colorspace=bt709:color_primaries=smpte432:color_trc=bt709:range=pc", ("bt709", "smpte432", "bt709", "pc")),
+        (
+            "colorspace=bt709:color_primaries=smpte432:color_trc=bt709:range=pc",
+            ("bt709", "smpte432", "bt709", "pc"),
+        ),
     ],
 )
 def test_colour_tags_are_kept(tmp_path: Path, tags: str, expected: tuple[str | None, ...]) -> None:
-    run(*picture(24, 0.2), "-vf", f"scale=out_color_matrix=bt709,format=yuv420p,setparams={tags}", "-crf", 5, tmp_path / "a.mp4")
+    run(
+        *picture(24, 0.2),
+        "-vf",
+        f"scale=out_color_matrix=bt709,format=yuv420p,setparams={tags}",
+        "-crf",
+        5,
+        tmp_path / "a.mp4",
+    )
     remade(tmp_path / "a.mp4", tmp_path / "b.mp4")
     info = video.probe(tmp_path / "b.mp4")
-    assert (info.matrix, info.primaries, info.transfer) == expected[:3] and (info.range or "tv") == (expected[3] or "tv")
+    assert (info.matrix, info.primaries, info.transfer) == expected[:3] and (
+        info.range or "tv"
+    ) == (expected[3] or "tv")
     ours, theirs = (next(video.decode(tmp_path / name)).astype(int) for name in ("b.mp4", "a.mp4"))
     assert np.abs(ours[::2, ::2] - theirs).mean() < 5
 
@@ -233,9 +329,14 @@ def test_without_a_matrix_tag_the_size_decides(tmp_path: Path, size: str, matrix
     by = {"smpte170m": "bt601", "bt709": "bt709"}[matrix]
     run("-f", "lavfi", "-i", f"color=0xC82828:s={size}:r=24:d=0.1", "-vf", f"scale=out_color_matrix={by}:out_range=tv,format=yuv420p",
         "-bsf:v", "h264_metadata=matrix_coefficients=2", "-crf", 5, tmp_path / "a.mp4")  # fmt: skip
-    assert np.abs(next(video.decode(tmp_path / "a.mp4")).astype(int) - (0xC8, 0x28, 0x28)).max() <= 5
+    assert (
+        np.abs(next(video.decode(tmp_path / "a.mp4")).astype(int) - (0xC8, 0x28, 0x28)).max() <= 5
+    )
     report = remade(tmp_path / "a.mp4", tmp_path / "b.mp4", size=(48, 64))
-    assert f"read as {matrix}, by their size" in report["on_purpose"][0] and video.probe(tmp_path / "b.mp4").matrix == matrix
+    assert (
+        f"read as {matrix}, by their size" in report["on_purpose"][0]
+        and video.probe(tmp_path / "b.mp4").matrix == matrix
+    )
 
 
 def test_without_a_matrix_tag_rotation_does_not_change_colours(tmp_path: Path) -> None:
@@ -244,7 +345,12 @@ def test_without_a_matrix_tag_rotation_does_not_change_colours(tmp_path: Path) -
     run("-display_rotation", 90, "-i", tmp_path / "a.mp4", "-c", "copy", tmp_path / "portrait.mp4")
     info = video.probe(tmp_path / "portrait.mp4")
     assert (info.width, info.height, info.matrix) == (480, 720, None)
-    assert np.abs(next(video.decode(tmp_path / "portrait.mp4", info)).astype(int) - (0xC0, 0x30, 0x20)).max() <= 3
+    assert (
+        np.abs(
+            next(video.decode(tmp_path / "portrait.mp4", info)).astype(int) - (0xC0, 0x30, 0x20)
+        ).max()
+        <= 3
+    )
 
 
 def test_ten_bits_and_hdr_metadata_are_kept(tmp_path: Path) -> None:
@@ -257,7 +363,12 @@ def test_ten_bits_and_hdr_metadata_are_kept(tmp_path: Path) -> None:
     assert frame.dtype == np.uint16 and frame.max() > 60000
     remade(tmp_path / "hdr.mp4", tmp_path / "out.mp4")
     found = video.probe(tmp_path / "out.mp4")
-    assert (found.codec, found.depth, found.transfer, found.hdr.content) == ("hevc", 10, "smpte2084", (1000, 400))
+    assert (found.codec, found.depth, found.transfer, found.hdr.content) == (
+        "hevc",
+        10,
+        "smpte2084",
+        (1000, 400),
+    )
     assert found.hdr.display and found.hdr.display[9] == 1000
     again = next(video.decode(tmp_path / "out.mp4", found, deep=True))
     assert np.abs(again[::2, ::2].astype(int) - frame).mean() < 5 * 257
@@ -266,19 +377,33 @@ def test_ten_bits_and_hdr_metadata_are_kept(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("pixels", "codec", "less"), [("yuv422p", "h264", True), ("yuv422p", "prores", False), ("gray", "h264", False)]
+    ("pixels", "codec", "less"),
+    [("yuv422p", "h264", True), ("yuv422p", "prores", False), ("gray", "h264", False)],
 )
-def test_fewer_chroma_samples_are_reported(tmp_path: Path, pixels: str, codec: str, less: bool) -> None:
+def test_fewer_chroma_samples_are_reported(
+    tmp_path: Path, pixels: str, codec: str, less: bool
+) -> None:
     run(*picture(24, 0.2), "-pix_fmt", pixels, tmp_path / "a.mov")
     info = video.probe(tmp_path / "a.mov")
     notes = video.plan(
-        tmp_path / "a.mov", info, tmp_path / "b.mov", video.coding(tmp_path / "b.mov", info, codec), (64, 96)
+        tmp_path / "a.mov",
+        info,
+        tmp_path / "b.mov",
+        video.coding(tmp_path / "b.mov", info, codec),
+        (64, 96),
     ).notes
     assert any(f"chroma of {pixels} becomes yuv420p" in note for note in notes) == less
 
 
 def test_unknown_light_levels(tmp_path: Path) -> None:
-    run(*picture(24, 0.2), "-c:v", "libx265", "-x265-params", "log-level=none:hdr10=1:max-cll=0,0", tmp_path / "a.mp4")
+    run(
+        *picture(24, 0.2),
+        "-c:v",
+        "libx265",
+        "-x265-params",
+        "log-level=none:hdr10=1:max-cll=0,0",
+        tmp_path / "a.mp4",
+    )
     remade(tmp_path / "a.mp4", tmp_path / "out.mp4", codec="av1")
     same_times(tmp_path / "a.mp4", tmp_path / "out.mp4")
     with av.open(tmp_path / "out.mp4") as written:
@@ -288,7 +413,8 @@ def test_unknown_light_levels(tmp_path: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize(
-    ("codec", "suffix"), [("h264", ".mov"), ("hevc", ".m4v"), ("av1", ".mp4"), ("ffv1", ".mkv"), ("prores", ".mov")]
+    ("codec", "suffix"),
+    [("h264", ".mov"), ("hevc", ".m4v"), ("av1", ".mp4"), ("ffv1", ".mkv"), ("prores", ".mov")],
 )
 def test_codecs(recording: Path, tmp_path: Path, codec: str, suffix: str) -> None:
     remade(recording, tmp_path / f"out{suffix}", codec=codec)
@@ -300,8 +426,12 @@ def test_codecs(recording: Path, tmp_path: Path, codec: str, suffix: str) -> Non
 
 
 @pytest.mark.sampled(2)
-@pytest.mark.parametrize(("codec", "suffix"), [("av1", ".mkv"), ("av1", ".mp4"), ("ffv1", ".mkv"), ("prores", ".mov")])
-def test_all_codecs_keep_the_pixel_aspect(recording: Path, tmp_path: Path, codec: str, suffix: str) -> None:
+@pytest.mark.parametrize(
+    ("codec", "suffix"), [("av1", ".mkv"), ("av1", ".mp4"), ("ffv1", ".mkv"), ("prores", ".mov")]
+)
+def test_all_codecs_keep_the_pixel_aspect(
+    recording: Path, tmp_path: Path, codec: str, suffix: str
+) -> None:
     run("-i", recording, "-an", "-vf", "setsar=64/45", "-c:v", "libx264", tmp_path / "pal.mp4")
     remade(tmp_path / "pal.mp4", tmp_path / f"out{suffix}", codec=codec)
     with av.open(tmp_path / f"out{suffix}") as written:
@@ -338,7 +468,9 @@ def test_impossible_codecs(recording: Path, tmp_path: Path) -> None:
 def test_problems_are_reported_before_the_work(recording: Path, tmp_path: Path) -> None:
     for name, size in (("a", "96x64"), ("b", "64x48")):
         run(*picture(25, 0.2, size), "-bf", 0, tmp_path / f"{name}.ts")
-    (tmp_path / "changes.ts").write_bytes((tmp_path / "a.ts").read_bytes() + (tmp_path / "b.ts").read_bytes())
+    (tmp_path / "changes.ts").write_bytes(
+        (tmp_path / "a.ts").read_bytes() + (tmp_path / "b.ts").read_bytes()
+    )
     with pytest.raises(VSRError, match=r"changes\.ts changes from 96x64 to 64x48"):
         video.probe(tmp_path / "changes.ts")
     data = recording.read_bytes()
@@ -361,7 +493,9 @@ def test_opaque_gifs(tmp_path: Path) -> None:
 # ---------------------------------------------------------------- folders and places
 
 
-def test_a_folder_of_mixed_files(recording: Path, tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_folder_of_mixed_files(
+    recording: Path, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     folder = tmp_path / "holiday"
     folder.mkdir()
     (folder / "beach.mp4").write_bytes(recording.read_bytes())

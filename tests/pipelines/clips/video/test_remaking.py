@@ -29,10 +29,13 @@ def test_a_video_that_differs_from_its_source_is_removed_and_its_parts_stay(
     monkeypatch.setattr(
         remaking,
         "_join",
-        lambda parts, path, made: real(parts, path, made.__class__(**{**made.__dict__, "info": faster(made.info)})),
+        lambda parts, path, made: real(
+            parts, path, made.__class__(**{**made.__dict__, "info": faster(made.info)})
+        ),
     )
     with pytest.raises(
-        VSRError, match=r"out\.mp4 would differ from its source in more than its size \(.*a frame is .* ms from its time"
+        VSRError,
+        match=r"out\.mp4 would differ from its source in more than its size \(.*a frame is .* ms from its time",
     ):
         remade(recording, tmp_path / "out.mp4")
     assert [path.name for path in tmp_path.iterdir()] == [".out.mp4.parts"]
@@ -45,7 +48,9 @@ def test_a_video_that_differs_from_its_source_is_removed_and_its_parts_stay(
 def test_what_the_new_container_does_not_hold_shows_before_the_work(
     recording: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(remaking, "_add_tracks", lambda stream, target, planned: shutil.copy(stream, target))
+    monkeypatch.setattr(
+        remaking, "_add_tracks", lambda stream, target, planned: shutil.copy(stream, target)
+    )
     monkeypatch.setattr(video, "decode", None)
     with pytest.raises(VSRError, match="the audio is .*, not .*'aac'"):
         remade(recording, tmp_path / "out.mp4")
@@ -55,10 +60,16 @@ def test_what_the_new_container_does_not_hold_shows_before_the_work(
 @pytest.mark.parametrize("count", [23, 25])
 def test_a_wrong_number_of_frames(recording: Path, tmp_path: Path, count: int) -> None:
     info = video.probe(recording)
-    plan = video.plan(recording, info, tmp_path / "out.mp4", video.coding(tmp_path / "out.mp4", info), (64, 96))
+    plan = video.plan(
+        recording, info, tmp_path / "out.mp4", video.coding(tmp_path / "out.mp4", info), (64, 96)
+    )
     for _ in range(2):
         with pytest.raises(VSRError, match=f"{count} frames were restored, not 24"):
-            video.remake(plan, tmp_path / "out.mp4", lambda first: [np.zeros((64, 96, 3), np.uint8)] * (count - first))
+            video.remake(
+                plan,
+                tmp_path / "out.mp4",
+                lambda first: [np.zeros((64, 96, 3), np.uint8)] * (count - first),
+            )
     assert not list(tmp_path.iterdir())
 
 
@@ -70,7 +81,11 @@ def faster(info: video.VideoInfo) -> video.VideoInfo:
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize(("slow", "resumed"), [(99.0, [0, 7, 14]), (-1.0, [3, 10, 20])])
 def test_an_interrupted_video_resumes(
-    recording: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: float, resumed: list[int]
+    recording: Path,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    slow: float,
+    resumed: list[int],
 ) -> None:
     """After the last part of seven frames, or after the last frame if frames take long."""
     monkeypatch.setattr(remaking, "PART", 7)
@@ -95,7 +110,9 @@ def test_an_interrupted_video_resumes(
     for stop in (3, 10, 20):
         with pytest.raises(KeyboardInterrupt):
             video.remake(plan, target, until(stop), "network")
-        assert [path.name for path in tmp_path.glob(".*")] == ([".out.mp4.parts"] if resumed[0] or stop > 7 else [])
+        assert [path.name for path in tmp_path.glob(".*")] == (
+            [".out.mp4.parts"] if resumed[0] or stop > 7 else []
+        )
         assert not target.exists() and not list(tmp_path.glob(".*.parts/partial*"))
     video.remake(plan, target, until(99), "network")
     assert asked == [0, *resumed]
@@ -125,7 +142,13 @@ def test_a_part_that_a_crash_damaged_is_made_again(
     with av.open(part) as file:
         packet = max([*map(bytes, file.demux())][6:], key=len)
     before, after = part.read_bytes().split(packet)
-    part.write_bytes({"empty": b"", "cut": before, "zeros": before + packet[:5].ljust(len(packet), b"\0") + after}[damage])
+    part.write_bytes(
+        {
+            "empty": b"",
+            "cut": before,
+            "zeros": before + packet[:5].ljust(len(packet), b"\0") + after,
+        }[damage]
+    )
     remade(recording, tmp_path / "out.mp4")
     assert (tmp_path / "out.mp4").read_bytes() == (tmp_path / "undisturbed.mp4").read_bytes()
 
@@ -133,7 +156,11 @@ def test_a_part_that_a_crash_damaged_is_made_again(
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("number", "part", "left"),
-    [(signal.SIGHUP, 99, []), (signal.SIGTERM, 99, []), (signal.SIGINT, 7, ["", "000000.mkv", "made.json"])],
+    [
+        (signal.SIGHUP, 99, []),
+        (signal.SIGTERM, 99, []),
+        (signal.SIGINT, 7, ["", "000000.mkv", "made.json"]),
+    ],
 )
 def test_signals_leave_finished_parts_alone(
     recording: Path, tmp_path: Path, number: signal.Signals, part: int, left: list[str]
@@ -149,7 +176,15 @@ def test_signals_leave_finished_parts_alone(
         "   if i == 9: os.killpg(0, int(sys.argv[3]))\n   yield frame\n"
         " video.remake(plan, target, frames)\n"
     )
-    words = [sys.executable, "-c", program, recording, tmp_path / "out.mp4", str(int(number)), str(part)]
+    words = [
+        sys.executable,
+        "-c",
+        program,
+        recording,
+        tmp_path / "out.mp4",
+        str(int(number)),
+        str(part),
+    ]
     done = subprocess.run(words, capture_output=True, start_new_session=True)
     assert done.returncode == 128 + number, done.stderr.decode()
     assert sorted(tmp_path.rglob("*")) == [tmp_path / ".out.mp4.parts" / name for name in left]

@@ -33,7 +33,9 @@ from pipelines.support.errors import VSRError
 
 def run_ffmpeg(*arguments: object) -> None:
     subprocess.run(
-        [imageio_ffmpeg.get_ffmpeg_exe(), "-v", "error", "-y", *map(str, arguments)], check=True, stdin=subprocess.DEVNULL
+        [imageio_ffmpeg.get_ffmpeg_exe(), "-v", "error", "-y", *map(str, arguments)],
+        check=True,
+        stdin=subprocess.DEVNULL,
     )
 
 
@@ -48,7 +50,9 @@ def bars(count: int, height: int = 48, width: int = 64) -> list[np.ndarray]:
 def remade(source: Path, target: Path, frames: Iterable[np.ndarray], **how: Any) -> dict[str, Any]:
     """Remake a video with other frames, as `vsr restore` does."""
     info = video.probe(source)
-    plan = video.plan(source, info, target, video.coding(target, info, **how), (info.height, info.width))
+    plan = video.plan(
+        source, info, target, video.coding(target, info, **how), (info.height, info.width)
+    )
     return video.remake(plan, target, lambda first: itertools.islice(frames, first, None))
 
 
@@ -70,7 +74,9 @@ def with_sound(clip: Path) -> Path:
 def test_frames_come_back_in_order_and_colour(clip: Path) -> None:
     info = video.probe(clip)
     assert (info.width, info.height, info.fps, info.frames) == (64, 48, Fraction(30000, 1001), 24)
-    assert not info.variable and not info.has_audio and info.start == 0 and info.primaries == "bt709"
+    assert (
+        not info.variable and not info.has_audio and info.start == 0 and info.primaries == "bt709"
+    )
     decoded = list(video.decode(clip))
     assert len(decoded) == 24 and decoded[0].shape == (48, 64, 3) and decoded[0].dtype == np.uint8
     for found, given in zip(decoded, bars(24), strict=True):
@@ -98,13 +104,29 @@ def test_sound_is_copied(with_sound: Path, tmp_path: Path) -> None:
 
     def packets(path: Path) -> list[str]:
         run_ffmpeg("-i", path, "-map", "0:a", "-c", "copy", "-f", "framecrc", tmp_path / "list")
-        return [line.split(",")[5] for line in (tmp_path / "list").read_text().splitlines() if not line.startswith("#")]
+        return [
+            line.split(",")[5]
+            for line in (tmp_path / "list").read_text().splitlines()
+            if not line.startswith("#")
+        ]
 
     assert packets(tmp_path / "out.mp4") == packets(with_sound)
 
 
 def test_uncommon_sound_becomes_aac(clip: Path, tmp_path: Path) -> None:
-    run_ffmpeg("-i", clip, "-f", "lavfi", "-i", "sine=d=0.8", "-c:v", "copy", "-c:a", "pcm_s16le", tmp_path / "in.mkv")
+    run_ffmpeg(
+        "-i",
+        clip,
+        "-f",
+        "lavfi",
+        "-i",
+        "sine=d=0.8",
+        "-c:v",
+        "copy",
+        "-c:a",
+        "pcm_s16le",
+        tmp_path / "in.mkv",
+    )
     for suffix, codec in ((".mp4", "aac"), (".mkv", "pcm_s16le")):
         remade(tmp_path / "in.mkv", tmp_path / f"out{suffix}", bars(24))
         assert video.probe(tmp_path / f"out{suffix}").audio == (codec,)
@@ -112,7 +134,19 @@ def test_uncommon_sound_becomes_aac(clip: Path, tmp_path: Path) -> None:
 
 def test_late_picture_stays_late(clip: Path, tmp_path: Path) -> None:
     run_ffmpeg(
-        "-itsoffset", "0.5", "-i", clip, "-f", "lavfi", "-i", "sine=d=1.5", "-c:v", "copy", "-c:a", "aac", tmp_path / "late.mkv"
+        "-itsoffset",
+        "0.5",
+        "-i",
+        clip,
+        "-f",
+        "lavfi",
+        "-i",
+        "sine=d=1.5",
+        "-c:v",
+        "copy",
+        "-c:a",
+        "aac",
+        tmp_path / "late.mkv",
     )
     start = video.probe(tmp_path / "late.mkv").start
     assert abs(start - Fraction(1, 2)) < Fraction(1, 20)
@@ -123,7 +157,15 @@ def test_late_picture_stays_late(clip: Path, tmp_path: Path) -> None:
 
 def test_wide_pixels_stay_wide(clip: Path, tmp_path: Path) -> None:
     run_ffmpeg("-i", clip, "-vf", "setsar=16/11", tmp_path / "wide.mp4")
-    run_ffmpeg("-display_rotation", "90", "-i", tmp_path / "wide.mp4", "-c", "copy", tmp_path / "turned.mp4")
+    run_ffmpeg(
+        "-display_rotation",
+        "90",
+        "-i",
+        tmp_path / "wide.mp4",
+        "-c",
+        "copy",
+        tmp_path / "turned.mp4",
+    )
     for name, aspect in (("wide", Fraction(16, 11)), ("turned", Fraction(11, 16))):
         info = video.probe(tmp_path / f"{name}.mp4")
         assert info.pixel_aspect == aspect
@@ -146,7 +188,9 @@ def test_variable_rate_is_detected_and_keeps_every_frame(clip: Path, tmp_path: P
     assert sum(1 for _ in video.decode(tmp_path / "vfr.mp4")) == 24
     assert not video.probe(clip).variable
     corpus = params.Footage(kind="videos", source=str(tmp_path), split="test")
-    *frames, attributes = Ingest()(next(found for found in list_clips(corpus, tmp_path) if found.name == "vfr"))
+    *frames, attributes = Ingest()(
+        next(found for found in list_clips(corpus, tmp_path) if found.name == "vfr")
+    )
     assert isinstance(attributes, ClipAttributes) and sum(map(len, frames)) == 24  # type: ignore[arg-type]
     expected = [index * 1001 / 30000 + 0.4 * (index >= 10) for index in range(24)]
     assert attributes.parameters["timestamps"] == pytest.approx(expected, abs=1e-3)
@@ -158,7 +202,12 @@ def mend(error: VSRError, folder: Path) -> None:
     (command,) = re.findall("`(ffmpeg .*?)`", str(error))
     program, *arguments = shlex.split(command)
     assert program == "ffmpeg"
-    subprocess.run([imageio_ffmpeg.get_ffmpeg_exe(), "-v", "error", *arguments], cwd=folder, check=True, stdin=subprocess.DEVNULL)
+    subprocess.run(
+        [imageio_ffmpeg.get_ffmpeg_exe(), "-v", "error", *arguments],
+        cwd=folder,
+        check=True,
+        stdin=subprocess.DEVNULL,
+    )
 
 
 PLAIN = "testsrc=s=64x48:d=0.2"
@@ -168,20 +217,36 @@ PLAIN = "testsrc=s=64x48:d=0.2"
     ("name", "options", "reason"),
     [
         ("h264.mp4", ["-pix_fmt", "yuv420p10le"], r"10 bits per colour \(yuv420p10le\)"),
-        ("prores.mov", ["-c:v", "prores_ks", "-pix_fmt", "yuv422p10le"], r"10 bits per colour \(yuv422p10le\)"),
+        (
+            "prores.mov",
+            ["-c:v", "prores_ks", "-pix_fmt", "yuv422p10le"],
+            r"10 bits per colour \(yuv422p10le\)",
+        ),
         ("grey.mkv", ["-c:v", "ffv1", "-pix_fmt", "gray16le"], r"16 bits per colour \(gray16le\)"),
         ("deep.mov", ["-c:v", "png", "-pix_fmt", "rgb48be"], r"16 bits per colour \(rgb48be\)"),
         ("runs.mov", ["-c:v", "qtrle", "-pix_fmt", "argb"], r"transparency \(argb\)"),
         ("png.mov", ["-c:v", "png", "-pix_fmt", "ya8"], r"transparency \(ya8\)"),
-        ("4444.mov", ["-c:v", "prores_ks", "-profile:v", "4444", "-pix_fmt", "yuva444p10le"], r"transparency \(yuva444p1\dle\)"),
-        ("it's vp9.webm", ["-c:v", "libvpx-vp9", "-pix_fmt", "yuva420p"], r"transparency \(yuva420p\)"),
+        (
+            "4444.mov",
+            ["-c:v", "prores_ks", "-profile:v", "4444", "-pix_fmt", "yuva444p10le"],
+            r"transparency \(yuva444p1\dle\)",
+        ),
+        (
+            "it's vp9.webm",
+            ["-c:v", "libvpx-vp9", "-pix_fmt", "yuva420p"],
+            r"transparency \(yuva420p\)",
+        ),
     ],
 )
-def test_pixels_that_8_bit_rgb_cannot_hold(tmp_path: Path, name: str, options: list[str], reason: str) -> None:
+def test_pixels_that_8_bit_rgb_cannot_hold(
+    tmp_path: Path, name: str, options: list[str], reason: str
+) -> None:
     path = tmp_path / name
     clear = ",format=rgba,colorchannelmixer=aa=0.5" if "transparency" in reason else ""
     run_ffmpeg("-f", "lavfi", "-i", PLAIN + clear, *options, path)
-    with pytest.raises(VSRError, match=f"{re.escape(name)} has {reason}, frames .*: (convert|drop) it") as said:
+    with pytest.raises(
+        VSRError, match=f"{re.escape(name)} has {reason}, frames .*: (convert|drop) it"
+    ) as said:
         next(video.decode(path))
     mend(said.value, tmp_path)
     (made,) = tmp_path.glob("*_*.mkv")
@@ -199,7 +264,9 @@ def test_pixels_that_8_bit_rgb_cannot_hold(tmp_path: Path, name: str, options: l
         ("palette.mov", ["-c:v", "png", "-pix_fmt", "pal8"]),
     ],
 )
-def test_odd_sizes_and_8_bit_layouts_are_read(tmp_path: Path, name: str, options: list[str]) -> None:
+def test_odd_sizes_and_8_bit_layouts_are_read(
+    tmp_path: Path, name: str, options: list[str]
+) -> None:
     run_ffmpeg("-f", "lavfi", "-i", "testsrc=s=65x49:d=0.2", *options, tmp_path / name)
     info = video.probe(tmp_path / name)
     assert (info.width, info.height, info.frames, info.interlaced) == (65, 49, 5, False)
@@ -209,7 +276,9 @@ def test_odd_sizes_and_8_bit_layouts_are_read(tmp_path: Path, name: str, options
 def test_frames_that_change_size(tmp_path: Path) -> None:
     with (tmp_path / "joined.h264").open("wb") as joined:
         for size in ("64x48", "96x48"):
-            run_ffmpeg("-f", "lavfi", "-i", f"testsrc=s={size}:d=0.2", "-bf", 0, tmp_path / f"{size}.h264")
+            run_ffmpeg(
+                "-f", "lavfi", "-i", f"testsrc=s={size}:d=0.2", "-bf", 0, tmp_path / f"{size}.h264"
+            )
             joined.write((tmp_path / f"{size}.h264").read_bytes())
     run_ffmpeg("-i", tmp_path / "joined.h264", "-c", "copy", tmp_path / "joined.ts")
     with pytest.raises(VSRError, match=r"joined\.ts changes from 64x48 to 96x48"):
@@ -217,7 +286,9 @@ def test_frames_that_change_size(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("field", "interlaced"), [("tff", True), ("bff", True), (None, False)])
-def test_interlaced_files_are_recognised(tmp_path: Path, field: str | None, interlaced: bool) -> None:
+def test_interlaced_files_are_recognised(
+    tmp_path: Path, field: str | None, interlaced: bool
+) -> None:
     options = ["-flags", "+ilme+ildct", "-x264opts", f"{field}=1"] if field else []
     run_ffmpeg("-f", "lavfi", "-i", PLAIN, *options, tmp_path / "a.mp4")
     assert video.probe(tmp_path / "a.mp4").interlaced == interlaced
@@ -231,7 +302,13 @@ def test_untagged_colours_are_bt601(tmp_path: Path) -> None:
 
 RAMP = np.stack([np.full(64, 100.0), 30 + 3.0 * np.arange(64), 220 - 3.0 * np.arange(64)])
 """Levels of red, green and blue along a row."""
-TO_YCBCR = np.array([[0.299, 0.587, 0.114], [-0.299 / 1.772, -0.587 / 1.772, 0.5], [0.5, -0.587 / 1.402, -0.114 / 1.402]])
+TO_YCBCR = np.array(
+    [
+        [0.299, 0.587, 0.114],
+        [-0.299 / 1.772, -0.587 / 1.772, 0.5],
+        [0.5, -0.587 / 1.402, -0.114 / 1.402],
+    ]
+)
 """BT.601, for a full range."""
 
 
@@ -241,11 +318,24 @@ def test_chroma_is_read_where_it_lies(tmp_path: Path, codec: str, offset: float)
     luma, *chroma = TO_YCBCR @ RAMP
     planes = [
         np.tile(luma, 32),
-        *(np.tile(128 + np.interp(np.arange(0, 64, 2) + offset, np.arange(64), part), 16) for part in chroma),
+        *(
+            np.tile(128 + np.interp(np.arange(0, 64, 2) + offset, np.arange(64), part), 16)
+            for part in chroma
+        ),
     ]
     (tmp_path / "raw").write_bytes(np.concatenate(planes).round().astype(np.uint8).tobytes())
     tags = ["-color_range", "pc"]
-    raw = ["-f", "rawvideo", "-video_size", "64x32", "-pixel_format", "yuv420p", *tags, "-i", tmp_path / "raw"]
+    raw = [
+        "-f",
+        "rawvideo",
+        "-video_size",
+        "64x32",
+        "-pixel_format",
+        "yuv420p",
+        *tags,
+        "-i",
+        tmp_path / "raw",
+    ]
     run_ffmpeg(*raw, "-c:v", codec, "-q:v", 1, "-strict", -1, *tags, tmp_path / "a.mkv")
     (frame,) = video.decode(tmp_path / "a.mkv")
     difference = frame[16, 8:-8].astype(float).T - RAMP[:, 8:-8]
@@ -259,13 +349,19 @@ def test_chroma_is_written_above_the_left_pixel(tmp_path: Path) -> None:
         planes = next(file.decode(video=0)).to_ndarray().astype(float)
     for index, part in enumerate((TO_YCBCR @ RAMP)[1:]):
         found = planes[32 + 8 * index : 40 + 8 * index].reshape(16, 32)[8, 4:-4]
-        assert np.abs((found - 128 - 224 / 255 * part[8:-8:2]).mean()) < 0.3  # half a pixel is 0.5 levels or more
+        assert (
+            np.abs((found - 128 - 224 / 255 * part[8:-8:2]).mean()) < 0.3
+        )  # half a pixel is 0.5 levels or more
 
 
 @pytest.mark.parametrize("layout", [["-movflags", "+faststart"], [], "mkv"])
-def test_a_file_cut_anywhere_is_an_error(clip: Path, tmp_path: Path, layout: list[str] | str) -> None:
+def test_a_file_cut_anywhere_is_an_error(
+    clip: Path, tmp_path: Path, layout: list[str] | str
+) -> None:
     whole = tmp_path / ("whole.mkv" if layout == "mkv" else "whole.mp4")
-    run_ffmpeg("-i", clip, "-c", "copy", "-bitexact", *(layout if isinstance(layout, list) else []), whole)
+    run_ffmpeg(
+        "-i", clip, "-c", "copy", "-bitexact", *(layout if isinstance(layout, list) else []), whole
+    )
     data = whole.read_bytes()
     cut = whole.with_stem("cut")
     for part in (0, 0.2, 0.5, 0.7, 0.9, 0.97):
@@ -331,14 +427,18 @@ def test_videos_that_cannot_be_written(tmp_path: Path) -> None:
     assert not list(tmp_path.iterdir())
 
 
-def test_frames_are_made_while_earlier_ones_wait_for_ffmpeg(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_frames_are_made_while_earlier_ones_wait_for_ffmpeg(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     write, made = process.Sink.write, Event()
 
     def frames() -> Iterable[np.ndarray]:
         yield from bars(8)
         made.set()
 
-    monkeypatch.setattr(process.Sink, "write", lambda sink, frame: made.wait(60) and write(sink, frame))
+    monkeypatch.setattr(
+        process.Sink, "write", lambda sink, frame: made.wait(60) and write(sink, frame)
+    )
     video.encode(frames(), tmp_path / "late.mp4", 25)
     assert len(list(video.decode(tmp_path / "late.mp4"))) == 8
 
@@ -347,13 +447,20 @@ def test_frames_are_made_while_earlier_ones_wait_for_ffmpeg(tmp_path: Path, monk
 def test_a_full_disk_is_reported(tmp_path: Path) -> None:
     with pytest.raises(VSRError, match="disk is full"):
         noise = ffmpeg.input("color=s=64x64:d=1", f="lavfi")
-        process.feed(process.arguments_of(ffmpeg.output(noise, "/dev/full", format="rawvideo")), [], "out.mp4")
+        process.feed(
+            process.arguments_of(ffmpeg.output(noise, "/dev/full", format="rawvideo")),
+            [],
+            "out.mp4",
+        )
 
 
 def test_the_decoder_can_be_closed_early(clip: Path) -> None:
     def holders() -> int:
         processes = (psutil.Process(), *psutil.Process().children())
-        return sum(str(clip) in (*process.cmdline(), *(file.path for file in process.open_files())) for process in processes)
+        return sum(
+            str(clip) in (*process.cmdline(), *(file.path for file in process.open_files()))
+            for process in processes
+        )
 
     before, frames = holders(), video.decode(clip)
     next(frames)
@@ -377,6 +484,12 @@ def test_rational() -> None:
 def test_real_videos(shared_data: Path, name: str, frames: int, fps: Fraction) -> None:
     path = shared_data / f"video/{name}.mp4"
     info = video.probe(path)
-    assert (info.width, info.height, info.frames, info.fps, info.variable) == (1280, 720, frames, fps, False)
+    assert (info.width, info.height, info.frames, info.fps, info.variable) == (
+        1280,
+        720,
+        frames,
+        fps,
+        False,
+    )
     if name == "05_default_juggle":
         assert sum(1 for _ in video.decode(path)) == frames

@@ -20,7 +20,15 @@ from pipelines.metrics import luma, temporal
 from pipelines.params import Parallax
 from pipelines.support.errors import VSRError
 
-SPEC = Parallax(kind="parallax", source="pipelines/clips/parallax", seed=0, height=180, width=320, frames=8, clips={"test": 1})
+SPEC = Parallax(
+    kind="parallax",
+    source="pipelines/clips/parallax",
+    seed=0,
+    height=180,
+    width=320,
+    frames=8,
+    clips={"test": 1},
+)
 
 
 @pytest.fixture(scope="module")
@@ -29,7 +37,10 @@ def clip() -> list[np.ndarray]:
 
 
 def compressed(frames: list[np.ndarray], crf: int) -> list[np.ndarray]:
-    with codec.compress({"op": "x264", "crf": crf, "preset": "medium", "fps": 25}, frames) as (decoded, _):
+    with codec.compress({"op": "x264", "crf": crf, "preset": "medium", "fps": 25}, frames) as (
+        decoded,
+        _,
+    ):
         return list(decoded)
 
 
@@ -50,9 +61,16 @@ def test_equal_clips_and_falling_with_crf(clip: list[np.ndarray]) -> None:
 
 @pytest.mark.slow
 def test_equal_real_footage_and_falling_with_crf(shared_data: Path) -> None:
-    truth = [read_picture(path) for path in sorted((shared_data / "Vid4" / "GT" / "walk").glob("*.png"))[:6]]
+    truth = [
+        read_picture(path)
+        for path in sorted((shared_data / "Vid4" / "GT" / "walk").glob("*.png"))[:6]
+    ]
     values = [vmaf(truth, truth), *(vmaf(compressed(truth, crf), truth) for crf in (15, 25, 35))]
-    assert 97 <= values[0] <= 100 and values == sorted(values, reverse=True) and values[0] - values[-1] > 20
+    assert (
+        97 <= values[0] <= 100
+        and values == sorted(values, reverse=True)
+        and values[0] - values[-1] > 20
+    )
 
 
 @pytest.mark.parametrize("size", [(33, 33), (35, 64), (64, 47)])
@@ -73,9 +91,20 @@ def test_it_equals_ffmpegs_score_of_two_files(clip: list[np.ndarray], tmp_path: 
         (tmp_path / f"{name}.rgb").write_bytes(np.stack(frames).tobytes())
     given = ["-f", "rawvideo", "-pix_fmt", "rgb24", "-s", "320x180", "-i"]
     graph = "[0]format=yuv420p[a];[1]format=yuv420p[b];[a][b]libvmaf=log_fmt=json:log_path=log.json"
-    command = [imageio_ffmpeg.get_ffmpeg_exe(), "-v", "error", *given, "restored.rgb", *given, "truth.rgb"]
+    command = [
+        imageio_ffmpeg.get_ffmpeg_exe(),
+        "-v",
+        "error",
+        *given,
+        "restored.rgb",
+        *given,
+        "truth.rgb",
+    ]
     subprocess.run([*command, "-lavfi", graph, "-f", "null", "-"], cwd=tmp_path, check=True)
-    expected = [frame["metrics"]["vmaf"] for frame in json.loads((tmp_path / "log.json").read_text())["frames"]]
+    expected = [
+        frame["metrics"]["vmaf"]
+        for frame in json.loads((tmp_path / "log.json").read_text())["frames"]
+    ]
     measured = video.Vmaf(temporal.VMAF_MODEL)
     for one, other in zip(coded, clip, strict=True):
         measured.add(*(np.rint(luma(frame)).astype(np.uint8) for frame in (one, other)))
@@ -129,7 +158,10 @@ def test_frames_of_wrong_sizes() -> None:
 def test_an_unknown_model() -> None:
     frame = np.zeros((40, 50), np.uint8)
     measured = video.Vmaf("vmaf_v9")
-    with pytest.raises(VSRError, match="VMAF failed, ffmpeg says: could not load libvmaf model with version: vmaf_v9"):  # noqa: PT012
+    with pytest.raises(
+        VSRError,
+        match="VMAF failed, ffmpeg says: could not load libvmaf model with version: vmaf_v9",
+    ):  # noqa: PT012
         for _ in range(1000):
             measured.add(frame, frame)
         measured.finish()

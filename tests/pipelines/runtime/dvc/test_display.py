@@ -29,7 +29,13 @@ TRAIN, RESTORE, SCORE = (
     "restore@basicvsr_plusplus_metasr-parallax-bi_x2_5",
     "score@basicvsr_plusplus_metasr-parallax-bi_x2_5",
 )
-GRAPH = {"ingest@parallax": set(), TRAIN: {"ingest@parallax"}, RESTORE: {TRAIN}, SCORE: {RESTORE}, "report": {SCORE}}
+GRAPH = {
+    "ingest@parallax": set(),
+    TRAIN: {"ingest@parallax"},
+    RESTORE: {TRAIN},
+    SCORE: {RESTORE},
+    "report": {SCORE},
+}
 LABEL = SCORE.replace("@", " ").replace("-", " ")
 
 
@@ -47,10 +53,16 @@ def play(display: LineDisplay, clock: Clock) -> None:
     display.start(TRAIN)
     for minute in range(1, 121):
         clock.now += 60
-        display.line(TRAIN, f"step {minute * 5}/600  loss 0.01234  psnr 26.861  2.1 steps/s  {120 - minute}:00 left")
+        display.line(
+            TRAIN,
+            f"step {minute * 5}/600  loss 0.01234  psnr 26.861  2.1 steps/s  {120 - minute}:00 left",
+        )
         display.tick()
         if minute == 60:
-            display.line(TRAIN, "warning: at step 300 a deformable convolution samples 60 pixels away on average.")
+            display.line(
+                TRAIN,
+                "warning: at step 300 a deformable convolution samples 60 pixels away on average.",
+            )
             display.line(TRAIN, "step 301/600  loss 0.01234  psnr 26.861  2.1 steps/s  59:48 left")
     display.end(TRAIN, True)
     display.start(SCORE)
@@ -73,27 +85,51 @@ def test_progress_lines_are_recognised(capsys: pytest.CaptureFixture[str]) -> No
     log.log(8, {"loss": 0.5, "waiting": 0.0})
     assert [progress_of(line) for line in said] == [1.0]
     row = RunningStage(0)
-    row.update("step 301/600  loss 0.01234  psnr 26.861  2.1 steps/s  9:48 left", 10)  # resumed at step 300
-    assert (row.remaining(10, None), row.remaining(70, None), row.remaining(1000, None)) == (588, 528, 0)
+    row.update(
+        "step 301/600  loss 0.01234  psnr 26.861  2.1 steps/s  9:48 left", 10
+    )  # resumed at step 300
+    assert (row.remaining(10, None), row.remaining(70, None), row.remaining(1000, None)) == (
+        588,
+        528,
+        0,
+    )
     with Progress("degrade holidays bi_x4: a clip", 4) as progress:
         progress.clip()
     assert progress_of(capsys.readouterr().err.strip()) == 0.25
-    for other in ("resuming at step 20/200", "score a b: PSNR 1/2 dB", "error: 3/4 clips failed", ""):
+    for other in (
+        "resuming at step 20/200",
+        "score a b: PSNR 1/2 dB",
+        "error: 3/4 clips failed",
+        "",
+    ):
         assert progress_of(other) is None
 
 
-def test_without_a_terminal_there_is_a_line_at_start_and_end_and_every_minute(tmp_path: Path) -> None:
+def test_without_a_terminal_there_is_a_line_at_start_and_end_and_every_minute(
+    tmp_path: Path,
+) -> None:
     out, clock = io.StringIO(), Clock()
-    play(LineDisplay(GRAPH, {TRAIN, SCORE, "report"}, Times(tmp_path / "times.json"), 2, out, clock), clock)
+    play(
+        LineDisplay(GRAPH, {TRAIN, SCORE, "report"}, Times(tmp_path / "times.json"), 2, out, clock),
+        clock,
+    )
     lines = out.getvalue().splitlines()
     minutes = [line for line in lines if "; running: " in line]
-    assert len(minutes) == 120 and len(lines) == 120 + 3 + 3 + 3  # three stages start and end; three other lines
+    assert (
+        len(minutes) == 120 and len(lines) == 120 + 3 + 3 + 3
+    )  # three stages start and end; three other lines
     assert (
         minutes[29]
         == f"0 of 3 done, 2 waiting, more than 1 h 30 min left; running: {TRAIN} (step 150/600 loss 0.01234 psnr 26.861 2.1 steps/s 90:00 left)"
     )
-    assert f"[{TRAIN}] warning: at step 300 a deformable convolution samples 60 pixels away on average." in lines
-    assert f"[{TRAIN}] done in 2:00:00 (1 of 3): step 600/600 loss 0.01234 psnr 26.861 2.1 steps/s 0:00 left" in lines
+    assert (
+        f"[{TRAIN}] warning: at step 300 a deformable convolution samples 60 pixels away on average."
+        in lines
+    )
+    assert (
+        f"[{TRAIN}] done in 2:00:00 (1 of 3): step 600/600 loss 0.01234 psnr 26.861 2.1 steps/s 0:00 left"
+        in lines
+    )
     assert lines[-6:] == [
         f"[{SCORE}] started",
         f"[{SCORE}] {LABEL}: skipped consistency, needs a recipe that keeps all frames",
@@ -106,14 +142,23 @@ def test_without_a_terminal_there_is_a_line_at_start_and_end_and_every_minute(tm
 
 def test_the_first_of_a_kind_tells_how_long_the_others_take(tmp_path: Path) -> None:
     clock, out, trainings = Clock(), io.StringIO(), [f"train@{name}" for name in "abc"]
-    display = LineDisplay({name: set() for name in trainings}, {*trainings}, Times(tmp_path / "times.json"), 1, out, clock)
+    display = LineDisplay(
+        {name: set() for name in trainings},
+        {*trainings},
+        Times(tmp_path / "times.json"),
+        1,
+        out,
+        clock,
+    )
     for name in trainings[:2]:
         display.start(name)
         clock.now += 600
         display.tick()
         display.end(name, True)
     first, second = (line for line in out.getvalue().splitlines() if "; running: " in line)
-    assert first.startswith("0 of 3 done, 2 waiting; ") and second.startswith("1 of 3 done, 1 waiting, about 10 min left; ")
+    assert first.startswith("0 of 3 done, 2 waiting; ") and second.startswith(
+        "1 of 3 done, 1 waiting, about 10 min left; "
+    )
 
 
 def test_times_are_stored_for_the_next_run(tmp_path: Path) -> None:
@@ -134,25 +179,42 @@ def test_times_are_stored_for_the_next_run(tmp_path: Path) -> None:
 @pytest.mark.parametrize("width", [80, 200])
 def test_names_are_whole_in_the_table_of_a_terminal(tmp_path: Path, width: int) -> None:
     out, clock = io.StringIO(), Clock()
-    console = Console(file=out, width=width, height=24, force_terminal=True, color_system=None, legacy_windows=False)
+    console = Console(
+        file=out,
+        width=width,
+        height=24,
+        force_terminal=True,
+        color_system=None,
+        legacy_windows=False,
+    )
     times = Times(tmp_path / "times.json")
     times.record("restore@other-parallax-bi_x4", 90)
-    with TableDisplay(GRAPH, {TRAIN, RESTORE, SCORE, "report"}, times, 2, console, clock=clock) as display:
+    with TableDisplay(
+        GRAPH, {TRAIN, RESTORE, SCORE, "report"}, times, 2, console, clock=clock
+    ) as display:
         play(display, clock)
         display.start(RESTORE)
         clock.now += 30
         display.tick()
-        display.line(RESTORE, f"{RESTORE.replace('@', ' ').replace('-', ' ')}: 1/4 clips, 20 frames, 30 s")
+        display.line(
+            RESTORE, f"{RESTORE.replace('@', ' ').replace('-', ' ')}: 1/4 clips, 20 frames, 30 s"
+        )
         display.tick()
     lines = re.split(r"\r?\n|\r", re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", out.getvalue()))
     table = [line.rstrip() for line in lines]
-    assert max(map(len, table)) <= width or width < 120  # the terminal wraps the lines of stages, nothing cuts them
+    assert (
+        max(map(len, table)) <= width or width < 120
+    )  # the terminal wraps the lines of stages, nothing cuts them
     assert any(re.fullmatch(rf"{re.escape(RESTORE)} +0:30, 1:00 left", line) for line in table)
-    assert any(re.fullmatch(rf"{re.escape(RESTORE)} +0:30, 1:30 left", line) for line in table)  # from its progress
+    assert any(
+        re.fullmatch(rf"{re.escape(RESTORE)} +0:30, 1:30 left", line) for line in table
+    )  # from its progress
     assert any(line.endswith("1/4 clips, 20 frames, 0.7 frames/s") for line in table)
     done = next(line for line in table if line.startswith(f"✓ {SCORE}"))
     assert len(done) <= width and done.startswith(f"✓ {SCORE}  0:25  PSNR 28.56 dB")
-    assert "✗ report  0:00" in table and "3 of 4 done, 1 failed, 0 waiting, about 1 min left" in table
+    assert (
+        "✗ report  0:00" in table and "3 of 4 done, 1 failed, 0 waiting, about 1 min left" in table
+    )
     assert sum(line.startswith(f"✓ {TRAIN}") for line in table) == 1
 
 
@@ -164,9 +226,15 @@ def test_names_are_whole_in_the_table_of_a_terminal(tmp_path: Path, width: int) 
 def test_the_time_is_between_the_bounds_of_any_schedule(data: st.DataObject) -> None:
     """At most the total time, at least every chain of dependencies and an even share; exactly the total for one job."""
     names = [
-        f"{kind}@{index}" for index, kind in enumerate(data.draw(st.lists(st.sampled_from(["train", "measure"]), max_size=6)))
+        f"{kind}@{index}"
+        for index, kind in enumerate(
+            data.draw(st.lists(st.sampled_from(["train", "measure"]), max_size=6))
+        )
     ]
-    graph = {name: data.draw(st.sets(st.sampled_from(names[:place]))) if place else set() for place, name in enumerate(names)}
+    graph = {
+        name: data.draw(st.sets(st.sampled_from(names[:place]))) if place else set()
+        for place, name in enumerate(names)
+    }
     seconds = {name: data.draw(st.integers(0, 100)) for name in names}
     jobs = data.draw(st.integers(1, 3))
 
@@ -177,7 +245,9 @@ def test_the_time_is_between_the_bounds_of_any_schedule(data: st.DataObject) -> 
     assert max([total / jobs, *map(ends, names)]) <= found + 1e-9 and found <= total + 1e-9
     assert duration(graph, seconds, 1) == total
     assert duration(
-        {name: set() for name in names if name[0] == "m"}, {name: seconds[name] for name in names if name[0] == "m"}, 3
+        {name: set() for name in names if name[0] == "m"},
+        {name: seconds[name] for name in names if name[0] == "m"},
+        3,
     ) == sum(seconds[name] for name in names if name[0] == "m")
 
 
@@ -188,9 +258,16 @@ def test_durations_are_rounded() -> None:
 
 
 def test_the_summary_has_stages_methods_and_time(tmp_path: Path) -> None:
-    graph = {**GRAPH, "adopt@bicubic": set(), "restore_baseline@bicubic-parallax-bi_x4": {"adopt@bicubic"}}
+    graph = {
+        **GRAPH,
+        "adopt@bicubic": set(),
+        "restore_baseline@bicubic-parallax-bi_x4": {"adopt@bicubic"},
+    }
     times = Times(tmp_path / "times.json")
-    assert summary(graph, {SCORE, "report"}, times, 2)[-1] == "Estimated time: unknown, as no such stage has run here yet."
+    assert (
+        summary(graph, {SCORE, "report"}, times, 2)[-1]
+        == "Estimated time: unknown, as no such stage has run here yet."
+    )
     times.record("train@basicvsr_bi", 600)
     times.record(SCORE, 30)
     times.record("report", 3)
@@ -201,7 +278,10 @@ def test_the_summary_has_stages_methods_and_time(tmp_path: Path) -> None:
         "Methods to test: bicubic.",
         "Estimated time: more than 11 min (not counting 3 without an earlier run).",
     ]
-    assert summary(graph, {"report"}, times, 2) == ["1 stage to run: 1 report.", "Estimated time: 3 s."]
+    assert summary(graph, {"report"}, times, 2) == [
+        "1 stage to run: 1 report.",
+        "Estimated time: 3 s.",
+    ]
 
 
 ONE = "stages: {make: {cmd: 'python work.py', deps: [work.py], outs: [made]}}\n"
@@ -219,7 +299,9 @@ sys.exit(not repro(Path.cwd(), 2))
 
 
 @pytest.mark.slow
-def test_on_a_real_terminal(initialised: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_on_a_real_terminal(
+    initialised: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     """`vsr repro --dry` runs nothing; without it the table is drawn, and gone when it ends."""
     (tmp_path / "dvc.yaml").write_text(ONE)
     (tmp_path / "work.py").write_text(WORK)
@@ -250,7 +332,12 @@ def _on_terminal(command: list[str], where: Path, width: int = 80) -> str:
     """What a command writes to a terminal of that width."""
     ours, theirs = pty.openpty()
     termios.tcsetwinsize(theirs, (24, width))
-    options: dict[str, Any] = {"stdin": theirs, "stdout": theirs, "stderr": theirs, "close_fds": True}
+    options: dict[str, Any] = {
+        "stdin": theirs,
+        "stdout": theirs,
+        "stderr": theirs,
+        "close_fds": True,
+    }
     with subprocess.Popen(command, cwd=where, env=_environment(TERM="xterm"), **options) as process:
         os.close(theirs)
         read = b""

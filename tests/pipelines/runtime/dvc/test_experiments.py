@@ -51,7 +51,11 @@ def footage(source):
 
 def block(page, word):
     """The block of code of a page that has this word."""
-    (code,) = (code for code in re.findall(r"```\w+\n(.*?)```", (ROOT / page).read_text(), re.DOTALL) if word in code)
+    (code,) = (
+        code
+        for code in re.findall(r"```\w+\n(.*?)```", (ROOT / page).read_text(), re.DOTALL)
+        if word in code
+    )
     return code
 
 
@@ -68,7 +72,13 @@ def test_set_param_changes_the_named_values_and_no_others(tmp_path):
         "basicvsr.small_tuned.options.blocks": 5,  # behind an alias
         "basicvsr.small.training.optimiser.decay": 0.25,  # behind an alias behind a merge key
     }
-    project.run("dvc", "exp", "run", "code", *(f"-S{METHODS}:{key}={value}" for key, value in values.items()))
+    project.run(
+        "dvc",
+        "exp",
+        "run",
+        "code",
+        *(f"-S{METHODS}:{key}={value}" for key, value in values.items()),
+    )
     wanted = editing.values_of(before)
     wanted["basicvsr"]["small"]["options"]["channels"] = 32
     wanted["basicvsr"]["small_tuned"]["options"]["blocks"] = 5
@@ -81,16 +91,34 @@ def test_set_param_changes_the_named_values_and_no_others(tmp_path):
 @pytest.mark.slow
 def test_an_invalid_value_is_refused_before_it_is_queued(tmp_path):
     project = workspace(tmp_path)
-    said = project.run("dvc", "exp", "run", "--queue", "-S", f"{METHODS}:basicvsr.small.training.rate=fast", status=255)
+    said = project.run(
+        "dvc",
+        "exp",
+        "run",
+        "--queue",
+        "-S",
+        f"{METHODS}:basicvsr.small.training.rate=fast",
+        status=255,
+    )
     assert "basicvsr.small.training.rate" in said and "unexpected" not in said
-    assert project.run("git", "status", "--porcelain") == "" and "refs/exps" not in project.run("git", "show-ref")
+    assert project.run("git", "status", "--porcelain") == "" and "refs/exps" not in project.run(
+        "git", "show-ref"
+    )
 
 
 @pytest.mark.slow
 def test_a_value_that_an_unpatched_dvc_loses_is_refused(tmp_path):
     project = workspace(tmp_path)
     experiments.prepare(tmp_path, {experiments.NAME: "without_values"})
-    said = project.run(*UNPATCHED, "exp", "run", "code", "-S", f"{METHODS}:basicvsr.small.options.channels=32", status=255)
+    said = project.run(
+        *UNPATCHED,
+        "exp",
+        "run",
+        "code",
+        "-S",
+        f"{METHODS}:basicvsr.small.options.channels=32",
+        status=255,
+    )
     assert f"{METHODS} has aliases, and this DVC cannot set values behind them" in said
 
 
@@ -101,7 +129,10 @@ def test_a_temporary_experiment_reads_footage_that_git_does_not_track(source, tm
     video = film(project.root / source / "a.mp4", count=2)
     project.run("dvc", "exp", "run", "--temp", "--name", "trial", "ingest@mine")
     (reference,) = re.findall(r"refs/\S+/trial", project.run("git", "show-ref"))
-    assert "ingest@mine" in yaml.safe_load(project.run("git", "show", f"{reference}:dvc.lock"))["stages"]
+    assert (
+        "ingest@mine"
+        in yaml.safe_load(project.run("git", "show", f"{reference}:dvc.lock"))["stages"]
+    )
     assert "clips" not in project.run("git", "ls-tree", "--name-only", reference)
     assert video.is_file()
 
@@ -117,16 +148,35 @@ def copy_of(root, place):
 @pytest.mark.parametrize("place", ["tmpqueued", "standalone/tmpalone"])
 def test_all_relative_paths_lead_to_the_same_files_from_a_copy(place, tmp_path):
     root = tmp_path / "home" / "mine"
-    external = {"command": ["env/bin/python", "../tool/run.py", "--model=../../far/m.pth", "{output}"]}
+    external = {
+        "command": ["env/bin/python", "../tool/run.py", "--model=../../far/m.pth", "{output}"]
+    }
     workspace(
         root,
         corpora=footage("half [tracked]"),
         baselines={
-            "own": {"method": "bicubic", "profile": "published", "prior": "none", "weights": "../w.pth", "sha256": "a" * 64}
+            "own": {
+                "method": "bicubic",
+                "profile": "published",
+                "prior": "none",
+                "weights": "../w.pth",
+                "sha256": "a" * 64,
+            }
         },
-        externals={"run": external, "moved": {**external, "folder": "../repo"}, "made": {"results": "../made/{corpus}"}},
+        externals={
+            "run": external,
+            "moved": {**external, "folder": "../repo"},
+            "made": {"results": "../made/{corpus}"},
+        },
     )
-    files = ["half [tracked]/a.mp4", "half [tracked]/b.mp4", "env/bin/python", "../tool/run.py", "../../far/m.pth", "../w.pth"]
+    files = [
+        "half [tracked]/a.mp4",
+        "half [tracked]/b.mp4",
+        "env/bin/python",
+        "../tool/run.py",
+        "../../far/m.pth",
+        "../w.pth",
+    ]
     files += ["../repo/run.py", "../made/mine/a.mp4"]
     for file in files:
         (root / file).parent.mkdir(parents=True, exist_ok=True)
@@ -137,7 +187,11 @@ def test_all_relative_paths_lead_to_the_same_files_from_a_copy(place, tmp_path):
     for _ in range(2):
         experiments.prepare(copy, IN_EXPERIMENT)
     assert [(copy / file).read_text() for file in files] == files
-    assert project_at(copy).run("git", "status", "--porcelain") == project_at(root).run("git", "diff") == ""
+    assert (
+        project_at(copy).run("git", "status", "--porcelain")
+        == project_at(root).run("git", "diff")
+        == ""
+    )
 
 
 @pytest.mark.slow
@@ -146,7 +200,9 @@ def test_a_path_that_cannot_be_linked_is_refused_with_the_absolute_one(source, t
     root = tmp_path / "a/b/mine"
     workspace(root, corpora=footage(source))
     (root / source).mkdir()
-    with pytest.raises(VSRError, match=f"corpora.mine.source .* absolute path, {os.path.normpath(root / source)}"):
+    with pytest.raises(
+        VSRError, match=f"corpora.mine.source .* absolute path, {os.path.normpath(root / source)}"
+    ):
         experiments.prepare(copy_of(root, "tmpqueued"), IN_EXPERIMENT)
     assert not [path for path in (root / ".dvc").rglob("*") if path.is_symlink()]
 
@@ -156,7 +212,10 @@ def test_a_path_that_cannot_be_linked_is_refused_with_the_absolute_one(source, t
 def test_the_sweep_of_the_docs_shows_in_dvc_and_mlflow(tmp_path):
     entries = yaml.safe_load(block("docs/workspaces.md", "holidays:"))
     entries["tests"]["degradations"] = entries["degradations"] = ["bi_x4"]
-    suite = studies.shipped()["starter"].tree["suites"]["starter"] | {"methods": ["basicvsr_holidays"], "corpora": ["holidays"]}
+    suite = studies.shipped()["starter"].tree["suites"]["starter"] | {
+        "methods": ["basicvsr_holidays"],
+        "corpora": ["holidays"],
+    }
     project = workspace(tmp_path / "mine", **entries, suites={"mine": suite})
     for name in ("town", "beach"):
         film(tmp_path / "holidays" / f"{name}.mp4", count=5, size="128x128")
@@ -168,14 +227,20 @@ def test_the_sweep_of_the_docs_shows_in_dvc_and_mlflow(tmp_path):
     for command in commands("docs/workspaces.md", "--queue"):
         project.run(*command)
     rates = {"rate-1": "0.0003", "rate-2": "0.001", "rate-3": "0.01"}
-    rows = [row for row in csv.DictReader(project.run("dvc", "exp", "show", "--csv").splitlines()) if row["Experiment"] in rates]
+    rows = [
+        row
+        for row in csv.DictReader(project.run("dvc", "exp", "show", "--csv").splitlines())
+        if row["Experiment"] in rates
+    ]
     assert {row["Experiment"]: cell(row, "basicvsr.small.training.rate") for row in rows} == rates
     assert len({float(cell(row, "psnr")) for row in rows}) == 3
     with closing(sqlite3.connect(project.root / "mlflow.db")) as database:
         query = "SELECT tags.value, params.value FROM tags JOIN params USING (run_uuid) WHERE tags.key = ? AND params.key = ?"
         assert dict(database.execute(query, ("dvc.experiment", "training.rate"))) == rates
         assert not database.execute("SELECT * FROM registered_model_aliases").fetchall()
-    assert params.load(project.root / "params.yaml").methods["basicvsr"]["small"].training.rate == 1e-3
+    assert (
+        params.load(project.root / "params.yaml").methods["basicvsr"]["small"].training.rate == 1e-3
+    )
     assert "train@" not in project.run("dvc", "status")
 
 
@@ -210,8 +275,16 @@ def test_the_commands_of_the_docs_lose_nothing_of_two_people_with_one_remote(tmp
     for name in ("ann", "bob"):
         project_at(tmp_path).run("git", "clone", "--quiet", "origin", name)
     ann, bob = project_at(tmp_path / "ann"), project_at(tmp_path / "bob")
-    (push,) = (command for command in commands("infra/dvc/README.md", "dvc push") if command[:2] == ["dvc", "push"])
-    (collect,) = (command for command in commands("infra/dvc/README.md", "dvc gc") if command[:2] == ["dvc", "gc"])
+    (push,) = (
+        command
+        for command in commands("infra/dvc/README.md", "dvc push")
+        if command[:2] == ["dvc", "push"]
+    )
+    (collect,) = (
+        command
+        for command in commands("infra/dvc/README.md", "dvc gc")
+        if command[:2] == ["dvc", "gc"]
+    )
 
     for rate, branch in ((1, "fetched"), (2, "unknown")):
         train(bob, rate, branch=branch)
@@ -238,7 +311,19 @@ def test_the_commands_of_the_docs_lose_nothing_of_two_people_with_one_remote(tmp
 
 
 def test_no_block_of_code_deletes_from_a_remote():
-    pages = [*ROOT.glob("*.md"), ROOT / "Makefile", *(ROOT / "docs").rglob("*.md"), *(ROOT / "infra").rglob("*")]
-    lines = [line for page in pages if page.is_file() for line in page.read_text(errors="replace").splitlines()]
+    pages = [
+        *ROOT.glob("*.md"),
+        ROOT / "Makefile",
+        *(ROOT / "docs").rglob("*.md"),
+        *(ROOT / "infra").rglob("*"),
+    ]
+    lines = [
+        line
+        for page in pages
+        if page.is_file()
+        for line in page.read_text(errors="replace").splitlines()
+    ]
     collections = [found for line in lines for found in re.findall(r"dvc gc[^`#]*", line)]
-    assert collections and not [command for command in collections if re.search(r" (--cloud|-\w*c)\b", command)]
+    assert collections and not [
+        command for command in collections if re.search(r" (--cloud|-\w*c)\b", command)
+    ]

@@ -108,9 +108,15 @@ with translate_errors():
 
 
 def dvc(root: Path, *words: str) -> None:
-    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"  # the stages say `python`
+    path = (
+        f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"  # the stages say `python`
+    )
     subprocess.run(
-        [sys.executable, "-m", "dvc", *words], cwd=root, check=True, capture_output=True, env={**os.environ, "PATH": path}
+        [sys.executable, "-m", "dvc", *words],
+        cwd=root,
+        check=True,
+        capture_output=True,
+        env={**os.environ, "PATH": path},
     )
 
 
@@ -132,7 +138,9 @@ def root(initialised: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     return tmp_path
 
 
-def set_params(root: Path, one: int = 1, two: int = 2, degradations: tuple[str, ...] = ("x2", "x4")) -> None:
+def set_params(
+    root: Path, one: int = 1, two: int = 2, degradations: tuple[str, ...] = ("x2", "x4")
+) -> None:
     corpora = {"one": {"value": one}, "two": {"value": two}}
     params = {"corpora": corpora, "degradations": {name: {"scale": name} for name in degradations}}
     (root / "params.yaml").write_text(yaml.safe_dump(params))
@@ -145,7 +153,9 @@ def locked(root: Path) -> dict[str, object]:
 def test_the_run_key_is_of_all_that_the_result_depends_on(root: Path) -> None:
     (root / "hr_one").write_text("one")
     first = lineage.stage("degrade@one-x2", root)
-    assert first.inputs.keys() == {"hr_one"} and first.params == {"params.yaml": {"degradations.x2": {"scale": "x2"}}}
+    assert first.inputs.keys() == {"hr_one"} and first.params == {
+        "params.yaml": {"degradations.x2": {"scale": "x2"}}
+    }
     assert first.work.is_relative_to(root) and lineage.stage("degrade@one-x2", root) == first
     set_params(root, one=5, degradations=("x2", "x4", "x8"))  # nothing of this stage
     assert lineage.stage("degrade@one-x2", root).run_key == first.run_key
@@ -175,18 +185,25 @@ def test_what_was_edited_since_a_stage_began_is_told(root: Path) -> None:
     set_params(root, one=5, degradations=("x4",))
     with pytest.raises(VSRError, match="degrade@one-x2: dvc.yaml has no such stage"):
         lineage.verify(begun)
-    (root / "params.yaml").write_text("corpora: {one: {value: 1}}\ndegradations: {x2: {scale: {by: 3, of: x2}}}\n")
+    (root / "params.yaml").write_text(
+        "corpora: {one: {value: 1}}\ndegradations: {x2: {scale: {by: 3, of: x2}}}\n"
+    )
     (root / "hr_one").write_text("two")
     with pytest.raises(
-        VSRError, match="params.yaml: degradations.x2.scale was 'x2' and now is nothing, .*x2.scale.by was nothing and now is 3"
+        VSRError,
+        match="params.yaml: degradations.x2.scale was 'x2' and now is nothing, .*x2.scale.by was nothing and now is 3",
     ):
         lineage.verify(begun)
-    with pytest.raises(VSRError, match="and 1 more.* `dvc repro degrade@one-x2` runs with the old inputs"):
+    with pytest.raises(
+        VSRError, match="and 1 more.* `dvc repro degrade@one-x2` runs with the old inputs"
+    ):
         lineage.verify(begun)
     set_params(root)
     begun.work.mkdir(parents=True)
     (begun.work / "last.pt").touch()
-    with pytest.raises(VSRError, match=f"hr_one changed.* resumes the work in .vsr/work/{begun.run_key}"):
+    with pytest.raises(
+        VSRError, match=f"hr_one changed.* resumes the work in .vsr/work/{begun.run_key}"
+    ):
         lineage.verify(begun)
     (root / "hr_one").unlink()
     with pytest.raises(VSRError, match="hr_one is missing"):
@@ -216,7 +233,9 @@ def test_code_that_is_edited_while_a_stage_imports_it_is_told(root: Path) -> Non
     (root / "networks").mkdir()
     (root / "networks/mine.py").write_text("one = 1\n")
     fingerprints.write(root)
-    (root / "dvc.yaml").write_text(f"stages: {{make: {{cmd: 'true', deps: [{fingerprint}, work.py]}}}}\n")
+    (root / "dvc.yaml").write_text(
+        f"stages: {{make: {{cmd: 'true', deps: [{fingerprint}, work.py]}}}}\n"
+    )
     begun = lineage.stage("make", root)
     assert begun.inputs.keys() == {"work.py"}
     changed = (root / fingerprint).stat().st_mtime
@@ -250,7 +269,11 @@ def test_work_that_no_run_needs_is_removed(root: Path) -> None:
     for name in ("lr_one_x2", "lr_two_x2"):
         (root / name).write_text("x")
     assert [one.key for one in clean(root)] == [old.name]
-    assert {path.name for path in (root / ".vsr/work").iterdir()} == {begun[0].run_key, begun[2].run_key, lost.run_key}
+    assert {path.name for path in (root / ".vsr/work").iterdir()} == {
+        begun[0].run_key,
+        begun[2].run_key,
+        lost.run_key,
+    }
 
 
 @pytest.mark.slow
@@ -262,9 +285,14 @@ def test_a_second_command_waits_and_says_for_whom(root: Path) -> None:
     ]
     with workspace_lock.hold(root, "vsr repro first"):
         assert repro(root, 1, dry=True)  # only reads
-        process = subprocess.Popen(command, cwd=root, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        process = subprocess.Popen(
+            command, cwd=root, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+        )
         assert process.stderr
-        assert process.stderr.readline() == f"waiting for `vsr repro first` (process {os.getpid()}) to finish in this workspace\n"
+        assert (
+            process.stderr.readline()
+            == f"waiting for `vsr repro first` (process {os.getpid()}) to finish in this workspace\n"
+        )
         assert process.poll() is None and not (root / "dvc.lock").exists()
     said, _ = process.communicate(timeout=200)
     assert said.splitlines()[-1] == "True" and len(locked(root)) == 7
@@ -291,7 +319,9 @@ def test_what_a_remote_has_is_taken_from_it(
 
 
 @pytest.mark.slow
-def test_side_by_side_gives_the_lock_of_dvc_repro(root: Path, tmp_path_factory: pytest.TempPathFactory) -> None:
+def test_side_by_side_gives_the_lock_of_dvc_repro(
+    root: Path, tmp_path_factory: pytest.TempPathFactory
+) -> None:
     serial = tmp_path_factory.mktemp("serial") / "clone"
     shutil.copytree(root, serial)
     dvc(serial, "repro")
@@ -301,7 +331,9 @@ def test_side_by_side_gives_the_lock_of_dvc_repro(root: Path, tmp_path_factory: 
 
 
 @pytest.mark.slow
-def test_a_failed_stage_loses_only_its_dependents(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_failed_stage_loses_only_its_dependents(
+    root: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     set_params(root, two=13)
     assert not repro(root, jobs=2)
     said = capsys.readouterr().out
@@ -315,7 +347,9 @@ def test_a_failed_stage_loses_only_its_dependents(root: Path, capsys: pytest.Cap
 
 
 @pytest.mark.slow
-def test_only_what_is_stale_and_asked_for_runs(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_only_what_is_stale_and_asked_for_runs(
+    root: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert repro(root, jobs=2, targets=["degrade@one-x2"])
     assert set(locked(root)) == {"make@one", "degrade@one-x2"}
     assert repro(root, jobs=2)
@@ -327,9 +361,14 @@ def test_only_what_is_stale_and_asked_for_runs(root: Path, capsys: pytest.Captur
 
 
 @pytest.mark.slow
-def test_footage_that_is_missing_is_named_before_any_work(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_footage_that_is_missing_is_named_before_any_work(
+    root: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     (root / "dvc.yaml").write_text(GRAPH.replace("deps: [work.py]", "deps: [work.py, ../footage]"))
-    with pytest.raises(VSRError, match=r"^make@one needs \.\./footage, which does not exist: create it, or correct its path"):
+    with pytest.raises(
+        VSRError,
+        match=r"^make@one needs \.\./footage, which does not exist: create it, or correct its path",
+    ):
         repro(root, jobs=1)
     assert not capsys.readouterr().out and not (root / "dvc.lock").exists()
     (root.parent / "footage").touch()
@@ -345,7 +384,11 @@ def test_a_method_is_made_tested_and_shown_with_what_there_is(
     assert repro(root, jobs=2, targets=["first"])
     assert set(locked(root)) == {
         *("train@first", "measure@first", "report"),
-        *(f"{group}@first-{degradation}" for group in ("restore", "score") for degradation in ("x2", "x4")),
+        *(
+            f"{group}@first-{degradation}"
+            for group in ("restore", "score")
+            for degradation in ("x2", "x4")
+        ),
     }
     assert (root / "report").read_text() == "first\n" * 3
     capsys.readouterr()
@@ -353,7 +396,10 @@ def test_a_method_is_made_tested_and_shown_with_what_there_is(
     assert capsys.readouterr().out == "Everything is up to date.\n"
     (root / "report").unlink()
     assert repro(root, jobs=2, targets=["first", "train@second"])
-    assert (root / "report").read_text() == "first\n" * 3 and set(locked(root)) >= {"report", "train@second"}
+    assert (root / "report").read_text() == "first\n" * 3 and set(locked(root)) >= {
+        "report",
+        "train@second",
+    }
     assert not any(stage.startswith(("restore@second", "score@second")) for stage in locked(root))
     with pytest.raises(VSRError, match="unknown stage or method 'fist': did you mean 'first'"):
         repro(root, jobs=1, targets=["fist"])
@@ -363,7 +409,9 @@ def test_a_method_is_made_tested_and_shown_with_what_there_is(
 def test_changed_stages_are_those_of_dvc_status(root: Path) -> None:
     def compare() -> set[str]:
         command = [sys.executable, "-m", "dvc", "status", "--json"]
-        status = json.loads(subprocess.run(command, cwd=root, check=True, capture_output=True, text=True).stdout)
+        status = json.loads(
+            subprocess.run(command, cwd=root, check=True, capture_output=True, text=True).stdout
+        )
         with closing(StageGraph(root)) as graph:
             changed = graph.changed(graph.needs)
         assert changed == status.keys()
@@ -388,14 +436,26 @@ def test_a_lock_that_a_killed_dvc_left_incomplete(root: Path) -> None:
 
 def test_a_method_by_its_name_is_tested_where_a_suite_shows_it() -> None:
     def suite(method: str, *degradations: str) -> Suite:
-        return Suite(title="", methods=[method], corpora=["clips"], degradations=[*degradations], metrics=["psnr"])
+        return Suite(
+            title="",
+            methods=[method],
+            corpora=["clips"],
+            degradations=[*degradations],
+            metrics=["psnr"],
+        )
 
-    made, tests = ["train@first", "measure@first-clips"], [f"restore@first-clips-x{scale}" for scale in (2, 3, 4)]
+    made, tests = (
+        ["train@first", "measure@first-clips"],
+        [f"restore@first-clips-x{scale}" for scale in (2, 3, 4)],
+    )
     graph: Graph = {stage: set() for stage in (*made, *tests, "degrade@clips-x2", "report")}
     for suites, tested in (
         ([], tests),
         ([suite("second", "x2")], tests),
-        ([suite("first", "x2"), suite("first", "x2", "x4"), suite("second", "x3")], [tests[0], tests[2]]),
+        (
+            [suite("first", "x2"), suite("first", "x2", "x4"), suite("second", "x3")],
+            [tests[0], tests[2]],
+        ),
     ):
         assert _methods(graph, suites) == {"first": [*made, *tested]}
 
@@ -409,7 +469,9 @@ def test_nothing_runs_beside_a_measurement() -> None:
     assert _startable(both, ["measure@third"], 4) == []
 
 
-def test_an_interruption_ends_a_stage_that_is_starting(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interruption_ends_a_stage_that_is_starting(
+    root: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     script = "import pathlib, time; time.sleep(20); pathlib.Path('finished').touch()"
 
     def start(command: list[str], **options: Any) -> subprocess.Popen[str]:
@@ -422,7 +484,13 @@ def test_an_interruption_ends_a_stage_that_is_starting(root: Path, monkeypatch: 
     monkeypatch.setattr(subprocess, "Popen", start)
     shown = display({"make": set()}, {"make"}, Times(root / "times.json"), 1)
     with pytest.raises(KeyboardInterrupt), shown as lines, open(os.devnull) as lock:
-        _run({"make": set()}, {"make"}, 1, partial(_reproduce, root, os.environ, False, lock.fileno(), lines), lines)
+        _run(
+            {"make": set()},
+            {"make"},
+            1,
+            partial(_reproduce, root, os.environ, False, lock.fileno(), lines),
+            lines,
+        )
     assert not (root / "finished").exists()
 
 
@@ -433,7 +501,9 @@ def test_an_interruption_ends_a_stage_that_is_starting(root: Path, monkeypatch: 
     [(signal.SIGINT, False), (signal.SIGTERM, False), (signal.SIGTERM, True)],
     ids=["ctrl-c", "kill", "background"],
 )
-def test_an_interruption_ends_the_stages_that_run(root: Path, stop: signal.Signals, background: bool) -> None:
+def test_an_interruption_ends_the_stages_that_run(
+    root: Path, stop: signal.Signals, background: bool
+) -> None:
     """Only the command gets the signal. It interrupts its stages, which clean up, even if it ignores SIGINT as a script's background
     commands do."""
     (root / "work.py").write_text(SLOW)
@@ -445,7 +515,9 @@ def test_an_interruption_ends_the_stages_that_run(root: Path, stop: signal.Signa
     ]
     if background:
         command = ["sh", "-c", "trap '' INT; exec \"$@\"", "sh", *command]
-    with subprocess.Popen(command, cwd=root, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+    with subprocess.Popen(
+        command, cwd=root, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ) as process:
         while len(list(root.glob("working-*"))) < 2:
             assert process.poll() is None, process.stdout and process.stdout.read()
             time.sleep(0.05)
@@ -470,7 +542,9 @@ def test_the_next_command_waits_for_the_stages_of_a_killed_one(
         "-c",
         "from pathlib import Path; from pipelines.runtime.dvc.repro import repro; repro(Path.cwd(), 2)",
     ]
-    with subprocess.Popen(command, cwd=root, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+    with subprocess.Popen(
+        command, cwd=root, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ) as process:
         while len(list(root.glob("working-*"))) < 2:
             assert process.poll() is None, process.stdout and process.stdout.read()
             time.sleep(0.05)
@@ -480,7 +554,9 @@ def test_the_next_command_waits_for_the_stages_of_a_killed_one(
     assert (root / "report").read_text() == "one 1\ntwo 2\n"
 
 
-def test_a_stage_waits_until_a_killed_one_has_left_its_work_folder(root: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_a_stage_waits_until_a_killed_one_has_left_its_work_folder(
+    root: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
     (root / "hr_one").write_text("one")
     stage = lineage.stage("degrade@one-x2", root)
     code = (
@@ -488,17 +564,27 @@ def test_a_stage_waits_until_a_killed_one_has_left_its_work_folder(root: Path, c
         "stage = lineage.stage('degrade@one-x2', Path.cwd()); lineage.start_work(stage); print('working', flush=True)\n"
         "time.sleep(0.5); shutil.rmtree(stage.work); (stage.root / 'left').touch()"
     )
-    with subprocess.Popen([sys.executable, "-c", code], cwd=root, stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(
+        [sys.executable, "-c", code], cwd=root, stdout=subprocess.PIPE, text=True
+    ) as process:
         assert process.stdout and process.stdout.readline() == "working\n"
         lineage.start_work(stage)
-        assert capfd.readouterr().out == "degrade@one-x2: waiting for its previous process to clean up\n"
+        assert (
+            capfd.readouterr().out
+            == "degrade@one-x2: waiting for its previous process to clean up\n"
+        )
         assert (root / "left").exists() and lineage.stage_of(stage.work) == "degrade@one-x2"
 
 
 def test_a_lock_that_is_being_written_does_not_matter(root: Path) -> None:
     """DVC writes dvc.lock in place when another stage ends."""
     (root / "hr_one").write_text("one")
-    whole = yaml.safe_dump({"schema": "2.0", "stages": {"old": {"cmd": "true", "outs": [{"path": "old", "md5": "0" * 32}]}}})
+    whole = yaml.safe_dump(
+        {
+            "schema": "2.0",
+            "stages": {"old": {"cmd": "true", "outs": [{"path": "old", "md5": "0" * 32}]}},
+        }
+    )
     key = lineage.stage("degrade@one-x2", root).run_key
     for part in (whole[: len(whole) // 2], "schema: '2.0'\nstages: ["):
         lineage._defined.cache_clear()

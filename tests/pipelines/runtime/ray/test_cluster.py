@@ -39,18 +39,38 @@ def test_a_local_cluster_is_always_new_and_waits_for_no_agent() -> None:
         (Path(folder) / "ray").mkdir()
         (Path(folder) / "ray" / "ray_current_cluster").write_text("127.0.0.1:1")
         (Path(folder) / "sitecustomize.py").write_text(SLOW)
-        environment = {key: value for key, value in os.environ.items() if not key.startswith("RAY_")}
-        environment |= {"RAY_TMPDIR": folder, "VSR_WORKERS": "1", "PYTHONPATH": f"{folder}{os.pathsep}{os.environ['PYTHONPATH']}"}
-        done = subprocess.run([sys.executable, "-c", SCRIPT], env=environment, capture_output=True, text=True, timeout=300)
+        environment = {
+            key: value for key, value in os.environ.items() if not key.startswith("RAY_")
+        }
+        environment |= {
+            "RAY_TMPDIR": folder,
+            "VSR_WORKERS": "1",
+            "PYTHONPATH": f"{folder}{os.pathsep}{os.environ['PYTHONPATH']}",
+        }
+        done = subprocess.run(
+            [sys.executable, "-c", SCRIPT],
+            env=environment,
+            capture_output=True,
+            text=True,
+            timeout=300,
+        )
     assert done.returncode == 0 and done.stdout == "1.0 1 1\n", done
 
 
 def test_a_local_cluster_listens_on_loopback_only(cluster: None) -> None:
     worker = psutil.Process(ray.get(ray.remote(lambda: os.getpid()).remote()))
-    services = [child for child in psutil.Process().children(recursive=True) if child.name() in ("raylet", "gcs_server")]
+    services = [
+        child
+        for child in psutil.Process().children(recursive=True)
+        if child.name() in ("raylet", "gcs_server")
+    ]
     assert len(services) == 2
     for process in (worker, *services):
-        addresses = {port.laddr.ip for port in process.net_connections("tcp") if port.status == psutil.CONN_LISTEN}
+        addresses = {
+            port.laddr.ip
+            for port in process.net_connections("tcp")
+            if port.status == psutil.CONN_LISTEN
+        }
         assert {address.removeprefix("::ffff:") for address in addresses} == {"127.0.0.1"}, process
 
 
@@ -73,8 +93,16 @@ else:
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize(("gpus", "says"), [("1", "0 False\n"), ("0", "None True\n")])
 def test_a_function_runs_on_a_gpu_of_the_cluster_or_else_here(gpus: str, says: str) -> None:
-    environment = {key: value for key, value in os.environ.items() if not key.startswith(("RAY_", "CUDA_"))}
-    done = subprocess.run([sys.executable, "-c", ON_GPU, gpus], env=environment, capture_output=True, text=True, timeout=300)
+    environment = {
+        key: value for key, value in os.environ.items() if not key.startswith(("RAY_", "CUDA_"))
+    }
+    done = subprocess.run(
+        [sys.executable, "-c", ON_GPU, gpus],
+        env=environment,
+        capture_output=True,
+        text=True,
+        timeout=300,
+    )
     assert done.returncode == 0 and done.stdout == says, done
 
 
@@ -94,11 +122,23 @@ with translate_errors(), connect():
 
 @pytest.mark.parametrize("name", ["raylet", pytest.param("gcs_server", marks=pytest.mark.long)])
 def test_a_killed_service_is_reported_and_no_process_stays(name: str) -> None:
-    environment = {key: value for key, value in os.environ.items() if not key.startswith("RAY_")} | {"VSR_WORKERS": "1"}
-    done = subprocess.run([sys.executable, "-c", WAITING, name], env=environment, capture_output=True, text=True, timeout=100)
+    environment = {
+        key: value for key, value in os.environ.items() if not key.startswith("RAY_")
+    } | {"VSR_WORKERS": "1"}
+    done = subprocess.run(
+        [sys.executable, "-c", WAITING, name],
+        env=environment,
+        capture_output=True,
+        text=True,
+        timeout=100,
+    )
     said = done.stderr.splitlines()  # Ray shows the end of its own log before
-    assert done.returncode == 1 and said[-1].startswith(f"error: Ray's process {name} died on this machine"), done
-    assert not [pid for pid in map(int, done.stdout.splitlines()[0].split()) if psutil.pid_exists(pid)]
+    assert done.returncode == 1 and said[-1].startswith(
+        f"error: Ray's process {name} died on this machine"
+    ), done
+    assert not [
+        pid for pid in map(int, done.stdout.splitlines()[0].split()) if psutil.pid_exists(pid)
+    ]
 
 
 def test_a_cluster_of_another_version_is_told(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -81,7 +81,11 @@ def test_files_come_from_the_remote_or_else_from_the_driver(
     assert copied() == (DATA, len(DATA))
 
     get = dvc_remote._get
-    monkeypatch.setattr(dvc_remote, "_get", lambda address, start, end: get(address, start, end if start < 2**21 else 2**30))
+    monkeypatch.setattr(
+        dvc_remote,
+        "_get",
+        lambda address, start, end: get(address, start, end if start < 2**21 else 2**30),
+    )
     assert copied() == (DATA, 2**21)  # the answer to the third request was too short
 
     monkeypatch.setattr(dvc_remote, "_get", get)
@@ -98,12 +102,18 @@ def test_files_come_from_the_remote_or_else_from_the_driver(
     assert dvc_remote.signed_address(file, root) is None  # DVC has not hashed it
 
 
-def test_the_doctor_asks_every_node_for_the_remote(cluster: None, s3_server: Any, root: Path) -> None:
+def test_the_doctor_asks_every_node_for_the_remote(
+    cluster: None, s3_server: Any, root: Path
+) -> None:
     address = dvc_remote.trial_address(root)
     assert address and cluster_trial._remote_check(ray.nodes(), address).ok
     s3_server.stop()
     check = cluster_trial._remote_check(ray.nodes(), address)
-    assert not check.ok and not check.needed and f"not reached from {ray.nodes()[0]['NodeManagerHostname']} (" in check.found
+    assert (
+        not check.ok
+        and not check.needed
+        and f"not reached from {ray.nodes()[0]['NodeManagerHostname']} (" in check.found
+    )
 
 
 def test_without_keys_there_is_no_address(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -117,7 +127,12 @@ def test_without_keys_there_is_no_address(root: Path, monkeypatch: pytest.Monkey
 
 def test_remotes_without_addresses(root: Path, tmp_path: Path) -> None:
     file = root / "data" / "clips.arrow"
-    for settings in (f"[core]\n    remote = folder\n['remote \"folder\"']\n    url = {tmp_path}\n", ""):
+    for settings in (
+        f"[core]\n    remote = folder\n['remote \"folder\"']\n    url = {tmp_path}\n",
+        "",
+    ):
         (root / ".dvc" / "config").write_text(settings)
         dvc_remote._remote.cache_clear()
-        assert dvc_remote.signed_address(file, root) is None and dvc_remote.trial_address(root) is None
+        assert (
+            dvc_remote.signed_address(file, root) is None and dvc_remote.trial_address(root) is None
+        )

@@ -14,7 +14,9 @@ import psutil
 import pytest
 import ray
 from ray._common.utils import get_system_memory
-from ray._private.utils import get_used_memory  # as Ray's monitor counts, of the host or of its cgroup
+from ray._private.utils import (
+    get_used_memory,  # as Ray's monitor counts, of the host or of its cgroup
+)
 
 from pipelines.clips.store import ClipAttributes, Frame, Store
 from pipelines.runtime.ray import pool, store_builder
@@ -41,7 +43,13 @@ def limit() -> Iterator[int]:
         patch.setenv("RAY_memory_monitor_refresh_ms", "50")
         with forked_workers():
             with local_ray():
-                ray.init("local", num_cpus=2, object_store_memory=80 * 2**20, include_dashboard=False, log_to_driver=False)
+                ray.init(
+                    "local",
+                    num_cpus=2,
+                    object_store_memory=80 * 2**20,
+                    include_dashboard=False,
+                    log_to_driver=False,
+                )
             yield used + ROOM
             ray.shutdown()
 
@@ -91,7 +99,9 @@ def _fair(folder: Path, limit: int) -> Iterator[None]:
         yield
     finally:
         if (folder / "full").exists():
-            pytest.skip("Ray's memory monitor does not see the memory of its workers on this machine")
+            pytest.skip(
+                "Ray's memory monitor does not see the memory of its workers on this machine"
+            )
         for _ in range(50):
             if get_used_memory() < limit - ROOM // 4:
                 break
@@ -100,12 +110,21 @@ def _fair(folder: Path, limit: int) -> Iterator[None]:
             pytest.skip("other programs have taken the memory meanwhile")
 
 
-def test_all_clips_finish_with_fewer_workers(tmp_path: Path, limit: int, capsys: pytest.CaptureFixture[str]) -> None:
+def test_all_clips_finish_with_fewer_workers(
+    tmp_path: Path, limit: int, capsys: pytest.CaptureFixture[str]
+) -> None:
     jobs = {f"clip{seed}": {"seed": seed, "folder": tmp_path} for seed in range(4)}
     with _fair(tmp_path, limit):
-        store_builder.build(jobs, Greedy, {"out": (tmp_path / "store", None)}, tmp_path / "work", label="paint")
+        store_builder.build(
+            jobs, Greedy, {"out": (tmp_path / "store", None)}, tmp_path / "work", label="paint"
+        )
     assert list(tmp_path.glob("run-*")), "no worker was killed"
-    assert capsys.readouterr().err.count("paint: memory is low: continuing with 1 instead of 2 workers") == 1
+    assert (
+        capsys.readouterr().err.count(
+            "paint: memory is low: continuing with 1 instead of 2 workers"
+        )
+        == 1
+    )
     store = Store(tmp_path / "store")
     assert list(store.clips) == list(jobs)
     for seed, clip in enumerate(jobs):
@@ -114,7 +133,9 @@ def test_all_clips_finish_with_fewer_workers(tmp_path: Path, limit: int, capsys:
         np.testing.assert_array_equal(store.read(clip), np.stack(frames))
 
 
-def test_a_clip_that_never_fits_fails(tmp_path: Path, limit: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_clip_that_never_fits_fails(
+    tmp_path: Path, limit: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(pool, "_MAX_ATTEMPTS", 2)
     jobs = {"large": {"seed": 0, "folder": tmp_path, "always": True}}
     (tmp_path / "met").touch()
@@ -123,5 +144,7 @@ def test_a_clip_that_never_fits_fails(tmp_path: Path, limit: int, monkeypatch: p
         r"\([\d.]+ of [\d.]+ GB were in use\): close other programs, run fewer stages"
     )
     with _fair(tmp_path, limit), pytest.raises(VSRError, match=told):
-        store_builder.build(jobs, Greedy, {"out": (tmp_path / "store", None)}, tmp_path / "work", label="paint")
+        store_builder.build(
+            jobs, Greedy, {"out": (tmp_path / "store", None)}, tmp_path / "work", label="paint"
+        )
     assert len(list(tmp_path.glob("run-*"))) == 2

@@ -36,9 +36,13 @@ from tests.support.tiny_workspace import tiny
 
 pytestmark = pytest.mark.slow
 
-ray.cloudpickle.register_pickle_by_value(sys.modules[__name__])  # nodes do not have the tests on their path
+ray.cloudpickle.register_pickle_by_value(
+    sys.modules[__name__]
+)  # nodes do not have the tests on their path
 RECIPE = moving.training(batch=2)
-blind = pytest.mark.skipif(not two_nodes.blinds(), reason="needs the right to hide folders from a process")
+blind = pytest.mark.skipif(
+    not two_nodes.blinds(), reason="needs the right to hide folders from a process"
+)
 
 
 def task(folder: Path, network: str = "basicvsr") -> partial[trainer.Task]:
@@ -63,9 +67,15 @@ def both_nodes() -> Iterator[None]:
 
 def driven(drive: Callable[[Path], None], folder: Path, environment: dict[str, str]) -> str:
     """Call a function of this module in a process with this environment; gives what it prints."""
-    command = [sys.executable, "-c", f"from {__name__} import *; {drive.__name__}(Path({str(folder)!r}))"]
+    command = [
+        sys.executable,
+        "-c",
+        f"from {__name__} import *; {drive.__name__}(Path({str(folder)!r}))",
+    ]
     there = {**os.environ, **environment}
-    done = subprocess.run(command, env=there, cwd=folder, capture_output=True, text=True, timeout=1000)
+    done = subprocess.run(
+        command, env=there, cwd=folder, capture_output=True, text=True, timeout=1000
+    )
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -74,15 +84,25 @@ def drive(folder: Path) -> None:
     """Degrade on the second node, then train on both; the driver of a stage."""
     hr = Store(folder / "hr")
     with both_nodes():
-        here = ray.util.scheduling_strategies.NodeAffinitySchedulingStrategy(driver.Driver.this().node, soft=False)
+        here = ray.util.scheduling_strategies.NodeAffinitySchedulingStrategy(
+            driver.Driver.this().node, soft=False
+        )
         busy = ray.remote(Busy).options(num_cpus=1, scheduling_strategy=here).remote()
         ray.get(busy.is_there.remote())  # type: ignore[attr-defined]
         recipe = partial(recipes.Degrade, params.load().recipes["bi_x4"], "bi_x4")
         jobs = {clip: recipes.ClipJob(hr.path, clip) for clip in hr.clips}
-        store_builder.build(jobs, recipe, {"lr": (folder / "lr", None)}, folder / "work", label="degrade")
+        store_builder.build(
+            jobs, recipe, {"lr": (folder / "lr", None)}, folder / "work", label="degrade"
+        )
         ray.kill(busy)
         params.ROOT = folder  # the workspace, with the user's own network
-        trainer.run(task(folder, "mine"), RECIPE, name="training", storage=folder, workers=trainer.Workers(2, 1, False))
+        trainer.run(
+            task(folder, "mine"),
+            RECIPE,
+            name="training",
+            storage=folder,
+            workers=trainer.Workers(2, 1, False),
+        )
 
 
 @blind
@@ -92,17 +112,23 @@ def test_workers_that_see_no_disk_of_the_driver(tmp_path: Path) -> None:
     hr = moving.hr_store(tmp_path / "hr")
     (tmp_path / "networks").mkdir()
     imports = "from models.basicvsr import BasicVSR\nfrom models.common.registry import register\n"
-    (tmp_path / "networks/mine.py").write_text(f'{imports}@register("mine")\nclass Mine(BasicVSR): ...\n')
+    (tmp_path / "networks/mine.py").write_text(
+        f'{imports}@register("mine")\nclass Mine(BasicVSR): ...\n'
+    )
     with two_nodes.nodes(tmp_path) as environment:
         driven(drive, tmp_path, environment)
         kept = {path.name for path in Path(environment["NODES"], "second", "tmp").rglob("*.arrow")}
-    assert kept == {"clips-00000.arrow"} and MANIFEST in {path.name for path in (tmp_path / "lr").iterdir()}
+    assert kept == {"clips-00000.arrow"} and MANIFEST in {
+        path.name for path in (tmp_path / "lr").iterdir()
+    }
     made, worker = Store(tmp_path / "lr"), recipes.Degrade(params.load().recipes["bi_x4"], "bi_x4")
     for clip in hr.clips:
         *frames, attributes = worker(recipes.ClipJob(hr.path, clip))
         assert made.clips[clip].attributes == attributes
         wanted = [frame["rgb"] for batch in frames for frame in batch]  # type: ignore[union-attr]
-        assert [frame.tobytes() for frame in made.frames(clip)] == [frame.tobytes() for frame in wanted]
+        assert [frame.tobytes() for frame in made.frames(clip)] == [
+            frame.tobytes() for frame in wanted
+        ]
     learnt, alone = load(tmp_path / "training" / "final.pt"), fit(task(tmp_path)(), RECIPE)
     assert learnt["step"] == RECIPE.iterations
     for key, value in final_weights(alone).items():
@@ -127,7 +153,9 @@ def lose_a_node(folder: Path) -> None:
     ray.cloudpickle.register_pickle_by_value(sys.modules[Line.__module__])
     with both_nodes():
         build = partial(make, folder, kind=Deserted, second=int(os.environ["SECOND"]))
-        trainer.run(build, SCHEDULE, name="line", storage=folder, workers=trainer.Workers(2, 1, False))
+        trainer.run(
+            build, SCHEDULE, name="line", storage=folder, workers=trainer.Workers(2, 1, False)
+        )
 
 
 @blind
@@ -136,9 +164,14 @@ def lose_a_node(folder: Path) -> None:
 def test_a_training_goes_on_without_a_lost_node(tmp_path: Path) -> None:
     with two_nodes.nodes(tmp_path) as environment:
         said = driven(lose_a_node, tmp_path, environment)
-    assert "resuming from the last checkpoint with 1 instead of 2 workers" in said and "resuming at step 4/12" in said
+    assert (
+        "resuming from the last checkpoint with 1 instead of 2 workers" in said
+        and "resuming at step 4/12" in said
+    )
     for key, value in final_weights(fit(make(tmp_path), SCHEDULE)).items():
-        torch.testing.assert_close(final_weights(load(tmp_path / "line" / "final.pt"))[key], value, rtol=1e-4, atol=1e-5)
+        torch.testing.assert_close(
+            final_weights(load(tmp_path / "line" / "final.pt"))[key], value, rtol=1e-4, atol=1e-5
+        )
 
 
 def guided(params: dict[str, Any]) -> None:
@@ -168,7 +201,9 @@ def test_stages_leave_the_bytes_of_one_node(tmp_path: Path) -> None:
     assert two.locked() == one.locked() and two.runs() == one.runs()
 
 
-def _repro(project: Project, cpus: tuple[int, int], stages: tuple[str, ...], environment: dict[str, str]) -> None:
+def _repro(
+    project: Project, cpus: tuple[int, int], stages: tuple[str, ...], environment: dict[str, str]
+) -> None:
     with two_nodes.nodes(project.root, cpus) as there:
         _wait(there)
         said = project.run("vsr", "repro", *stages, **environment, **there)
@@ -178,7 +213,13 @@ def _repro(project: Project, cpus: tuple[int, int], stages: tuple[str, ...], env
 def _wait(there: dict[str, str]) -> None:
     """Until both nodes are there."""
     script = "import ray, time; ray.init(log_to_driver=False)\nwhile len(ray.nodes()) < 2: time.sleep(0.1)"
-    subprocess.run([sys.executable, "-c", script], env={**os.environ, **there}, check=True, capture_output=True, timeout=1000)
+    subprocess.run(
+        [sys.executable, "-c", script],
+        env={**os.environ, **there},
+        check=True,
+        capture_output=True,
+        timeout=1000,
+    )
 
 
 def fetched(path: Path, size: int) -> Iterator[bytes]:
@@ -200,7 +241,9 @@ def test_copies_make_room_for_others(tmp_path: Path, monkeypatch: pytest.MonkeyP
         path.write_bytes(path.name.encode() * 100)
     a, b = asked(cache, paths[0]), asked(cache, paths[1])
     os.utime(a.parent, (1, 1))
-    assert asked(cache, paths[0]) == a and a.read_bytes() == b"a" * 100  # used again, and so the last to go
+    assert (
+        asked(cache, paths[0]) == a and a.read_bytes() == b"a" * 100
+    )  # used again, and so the last to go
     os.utime(b.parent, (1, 1))
     c = asked(cache, paths[2])
     assert a.is_file() and c.is_file() and not b.exists()
@@ -211,7 +254,8 @@ def test_copies_make_room_for_others(tmp_path: Path, monkeypatch: pytest.MonkeyP
     assert [each.name for each in asked(cache, tmp_path / "model").iterdir()] == ["config.json"]
     (tmp_path / "large").write_bytes(bytes(251))
     with pytest.raises(
-        VSRError, match=r"large has 2\.51e-07 GB, but the file cache of this node holds only 2\.5e-07 GB: increase VSR_NODE_CACHE"
+        VSRError,
+        match=r"large has 2\.51e-07 GB, but the file cache of this node holds only 2\.5e-07 GB: increase VSR_NODE_CACHE",
     ):
         asked(cache, tmp_path / "large")
     assert driver.inspect(tmp_path / "nothing") is None
@@ -227,7 +271,11 @@ def test_copies_that_another_process_is_about_to_open_stay(tmp_path: Path) -> No
         "print(asked(file_cache.Cache(Path('node'), 100), Path('a').resolve()), flush=True); sys.stdin.read()"
     )
     with subprocess.Popen(
-        [sys.executable, "-c", script], cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        [sys.executable, "-c", script],
+        cwd=tmp_path,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
     ) as other:
         assert other.stdout
         a = tmp_path / other.stdout.readline().strip()
@@ -239,14 +287,19 @@ def test_copies_that_another_process_is_about_to_open_stay(tmp_path: Path) -> No
     assert not a.exists() and b.exists() and c.exists()  # this process may not have opened b yet
 
 
-def test_a_damaged_copy_of_a_store_is_removed_and_not_the_store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_damaged_copy_of_a_store_is_removed_and_not_the_store(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     hr = moving.hr_store(tmp_path / "hr")
     (tmp_path / "node").mkdir()
     monkeypatch.setattr(files, "_remote", Copied(file_cache.Cache(tmp_path / "node", 2**30)))
     far = Store(hr.path)
     copy = files.local(hr.path / "clips-00000.arrow")
     copy.unlink()
-    with pytest.raises(VSRError, match=f"the copy of {hr.path}/clips-00000.arrow on .*: remove {copy.parent} there and run"):
+    with pytest.raises(
+        VSRError,
+        match=f"the copy of {hr.path}/clips-00000.arrow on .*: remove {copy.parent} there and run",
+    ):
         far.frame("a", 0)
 
 
@@ -275,7 +328,9 @@ class Copied:
         return path.read_bytes()[:count]
 
 
-def test_a_store_elsewhere_keeps_few_shards_open(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_store_elsewhere_keeps_few_shards_open(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("pipelines.clips.storage.writing.SHARD_BYTES", 1)
     monkeypatch.setattr("pipelines.clips.store._MAX_OPEN", 2)
     hr = moving.hr_store(tmp_path / "hr")

@@ -32,7 +32,9 @@ class Stopping(Inner):
 
     def summary(self, found: list[float], step: int) -> tuple[Metrics, Images]:
         if step == 4:
-            os.environ["MLFLOW_HTTP_REQUEST_MAX_RETRIES"] = "0"  # of this worker, which would wait for seconds
+            os.environ["MLFLOW_HTTP_REQUEST_MAX_RETRIES"] = (
+                "0"  # of this worker, which would wait for seconds
+            )
             os.killpg(self.group, signal.SIGKILL)
         return {"sum": float(np.mean(found))}, {"view": np.full((4, 4, 3), step, np.uint8)}
 
@@ -43,21 +45,34 @@ def stopping(folder: Path, group: int) -> Stopping:
     return task
 
 
-def test_a_training_outlives_its_server(cluster: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_training_outlives_its_server(
+    cluster: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """All that it had to say is there in the end, once and in order, as if the server had always answered."""
     port, said = free_port(), list[str]()
     monkeypatch.setenv("MLFLOW_TRACKING_URI", f"http://127.0.0.1:{port}")
     monkeypatch.setenv("MLFLOW_HTTP_REQUEST_MAX_RETRIES", "0")
-    arguments: dict[str, Any] = {"name": "run", "storage": tmp_path, "workers": trainer.Workers(1, 1, False), "say": said.append}
+    arguments: dict[str, Any] = {
+        "name": "run",
+        "storage": tmp_path,
+        "workers": trainer.Workers(1, 1, False),
+        "say": said.append,
+    }
     with mlflow_server(tmp_path, port) as (_, process):
         run = Run.find_or_create(name="toy", run_key="abc", params={}, tags={}, inputs=[])
         trainer.run(partial(stopping, tmp_path, process.pid), recipe(), tracker=run, **arguments)
         process.wait()
     waiting = tmp_path / "run" / trainer.UNSENT
-    assert any(line.startswith("metrics and images are stored until MLflow answers: no MLflow server answers") for line in said)
+    assert any(
+        line.startswith(
+            "metrics and images are stored until MLflow answers: no MLflow server answers"
+        )
+        for line in said
+    )
     assert said[-1].startswith("step 8/8") and list(waiting.glob("*.pkl"))
     with pytest.raises(
-        VSRError, match=rf"metrics and images are stored in {waiting}, as they cannot be sent: no MLflow server answers"
+        VSRError,
+        match=rf"metrics and images are stored in {waiting}, as they cannot be sent: no MLflow server answers",
     ):
         Outbox(run, waiting).flush()
     with mlflow_server(tmp_path, port) as (address, _):
@@ -65,10 +80,28 @@ def test_a_training_outlives_its_server(cluster: None, tmp_path: Path, monkeypat
         Outbox(run, waiting, late.append).flush()
         assert not list(waiting.glob("*.pkl")) and len(late) == 1 and "answers again" in late[0]
         client = MlflowClient(address)
-        assert [point.step for point in client.get_metric_history(run.id, "loss")] == list(range(1, 9))
-        assert [point.step for point in client.get_metric_history(run.id, "validation/sum")] == [0, 2, 4, 6, 8]
-        images = [file.path for file in client.list_artifacts(run.id, "images") if file.path.endswith(".png")]
-        assert sorted({int(path.split("+step+")[1].split("+")[0]) for path in images}) == [0, 2, 4, 6, 8]
+        assert [point.step for point in client.get_metric_history(run.id, "loss")] == list(
+            range(1, 9)
+        )
+        assert [point.step for point in client.get_metric_history(run.id, "validation/sum")] == [
+            0,
+            2,
+            4,
+            6,
+            8,
+        ]
+        images = [
+            file.path
+            for file in client.list_artifacts(run.id, "images")
+            if file.path.endswith(".png")
+        ]
+        assert sorted({int(path.split("+step+")[1].split("+")[0]) for path in images}) == [
+            0,
+            2,
+            4,
+            6,
+            8,
+        ]
         Outbox(run, waiting, late.append).flush()
         assert len(late) == 1
 
@@ -95,7 +128,9 @@ class Deaf:
         self.heard.append((kind, step, what))
 
 
-def test_what_waits_is_sent_first_and_silence_is_not_asked_often(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_waits_is_sent_first_and_silence_is_not_asked_often(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     now = [1000.0]
     monkeypatch.setattr(outbox.time, "monotonic", lambda: now[0])
     tracker, said = Deaf(), list[str]()
@@ -112,7 +147,9 @@ def test_what_waits_is_sent_first_and_silence_is_not_asked_often(tmp_path: Path,
     assert not tracker.heard
     now[0] += outbox.RETRY_SECONDS + 1
     again.curves({14: {"loss": 14.0}})
-    assert [step for _, step, _ in tracker.heard] == list(range(15)) and tracker.heard[12][0] == "images"
+    assert [step for _, step, _ in tracker.heard] == list(range(15)) and tracker.heard[12][
+        0
+    ] == "images"
     assert said[-1] == "MLflow answers again: sent 14 stored metrics and images"
     assert not list((tmp_path / "unsent").iterdir())
 
@@ -125,7 +162,10 @@ def test_the_error_that_ended_a_run_is_told(
     run = Run(f"http://127.0.0.1:{free_port()}", "abc")
     with pytest.raises(VSRError, match="the clip is damaged"), run.working():
         raise VSRError("the clip is damaged")
-    assert "MLflow still shows this run as running: no MLflow server answers" in capsys.readouterr().err
+    assert (
+        "MLflow still shows this run as running: no MLflow server answers"
+        in capsys.readouterr().err
+    )
     with pytest.raises(VSRError, match="no MLflow server answers"), run.working():
         pass
     monkeypatch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{tmp_path / 'mlflow.db'}")

@@ -53,7 +53,9 @@ class Paint:
 
 
 def _build(jobs: dict[str, Any], folder: Path) -> Store:
-    store_builder.build(jobs, Paint, {"out": (folder / "store", None)}, folder / "work", label="paint")
+    store_builder.build(
+        jobs, Paint, {"out": (folder / "store", None)}, folder / "work", label="paint"
+    )
     return Store(folder / "store")
 
 
@@ -74,7 +76,9 @@ def test_short_work_keeps_to_its_share_of_two_cores(
 ) -> None:
     monkeypatch.setenv("VSR_PARALLEL_STAGES", stages)
     monkeypatch.setattr(pool, "_SHARING_SECONDS", sharing)
-    with patch.object(pool._Pool, "_start_actor", autospec=True, side_effect=pool._Pool._start_actor) as start:
+    with patch.object(
+        pool._Pool, "_start_actor", autospec=True, side_effect=pool._Pool._start_actor
+    ) as start:
         _build({f"clip{seed}": {"seed": seed} for seed in range(4)}, tmp_path)
     assert start.call_count == actors
 
@@ -90,8 +94,12 @@ def test_short_work_keeps_to_its_share_of_two_cores(
         ([8, 8], 8, 1, 1, 1),
     ],
 )
-def test_workers_share_the_cores_that_are_surely_free(monkeypatch, nodes, free, stages, workers, cores):
-    monkeypatch.setattr(ray, "nodes", lambda: [{"Alive": True, "Resources": {"CPU": count}} for count in nodes])
+def test_workers_share_the_cores_that_are_surely_free(
+    monkeypatch, nodes, free, stages, workers, cores
+):
+    monkeypatch.setattr(
+        ray, "nodes", lambda: [{"Alive": True, "Resources": {"CPU": count}} for count in nodes]
+    )
     monkeypatch.setattr(ray, "available_resources", lambda: {"CPU": free})
     monkeypatch.setenv("VSR_PARALLEL_STAGES", str(stages))
     assert pool._cores_each(workers) == cores
@@ -115,7 +123,9 @@ class Convolving:
 
 
 def test_a_single_clip_gets_both_cores_and_keeps_its_bits(tmp_path, monkeypatch):
-    monkeypatch.setattr(ray, "available_resources", ray.cluster_resources)  # the actors of other tests may still be ending
+    monkeypatch.setattr(
+        ray, "available_resources", ray.cluster_resources
+    )  # the actors of other tests may still be ending
     kept = SavedResults(tmp_path, lambda result: 1)
     for clip, native in ("one", False), ("both", True):
         pool.run({clip: None}, Convolving, kept, label="convolve", native=native)
@@ -130,11 +140,18 @@ def test_the_own_process_makes_the_bytes_and_errors_of_the_pool(tmp_path, capsys
     for here in (False, True):
         outputs = {"out": (tmp_path / f"store{here}", None)}
         with pytest.raises(VSRError) as failure:
-            store_builder.build(faulty, Paint, outputs, tmp_path / f"work{here}", label="paint", here=here)
+            store_builder.build(
+                faulty, Paint, outputs, tmp_path / f"work{here}", label="paint", here=here
+            )
         said.append(str(failure.value))
-        store_builder.build(jobs, Paint, outputs, tmp_path / f"work{here}", label="paint", here=here)
+        store_builder.build(
+            jobs, Paint, outputs, tmp_path / f"work{here}", label="paint", here=here
+        )
         assert "paint: 2/2 clips, 8 frames" in capsys.readouterr().err
-    assert said[0] == said[1] and "clip1: frame 2 is truncated.\n  clip2: KeyError: 'seed' (" in said[0]
+    assert (
+        said[0] == said[1]
+        and "clip1: frame 2 is truncated.\n  clip2: KeyError: 'seed' (" in said[0]
+    )
     assert _bytes(tmp_path / "storeFalse") == _bytes(tmp_path / "storeTrue")
 
 
@@ -151,7 +168,9 @@ def test_a_failed_clip_is_named_and_the_others_are_not_made_again(tmp_path: Path
     log = tmp_path / "log"
     jobs: dict[str, Any] = {f"clip{seed}": {"seed": seed, "log": str(log)} for seed in range(4)}
     jobs["clip2"]["raise"] = "frame 2 is truncated."
-    with pytest.raises(VSRError, match="clip 'clip2' failed \\(3 of 4 finished\\): frame 2 is truncated"):
+    with pytest.raises(
+        VSRError, match="clip 'clip2' failed \\(3 of 4 finished\\): frame 2 is truncated"
+    ):
         _build(jobs, tmp_path)
     assert not (tmp_path / "store").exists()
     log.write_text("")
@@ -185,7 +204,12 @@ class Mortal:
 def test_actors_that_end_in_any_phase_are_replaced(tmp_path: Path) -> None:
     jobs: dict[str, Any] = {f"clip{seed}": {"seed": seed} for seed in range(4)}
     _build(jobs, tmp_path / "undisturbed")
-    phases = {"clip0": 0, "clip1": 2, "clip2": 4, "clip3": None}  # before the first result, in the middle, after the last frame
+    phases = {
+        "clip0": 0,
+        "clip1": 2,
+        "clip2": 4,
+        "clip3": None,
+    }  # before the first result, in the middle, after the last frame
     for clip, phase in phases.items():
         jobs[clip] |= {"exit_at": phase, "exited": str(tmp_path / clip)}
     outputs: dict[str, store_builder.Output] = {"out": (tmp_path / "disturbed" / "store", None)}
@@ -208,16 +232,21 @@ class Unpicklable:
 
 
 def test_a_clip_that_kills_its_workers_fails_and_the_others_do_not(tmp_path: Path) -> None:
-    jobs: dict[str, Any] = {"bad": {"seed": 0, "exit_at": 1, "exited": "/dev/null/never"}, "good": {"seed": 1}}
+    jobs: dict[str, Any] = {
+        "bad": {"seed": 0, "exit_at": 1, "exited": "/dev/null/never"},
+        "good": {"seed": 1},
+    }
     with pytest.raises(
-        VSRError, match=r"clip 'bad' failed \(1 of 2 finished\): its worker died 3 times \(last error: ActorDiedError"
+        VSRError,
+        match=r"clip 'bad' failed \(1 of 2 finished\): its worker died 3 times \(last error: ActorDiedError",
     ):
         _build(jobs, tmp_path)
 
 
 def test_where_no_actor_starts_all_clips_fail(tmp_path: Path) -> None:
     with pytest.raises(
-        VSRError, match=r"2 clips failed \(0 of 2 finished\): 3 workers failed to start.*No module named 'of_the_driver'"
+        VSRError,
+        match=r"2 clips failed \(0 of 2 finished\): 3 workers failed to start.*No module named 'of_the_driver'",
     ):
         pool.run({"a": {}, "b": {}}, Unpicklable(), Refuses(), label="paint")
 
@@ -245,7 +274,10 @@ class Unloadable:
 
 
 def test_a_worker_that_cannot_be_built_says_why(tmp_path: Path) -> None:
-    with pytest.raises(VSRError, match=r"^paint: 2 clips failed \(0 of 2 finished\): the weights of raft_small are not there.$"):
+    with pytest.raises(
+        VSRError,
+        match=r"^paint: 2 clips failed \(0 of 2 finished\): the weights of raft_small are not there.$",
+    ):
         pool.run({"a": {}, "b": {}}, Unloadable, Refuses(), label="paint")
 
 
@@ -268,10 +300,15 @@ def _written_here(jobs: dict[str, Any], folder: Path) -> list[bytes]:
 
 @pytest.mark.parametrize("reached", [True, False])
 def test_the_longest_clips_start_first_and_the_bytes_are_the_same_whoever_writes(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], reached: bool
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    reached: bool,
 ) -> None:
     lengths = {f"clip{seed}": frames for seed, frames in enumerate([2, 4, 3, 4, 12])}
-    jobs: dict[str, Any] = {clip: {"seed": seed, "frames": lengths[clip]} for seed, clip in enumerate(lengths)}
+    jobs: dict[str, Any] = {
+        clip: {"seed": seed, "frames": lengths[clip]} for seed, clip in enumerate(lengths)
+    }
     monkeypatch.setattr(writing, "SHARD_BYTES", 10_000)
     wanted = _written_here(jobs, tmp_path / "here")
     assert len(wanted) == 4  # two shards of two clips, one of a single clip, and the manifest
@@ -283,16 +320,28 @@ def test_the_longest_clips_start_first_and_the_bytes_are_the_same_whoever_writes
         patch.object(writing, "_schema", wraps=writing._schema) as opened,
         patch.object(writing, "move", wraps=writing.move) as moved,
     ):
-        store_builder.build(jobs, Paint, {"out": (tmp_path / "store", None)}, tmp_path / "work", label="paint", lengths=lengths)
+        store_builder.build(
+            jobs,
+            Paint,
+            {"out": (tmp_path / "store", None)},
+            tmp_path / "work",
+            label="paint",
+            lengths=lengths,
+        )
     assert _bytes(tmp_path / "store") == wanted
-    assert (moved.call_count, opened.call_count - len(jobs)) == ((5, 0) if reached else (0, 2))  # drafts, and shards joined here
+    assert (moved.call_count, opened.call_count - len(jobs)) == (
+        (5, 0) if reached else (0, 2)
+    )  # drafts, and shards joined here
     assert list(dict.fromkeys((tmp_path / "log").read_text().split())) == ["4", "1", "3", "2", "0"]
     assert "paint: 5/5 clips, 25/25 frames" in capsys.readouterr().err
     assert [path.name for path in (tmp_path / "work").iterdir()] == ["out"]
 
 
 def test_a_worker_that_was_given_up_changes_no_clip(tmp_path: Path) -> None:
-    stores, drafts = store_builder._Stores({"hr": ["rgb"], "truth": None}, {}, False), tmp_path / "drafts"
+    stores, drafts = (
+        store_builder._Stores({"hr": ["rgb"], "truth": None}, {}, False),
+        tmp_path / "drafts",
+    )
     (tmp_path / "hr").mkdir()
     sink = store_builder._StoreSink(stores, tmp_path, drafts)
     kept: list[bytes] = []
@@ -305,21 +354,33 @@ def test_a_worker_that_was_given_up_changes_no_clip(tmp_path: Path) -> None:
         yield from parts
 
     store_builder._Drafter(lambda: given_up, stores, drafts)("clip", {"seed": 2})
-    assert len(kept) == 2 and _bytes(tmp_path / "hr") == kept and not writing.is_finished(tmp_path / "truth", "clip")
+    assert (
+        len(kept) == 2
+        and _bytes(tmp_path / "hr") == kept
+        and not writing.is_finished(tmp_path / "truth", "clip")
+    )
 
 
-def test_the_driver_writes_the_shards_of_a_lost_node(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_driver_writes_the_shards_of_a_lost_node(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     wanted, _ = _written_here({"a": {"seed": 0}, "b": {"seed": 1}}, tmp_path)
-    shards = dict.fromkeys([tmp_path / "one", tmp_path / "two"], sorted((tmp_path / "parts").glob("*.arrow")))
+    shards = dict.fromkeys(
+        [tmp_path / "one", tmp_path / "two"], sorted((tmp_path / "parts").glob("*.arrow"))
+    )
     joining.join(shards, [ray.NodeID.from_random().hex()], tmp_path, "paint")
     assert [shard.read_bytes() for shard in shards] == [wanted] * 2
     assert "paint: a worker was lost" in capsys.readouterr().err
 
 
-def test_a_disk_that_a_worker_fills_ends_the_stage_with_the_error_of_the_system(small_disk: Path) -> None:
+def test_a_disk_that_a_worker_fills_ends_the_stage_with_the_error_of_the_system(
+    small_disk: Path,
+) -> None:
     with pytest.raises(OSError) as raised:  # which `translate_errors` turns into one sentence
         _build({"long": {"seed": 0, "frames": 10_000}}, small_disk)
-    assert raised.value.errno == errno.ENOSPC and not [path for path in small_disk.rglob("*") if path.is_file()]
+    assert raised.value.errno == errno.ENOSPC and not [
+        path for path in small_disk.rglob("*") if path.is_file()
+    ]
 
 
 class Slow:
@@ -340,5 +401,11 @@ def test_frames_are_counted_within_a_clip(tmp_path: Path, monkeypatch: pytest.Mo
         (tmp_path / "seen").touch()
 
     monkeypatch.setattr(progress.Progress, "frames", frames)
-    store_builder.build({"a": tmp_path / "seen"}, Slow, {"out": (tmp_path / "store", None)}, tmp_path / "work", label="slow")
+    store_builder.build(
+        {"a": tmp_path / "seen"},
+        Slow,
+        {"out": (tmp_path / "store", None)},
+        tmp_path / "work",
+        label="slow",
+    )
     assert counts[0] == 2 and sum(counts) == 4

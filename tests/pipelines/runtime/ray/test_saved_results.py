@@ -13,7 +13,9 @@ def test_only_results_of_finished_clips_are_saved(tmp_path: Path) -> None:
         assert saved.receive(clip, frames) == len(frames)
     saved.done("a/b")
     saved.drop("c")  # it failed
-    resumed: SavedResults[list[int]] = SavedResults(tmp_path / "work", len)  # another process; "d" was not finished in the first
+    resumed: SavedResults[list[int]] = SavedResults(
+        tmp_path / "work", len
+    )  # another process; "d" was not finished in the first
     assert [resumed.has(clip) for clip in ("a/b", "c", "d")] == [True, False, False]
     resumed.receive("d", [5])
     resumed.done("d")

@@ -45,7 +45,9 @@ def screenshots() -> ModuleType:
 
 
 @pytest.fixture(scope="module", params=SIZES)
-def filled(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
+def filled(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[int]:
     """A store with that many evaluations of one suite and a report; returns their number."""
     count: int = request.param
     folder = tmp_path_factory.mktemp(f"runs{count}")
@@ -73,7 +75,9 @@ def statements() -> Iterator[list[tuple[str, tuple[object, ...]]]]:
     """Record the SQL statements of the block."""
     seen: list[tuple[str, tuple[object, ...]]] = []
 
-    def note(_connection: object, _cursor: object, sql: str, values: tuple[object, ...], *_: object) -> None:
+    def note(
+        _connection: object, _cursor: object, sql: str, values: tuple[object, ...], *_: object
+    ) -> None:
         if not sql.startswith("PRAGMA"):
             seen.append((sql, values))
 
@@ -89,7 +93,9 @@ def query(name: str, count: int, ask: Callable[[], int]) -> list[tuple[str, tupl
     with statements() as seen:
         start = time.perf_counter()
         found = ask()
-    print(f"{name}: {time.perf_counter() - start:.3f} s, {len(seen)} statements, {found} of {count} runs")
+    print(
+        f"{name}: {time.perf_counter() - start:.3f} s, {len(seen)} statements, {found} of {count} runs"
+    )
     return seen
 
 
@@ -99,7 +105,12 @@ def test_queries_are_few_and_use_indices(filled: int) -> None:
     def by_key() -> int:
         key = "key of score@method_001-crf2_x4"
         tracking.Run.find_or_create(
-            name="method_001 crf2_x4", run_key=key, params={}, tags={}, inputs=[], experiment=tracked.EVALUATIONS
+            name="method_001 crf2_x4",
+            run_key=key,
+            params={},
+            tags={},
+            inputs=[],
+            experiment=tracked.EVALUATIONS,
         )
         return 1
 
@@ -118,23 +129,35 @@ def test_queries_are_few_and_use_indices(filled: int) -> None:
         "log again": query("log again", filled, once_more),
     }
     # The bounds are the same for 20 and 200 runs.
-    assert len(seen["find by run key"]) <= 30 and len(seen["runs of a suite"]) <= 15 and len(seen["log again"]) <= 30, {
-        name: len(asked) for name, asked in seen.items()
-    }
+    assert (
+        len(seen["find by run key"]) <= 30
+        and len(seen["runs of a suite"]) <= 15
+        and len(seen["log again"]) <= 30
+    ), {name: len(asked) for name, asked in seen.items()}
     with sqlite3.connect(where.removeprefix("sqlite:///")) as database:
         for name, asked in seen.items():
             for sql, values in asked:
-                if not sql.startswith("SELECT") or not re.search(r"\b(tags|metrics|latest_metrics|params)\b", sql):
+                if not sql.startswith("SELECT") or not re.search(
+                    r"\b(tags|metrics|latest_metrics|params)\b", sql
+                ):
                     continue
-                plan = [str(step[-1]) for step in database.execute(f"EXPLAIN QUERY PLAN {sql}", values)]
-                scans = [step for step in plan if re.match(r"SCAN (tags|metrics|latest_metrics|params)\b", step)]
+                plan = [
+                    str(step[-1]) for step in database.execute(f"EXPLAIN QUERY PLAN {sql}", values)
+                ]
+                scans = [
+                    step
+                    for step in plan
+                    if re.match(r"SCAN (tags|metrics|latest_metrics|params)\b", step)
+                ]
                 assert not scans, f"{name}: {sql}: {plan}"
 
 
 def test_the_pages_of_the_documentation_open(filled: int, screenshots: ModuleType) -> None:
     try:
         with sync_playwright() as playwright:
-            playwright.chromium.launch(executable_path=shutil.which("chromium"), args=["--no-sandbox"]).close()
+            playwright.chromium.launch(
+                executable_path=shutil.which("chromium"), args=["--no-sandbox"]
+            ).close()
     except PlaywrightError:
         pytest.skip("needs Chromium: apt-get install chromium, or playwright install chromium")
     client = MlflowClient(tracking.uri())
@@ -143,7 +166,10 @@ def test_the_pages_of_the_documentation_open(filled: int, screenshots: ModuleTyp
     broken: list[str] = []
     with screenshots.server(tracking.uri()) as address, screenshots.browser() as page:
         page.on("pageerror", lambda error: broken.append(str(error)))
-        page.on("response", lambda response: broken.append(response.url) if response.status >= 500 else None)
+        page.on(
+            "response",
+            lambda response: broken.append(response.url) if response.status >= 500 else None,
+        )
         places = {"charts": screenshots.view(experiment, len(runs), "first_look", charts=True)}
         if filled > 8:  # the long form
             places["table"] = screenshots.view(experiment, len(runs[:100]), "first_look")

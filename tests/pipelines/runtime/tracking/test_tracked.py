@@ -31,13 +31,18 @@ def client(empty: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Mlfl
 
 
 def record(name: str) -> dict[str, Any]:
-    trained = {} if name == "bicubic" else {"corpus": "parallax", "degradation": "bi_x4", "trained_on": "parallax/bi_x4"}
+    trained = (
+        {}
+        if name == "bicubic"
+        else {"corpus": "parallax", "degradation": "bi_x4", "trained_on": "parallax/bi_x4"}
+    )
     return {
         "name": name,
         "method": fabricated.METHODS[name],
         "run_key": f"key of {name}",
         "notes": [fabricated.NOTE, "a second note"],
-        "params": {"profile": "small"} | ({"training.seed": 3, "training.rate": 2e-4} if trained else {}),
+        "params": {"profile": "small"}
+        | ({"training.seed": 3, "training.rate": 2e-4} if trained else {}),
         **trained,
     }
 
@@ -64,10 +69,16 @@ def state(client: MlflowClient, experiment: str) -> dict[str, Any]:
             run.data.tags,
             run.data.params,
             {
-                key: [(point.step, point.value) for point in client.get_metric_history(run.info.run_id, key)]
+                key: [
+                    (point.step, point.value)
+                    for point in client.get_metric_history(run.info.run_id, key)
+                ]
                 for key in run.data.metrics
             },
-            sorted(file.path.split("+timestamp")[0].split("+")[0] for file in client.list_artifacts(run.info.run_id, "images")),
+            sorted(
+                file.path.split("+timestamp")[0].split("+")[0]
+                for file in client.list_artifacts(run.info.run_id, "images")
+            ),
             sorted(file.path for file in client.list_artifacts(run.info.run_id)),
         )
         for name, run in runs(client, experiment).items()
@@ -84,7 +95,9 @@ def test_a_repeated_evaluation_is_one_run(client: MlflowClient, tmp_path: Path) 
     log(results, params, tmp_path / "work")
     assert state(client, tracked.EVALUATIONS) == before
 
-    (cell,) = (cell for cell in cells if (cell.method, cell.degradation) == ("basicvsr_bi", "crf25_x4"))
+    (cell,) = (
+        cell for cell in cells if (cell.method, cell.degradation) == ("basicvsr_bi", "crf25_x4")
+    )
     run = runs(client, tracked.EVALUATIONS)["basicvsr_bi crf25_x4"]
     assert run.info.status == "FINISHED"
     y, rgb = cell.protocols["y"].metrics, cell.protocols["rgb"].metrics
@@ -97,7 +110,11 @@ def test_a_repeated_evaluation_is_one_run(client: MlflowClient, tmp_path: Path) 
         "rgb/ssim": rgb["ssim"],
         "rgb/lossless_frames": 0.0,
     }
-    tags = {key.removeprefix("vsr."): value for key, value in run.data.tags.items() if key.startswith("vsr.")}
+    tags = {
+        key.removeprefix("vsr."): value
+        for key, value in run.data.tags.items()
+        if key.startswith("vsr.")
+    }
     assert tags == {
         "name": "basicvsr_bi",
         "method": "basicvsr",
@@ -115,24 +132,46 @@ def test_a_repeated_evaluation_is_one_run(client: MlflowClient, tmp_path: Path) 
     assert run.data.tags["mlflow.note.content"] == f"- {fabricated.NOTE}"
 
     table = pd.read_csv(client.download_artifacts(run.info.run_id, "clips.csv", str(tmp_path)))
-    assert list(table["clip"]) == [*fabricated.CLIPS, *fabricated.CLIPS] and list(table.protocol) == ["y"] * 3 + ["rgb"] * 3
-    assert table.psnr.tolist() == [clip.metrics["psnr"] for scores in cell.protocols.values() for clip in scores.clips.values()]
+    assert (
+        list(table["clip"]) == [*fabricated.CLIPS, *fabricated.CLIPS]
+        and list(table.protocol) == ["y"] * 3 + ["rgb"] * 3
+    )
+    assert table.psnr.tolist() == [
+        clip.metrics["psnr"] for scores in cell.protocols.values() for clip in scores.clips.values()
+    ]
     (restored,) = (
         file.path
         for file in client.list_artifacts(run.info.run_id, "images")
         if "~restored+step+0+" in file.path and file.path.endswith(".png")
     )
     logged = read_picture(Path(client.download_artifacts(run.info.run_id, restored, str(tmp_path))))
-    assert np.array_equal(logged, read_picture(next(iter(cell.samples().values())) / "restored.png"))
+    assert np.array_equal(
+        logged, read_picture(next(iter(cell.samples().values())) / "restored.png")
+    )
 
 
 def test_a_run_never_has_too_many_metrics() -> None:
     scores = Scores(metrics=dict.fromkeys(metrics.METRICS, 1.0), frames=1, clips={})
-    about = {"method": "m", "network": "n", "corpus": "c", "degradation": "d", "split": "test", "applicable": True}
-    values = tracked._values(Result(**about, lead_protocol="a", protocols=dict.fromkeys("abcdefghij", scores)))
-    costs = tracked._costs(Cost(parameters=1, gmacs=2, gmacs_without_deform=2, lr=(9, 9)), Timing(**fabricated.TIMING, lr=(9, 9)))
+    about = {
+        "method": "m",
+        "network": "n",
+        "corpus": "c",
+        "degradation": "d",
+        "split": "test",
+        "applicable": True,
+    }
+    values = tracked._values(
+        Result(**about, lead_protocol="a", protocols=dict.fromkeys("abcdefghij", scores))
+    )
+    costs = tracked._costs(
+        Cost(parameters=1, gmacs=2, gmacs_without_deform=2, lr=(9, 9)),
+        Timing(**fabricated.TIMING, lr=(9, 9)),
+    )
     assert len(values) + len(costs) < tracked.MAX_METRICS == 40 and len(costs) == tracked._COSTS
-    assert {name if metric.channel != "protocol" else f"a/{name}" for name, metric in metrics.METRICS.items()} <= set(values)
+    assert {
+        name if metric.channel != "protocol" else f"a/{name}"
+        for name, metric in metrics.METRICS.items()
+    } <= set(values)
     of_b = {f"b/{name}" for name, metric in metrics.METRICS.items() if metric.channel == "protocol"}
     assert of_b <= set(values) or not of_b & set(values)
 
@@ -142,7 +181,9 @@ def test_a_measurement_is_one_run(client: MlflowClient, tmp_path: Path) -> None:
     timing = Timing(**{**fabricated.TIMING, "peak_memory": None}, lr=(18, 24))
     for _ in range(2):
         done = stage("measure@basicvsr_bi-parallax", tmp_path / "work")
-        tracked.measurement(done, record("basicvsr_bi"), "parallax", cost, timing, fabricated.params())
+        tracked.measurement(
+            done, record("basicvsr_bi"), "parallax", cost, timing, fabricated.params()
+        )
     (run,) = runs(client, tracked.MEASUREMENTS).values()
     assert run.data.metrics == {
         "cost/parameters": 1.0,
@@ -153,7 +194,11 @@ def test_a_measurement_is_one_run(client: MlflowClient, tmp_path: Path) -> None:
         "cost/cpu_throughput": 12.5,
         "cost/cpu_delay": 2.25,
     }
-    assert (run.data.params["lr"], run.data.params["threads"], run.data.params["window"]) == ("24x18", "2", "30")
+    assert (run.data.params["lr"], run.data.params["threads"], run.data.params["window"]) == (
+        "24x18",
+        "2",
+        "30",
+    )
     assert run.data.tags["vsr.corpus"] == "parallax" and run.info.run_name == "basicvsr_bi"
     again = timing.model_copy(update={"throughput": 13.0})
     tracked.measurement(done, record("basicvsr_bi"), "parallax", cost, again, fabricated.params())
@@ -166,10 +211,20 @@ def test_a_training_is_tagged_and_its_model_registered_once(client: MlflowClient
     for _ in range(2):
         run = tracked.training(record("basicvsr_bi"), {"data/hr/parallax": DIGEST}, params)
         tracking.register_model(
-            run, "basicvsr_bi", "data/trained/basicvsr_bi/model.safetensors", "0" * 64, registered=tracked.MODEL
+            run,
+            "basicvsr_bi",
+            "data/trained/basicvsr_bi/model.safetensors",
+            "0" * 64,
+            registered=tracked.MODEL,
         )
     made = runs(client, tracked.METHODS)["basicvsr_bi"]
-    wanted = {"name": "basicvsr_bi", "method": "basicvsr", "profile": "small", "seed": "3", "suite": "|first_look|"}
+    wanted = {
+        "name": "basicvsr_bi",
+        "method": "basicvsr",
+        "profile": "small",
+        "seed": "3",
+        "suite": "|first_look|",
+    }
     assert {key: made.data.tags[f"vsr.{key}"] for key in wanted} == wanted
     assert made.data.params["training.rate"] == "0.0002"
     assert len(client.search_model_versions(f"name = '{tracked.MODEL}'")) == 1
@@ -183,14 +238,22 @@ def test_the_report_updates_suites_and_their_best_networks(
     cells = log(fabricated.results(tmp_path / "results"), params, tmp_path / "work")
     for name in ("basicvsr_bi", "basicvsr_crf25"):
         run = tracked.training(record(name), {}, params)
-        tracking.register_model(run, name, f"data/trained/{name}/model.safetensors", f"{name:0<64}", registered=tracked.MODEL)
+        tracking.register_model(
+            run,
+            name,
+            f"data/trained/{name}/model.safetensors",
+            f"{name:0<64}",
+            registered=tracked.MODEL,
+        )
     folder = tmp_path / "report"
     (folder / "dvc").mkdir(parents=True)
     (folder / "index.html").write_text("<p>the report</p>")
     (folder / "dvc" / "scores.json").write_text("[]")
 
     slower = [
-        cell.model_copy(update={"timing": cell.timing.model_copy(update={"seconds_per_frame": 9.0})})
+        cell.model_copy(
+            update={"timing": cell.timing.model_copy(update={"seconds_per_frame": 9.0})}
+        )
         for cell in cells
         if cell.timing
     ]
@@ -198,7 +261,9 @@ def test_the_report_updates_suites_and_their_best_networks(
     for measured in (cells, cells, slower):
         tracked.report(folder, measured, params)
     (kept,) = runs(client, tracked.REPORTS).values()
-    drawn = runs(client, tracked.EVALUATIONS)["basicvsr_bi bi_x4"].data.metrics  # scores and cost in one run
+    drawn = runs(client, tracked.EVALUATIONS)[
+        "basicvsr_bi bi_x4"
+    ].data.metrics  # scores and cost in one run
     (cell,) = (one for one in cells if (one.method, one.degradation) == ("basicvsr_bi", "bi_x4"))
     assert cell.cost and cell.timing and drawn["y/psnr"] == cell.protocols["y"].metrics["psnr"]
     assert drawn["cost/gmacs"] == cell.cost.gmacs
@@ -206,17 +271,29 @@ def test_the_report_updates_suites_and_their_best_networks(
     assert {file.path for file in client.list_artifacts(kept.info.run_id)} == {"index.html", "dvc"}
 
     means = {
-        name: np.mean([cell.protocols["y"].metrics["psnr"] for cell in cells if cell.method == name])
+        name: np.mean(
+            [cell.protocols["y"].metrics["psnr"] for cell in cells if cell.method == name]
+        )
         for name in ("basicvsr_bi", "basicvsr_crf25")
     }
     best = max(means, key=lambda name: means[name])
-    assert client.get_model_version_by_alias(tracked.MODEL, "best-first_look").tags["vsr.model.name"] == best
+    assert (
+        client.get_model_version_by_alias(tracked.MODEL, "best-first_look").tags["vsr.model.name"]
+        == best
+    )
 
     suites = params.suites
-    suites["half"] = suites["first_look"].model_copy(update={"degradations": ["bi_x4"], "methods": ["bicubic", "basicvsr_bi"]})
+    suites["half"] = suites["first_look"].model_copy(
+        update={"degradations": ["bi_x4"], "methods": ["bicubic", "basicvsr_bi"]}
+    )
     suites["first"] = suites["first_look"].model_copy(update={"methods": []})
     of_others = tracking.Run.find_or_create(
-        name="theirs", run_key="theirs", params={}, tags={"vsr.suite": "|theirs|"}, inputs=[], experiment=tracked.EVALUATIONS
+        name="theirs",
+        run_key="theirs",
+        params={},
+        tags={"vsr.suite": "|theirs|"},
+        inputs=[],
+        experiment=tracked.EVALUATIONS,
     )
     tracked.report(folder, cells, params)
     assert list(tracking.find_runs(tracked.EVALUATIONS, tracked.of_suite("theirs"))) == [of_others]
@@ -226,20 +303,30 @@ def test_the_report_updates_suites_and_their_best_networks(
         ("basicvsr_bi", "bi_x4"),
     }
     assert len(tracking.find_runs(tracked.EVALUATIONS, tracked.of_suite("first_look"))) == 6
-    assert not tracking.find_runs(tracked.EVALUATIONS, tracked.of_suite("first"))  # not a part of a name
-    assert client.get_model_version_by_alias(tracked.MODEL, "best-half").tags["vsr.model.name"] == "basicvsr_bi"
+    assert not tracking.find_runs(
+        tracked.EVALUATIONS, tracked.of_suite("first")
+    )  # not a part of a name
+    assert (
+        client.get_model_version_by_alias(tracked.MODEL, "best-half").tags["vsr.model.name"]
+        == "basicvsr_bi"
+    )
     assert "MLflow has no model" not in capsys.readouterr().out
 
 
 @pytest.mark.slow
-def test_a_cost_is_not_shown_beside_scores_at_another_scale(client: MlflowClient, tmp_path: Path) -> None:
+def test_a_cost_is_not_shown_beside_scores_at_another_scale(
+    client: MlflowClient, tmp_path: Path
+) -> None:
     params = fabricated.params()
     cells = log(fabricated.results(tmp_path / "results"), params, tmp_path / "work")
     unmeasured = {"cost": None, "timing": None}
     (tmp_path / "report").mkdir()
     tracked.report(
         tmp_path / "report",
-        [cell if cell.degradation == "bi_x4" else cell.model_copy(update=unmeasured) for cell in cells],
+        [
+            cell if cell.degradation == "bi_x4" else cell.model_copy(update=unmeasured)
+            for cell in cells
+        ],
         params,
     )
     evaluated = runs(client, tracked.EVALUATIONS)
@@ -248,30 +335,52 @@ def test_a_cost_is_not_shown_beside_scores_at_another_scale(client: MlflowClient
 
 
 @pytest.mark.slow
-def test_the_report_leaves_runs_of_other_networks_alone(client: MlflowClient, tmp_path: Path) -> None:
+def test_the_report_leaves_runs_of_other_networks_alone(
+    client: MlflowClient, tmp_path: Path
+) -> None:
     """Someone else on the same server, or an earlier recipe, has a network of the same name."""
     params = fabricated.params()
-    cells = [cell for cell in load(fabricated.results(tmp_path / "results")) if cell.method == "basicvsr_bi"]
+    cells = [
+        cell
+        for cell in load(fabricated.results(tmp_path / "results"))
+        if cell.method == "basicvsr_bi"
+    ]
     of_others = []
     for key in ("key of basicvsr_bi", "another key"):
         trained = tracked.training({**record("basicvsr_bi"), "run_key": key}, {}, params)
-        tracking.register_model(trained, "basicvsr_bi", "model.safetensors", f"{key:0<64}", registered=tracked.MODEL)
+        tracking.register_model(
+            trained, "basicvsr_bi", "model.safetensors", f"{key:0<64}", registered=tracked.MODEL
+        )
         for cell in cells:
             done = stage(f"{cell.degradation} with {key}", tmp_path / "work")
             tracked.scores(done, cell.model_copy(update={"run_key": key}), cell.folder, params)
         if key == "another key":
-            of_others = [trained, *tracking.find_runs(tracked.EVALUATIONS, f"tags.`vsr.network` = '{key}'")]
+            of_others = [
+                trained,
+                *tracking.find_runs(tracked.EVALUATIONS, f"tags.`vsr.network` = '{key}'"),
+            ]
     params.suites["first_look"].degradations.remove("bi_x4")
     before = [client.get_run(run.id).data.to_dictionary() for run in of_others]
     (tmp_path / "report").mkdir()
     tracked.report(tmp_path / "report", cells, params)
-    assert [client.get_run(run.id).data.to_dictionary() for run in of_others] == before and len(before) == 3
-    ours = [tags for run, tags in tracking.find_runs(tracked.EVALUATIONS).items() if run not in of_others]
-    assert {tags["vsr.degradation"]: tags["vsr.suite"] for tags in ours} == {"bi_x4": "none", "crf25_x4": "|first_look|"}
+    assert [client.get_run(run.id).data.to_dictionary() for run in of_others] == before and len(
+        before
+    ) == 3
+    ours = [
+        tags
+        for run, tags in tracking.find_runs(tracked.EVALUATIONS).items()
+        if run not in of_others
+    ]
+    assert {tags["vsr.degradation"]: tags["vsr.suite"] for tags in ours} == {
+        "bi_x4": "none",
+        "crf25_x4": "|first_look|",
+    }
     assert str(client.get_model_version_by_alias(tracked.MODEL, "best-first_look").version) == "1"
 
 
-def test_the_best_experiment_has_results_on_every_pair(tmp_path: Path, client: MlflowClient) -> None:
+def test_the_best_experiment_has_results_on_every_pair(
+    tmp_path: Path, client: MlflowClient
+) -> None:
     params = fabricated.params()
     cells = load(fabricated.results(tmp_path / "results"))
     suite = params.suites["first_look"]
@@ -279,23 +388,45 @@ def test_the_best_experiment_has_results_on_every_pair(tmp_path: Path, client: M
     def scored(values: dict[tuple[str, str], float], metric: str = "psnr") -> list[Cell]:
         changed = []
         for cell in cells:
-            scores = cell.protocols["y"].model_copy(update={"metrics": {metric: values[cell.method, cell.degradation]}})
+            scores = cell.protocols["y"].model_copy(
+                update={"metrics": {metric: values[cell.method, cell.degradation]}}
+            )
             changed.append(cell.model_copy(update={"protocols": {"y": scores}}))
         return changed
 
-    pairs = [(method, degradation) for method in fabricated.METHODS for degradation in fabricated.DEGRADATIONS]
+    pairs = [
+        (method, degradation)
+        for method in fabricated.METHODS
+        for degradation in fabricated.DEGRADATIONS
+    ]
     values = dict(zip(pairs, [40.0, 40.0, 30.0, 20.0, 24.0, 25.0], strict=True))
-    assert tracked.best(suite, scored(values), params) == "basicvsr_bi"  # 25 against 24.5; bicubic is no experiment
-    assert tracked.best(suite, scored({**values, ("basicvsr_bi", "bi_x4"): 28.0}), params) == "basicvsr_crf25"
-    assert tracked.best(suite, scored({**values, ("basicvsr_bi", "bi_x4"): 29.0}), params) == "basicvsr_bi"  # a tie
+    assert (
+        tracked.best(suite, scored(values), params) == "basicvsr_bi"
+    )  # 25 against 24.5; bicubic is no experiment
+    assert (
+        tracked.best(suite, scored({**values, ("basicvsr_bi", "bi_x4"): 28.0}), params)
+        == "basicvsr_crf25"
+    )
+    assert (
+        tracked.best(suite, scored({**values, ("basicvsr_bi", "bi_x4"): 29.0}), params)
+        == "basicvsr_bi"
+    )  # a tie
     lower = suite.model_copy(update={"metrics": ["lpips_alex"]})
     assert tracked.best(lower, scored(values, "lpips_alex"), params) == "basicvsr_crf25"
-    missing = [cell for cell in scored(values) if (cell.method, cell.degradation) != ("basicvsr_bi", "crf25_x4")]
+    missing = [
+        cell
+        for cell in scored(values)
+        if (cell.method, cell.degradation) != ("basicvsr_bi", "crf25_x4")
+    ]
     assert tracked.best(suite, missing, params) == "basicvsr_crf25"
     assert tracked.best(suite, [], params) is None
     # An experiment that reuses the network of another does not count.
-    other = params.experiments["basicvsr_crf25"].model_copy(update={"method": "cascade", "profile": "small_basicvsr"})
-    taken = params.model_copy(update={"experiments": {**params.experiments, "basicvsr_crf25": other}})
+    other = params.experiments["basicvsr_crf25"].model_copy(
+        update={"method": "cascade", "profile": "small_basicvsr"}
+    )
+    taken = params.model_copy(
+        update={"experiments": {**params.experiments, "basicvsr_crf25": other}}
+    )
     values["basicvsr_bi", "bi_x4"] = 28.0
     assert tracked.best(suite, scored(values), params) == "basicvsr_crf25"
     assert tracked.best(suite, scored(values), taken) == "basicvsr_bi"

@@ -36,17 +36,28 @@ def store(empty: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
 
 
 def start(run_key: str = "abc123", **changes: object) -> Run:
-    arguments = {"name": "basicvsr_bi", "run_key": run_key, "params": {"rate": 2e-3, "crop": 32}, "tags": {"method": "basicvsr"}}
-    return Run.find_or_create(**{**arguments, "inputs": [("data/lr/a/bi_x4", DIGEST, "training")], **changes})  # type: ignore[arg-type]
+    arguments = {
+        "name": "basicvsr_bi",
+        "run_key": run_key,
+        "params": {"rate": 2e-3, "crop": 32},
+        "tags": {"method": "basicvsr"},
+    }
+    return Run.find_or_create(
+        **{**arguments, "inputs": [("data/lr/a/bi_x4", DIGEST, "training")], **changes}
+    )  # type: ignore[arg-type]
 
 
 def runs(store: str) -> list:
     client = MlflowClient(store)
-    return client.search_runs([experiment.experiment_id for experiment in client.search_experiments()])
+    return client.search_runs(
+        [experiment.experiment_id for experiment in client.search_experiments()]
+    )
 
 
 @pytest.mark.slow
-def test_a_run_has_its_provenance(store: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_run_has_its_provenance(
+    store: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     repository = tmp_path / "clone"
     repository.mkdir()
     for name in ("params.yaml", "dvc.yaml"):
@@ -54,7 +65,9 @@ def test_a_run_has_its_provenance(store: str, tmp_path: Path, monkeypatch: pytes
     git = ["git", "-C", str(repository), "-c", "user.name=a", "-c", "user.email=a@b.c"]
     for command in (["init", "-q"], ["add", "."], ["commit", "-qm", "first"]):
         subprocess.run([*git, *command], check=True)
-    head = subprocess.run([*git, "rev-parse", "HEAD"], check=True, capture_output=True, text=True).stdout.strip()
+    head = subprocess.run(
+        [*git, "rev-parse", "HEAD"], check=True, capture_output=True, text=True
+    ).stdout.strip()
     monkeypatch.chdir(repository)
     monkeypatch.setenv("DVC_STAGE", "train@basicvsr_bi")
     run = MlflowClient(store).get_run(start().id)
@@ -71,7 +84,9 @@ def test_a_run_has_its_provenance(store: str, tmp_path: Path, monkeypatch: pytes
     assert MlflowClient(store).get_run(start().id).data.tags["git.dirty"] == "true"
 
 
-def test_the_default_store_is_beside_params(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_default_store_is_beside_params(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for name in ("params.yaml", "dvc.yaml"):
         (tmp_path / name).touch()
     (tmp_path / "deep").mkdir()
@@ -135,9 +150,15 @@ def test_repeated_work_is_logged_once(store: str) -> None:
     work(0, 8)
     client = MlflowClient(store)
     (run,) = runs(store)
-    assert [point.step for point in client.get_metric_history(run.info.run_id, "loss")] == list(range(8))
+    assert [point.step for point in client.get_metric_history(run.info.run_id, "loss")] == list(
+        range(8)
+    )
     assert [point.step for point in client.get_metric_history(run.info.run_id, "psnr")] == [4, 7]
-    files = [file.path for file in client.list_artifacts(run.info.run_id, "images") if file.path.endswith(".png")]
+    files = [
+        file.path
+        for file in client.list_artifacts(run.info.run_id, "images")
+        if file.path.endswith(".png")
+    ]
     assert sorted(file.split("+")[2] for file in files) == ["4", "7"]
 
 
@@ -156,7 +177,10 @@ def test_an_alias_marks_the_newest_version_of_a_training(store: str) -> None:
     assert not tracking.set_alias("vsr", "best-suite", trainings["c"])
     assert str(client.get_model_version_by_alias("vsr", "best-suite").version) == "3"
     # By reference: DVC has the file.
-    assert best.source.startswith("models:/") and best.tags["vsr.model.path"] == "data/trained/a/model.safetensors"
+    assert (
+        best.source.startswith("models:/")
+        and best.tags["vsr.model.path"] == "data/trained/a/model.safetensors"
+    )
 
 
 def test_runs_are_found_by_tag(store: str) -> None:
@@ -171,7 +195,12 @@ def test_runs_are_found_by_tag(store: str) -> None:
 
 def test_a_view_is_saved_once(store: str) -> None:
     def save(title: str) -> str:
-        shown = {"params": ["name"], "metrics": ["y/psnr"], "against": "cost/parameters", "images": ["a:b"]}
+        shown = {
+            "params": ["name"],
+            "metrics": ["y/psnr"],
+            "against": "cost/parameters",
+            "images": ["a:b"],
+        }
         tracking.save_view("vsr/methods", "suite", title=title, where="", **shown)  # type: ignore[arg-type]
         (view,) = (value for key, value in tags().items() if key == "mlflow.sharedViewState.suite")
         return view
@@ -182,7 +211,9 @@ def test_a_view_is_saved_once(store: str) -> None:
     assert tracking.view_addresses() == {}
     first = save("one")
     experiment = MlflowClient(store).get_experiment_by_name("vsr/methods").experiment_id
-    assert tracking.view_addresses() == {"suite": f"#/experiments/{experiment}/runs?viewStateShareKey=suite"}
+    assert tracking.view_addresses() == {
+        "suite": f"#/experiments/{experiment}/runs?viewStateShareKey=suite"
+    }
     assert save("one") == first
     assert save("other") != first
     assert len([key for key in tags() if key.startswith("mlflow.sharedViewState.")]) == 1
@@ -200,14 +231,18 @@ def test_images_artifacts_and_the_model_by_reference(store: str, tmp_path: Path)
     client = MlflowClient(store)
     paths = [file.path for file in client.list_artifacts(run.id)]
     assert set(paths) == {"images", "table", "clips.json"}
-    (png,) = [file.path for file in client.list_artifacts(run.id, "images") if file.path.endswith(".png")]
+    (png,) = [
+        file.path for file in client.list_artifacts(run.id, "images") if file.path.endswith(".png")
+    ]
     assert "parallax~clip _1__lr+step+5" in png
     import PIL.Image
 
     with PIL.Image.open(client.download_artifacts(run.id, png, str(tmp_path))) as kept:
         assert np.array_equal(np.asarray(kept), image)
     for _ in range(2):  # a resumed run registers it once
-        tracking.register_model(run, "basicvsr_bi", "data/trained/basicvsr_bi/model.safetensors", "ab" * 32)
+        tracking.register_model(
+            run, "basicvsr_bi", "data/trained/basicvsr_bi/model.safetensors", "ab" * 32
+        )
     (model,) = client.search_logged_models([client.get_run(run.id).info.experiment_id])
     assert model.source_run_id == run.id
     assert model.tags["vsr.model.path"] == "data/trained/basicvsr_bi/model.safetensors"
@@ -251,7 +286,9 @@ def test_a_missing_database_is_not_created_by_workers(store: str, tmp_path: Path
 
 
 @pytest.mark.slow
-def test_an_incomplete_database_is_created_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_incomplete_database_is_created_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{tmp_path / 'mlflow.db'}")
     partial = tmp_path / ".mlflow.db.partial"
     with closing(sqlite3.connect(partial)) as database:  # as a kill leaves it
@@ -259,9 +296,16 @@ def test_an_incomplete_database_is_created_again(tmp_path: Path, monkeypatch: py
     (tmp_path / ".mlflow.db.partial-journal").write_text("x")
     seen: list[bool] = []
     replace = os.replace
-    monkeypatch.setattr(os, "replace", lambda old, new: seen.append((tmp_path / "mlflow.db").exists()) or replace(old, new))
+    monkeypatch.setattr(
+        os,
+        "replace",
+        lambda old, new: seen.append((tmp_path / "mlflow.db").exists()) or replace(old, new),
+    )
     tracking.preflight()
-    assert seen == [False] and {path.name for path in tmp_path.iterdir()} == {"mlflow.db", "mlflow.db.lock"}
+    assert seen == [False] and {path.name for path in tmp_path.iterdir()} == {
+        "mlflow.db",
+        "mlflow.db.lock",
+    }
     assert MlflowClient(tracking.uri()).get_run(start().id).data.tags[tracking.RUN_KEY] == "abc123"
 
 
@@ -271,7 +315,9 @@ def _first(folder: Path) -> None:
 
 
 @pytest.mark.slow
-def test_artifacts_move_with_the_workspace(empty: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_artifacts_move_with_the_workspace(
+    empty: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     old, new = tmp_path / "old place", tmp_path / "new place"
     old.mkdir()
     shutil.copyfile(empty, old / "mlflow.db")
@@ -288,12 +334,17 @@ def test_artifacts_move_with_the_workspace(empty: Path, tmp_path: Path, monkeypa
     (new / "second.txt").write_text("2")
     for each in (run, other):
         each.artifact(new / "second.txt")
-    listed = [[file.path for file in MlflowClient(tracking.uri()).list_artifacts(each.id)] for each in (run, other)]
+    listed = [
+        [file.path for file in MlflowClient(tracking.uri()).list_artifacts(each.id)]
+        for each in (run, other)
+    ]
     assert listed == [["first.txt", "second.txt"], ["second.txt"]] and not old.exists()
 
 
 @pytest.mark.parametrize("name", ["what?", "a%20b"])
-def test_a_path_with_special_characters_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+def test_a_path_with_special_characters_is_reported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
     monkeypatch.delenv("MLFLOW_TRACKING_URI", raising=False)
     (tmp_path / name).mkdir()
     for file in ("params.yaml", "dvc.yaml"):
@@ -305,7 +356,9 @@ def test_a_path_with_special_characters_is_reported(tmp_path: Path, monkeypatch:
 
 
 @pytest.mark.slow
-def test_a_temporary_copy_uses_the_store_of_its_workspace(store: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_temporary_copy_uses_the_store_of_its_workspace(
+    store: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.delenv("MLFLOW_TRACKING_URI")
     monkeypatch.setenv("DVC_EXP_NAME", "rate-1")
     copy = tmp_path / ".dvc" / "tmp" / "exps" / "tmpabc" / "sub"  # as `dvc exp run --temp` makes it
@@ -313,7 +366,9 @@ def test_a_temporary_copy_uses_the_store_of_its_workspace(store: str, tmp_path: 
     for file in ("params.yaml", "dvc.yaml"):
         (copy / file).touch()
     monkeypatch.chdir(copy)
-    tracking.register_model(start(), "m", "data/trained/m/model.safetensors", "0" * 64, registered="vsr")
+    tracking.register_model(
+        start(), "m", "data/trained/m/model.safetensors", "0" * 64, registered="vsr"
+    )
     (run,) = runs(store)
     assert run.data.tags["dvc.experiment"] == "rate-1"
     assert MlflowClient(store, store).get_model_version("vsr", "1").run_id == run.info.run_id
@@ -345,7 +400,9 @@ def test_processes_can_create_the_database_at_the_same_time(tmp_path: Path) -> N
 
 def test_a_missing_server_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("MLFLOW_TRACKING_URI", f"http://me:secret@127.0.0.1:{free_port()}")
-    with pytest.raises(VSRError, match="no MLflow server answers at MLFLOW_TRACKING_URI=http://127.0.0.1") as told:
+    with pytest.raises(
+        VSRError, match="no MLflow server answers at MLFLOW_TRACKING_URI=http://127.0.0.1"
+    ) as told:
         tracking.preflight()
     assert "secret" not in str(told.value)
 
@@ -361,7 +418,9 @@ def test_a_silent_server_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
             tracking.preflight()
 
 
-def test_a_file_that_is_no_database_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_that_is_no_database_is_reported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (tmp_path / "mlflow.db").write_text("this is not a database, it only has its name")
     monkeypatch.setenv("MLFLOW_TRACKING_URI", f"sqlite:///{tmp_path / 'mlflow.db'}")
     with pytest.raises(VSRError, match="MLflow"):
@@ -376,7 +435,9 @@ def server(tmp_path: Path) -> Iterator[tuple[str, subprocess.Popen]]:
 
 @pytest.mark.slow
 @pytest.mark.timeout(180)
-def test_a_real_server_that_stops(server: tuple[str, subprocess.Popen], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_real_server_that_stops(
+    server: tuple[str, subprocess.Popen], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     where, process = server
     monkeypatch.setenv("MLFLOW_TRACKING_URI", where)
     tracking.preflight()

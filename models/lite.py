@@ -56,10 +56,10 @@ WEIGHTS = {
     "lite_blind": Published(
         SHIPPED,
         "lite_blind.safetensors",
-        "a8fbb431fc7271aaf0e728a807e362ed7cde076a3aa22fde77cf7add0e05a9e5",
+        "a15facf183ac90d81516a691bd97d1a4099ece3b20e3fa9350835ac756cd8e43",
         "Apache-2.0",
         SOURCE,
-        trained_on="collage/mixed_x4",
+        trained_on="everyday/everyday_x4",
     ),
 }
 

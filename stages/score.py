@@ -19,7 +19,7 @@ def run(arguments: Namespace) -> None:
         print(f"score {' '.join(cell)}: not applicable, {about.reason}")
         return
     with importing_ahead() as log:
-        from stages.score_clips import score_and_log
+        from stages.evaluation.score_clips import score_and_log
 
         score_and_log(*cell, log)
 

@@ -71,6 +71,7 @@ class ResidualBlock(Function):
         of_hidden, *of_second = _gradients(
             gradient, hidden, weight2, (True, *needed[3:]), rectified=True
         )
+        assert of_hidden is not None
         return *_gradients(of_hidden, x, weight1, needed[:3], gradient), *of_second
 
 

@@ -45,7 +45,7 @@ def name_notes(found: Mapping[str, str]) -> list[str]:
 
 def rate_notes(ours: Fraction | float | None, truth: Fraction | float | None) -> list[str]:
     """A note if two clips have different frame rates; None stands for frames, which have none."""
-    if not (ours and truth) or abs(ours / truth - 1) <= 0.002:
+    if not (ours and truth) or abs(float(ours) / float(truth) - 1) <= 0.002:
         return []
     return [
         f"frames are paired in order, although they have {float(ours):g} and {float(truth):g} per second"

@@ -186,7 +186,8 @@ class _Composer(yaml.SafeLoader):
         if not isinstance(event, yaml.AliasEvent):
             node.anchor = event.anchor
             return node
-        alias: Any = yaml.ScalarNode("alias", f"*{event.anchor}", event.start_mark, event.end_mark)
+        marks: Any = event.start_mark, event.end_mark
+        alias: Any = yaml.ScalarNode("alias", f"*{event.anchor}", *marks)
         alias.anchor = None
         alias.target = node
         return alias

@@ -8,6 +8,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict
 from pathlib import Path
 
+from pydantic import TypeAdapter
+
 from pipelines import params, results
 from pipelines.clips import fit, matching
 from pipelines.clips.corpora.clips import listed
@@ -207,15 +209,7 @@ def _warnings(
 def _notes(external: params.External, taken: Sequence[Clip]) -> tuple[list[str], list[str]]:
     """The `notes` and the `caveats` of the result."""
     parameters = [clip.attributes.parameters for clip in taken]
-    fits = [
-        fitting.Fit(
-            **{
-                key: tuple(value) if isinstance(value, list) else value
-                for key, value in one["fit"].items()
-            }
-        )  # type: ignore[arg-type]
-        for one in parameters
-    ]
+    fits = [TypeAdapter(fitting.Fit).validate_python(one["fit"]) for one in parameters]
     origin = (
         f"the command {Path(external.words[0]).name}"
         if external.command

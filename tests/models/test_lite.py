@@ -55,15 +55,10 @@ def test_the_clean_weights_gain_from_other_frames(truth):
     )
 
 
-@pytest.mark.parametrize(
-    ("recipe", "gain"), [("bi_x4", 0), ("crf25_x4", 0), ("crf35_x4", -0.1), ("realworld_x4", 0)]
-)
-def test_the_gain_of_the_blind_weights_over_bicubic(recipe, gain, truth):
-    """Under CRF 35 the weights gain nothing, and this clip loses 0.05 dB (docs/lite.md)."""
+@pytest.mark.parametrize("recipe", ["bi_x4", "crf25_x4", "crf35_x4", "realworld_x4"])
+def test_the_blind_weights_are_above_bicubic(recipe, truth):
     lr = api.degrade(truth, recipe)
-    assert (
-        psnr(api.load("lite_blind"), lr, truth) > psnr(api.load(method="bicubic"), lr, truth) + gain
-    )
+    assert psnr(api.load("lite_blind"), lr, truth) > psnr(api.load(method="bicubic"), lr, truth)
 
 
 @pytest.mark.parametrize("name", SHIPPED)

@@ -24,7 +24,7 @@ from pipelines.evaluation.score import (
 )
 from pipelines.metrics import Metric
 from pipelines.support.errors import VSRError
-from stages.score_clips import _show_scored
+from stages.evaluation.score_clips import _show_scored
 
 CLIP = [np.random.default_rng(index).integers(0, 256, (24, 28, 3), np.uint8) for index in range(7)]
 

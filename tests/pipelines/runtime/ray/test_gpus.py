@@ -25,7 +25,7 @@ from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.support import cuda
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
-from stages.score_clips import runs_network
+from stages.evaluation.score_clips import runs_network
 from tests.support.moving import schedule
 
 without_gpu = pytest.mark.skipif(torch.cuda.is_available(), reason="needs a machine without a GPU")

@@ -1,0 +1,1 @@
+"""The part of the stage `score` that is slow to import."""

@@ -22,7 +22,7 @@ import torch
 import models
 from benchmarks.support import restoring
 from benchmarks.support.timing import in_turns
-from pipelines.clips import footage
+from pipelines.clips import media
 from pipelines.clips.levels import to_tensor
 from pipelines.clips.video import encode
 from pipelines.restoring.restore import Runner, windows
@@ -46,7 +46,7 @@ def main(
     with tempfile.TemporaryDirectory() as folder:
         if video is None:
             encode(restoring.clip(300, 54, 96), video := Path(folder, "rendered.mp4"), 25)
-        (clip,) = footage.open_source(video).values()
+        (clip,) = media.open_source(video).values()
         count, (height, width) = clip.count, clip.size
         file, spawning = Path(folder, "network.safetensors"), multiprocessing.get_context("spawn")
         models.save(network, file)
@@ -81,7 +81,7 @@ def main(
 
 def _network_alone(video: Path, weights: Path, ready: Event) -> None:
     try:
-        (clip,) = footage.open_source(video).values()
+        (clip,) = media.open_source(video).values()
         frames, network = (
             list(to_tensor(list(clip.frames()))),
             accelerate(models.load(weights), PLAIN),

@@ -14,8 +14,8 @@ import numpy as np
 import ray
 
 from benchmarks.support.timing import table
+from pipelines.clips.frame_batches import batches
 from pipelines.clips.store import ClipAttributes
-from pipelines.clips.streaming import batches
 from pipelines.runtime.ray import pool, store_builder
 from pipelines.runtime.ray.cluster import connect
 

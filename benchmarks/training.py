@@ -29,7 +29,7 @@ from pipelines.clips.parallax import collage
 from pipelines.clips.store import ClipAttributes, ClipWriter, assemble
 from pipelines.params import Collage, Split, Training
 from pipelines.support import checkout
-from pipelines.support.computing import keep_freed_memory
+from pipelines.support.cpu import keep_freed_memory
 from pipelines.training import loop, objective
 from pipelines.training.optimisation.muon import Muon
 from pipelines.training.tasks import initial_network, restoration_task

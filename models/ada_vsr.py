@@ -1,7 +1,7 @@
 """Ada-VSR: joint temporal and spatial super-resolution with two networks that adapt quickly to a clip.
 
 Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021. `pipelines/training/meta.py`
-implements the meta-training and `pipelines/restoring/adapting.py` the adaptation.
+implements the meta-training and `pipelines/restoring/adaptation.py` the adaptation.
 
 The paper gives neither the number of iterations nor whether gradients pass through the inner steps. It makes 2M frames of M, the last of
 which would lie after the clip; here there are 2M - 1. Where LR frames are means of three, the targets are the sharp frames. Adaptation

@@ -13,18 +13,18 @@ import pandas as pd
 
 from pipelines import params
 from pipelines import results as stored
-from pipelines.clips.footage import open_source
+from pipelines.clips.media import open_source
 from pipelines.degradations import recipes
 from pipelines.evaluation.score import ClipScore, score_clip, summarise
-from pipelines.footage import scoring
-from pipelines.footage.announcing import announce
-from pipelines.footage.degrading import degrade_files, steps_of
+from pipelines.footage import score_command
+from pipelines.footage.cost_estimate import announce
+from pipelines.footage.degrade_command import degrade_files, steps_of
 from pipelines.footage.folders import say
 from pipelines.footage.guidance import InMemory
 from pipelines.footage.model import Model, load
 from pipelines.footage.options import FileOptions, Options
+from pipelines.footage.restore_command import restore_files
 from pipelines.footage.restorer import Restorer
-from pipelines.footage.restoring import restore_files
 from pipelines.networks import create
 from pipelines.restoring.scenes import Cuts
 from pipelines.support.errors import VSRError
@@ -126,13 +126,13 @@ def score(
         VSRError: the clips differ in size or length, or a metric cannot be computed.
     """
     clip = _clip(restored, "score")
-    measured, skipped = scoring.computable(metrics, truth is not None)
+    measured, skipped = score_command.computable(metrics, truth is not None)
     if skipped:
         raise VSRError(
             f"{'; '.join(f'{name} {reason}' for name, reason in skipped.items())}: leave it out."
         )
     other = clip if truth is None else _clip(truth, "score")
-    chosen = scoring.protocol_of(protocol, channel, crop, skip)
+    chosen = score_command.protocol_of(protocol, channel, crop, skip)
     return summarise(
         [
             score_clip(
@@ -162,8 +162,8 @@ def score_files(
     Raises:
         VSRError: a clip cannot be scored.
     """
-    chosen = scoring.protocol_of(protocol, channel, crop, skip)
-    scored = scoring.score_files(
+    chosen = score_command.protocol_of(protocol, channel, crop, skip)
+    scored = score_command.score_files(
         Path(restored), Path(truth) if truth else None, chosen, metrics, common=common, align=align
     )
     scored.check()

@@ -175,11 +175,11 @@ lite:                           # this project's own network; the study `lite` t
       ema: 0.99
   fine_tuned:                   # adapts the shipped weights to a degradation, in ten minutes on a CPU; `vsr tune` sets the steps
     training: {<<: *lite, iterations: 1200, batch: 2, rate: 7.0e-4, final_rate: 1.0e-5, warmup: 10, ema: null, keep: best, validate_every: 400,
-               validate_on: {frames: 30, crop: 96}}
+               validate_on: {frames: 30, crop: 96}, losses: &psnr [{kind: psnr, weight: 0.01}]}
   blind_1:
     training: {<<: *lite, iterations: 4000, clip_length: 8, rate: 1.5e-3, final_rate: 1.0e-5, seed: 2}
   blind_2:
-    training: {<<: *lite, rate: 1.2e-3, final_rate: 1.0e-5, losses: [{kind: psnr, weight: 0.01}], seed: 3}
+    training: {<<: *lite, rate: 1.2e-3, final_rate: 1.0e-5, losses: *psnr, seed: 3}
 
 iconvsr:                        # CVPR 2021; starts from a flow network and a trained EDVR-M, both frozen for 5000 iterations
   published:

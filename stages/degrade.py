@@ -8,7 +8,7 @@ from functools import partial
 from pipelines import params
 from pipelines.clips.store import Store
 from pipelines.degradations import recipes
-from pipelines.runtime import placing
+from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from stages.common import begin, data, end, main
@@ -23,7 +23,7 @@ def degrade(arguments: Namespace) -> None:
     hr = Store(data("hr", corpus))
     jobs = {clip: recipes.ClipJob(hr.path, clip) for clip in hr.clips}
     out = data("lr", corpus, degradation)
-    with placing.placed(placing.PIXEL * placing.pixels(hr)) as place:
+    with placement.placed(placement.PIXEL * placement.pixels(hr)) as place:
         factory = partial(recipes.Degrade, recipe, degradation)
         label = f"degrade {corpus} {degradation}"
         store_builder.build(

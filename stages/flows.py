@@ -8,7 +8,7 @@ from functools import partial
 from pipelines import params, weights
 from pipelines.clips.store import MANIFEST, Store
 from pipelines.priors import flows, picture
-from pipelines.runtime import placing
+from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.tracking.priors import tracked
@@ -28,9 +28,9 @@ def estimate(arguments: Namespace) -> None:
     frames, out = Store(data(entry.frames)), prior_store(entry.prior, entry.frames)
     label = f"flows {name} ({model.backend})"
     network = isinstance(model, params.Raft)
-    seconds = None if network else placing.PIXEL * placing.pixels(frames) * model.enlarge**2
+    seconds = None if network else placement.PIXEL * placement.pixels(frames) * model.enlarge**2
     with tracked(stage, "flow", entry, provenance, loaded.corpora) as run:
-        with placing.placed(seconds, stage.work, network) as place:
+        with placement.placed(seconds, stage.work, network) as place:
             jobs = {clip: (frames.path, clip) for clip in frames.clips}
             factory = partial(flows.Flows, model, place.device)
             outputs: dict[str, store_builder.Output] = {"flows": (out, None)}

@@ -13,7 +13,7 @@ from pipelines.clips.ingest import lengths
 from pipelines.clips.store import Store, assemble
 from pipelines.evaluation import misalignment
 from pipelines.evaluation.given import IngestGiven
-from pipelines.runtime import placing
+from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from stages.common import ROOT, begin, data, end, main
@@ -28,7 +28,7 @@ def run(arguments: Namespace) -> None:
     clips = [lr for lr, _ in jobs.values()]
     out = data("lr", name, params.GIVEN)
     if clips:
-        with placing.placed(placing.reading(lengths(clips))) as place:
+        with placement.placed(placement.reading(lengths(clips))) as place:
             store_builder.build(
                 jobs,
                 IngestGiven,

@@ -10,7 +10,7 @@ from pipelines import params
 from pipelines.clips import gbuffers, parallax, readers
 from pipelines.clips.ingest import Ingest, lengths
 from pipelines.clips.store import Store
-from pipelines.runtime import placing
+from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from stages.common import ROOT, begin, data, end, main, prior_store
@@ -32,7 +32,7 @@ def ingest(arguments: Namespace) -> None:
         "buffers": (prior_store(params.RENDERED, f"lr/{name}/{params.RENDERED}"), None),
     }
     scales = parallax.SCALES if isinstance(corpus, params.Parallax) else gbuffers.SCALES
-    with placing.placed(placing.reading(lengths(hr_clips))) as place:
+    with placement.placed(placement.reading(lengths(hr_clips))) as place:
         for suffix, clips, stores in (("", hr_clips, outputs), (" rendered", lr_clips, rendered)):
             jobs = {clip.name: clip for clip in clips}
             label = f"ingest {name}{suffix}"

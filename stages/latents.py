@@ -9,7 +9,7 @@ from functools import partial
 
 from pipelines import networks, params
 from pipelines.clips.store import Store
-from pipelines.runtime import placing
+from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from pipelines.support.atomic import atomic_folder
@@ -27,7 +27,7 @@ def run(arguments: Namespace) -> None:
     two_stages(networks.load(start / saved_network.WEIGHTS))
     lr, prior = Store(data(frames)), prior_store(loaded.experiments[entry.start].prior, frames)
     store = stage.work / "store"
-    with placing.placed(None, stage.work, network=True) as place:
+    with placement.placed(None, stage.work, network=True) as place:
         store_builder.build(
             {clip.name: clip.name for clip in lr.split("train")},
             partial(Sampler, start / saved_network.WEIGHTS, lr.path, prior, place.device),

@@ -8,7 +8,7 @@ from functools import partial
 from pipelines import params, weights
 from pipelines.clips.store import Store
 from pipelines.priors import masks, picture
-from pipelines.runtime import placing
+from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
 from pipelines.runtime.tracking.priors import tracked
@@ -26,9 +26,9 @@ def segment(arguments: Namespace) -> None:
     frames, out = Store(data(entry.frames)), prior_store(entry.prior, entry.frames)
     label = f"masks {name} ({model.backend})"
     network = isinstance(model, params.Sam)
-    seconds = None if network else placing.PIXEL * placing.pixels(frames)
+    seconds = None if network else placement.PIXEL * placement.pixels(frames)
     with tracked(stage, "masks", entry, provenance, loaded.corpora) as run:
-        with placing.placed(seconds, stage.work, network) as place:
+        with placement.placed(seconds, stage.work, network) as place:
             jobs = {clip: (frames.path, clip) for clip in frames.clips}
             factory = partial(masks.Masks, model, place.device)
             store_builder.build(

@@ -12,7 +12,7 @@ from pipelines.results import MEASURED, Cost, Timing
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray.cluster import on_gpu
 from pipelines.runtime.ray.gpus import device_here
-from pipelines.support.computing import all_threads, prepare_process
+from pipelines.support.cpu import all_threads, prepare_process
 from pipelines.training import saved_network
 from stages.common import ROOT, begin, data, end, main
 

@@ -119,13 +119,13 @@ def _restore(
 ) -> None:
     """Restore the clips in parallel."""
     from pipelines.restoring.clips import Restore
-    from pipelines.runtime import placing
+    from pipelines.runtime import placement
     from pipelines.runtime.ray import devices_used, store_builder
 
     checkpoint = data("trained", about.method) / saved_network.WEIGHTS
     network = saved_network.has_weights(checkpoint.parent)
-    with placing.placed(
-        _seconds(record, checkpoint, placing.pixels(lr, clips)), stage.work, network
+    with placement.placed(
+        _seconds(record, checkpoint, placement.pixels(lr, clips)), stage.work, network
     ) as place:
         about = about.model_copy(update={"device": devices_used.of(stage.work)})
         prompt = _guide(about.method, about.corpus, about.degradation).get("prompt")
@@ -158,7 +158,7 @@ def _restore(
 
 def _seconds(record: saved_network.Record, checkpoint: Path, pixels: int) -> float | None:
     """The estimated work for so many LR pixels; None for a network that adapts to each clip, or whose file lacks its frozen parts."""
-    from pipelines.runtime import placing
+    from pipelines.runtime import placement
 
     if record.get("adaptation") or record.get("pretrained"):
         return None
@@ -166,7 +166,7 @@ def _seconds(record: saved_network.Record, checkpoint: Path, pixels: int) -> flo
     return (
         pixels
         * record["time_scale"]
-        * (placing.PARAMETER * parameters + placing.PIXEL * record["scale"] ** 2)
+        * (placement.PARAMETER * parameters + placement.PIXEL * record["scale"] ** 2)
     )
 
 

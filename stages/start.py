@@ -13,7 +13,7 @@ from pipelines.params.methods import PIPELINE
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
-from pipelines.training.autoencoding import AUTOENCODER, autoencoding_task
+from pipelines.training.autoencoder import AUTOENCODER, autoencoding_task
 from pipelines.training.flow import flow_task
 from pipelines.training.loop import Task
 from pipelines.weights import pretrained

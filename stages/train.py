@@ -15,15 +15,15 @@ from pipelines import networks, params
 from pipelines.params import Experiment, Profile, Training
 from pipelines.params.methods import published_profile
 from pipelines.params.references import IN_STEP, NO_PRIOR
-from pipelines.restoring.prompting import tell
+from pipelines.restoring.prompts import tell
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.tracking.priors import learnt_with
 from pipelines.support.errors import VSRError
 from pipelines.training import objective, saved_network
-from pipelines.training.checking import check_discriminator
+from pipelines.training.preflight import check_discriminator
 from pipelines.training.restoration import Restoration
-from pipelines.training.starting import begin_with
 from pipelines.training.tasks import restoration_task
+from pipelines.training.warm_start import begin_with
 from stages.common import begin, data, end, main, prior_store
 from stages.ray_train import train
 

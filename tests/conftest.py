@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pipelines.clips.store import Store
-from pipelines.support.computing import prepare_process
+from pipelines.support.cpu import prepare_process
 from tests.support import moving
 
 if TYPE_CHECKING:  # importing torch takes seconds

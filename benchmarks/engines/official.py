@@ -3,7 +3,7 @@
 `python -m benchmarks.engines.official PATH [--lr 64x80] [--frames 5] [--threads 1] [--weights basicvsr=FILE …]`
 
 PATH is the folder of an unpacked source package of BasicSR (basicsr-1.4.2, Apache-2.0). Networks without a file have random parameters with a
-residual of some levels. BasicSR runs in another process, with the default treatment of memory that `pipelines.support.computing` changes.
+residual of some levels. BasicSR runs in another process, with the default treatment of memory that `pipelines.support.cpu` changes.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from benchmarks.support.options import frame_size, named_path
 from benchmarks.support.timing import best
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.restoring.speed import PLAIN, Speed, accelerate, running
-from pipelines.support.computing import keep_freed_memory
+from pipelines.support.cpu import keep_freed_memory
 from pipelines.support.errors import VSRError
 
 NETWORKS: dict[str, tuple[str, str, dict[str, object]]] = {

@@ -12,7 +12,7 @@ from benchmarks.support.timing import best
 from pipelines import params, weights
 from pipelines.clips import parallax
 from pipelines.priors.flows import Flows
-from pipelines.support.computing import keep_freed_memory
+from pipelines.support.cpu import keep_freed_memory
 from pipelines.support.errors import VSRError
 
 SIZE, FRAMES = (184, 320), 5

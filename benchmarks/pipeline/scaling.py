@@ -15,7 +15,7 @@ import psutil
 
 from benchmarks.pipeline import workspace
 from benchmarks.pipeline.workspace import CORPUS, DEGRADATION
-from pipelines.runtime.placing import SMALL
+from pipelines.runtime.placement import SMALL
 
 SIZES = {"base": (4, 20), "10x clips": (40, 20), "10x frames": (4, 200)}
 STAGES = {

@@ -17,7 +17,7 @@ import models
 from benchmarks.support import restoring
 from pipelines import params
 from pipelines.clips.images import encode_png
-from pipelines.workspace import creating
+from pipelines.workspace import creation
 
 CORPUS, DEGRADATION, NETWORK = "own", "bi_x4", "network"
 PASSES = params.Passes(window=20, overlap=2)
@@ -62,7 +62,7 @@ def create(root: Path, clips: int, frames: int, size: tuple[int, int] = (216, 38
         root / "network.safetensors",
     )
     sha256 = hashlib.sha256((root / "network.safetensors").read_bytes()).hexdigest()
-    creating.create(
+    creation.create(
         root,
         _PARAMS.format(
             sha256=sha256, passes=PASSES.model_dump_json(exclude={"mirrored"}).replace(":", ": ")

@@ -25,7 +25,7 @@ from pipelines.degradations import recipes
 from pipelines.metrics import luma, psnr, ssim
 from pipelines.params import Adaptation
 from pipelines.report.analysis.statistics import paired
-from pipelines.restoring.adapting import adapted
+from pipelines.restoring.adaptation import adapted
 from pipelines.restoring.restore import restore
 from pipelines.training import saved_network
 

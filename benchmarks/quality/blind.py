@@ -20,7 +20,7 @@ import numpy as np
 import torch
 
 from benchmarks.quality.diagnose import head, row
-from pipelines.clips.footage import open_source
+from pipelines.clips.media import open_source
 
 RECIPES = ("bi_x4", "crf25_x4", "crf35_x4", "realworld_x4")
 PIXELS = 180 * 144

@@ -16,7 +16,7 @@ from pathlib import Path
 import cv2
 import numpy as np
 
-from pipelines.clips import footage, video
+from pipelines.clips import media, video
 from pipelines.clips.video import quantisers
 from pipelines.clips.video.frames import raw_input
 from pipelines.clips.video.process import feed
@@ -36,7 +36,7 @@ ENCODERS = {
 Clip = list[np.ndarray]
 
 
-def small(clip: footage.Footage) -> Clip:
+def small(clip: media.Footage) -> Clip:
     factor = max(HEIGHT / clip.size[0], WIDTH / clip.size[1])
     frames = itertools.islice(clip.frames(), FRAMES)
     return [
@@ -85,7 +85,7 @@ def psnr(one: Clip, other: Clip) -> float:
 def main(folder: Path) -> None:
     points = defaultdict(list)  # by scale: the clip, its level and its CRF
     seen = []  # of every result: its CRF, and whether it has a grid and halved colour
-    clips = {name: small(clip) for name, clip in footage.open_source(folder).items()}
+    clips = {name: small(clip) for name, clip in media.open_source(folder).items()}
     for name, clip in clips.items():
         results = [encoded(clip, "libx264 -crf", crf) for crf in X264]
         curve = [psnr(frames, clip) for frames, _ in reversed(results)]

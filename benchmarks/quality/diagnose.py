@@ -21,7 +21,7 @@ import numpy as np
 import torch
 from torch import nn
 
-from pipelines.clips import footage, video
+from pipelines.clips import media, video
 from pipelines.clips.levels import quantise, to_planes
 from pipelines.clips.video import quantisers
 from pipelines.clips.video.process import find_binary
@@ -29,7 +29,7 @@ from pipelines.degradations import filtering
 from pipelines.degradations import noise as noises
 from pipelines.degradations.resize import bicubic
 from pipelines.degradations.steps.jpeg import jpeg
-from pipelines.diagnosis import coding
+from pipelines.diagnosis import codec_estimate
 from pipelines.diagnosis import frames as of_frames
 from pipelines.diagnosis.diagnose import Diagnosis, degraded, diagnose
 from pipelines.diagnosis.estimate import Estimate
@@ -53,7 +53,7 @@ class Real:
         for place in sorted(
             [*(folder / "Vid4" / "GT").iterdir(), *(folder / "video").glob("*.mp4")]
         ):
-            (source,) = footage.open_source(place).values()
+            (source,) = media.open_source(place).values()
             frames = []
             for frame in itertools.islice(source.frames(), most):
                 if source.kind == "video":
@@ -120,7 +120,7 @@ def coded(clip: Clip, crf: int, work: Callable[[Path], Any]) -> Any:
 
 
 def opened(path: Path) -> Diagnosis:
-    return diagnose(next(iter(footage.open_source(path).values())))
+    return diagnose(next(iter(media.open_source(path).values())))
 
 
 def silent(path: Path) -> Path:
@@ -300,7 +300,9 @@ def crf(real: Real) -> None:
         truth = int(rng.integers(15, 41))
 
         def both(path: Path) -> list[Any]:
-            return [coding.crf(quantisers.stream(each, RATE)) for each in (path, silent(path))]
+            return [
+                codec_estimate.crf(quantisers.stream(each, RATE)) for each in (path, silent(path))
+            ]
 
         first, second = coded(clip, truth, both)
         message.append(abs(first.value - truth))
@@ -491,10 +493,10 @@ def jpegs(real: Real) -> None:
     off, untold, wrong = [], 0, 0
     for rng, _, clip in drawn("jpeg", real, 4, 100):
         quality = int(rng.integers(20, 96))
-        said = coding.jpeg(pixels(jpeg(tensor(clip), [quality] * 4)))
+        said = codec_estimate.jpeg(pixels(jpeg(tensor(clip), [quality] * 4)))
         untold += not isinstance(said, Estimate)
         off += [abs(said.value - quality)] if isinstance(said, Estimate) else []
-        wrong += isinstance(coding.jpeg(clip), Estimate)
+        wrong += isinstance(codec_estimate.jpeg(clip), Estimate)
     head(
         "JPEG",
         "draws",

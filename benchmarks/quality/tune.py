@@ -1,6 +1,6 @@
 """What `vsr tune` gains over every fixed choice, on real clips whose ground truth it does not see.
 
-    python -m benchmarks.quality.tune FOOTAGE FOLDER [WEIGHTS…] [--draws 12] [--minutes 5]
+    python -m benchmarks.quality.tune FOOTAGE FOLDER [WEIGHTS…] [--draws 0 1 …] [--minutes 5]
 
 Each draw degrades a clip of FOOTAGE by blur, noise and compression, and gives the compressed file to `vsr tune`. The workspaces stay in
 FOLDER, so an interrupted run continues. The fixed choices are bicubic, the shipped networks and WEIGHTS.
@@ -22,7 +22,7 @@ import numpy as np
 from pydantic import TypeAdapter
 
 from benchmarks.quality.diagnose import head, row
-from pipelines.clips.footage import open_source
+from pipelines.clips.media import open_source
 from pipelines.degradations import recipes
 from pipelines.params import Recipe
 
@@ -86,7 +86,7 @@ def degrade(truth: np.ndarray, index: int, path: Path) -> str:
     return f"σ {sigma:.1f}, noise {noise:.1f}, {codec[0]} {codec[-1]}"
 
 
-def main(footage: Path, folder: Path, weights: list[str], draws: int, minutes: float) -> None:
+def main(footage: Path, folder: Path, weights: list[str], draws: list[int], minutes: float) -> None:
     """Print the PSNR on luma of every choice for each draw, and the means."""
     clips, table = list(open_source(footage).values()), []
     fixed = {"bicubic": api.load(method="bicubic")} | {
@@ -94,7 +94,7 @@ def main(footage: Path, folder: Path, weights: list[str], draws: int, minutes: f
     }
     folder.mkdir(parents=True, exist_ok=True)
     head("clip", "degradation", *fixed, "best.safetensors", "minutes")
-    for index in range(draws):
+    for index in draws:
         clip, video, root = clips[index % len(clips)], folder / f"{index}.mkv", folder / str(index)
         height, width = (side // 8 * 8 for side in clip.size)
         truth = np.stack([frame[:height, :width] for frame in islice(clip.frames(), FRAMES)])
@@ -127,7 +127,7 @@ if __name__ == "__main__":
     parser.add_argument("footage", type=Path)
     parser.add_argument("folder", type=Path)
     parser.add_argument("weights", nargs="*")
-    parser.add_argument("--draws", type=int, default=12)
+    parser.add_argument("--draws", type=int, nargs="+", default=list(range(12)))
     parser.add_argument("--minutes", type=float, default=5)
     arguments = parser.parse_args()
     main(arguments.footage, arguments.folder, arguments.weights, arguments.draws, arguments.minutes)

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from pipelines.support.computing import prepare_process
+from pipelines.support.cpu import prepare_process
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
-    from pipelines.clips.footage import Footage
+    from pipelines.clips.media import Footage
     from pipelines.diagnosis.diagnose import Diagnosis
 
 Clips = Annotated[
@@ -110,7 +110,7 @@ def _check_picture(path: Path | None) -> None:
 
 def _opened(clips: list[Path]) -> dict[str, Footage]:
     """Open clips, by name."""
-    from pipelines.clips import footage
+    from pipelines.clips import media
     from pipelines.clips.images import PICTURES
 
     opened: dict[str, Footage] = {}
@@ -121,8 +121,8 @@ def _opened(clips: list[Path]) -> dict[str, Footage]:
             )
         if path.is_file() and not path.stat().st_size:
             raise VSRError(f"{path} is empty: give a video file.")
-        for name, clip in footage.open_source(
-            path, reading=footage.Reading(deep=True, alpha="drop", side="lr")
+        for name, clip in media.open_source(
+            path, reading=media.Reading(deep=True, alpha="drop", side="lr")
         ).items():
             if name in opened:
                 raise VSRError(

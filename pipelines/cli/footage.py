@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from pipelines.support.computing import prepare_process
+from pipelines.support.cpu import prepare_process
 
 Source = Annotated[
     Path,
@@ -55,7 +55,7 @@ def degrade(
 ) -> None:
     """Degrade footage to LR: to PNG frames, or to a video if DST is named like one (.mkv is lossless, .mp4 is not)."""
     prepare_process()
-    from pipelines.footage.degrading import degrade_files, preview_file
+    from pipelines.footage.degrade_command import degrade_files, preview_file
 
     (preview_file if preview else degrade_files)(
         source, destination, recipe, exclude=exclude, raw=raw

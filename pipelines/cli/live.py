@@ -49,7 +49,7 @@ def restore(model: Model, options: FileOptions) -> None:
         SystemExit: the reader of standard output has ended.
     """
     from pipelines.clips import video
-    from pipelines.footage.announcing import announce
+    from pipelines.footage.cost_estimate import announce
     from pipelines.footage.pieces import Pieces, default_passes
     from pipelines.restoring.live import live, lookahead
     from pipelines.restoring.restore import TooLarge

@@ -75,7 +75,7 @@ def repro(
     from pipelines.runtime.dvc.repro import REPORT
     from pipelines.runtime.dvc.repro import repro as reproduce
     from pipelines.runtime.migration import lockfile
-    from pipelines.workspace.creating import ensure_repository
+    from pipelines.workspace.creation import ensure_repository
 
     root = params.workspace()
     lockfile.check_migrated(root)
@@ -218,12 +218,12 @@ def doctor(
 def clean() -> None:
     """Remove work folders of interrupted runs that cannot be resumed, because their inputs have changed."""
     from pipelines import params
-    from pipelines.runtime.dvc import cleaning, workspace_lock
+    from pipelines.runtime.dvc import cleanup, workspace_lock
 
     root = params.workspace()
     params.load()  # gives better error messages than DVC
     with workspace_lock.hold(root, "vsr clean"):
-        removed = cleaning.clean(root)
+        removed = cleanup.clean(root)
     for one in removed:
         print(f"removed .vsr/work/{one.key} of {one.stage} ({one.size / 2**20:.1f} MiB)")
     total = sum(one.size for one in removed) / 2**20

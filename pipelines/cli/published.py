@@ -26,21 +26,21 @@ def fetch(
 ) -> None:
     """Download, unpack and check published data sets, unless VSR_DATA has them, and link them into the workspace."""
     from pipelines import params
-    from pipelines.datasets import fetching, finding
+    from pipelines.datasets import dataset_download, locations
     from pipelines.datasets.registry import DATASETS
     from pipelines.support import checkout
-    from pipelines.workspace import editing
+    from pipelines.workspace import yaml_editor
 
     chosen = {
         name.lower(): params.entry("data set", DATASETS, name.lower()) for name in names or DATASETS
     }
     root = checkout.workspace_here()
     for name, dataset in chosen.items():
-        home = to.expanduser().absolute() if to else finding.cache()
+        home = to.expanduser().absolute() if to else locations.cache()
         places = [
             home / dataset.folder if to else None,
             root / dataset.source if root and not to else None,
-            finding.find(dataset),
+            locations.find(dataset),
         ]
         found = next((place for place in places if place and place.is_dir()), None)
         print(f"{name}: {dataset.size}; licence: {dataset.licence}; {dataset.page}", flush=True)
@@ -48,13 +48,13 @@ def fetch(
             print(f"  {f'in {found}' if found else 'not on this machine'}")
             continue
         if found:
-            fetching.check(dataset, found)
-        folder = (found or fetching.fetch(dataset, home)).resolve()
+            dataset_download.check(dataset, found)
+        folder = (found or dataset_download.fetch(dataset, home)).resolve()
         print(f"{dataset.folder} is in {folder}, with all {dataset.clips:,} clips.")
         if root:
-            finding.link(root, dataset, folder)
+            locations.link(root, dataset, folder)
         entry = {"kind": None, "source": dataset.source if root else str(folder), **dataset.entry}
-        print(f"As a corpus of params.yaml:  {name}: {editing.flow(entry)}", flush=True)
+        print(f"As a corpus of params.yaml:  {name}: {yaml_editor.flow(entry)}", flush=True)
 
 
 def weights(
@@ -137,7 +137,7 @@ def _facts(name: str) -> _Facts:
 
 
 def _lines(facts: _Facts) -> list[str]:
-    from pipelines.support.downloading import format_size
+    from pipelines.support.downloads import format_size
 
     count, stored = facts["parameters"], facts["bytes"]
     size = format_size(stored) if stored else f"about {format_size(4 * count)}" if count else None

@@ -10,7 +10,7 @@ import typer
 from pipelines.cli import live
 from pipelines.cli.footage import Exclude, Range, Raw
 from pipelines.footage.options import FileOptions
-from pipelines.support.computing import importing_torch, limit_memory, prepare_process
+from pipelines.support.cpu import importing_torch, limit_memory, prepare_process
 from pipelines.support.errors import VSRError
 
 OF_STREAMS = {
@@ -334,9 +334,9 @@ def restore(
             )
     prepare_process()
     with importing_torch():
-        from pipelines.clips.footage import check_exists
+        from pipelines.clips.media import check_exists
         from pipelines.footage.model import load
-        from pipelines.footage.restoring import restore_files
+        from pipelines.footage.restore_command import restore_files
 
     if weights is None and method is None and not stream:
         check_exists(source)  # before the default is downloaded

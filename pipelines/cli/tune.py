@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from pipelines.support.computing import importing_torch, prepare_process
+from pipelines.support.cpu import importing_torch, prepare_process
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:

@@ -37,14 +37,14 @@ def init(
     ] = None,
 ) -> None:
     """Make a workspace: params.yaml, the stages and the recipes, with git and DVC set up."""
-    from pipelines.workspace import creating, studies
+    from pipelines.workspace import creation, studies
 
     names = study or [studies.STARTER]
-    merged = creating.params_of(names)
+    merged = creation.params_of(names)
     loaded = _loaded(merged)
     root = folder.expanduser().resolve()
-    creating.create(root, merged.text)
-    creating.commit(root)
+    creation.create(root, merged.text)
+    creation.commit(root)
     print(f"Made a workspace in {root} with {_named(names)}.")
     _say_kept(merged)
     _say_needs(loaded)
@@ -75,7 +75,7 @@ def add(
 ) -> None:
     """Merge studies into params.yaml. Entries and comments that are there stay as they are."""
     from pipelines import params
-    from pipelines.workspace import creating, studies
+    from pipelines.workspace import creation, studies
 
     if show:
         chosen = [
@@ -83,7 +83,7 @@ def add(
         ]
         for study in sorted(chosen, key=lambda study: not study.embedded):
             print(f"{study.name}: {study.title}")
-            _say_needs(_loaded(creating.params_of([study.name])))
+            _say_needs(_loaded(creation.params_of([study.name])))
             print()
         return
     if not names:
@@ -153,9 +153,9 @@ def _named(names: Sequence[str]) -> str:
 def _loaded(merged: Merged) -> Params:
     """The text of a params.yaml, checked with the shipped recipes."""
     from pipelines.support import checkout
-    from pipelines.workspace import editing
+    from pipelines.workspace import yaml_editor
 
-    return editing.check(checkout.SHIPPED, {Path("params.yaml"): merged.text})
+    return yaml_editor.check(checkout.SHIPPED, {Path("params.yaml"): merged.text})
 
 
 def _say_kept(merged: Merged) -> None:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from pipelines.clips.corpora.clips import Frames, LrRender, SourceClip, Video
+from pipelines.clips.frame_batches import batches
 from pipelines.clips.readers import open_clip
 from pipelines.clips.store import ClipAttributes, Frame
-from pipelines.clips.streaming import batches
 
 
 class Ingest:

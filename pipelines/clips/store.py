@@ -1,6 +1,6 @@
 """The clip store: frames, masks, flows and G-buffers in memory-mapped Arrow files.
 
-This module reads stores. `storage/layout.py` describes their format, and `storage/writing.py` writes them.
+This module reads stores. `storage/layout.py` describes their format, and `storage/writer.py` writes them.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from pipelines.clips.storage.layout import (
     from_row,
     sums,
 )
-from pipelines.clips.storage.writing import SHARD_BYTES, ClipWriter, assemble, finished, part_path
+from pipelines.clips.storage.writer import SHARD_BYTES, ClipWriter, assemble, finished, part_path
 from pipelines.support import files
 from pipelines.support.errors import VSRError, check_version, unknown
 

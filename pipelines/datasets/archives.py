@@ -14,7 +14,7 @@ from collections.abc import Callable
 from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import IO
 
-from pipelines.support.downloading import check_room, format_size
+from pipelines.support.downloads import check_room, format_size
 from pipelines.support.errors import VSRError
 
 LIMIT, MAX_GB = "VSR_MAX_UNPACKED_GB", 200

@@ -22,9 +22,9 @@ import torch
 from torch import Tensor
 
 from pipelines import params
+from pipelines.clips.frame_batches import batches
 from pipelines.clips.levels import quantise
 from pipelines.clips.store import ClipAttributes, Frame, Store
-from pipelines.clips.streaming import batches
 from pipelines.degradations.apply import apply_entries
 from pipelines.degradations.base import step_class
 from pipelines.degradations.draw import DrawnRecipe, all_steps, crop_size, draw, rng

@@ -8,10 +8,10 @@ from dataclasses import dataclass, field
 
 import numpy as np
 
-from pipelines.clips.footage import Footage
 from pipelines.clips.images import to_uint8
+from pipelines.clips.media import Footage
 from pipelines.clips.video import quantisers
-from pipelines.diagnosis import coding, compression, estimator, frames, noise
+from pipelines.diagnosis import codec_estimate, compression, estimator, frames, noise
 from pipelines.diagnosis.estimate import Estimate, Unknown, plain
 from pipelines.diagnosis.halos import halos
 from pipelines.diagnosis.look import Look, look
@@ -121,13 +121,13 @@ def diagnose(clip: Footage, counted: Counted = iter) -> Diagnosis:
     )
     seen = look(map(to_uint8, counted(clip.frames())), clip.count, str(clip.path))
     measured = spectra(luma(frame) for frame in seen.kept)
-    factor = coding.crf(stream)
+    factor = codec_estimate.crf(stream)
     found: Findings = {
         "crf": factor,
-        "quantiser": coding.quantiser(stream),
+        "quantiser": codec_estimate.quantiser(stream),
         **degraded(measured, seen, factor.value if isinstance(factor, Estimate) else None),
         "halos": halos(luma(frame) for frame in seen.kept),
-        "jpeg": coding.jpeg(seen.kept),
+        "jpeg": codec_estimate.jpeg(seen.kept),
         "interlaced": frames.fields(seen),
         "doubled": frames.doubled(seen),
         "cuts": frames.cuts(seen),
@@ -137,7 +137,7 @@ def diagnose(clip: Footage, counted: Counted = iter) -> Diagnosis:
     shown = None
     if isinstance(factor, Unknown) and isinstance(found["jpeg"], Unknown):
         noisy = isinstance(found["noise"], dict) and found["noise"]["sigma"].value > NOISY
-        shown = coding.in_frames(seen.kept, stream, noisy)
+        shown = codec_estimate.in_frames(seen.kept, stream, noisy)
         found["crf"] = shown or Unknown("the frames show no trace of compression")
     return Diagnosis(
         clip.name, _facts(clip, stream), found, seen, measured, stream, isinstance(shown, Unknown)

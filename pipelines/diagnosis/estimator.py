@@ -1,4 +1,4 @@
-"""Estimates blur, noise and enlargement of a clip with a small network trained on degraded pictures (`fitting.py`).
+"""Estimates blur, noise and enlargement of a clip with a small network trained on degraded pictures (`train_estimator.py`).
 
 Its input is the principal components of patch spectra (`spectra.py`). It predicts the log covariance of the blur kernel, the log deviation
 of the noise and the factor of enlargement, each with its own uncertainty (Nix and Weigend, "Estimating the Mean and Variance of the

@@ -18,7 +18,7 @@ from pipelines.diagnosis.diagnose import Diagnosis
 from pipelines.diagnosis.halos import SHARPENED
 from pipelines.diagnosis.words import ENLARGED
 from pipelines.support.errors import VSRError
-from pipelines.workspace import editing
+from pipelines.workspace import yaml_editor
 
 VISIBLE = 1.0
 """Minimum noise, in 8-bit levels, for a recipe to have a noise step. The interval of at least one clip must begin above a quarter of it."""
@@ -296,16 +296,18 @@ def add(
     text = recipes.read_text(encoding="utf-8").rstrip("\n")
     sources = ", ".join(one.name for one in found)
     text += f"\n{name}:  # diagnosed from {sources}\n" + "".join(
-        f"  - {editing.flow(step)}\n" for step in made
+        f"  - {yaml_editor.flow(step)}\n" for step in made
     )
     extended = with_suite(
         path.read_text(encoding="utf-8"), name, methods, corpora, found, ["psnr", "ssim"]
     )
     for place, entries in pretrained.entries.items():
         for key, entry in entries.items():
-            extended = editing.with_entry(extended, (place,), f"{key}: {editing.flow(entry)}")
+            extended = yaml_editor.with_entry(
+                extended, (place,), f"{key}: {yaml_editor.flow(entry)}"
+            )
     changed = {params.FILES["recipes"]: text, Path(path.name): extended}
-    editing.save(path.parent, changed)  # recipes first: an unused one changes nothing
+    yaml_editor.save(path.parent, changed)  # recipes first: an unused one changes nothing
     trained = [method for method in methods if (path.parent / "data" / "trained" / method).is_dir()]
     command = f"vsr repro --suite {name}"
     said = [f"Added the recipe {name} to {recipes}, and a suite of that name to {path}."]
@@ -363,17 +365,17 @@ def with_suite(
         f"  title: {json.dumps(f'Footage as degraded as {sources}', ensure_ascii=False)}",
     ]
     rows = {"methods": methods, "corpora": corpora, "degradations": [name], "metrics": metrics}
-    lines += [f"  {key}: {editing.flow(values)}" for key, values in rows.items()]
+    lines += [f"  {key}: {yaml_editor.flow(values)}" for key, values in rows.items()]
     lines += [
         "  footage:",
         *(
-            f"    {json.dumps(one.name, ensure_ascii=False)}: {editing.flow(_diagnosed(one))}"
+            f"    {json.dumps(one.name, ensure_ascii=False)}: {yaml_editor.flow(_diagnosed(one))}"
             for one in found
         ),
     ]
     for keys in (("degradations",), ("tests", "degradations")):
-        text = editing.with_items(text, keys, [name])
-    return editing.with_entry(text, ("suites",), "\n".join(lines))
+        text = yaml_editor.with_items(text, keys, [name])
+    return yaml_editor.with_entry(text, ("suites",), "\n".join(lines))
 
 
 def _diagnosed(one: Diagnosis) -> dict[str, object]:

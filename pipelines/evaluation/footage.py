@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import numpy as np
 
-from pipelines.clips.footage import Footage
 from pipelines.clips.images import to_uint8
+from pipelines.clips.media import Footage
 from pipelines.evaluation import shifts
 from pipelines.evaluation.pairing import Pair
 from pipelines.evaluation.protocols import Protocol

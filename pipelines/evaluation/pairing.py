@@ -11,8 +11,8 @@ import numpy as np
 
 from pipelines.clips import fit, matching
 from pipelines.clips.corpora.clips import frame_numbers, listed
-from pipelines.clips.footage import Footage
 from pipelines.clips.images import to_uint8
+from pipelines.clips.media import Footage
 from pipelines.support.errors import VSRError
 
 By = Literal["number", "position"]

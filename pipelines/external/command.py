@@ -15,11 +15,11 @@ from pathlib import Path
 
 import numpy as np
 
-from pipelines.clips import footage, video
+from pipelines.clips import media, video
 from pipelines.clips.fit import Size
-from pipelines.clips.footage import Footage
 from pipelines.clips.images import PICTURES, write_png
-from pipelines.external.fitting import reading
+from pipelines.clips.media import Footage
+from pipelines.external.conformance import reading
 from pipelines.params import External
 from pipelines.support.digests import files_below
 from pipelines.support.errors import VSRError
@@ -136,5 +136,5 @@ class Tool:
                 f"{self.external.words[0]} left {f'several clips ({found})' if clips else 'no video and no frames'} in {{output}}: "
                 f"see {log}, and have it write exactly one."
             )
-        (clip,) = footage.open_source(clips.pop(), reading=reading(self.external)).values()
+        (clip,) = media.open_source(clips.pop(), reading=reading(self.external)).values()
         return clip

@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from pipelines.clips import footage, matching
+from pipelines.clips import matching, media
 from pipelines.clips.corpora.clips import listed
 from pipelines.clips.export import exported_name
-from pipelines.clips.footage import Footage, Reading
+from pipelines.clips.media import Footage, Reading
 from pipelines.clips.store import Clip
-from pipelines.external.fitting import reading
+from pipelines.external.conformance import reading
 from pipelines.params import External
 from pipelines.support.errors import VSRError
 
@@ -48,20 +48,18 @@ class Results:
         self._corpus = list(corpus)
         how = reading(external)
         try:
-            listing = self._list(footage.open_source, folder, how)
+            listing = self._list(media.open_source, folder, how)
         except (
             VSRError
         ) as error:  # images of several sizes, or with gaps in their numbers, are no clip
-            listing = (
-                self._list(footage.open_images, folder, how) if folder.is_dir() else _Listing()
-            )
+            listing = self._list(media.open_images, folder, how) if folder.is_dir() else _Listing()
             if not listing.matches:
                 raise error
         alone = next((clip for clip in listing.clips.values() if clip.alone), None)
         if alone and len(tested) == 1 and (alone.count == 1 or tested[0].frames > 1):
             listing.matches = {tested[0].name: alone.name}
         if len(listing.matches) < len(tested) and folder.is_dir():
-            images = self._list(footage.open_images, folder, how)
+            images = self._list(media.open_images, folder, how)
             listing = images if len(images.matches) > len(listing.matches) else listing
         if missing := [name for name in self._tested if name not in listing.matches]:
             raise VSRError(

@@ -9,7 +9,7 @@ from contextlib import suppress
 import av
 from PIL import Image
 
-from pipelines.clips.footage import Footage
+from pipelines.clips.media import Footage
 from pipelines.clips.places import Folder
 from pipelines.clips.video import VideoInfo, quantisers
 

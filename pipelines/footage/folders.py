@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from pipelines.clips.footage import Footage
+from pipelines.clips.media import Footage
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
 

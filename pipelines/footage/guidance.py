@@ -139,7 +139,7 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
         device = "cpu"
 
     def adapted_to(clip: Clip, most: int) -> Network:
-        from pipelines.restoring.adapting import adaptation_range, adapted
+        from pipelines.restoring.adaptation import adaptation_range, adapted
 
         seen = adaptation_range(clip.count, most)
         return adapted(network, list(islice(clip.frames(), seen.start, seen.stop)), found, device)

@@ -8,7 +8,7 @@ from pathlib import Path
 from models import Network
 from pipelines import networks
 from pipelines.footage.folders import say
-from pipelines.restoring import devices, prompting
+from pipelines.restoring import devices, prompts
 from pipelines.restoring.speed import Speed, check_precision, fastest_precision, is_emulated
 from pipelines.support.errors import VSRError
 from pipelines.training.optimisation.selection import mix
@@ -80,7 +80,7 @@ def load(
     network = chosen(method, checkpoint)
     if denoise is not None:
         _blend_with_twin(network, checkpoint, denoise)
-    prompting.tell(network, prompt)
+    prompts.tell(network, prompt)
     return Model(network, checkpoint, device, speed, method, prompt, denoise)
 
 

@@ -16,7 +16,7 @@ from pipelines.footage.options import Options
 from pipelines.restoring.restore import TILE_OVERLAP
 from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.tiles import Size
-from pipelines.support.computing import free_memory
+from pipelines.support.cpu import free_memory
 from pipelines.support.errors import VSRError
 
 WINDOW, OVERLAP = 30, 5

@@ -14,10 +14,10 @@ from pathlib import Path
 import numpy as np
 from PIL import Image
 
-from pipelines.clips import footage
-from pipelines.clips.footage import Footage, editing
+from pipelines.clips import media
 from pipelines.clips.images import to_uint8
-from pipelines.footage import resuming
+from pipelines.clips.media import Footage, edits
+from pipelines.footage import journal
 from pipelines.footage.guidance import InMemory
 from pipelines.footage.model import Model
 from pipelines.footage.options import Options
@@ -53,7 +53,7 @@ def open_sample(path: Path) -> Sample:
     Raises:
         VSRError: the path cannot be read, or holds several clips.
     """
-    clips = footage.open_source(path, reading=footage.Reading(deep=True, alpha="drop", side="lr"))
+    clips = media.open_source(path, reading=media.Reading(deep=True, alpha="drop", side="lr"))
     if len(clips) > 1:
         raise VSRError(
             f"{path} contains {len(clips)} clips: give one of them, such as {next(iter(clips.values())).path}."
@@ -62,13 +62,11 @@ def open_sample(path: Path) -> Sample:
     count = min(clip.count, _SAMPLE)
     first = min((clip.count - count) // 2, round(_SKIPPED_SECONDS * clip.rate))
     if clip.info:
-        start, end = (
-            editing.Position(Fraction(index), "f") for index in (first, first + count - 1)
-        )
-        part, _ = editing.part(clip, start, end)
+        start, end = (edits.Position(Fraction(index), "f") for index in (first, first + count - 1))
+        part, _ = edits.part(clip, start, end)
     else:
         part = replace(clip, count=count, files=clip.files[first : first + count])
-    return Sample(clip, editing.progressive(part)[0], first)
+    return Sample(clip, edits.progressive(part)[0], first)
 
 
 def made_from(sample: Sample, models: Mapping[str, Model], scale: float) -> str:
@@ -76,7 +74,7 @@ def made_from(sample: Sample, models: Mapping[str, Model], scale: float) -> str:
     weights = {
         name: model.checkpoint and sha256(model.checkpoint) for name, model in models.items()
     }
-    files = [resuming.file_stamp(file) for file in sample.whole.stored]
+    files = [journal.file_stamp(file) for file in sample.whole.stored]
     return hashlib.sha256(json.dumps([files, list(weights.items()), scale]).encode()).hexdigest()
 
 

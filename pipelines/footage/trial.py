@@ -12,8 +12,8 @@ from matplotlib.figure import Figure
 from pydantic import TypeAdapter
 
 from pipelines import metrics, networks, params
-from pipelines.clips.footage import Footage
 from pipelines.clips.images import to_uint8
+from pipelines.clips.media import Footage
 from pipelines.degradations import recipes
 from pipelines.diagnosis.diagnose import Diagnosis
 from pipelines.diagnosis.picture import save

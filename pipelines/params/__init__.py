@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from pydantic import ValidationError
 
-from pipelines.params import faults, reading, references
+from pipelines.params import faults, references, yaml_files
 from pipelines.params.base import Name, Names, Split, Strict
 from pipelines.params.corpora import (
     GIVEN,
@@ -50,25 +50,6 @@ from pipelines.params.degradations import (
     Temporal,
 )
 from pipelines.params.externals import EXTERNAL, External
-from pipelines.params.learning import (
-    L1,
-    Adversarial,
-    Charbonnier,
-    Discriminator,
-    Fft,
-    FrameDifference,
-    Huber,
-    Learning,
-    Loss,
-    Mse,
-    NetworkLoss,
-    Optimiser,
-    OutputLoss,
-    Perceptual,
-    Period,
-    Precision,
-    Psnr,
-)
 from pipelines.params.methods import (
     Adaptation,
     Baseline,
@@ -87,6 +68,25 @@ from pipelines.params.methods import (
     Test,
     Tests,
     Training,
+)
+from pipelines.params.optimisation import (
+    L1,
+    Adversarial,
+    Charbonnier,
+    Discriminator,
+    Fft,
+    FrameDifference,
+    Huber,
+    Learning,
+    Loss,
+    Mse,
+    NetworkLoss,
+    Optimiser,
+    OutputLoss,
+    Perceptual,
+    Period,
+    Precision,
+    Psnr,
 )
 from pipelines.params.priors import (
     Dis,
@@ -187,13 +187,13 @@ def load(path: Path | None = None) -> Params:
             entry with a fault. It names the key, and for a misspelt one the closest valid one.
     """
     path = path or find()
-    tree = reading.read(path)
+    tree = yaml_files.read(path)
     _check_version(tree, path)
     _check_no_externals(tree)
     for name, file in FILES.items():
         if name in tree:
             raise VSRError(f"{path.name}: {name!r} belongs in another file: move it to {file}.")
-        tree[name] = reading.read(path.parent / file)
+        tree[name] = yaml_files.read(path.parent / file)
     try:
         params = Params.model_validate(tree)
     except ValidationError as error:
@@ -247,7 +247,9 @@ def _faults(error: ValidationError, path: Path) -> str:
             (FILES[place], fault["loc"][1:]) if place in FILES else (Path(path.name), fault["loc"])
         )
         typed = (
-            reading.typed(path.parent / name, location) if fault["type"] == "string_type" else None
+            yaml_files.typed(path.parent / name, location)
+            if fault["type"] == "string_type"
+            else None
         )
         sentence = faults.sentence(fault, schema)
         if typed:

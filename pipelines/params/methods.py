@@ -9,7 +9,7 @@ from pydantic import Field, PositiveFloat, PositiveInt, model_validator
 
 from pipelines.params.base import Choices, Name, Names, Seed, Split, Strict, is_path, optional
 from pipelines.params.degradations import Range, Recipe, scale_range
-from pipelines.params.learning import Learning, Losses, Precision
+from pipelines.params.optimisation import Learning, Losses, Precision
 
 PIPELINE = "pipeline"
 """The network of starts that are pretrained diffusion pipelines."""

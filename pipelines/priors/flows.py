@@ -27,8 +27,8 @@ from models.common import dis
 from models.common.resize import imresize
 from models.common.warp import flow_warp
 from pipelines import params, weights
+from pipelines.clips.frame_batches import batches
 from pipelines.clips.store import Clip, ClipAttributes, Frame, Store
-from pipelines.clips.streaming import batches
 from pipelines.support.cuda import without_tf32
 from pipelines.support.errors import VSRError
 

@@ -15,8 +15,8 @@ from typing import Protocol
 import numpy as np
 
 from pipelines import params, weights
+from pipelines.clips.frame_batches import batches
 from pipelines.clips.store import ClipAttributes, Frame, Store
-from pipelines.clips.streaming import batches
 from pipelines.priors import sam
 
 Model = params.Sam | params.Felzenszwalb

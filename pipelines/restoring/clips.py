@@ -7,8 +7,8 @@ from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pipelines.clips.frame_batches import batches
 from pipelines.clips.store import ClipAttributes, Frame, Store
-from pipelines.clips.streaming import batches
 from pipelines.params import Adaptation, Passes
 from pipelines.support.errors import VSRError, unknown
 
@@ -45,7 +45,7 @@ class Restore:
         from pipelines import (
             networks,  # here and not in the driver, because importing torch takes seconds
         )
-        from pipelines.restoring.prompting import tell
+        from pipelines.restoring.prompts import tell
 
         self._network = networks.load(checkpoint)
         tell(self._network, prompt, "the `prompt` of the corpus")
@@ -67,7 +67,7 @@ class Restore:
     def __call__(self, clip: str) -> Iterator[Sequence[Frame] | ClipAttributes]:
         """Restore a clip by name; yields its frames, then its attributes, see `store_builder.build`."""
         from pipelines.priors import kinds
-        from pipelines.restoring.reporting import reported
+        from pipelines.restoring.pass_progress import reported
         from pipelines.restoring.restore import can_mirror, restore
 
         for store in (self._lr, *self._priors.values()):
@@ -108,7 +108,7 @@ class Restore:
         """The network as loaded, or a copy adapted to the clip."""
         if self._adaptation is None:
             return self._network
-        from pipelines.restoring.adapting import adaptation_range, adapted
+        from pipelines.restoring.adaptation import adaptation_range, adapted
 
         part = adaptation_range(self._lr.clips[clip].frames, self._passes.window)
         frames = self._lr.read(clip, part.start, part.stop)

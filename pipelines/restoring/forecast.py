@@ -20,12 +20,12 @@ from models.checkpoints import METADATA
 from models.common.frozen import LAYOUTS, Source
 from models.diffusion import chunks
 from pipelines import networks
-from pipelines.restoring.counting import work
+from pipelines.restoring.meta_counters import work
 from pipelines.restoring.restore import TILE_OVERLAP, check_passes, windows
 from pipelines.restoring.speed import PLAIN, Speed, running
 from pipelines.restoring.tiles import Size, tiles
 from pipelines.support import files
-from pipelines.support.computing import free_memory
+from pipelines.support.cpu import free_memory
 from pipelines.support.errors import VSRError
 from pipelines.weights import pretrained
 

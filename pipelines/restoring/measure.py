@@ -26,7 +26,7 @@ from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.clips.store import Clip, ClipAttributes, ClipWriter, Store, assemble
 from pipelines.params import Adaptation, Passes
 from pipelines.priors import kinds
-from pipelines.restoring.adapting import adaptation_range, adapted
+from pipelines.restoring.adaptation import adaptation_range, adapted
 from pipelines.restoring.disturbance import Watch
 from pipelines.restoring.restore import (
     OnlineRunner,

@@ -16,7 +16,7 @@ from models.backbones.online import OnlineNetwork, State, Step
 from models.native import filtering, phases, routine, sampling, winograd
 from models.native.convolution import use_native
 from pipelines import networks
-from pipelines.restoring.compiling import RECOMPILE_LIMIT, compile_parts, compiler_errors
+from pipelines.restoring.compilation import RECOMPILE_LIMIT, compile_parts, compiler_errors
 from pipelines.restoring.devices import apple_errors
 from pipelines.support.cuda import without_tf32
 from pipelines.support.errors import VSRError, unknown

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from pipelines.support.computing import usable_cores
+from pipelines.support.cpu import usable_cores
 from pipelines.support.errors import VSRError
 
 JOINABLE = "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"

@@ -13,7 +13,7 @@ from typing import Protocol, TypeVar
 from unittest.mock import patch
 
 from pipelines.runtime.resources import cores, parallel_stages
-from pipelines.support.computing import importing_torch, prepare_process
+from pipelines.support.cpu import importing_torch, prepare_process
 from pipelines.support.errors import VSRError, mistake
 from pipelines.support.progress import Progress, listening
 

@@ -1,3 +1,3 @@
 """The former module of `Allocations`."""
 
-from pipelines.restoring.counting import Allocations as Allocations
+from pipelines.restoring.meta_counters import Allocations as Allocations

@@ -22,12 +22,12 @@ from torch.nn.parallel import DistributedDataParallel
 from models import Network, checkpoints
 from pipelines.monitoring import Images, Metrics
 from pipelines.params import Precision, Schedule, Training
-from pipelines.restoring.compiling import compiler_errors
+from pipelines.restoring.compilation import compiler_errors
 from pipelines.restoring.speed import tensor_float
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import Batch
-from pipelines.training.batches.feeding import gpu_module
 from pipelines.training.batches.microbatches import Feeder, TooLarge, divide, is_out_of_memory
+from pipelines.training.batches.prefetch import gpu_module
 from pipelines.training.learners import Learner
 from pipelines.training.optimisation.selection import Selection
 from pipelines.training.state import State
@@ -66,7 +66,7 @@ class Task(Protocol[View, Validated]):
 
         A sample may depend only on the seed, the step and its index, so that neither the number of workers nor an interruption
         changes it. The loop prepares the batches of the next steps in other threads during the current one, on a stream of
-        their own; `feeding.send` copies them without waiting.
+        their own; `prefetch.send` copies them without waiting.
         """
         ...
 

@@ -15,7 +15,7 @@ from models.common.interpolation import interpolate_frames
 from pipelines import networks
 from pipelines.monitoring import Images, Metrics, validation
 from pipelines.params import Training
-from pipelines.restoring.compiling import compile_parts
+from pipelines.restoring.compilation import compile_parts
 from pipelines.support.errors import VSRError
 from pipelines.training import groups, objective
 from pipelines.training.batches.clip_sets import listed

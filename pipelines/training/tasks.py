@@ -18,7 +18,7 @@ from pipelines.training.batches.samplers import source
 from pipelines.training.initial import initialise_near_base
 from pipelines.training.meta import MetaTransfer
 from pipelines.training.restoration import Restoration
-from pipelines.training.starting import begin_with
+from pipelines.training.warm_start import begin_with
 
 
 def restoration_task(

@@ -8,7 +8,7 @@ import sys
 from pipelines import params
 from pipelines.runtime.dvc.repro import repro
 from pipelines.support import checkout
-from pipelines.support.computing import all_threads
+from pipelines.support.cpu import all_threads
 from pipelines.support.exits import translate_errors
 
 if __name__ == "__main__":

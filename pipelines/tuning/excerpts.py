@@ -8,7 +8,7 @@ from pathlib import Path
 import numpy as np
 from PIL import Image
 
-from pipelines.clips import footage
+from pipelines.clips import media
 from pipelines.clips.images import to_uint8
 from pipelines.params import Split
 from pipelines.support.atomic import atomic_folder
@@ -35,8 +35,8 @@ def cut(source: Path, folder: Path, count: int, frames: int, side: int) -> dict[
     Raises:
         VSRError: the source cannot be read, or yields fewer than three excerpts.
     """
-    clips = footage.open_source(
-        source, reading=footage.Reading(deep=True, alpha="drop", side="hr")
+    clips = media.open_source(
+        source, reading=media.Reading(deep=True, alpha="drop", side="hr")
     ).values()
     usable = [clip for clip in clips if clip.count >= frames and min(clip.size) >= side][
         : _DECODED // frames

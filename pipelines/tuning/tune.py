@@ -22,7 +22,7 @@ from pipelines.report.render import player
 from pipelines.report.render.player import Preview
 from pipelines.restoring import devices
 from pipelines.support import atomic
-from pipelines.support.computing import all_threads
+from pipelines.support.cpu import all_threads
 from pipelines.support.errors import VSRError
 from pipelines.training.saved_network import WEIGHTS
 from pipelines.tuning import candidates, workspace

@@ -16,12 +16,12 @@ from pipelines.params import Params, Training
 from pipelines.params.references import NO_PRIOR, SCRATCH
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.support import checkout
-from pipelines.support.computing import all_threads
+from pipelines.support.cpu import all_threads
 from pipelines.support.digests import sha256
 from pipelines.support.errors import VSRError
 from pipelines.tuning import excerpts, pace
 from pipelines.tuning.candidates import Candidate
-from pipelines.workspace import creating, editing, templates
+from pipelines.workspace import creation, templates, yaml_editor
 
 NAME = "mine"
 """Of the degradation and of the suite."""
@@ -88,7 +88,7 @@ def make(
     """Write the workspace into `root`, and commit it. The first candidate is fine-tuned.
 
     Raises:
-        VSRError: as `initial_recipe`, `excerpts.cut` and `creating.create`.
+        VSRError: as `initial_recipe`, `excerpts.cut` and `creation.create`.
     """
     steps, unreproduced = recipe.over_intervals(diagnosis, request.scale)
     for note in unreproduced:
@@ -144,12 +144,12 @@ def make(
     text = recipe.with_suite(
         _params(entries), NAME, [*ranked, BICUBIC], [CORPUS], [diagnosis], scored
     )
-    editing.check(root, {**texts, Path("params.yaml"): text})
+    yaml_editor.check(root, {**texts, Path("params.yaml"): text})
     texts[Path(".gitignore")] = (
         templates.files(root)[Path(".gitignore")] + f"/footage/\n/preview/\n/weights/\n/{BEST}\n"
     )
-    creating.create(root, text, texts)
-    creating.commit(root)
+    creation.create(root, text, texts)
+    creation.commit(root)
 
 
 def training_of(loaded: Params) -> Training:
@@ -204,12 +204,10 @@ def _corpus(root: Path, request: Request) -> dict[str, object]:
         "frames": _FRAMES,
         "clips": {"train": count, "validation": held_out, "test": held_out},
     }
-    return {
-        "kind": "collage",
-        "source": str(fingerprints.PARALLAX),
-        "seed": 1,
-        **sizes,
-    }  # the shipped weights have seen the seed 0
+    like_real_footage = {"soft": 0.45, "restless": 0.45}
+    source = {"kind": "collage", "source": str(fingerprints.PARALLAX)}
+    # The shipped weights have seen the seeds 0 and 2.
+    return {**source, "seed": 1, **sizes, **like_real_footage}
 
 
 def _experiment(method: str, profile: str, start: str = SCRATCH) -> dict[str, str]:
@@ -234,10 +232,10 @@ def _weights(root: Path, candidate: Candidate) -> dict[str, str]:
 
 
 def _params(entries: dict[tuple[str, ...], dict[str, Any]]) -> str:
-    text = creating.params_of([]).text
+    text = creation.params_of([]).text
     for keys, values in entries.items():
         for name, value in values.items():
-            text = editing.with_entry(text, keys, f"{name}: {editing.flow(value)}")
+            text = yaml_editor.with_entry(text, keys, f"{name}: {yaml_editor.flow(value)}")
     return text
 
 
@@ -254,15 +252,15 @@ def _recipes(
     known = params.load(checkout.SHIPPED / "params.yaml").methods
     for (method, name), profile in profiles.items():
         if method in known:
-            text = editing.with_entry(text, (method,), f"{name}: {editing.flow(profile)}")
+            text = yaml_editor.with_entry(text, (method,), f"{name}: {yaml_editor.flow(profile)}")
         else:  # a network of the user's own
             text, known = (
-                f"{text}\n{method}:\n  {name}: {editing.flow(profile)}\n",
+                f"{text}\n{method}:\n  {name}: {yaml_editor.flow(profile)}\n",
                 {**known, method: {}},
             )
     return {
         methods: text,
         degradations: shipped[degradations]
         + f"{NAME}:\n"
-        + "".join(f"  - {editing.flow(step)}\n" for step in steps),
+        + "".join(f"  - {yaml_editor.flow(step)}\n" for step in steps),
     }

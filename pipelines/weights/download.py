@@ -7,8 +7,8 @@ import tempfile
 from pathlib import Path
 
 from pipelines.support.digests import sha256 as digest
-from pipelines.support.downloading import Unreachable as Unreachable
-from pipelines.support.downloading import fetch
+from pipelines.support.downloads import Unreachable as Unreachable
+from pipelines.support.downloads import fetch
 from pipelines.support.errors import VSRError
 
 

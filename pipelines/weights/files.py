@@ -8,7 +8,7 @@ from pathlib import Path
 
 from pipelines import params
 from pipelines.params.base import is_path
-from pipelines.support import checkout, digests, downloading, files
+from pipelines.support import checkout, digests, downloads, files
 from pipelines.support.errors import VSRError
 from pipelines.weights.download import Unreachable, WrongChecksum, download
 from pipelines.weights.registry import COPIES, REGISTRY, Weights, find, recognise
@@ -45,7 +45,7 @@ def resolve(name: str) -> Path:
     found = local(name)
     if found is not None:
         return found
-    weights, cache = find(name), downloading.cache()
+    weights, cache = find(name), downloads.cache()
     target = cache / name if weights.folder else cache
     for file, sha256 in weights.files.items():
         if not (target / file).exists():
@@ -122,7 +122,7 @@ def _renamed(weights: Weights) -> Path | None:
     if weights.folder or files.is_remote():
         return None
     wanted = (*weights.files.values(), *weights.ports.values())
-    with digests.remembered(downloading.cache() / "digests.json") as sha256:
+    with digests.remembered(downloads.cache() / "digests.json") as sha256:
         return next(
             (
                 path
@@ -218,7 +218,7 @@ def folders() -> list[Path]:
             raise VSRError(
                 f"{VARIABLE}={folder} is not a folder: set it to a folder of weights, or unset it."
             )
-    return [*named, downloading.cache()]
+    return [*named, downloads.cache()]
 
 
 def _find(folder: Path, name: str, weights: Weights) -> Path | None:

@@ -18,7 +18,7 @@ from models.common import frozen
 from models.common.frozen import LAYOUTS, Source
 from pipelines import params
 from pipelines.params.base import HUB_NAME
-from pipelines.support import digests, downloading, files
+from pipelines.support import digests, downloads, files
 from pipelines.support.errors import VSRError
 from pipelines.weights.files import VARIABLE, Missing, folders
 
@@ -52,9 +52,9 @@ class _Place:
         with _alone(target.parent):  # the workers of a node download once
             if not target.is_file():
                 try:
-                    downloading.fetch(self.url + name, partial)
+                    downloads.fetch(self.url + name, partial)
                     partial.replace(target)
-                except downloading.Unreachable as error:
+                except downloads.Unreachable as error:
                     if not partial.exists() or not partial.stat().st_size:
                         partial.unlink(missing_ok=True)
                     if str(error) != "HTTP 404":
@@ -250,7 +250,7 @@ def _files(part: str, place: _Place, whole: bool = True) -> list[Path]:
 
 def _digest(found: list[Path]) -> str:
     with digests.remembered(
-        downloading.cache() / "digests.json"
+        downloads.cache() / "digests.json"
     ) as sha256:  # every worker asks, and a UNet has 3.5 GB
         return sha256(found[0])
 

@@ -13,7 +13,7 @@ import yaml
 from pipelines import params
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
-from pipelines.workspace import editing
+from pipelines.workspace import yaml_editor
 
 STARTER = "starter"
 """The study of a new workspace for which none is named."""
@@ -122,8 +122,8 @@ def merge(text: str, names: Iterable[str]) -> Merged:
             there = _at(tree, keys).get(name)
             if there is None:
                 merged.text = _with_key(merged.text, keys[0])
-                merged.text = editing.with_entry(
-                    merged.text, keys, editing.entry_of(study.text, (*keys, name))
+                merged.text = yaml_editor.with_entry(
+                    merged.text, keys, yaml_editor.entry_of(study.text, (*keys, name))
                 )
                 merged.added.append(".".join((*keys, name)))
             elif keys == ("suites",):
@@ -145,7 +145,7 @@ def add(root: Path, names: Collection[str]) -> Merged:
     merged = merge(path.read_text(encoding="utf-8"), names)
     if merged.added:
         try:
-            editing.save(root, {Path(path.name): merged.text})
+            yaml_editor.save(root, {Path(path.name): merged.text})
         except VSRError as error:
             raise VSRError(
                 f"{' and '.join(names)} cannot be added to this workspace ({str(error).rstrip('.')}): correct that, or make a workspace "
@@ -167,7 +167,7 @@ def _extend(
     merged: Merged, keys: tuple[str, ...], there: Collection[str], wanted: Iterable[str]
 ) -> None:
     if new := [name for name in wanted if name not in there]:
-        merged.text = editing.with_items(merged.text, keys, new)
+        merged.text = yaml_editor.with_items(merged.text, keys, new)
         merged.added += [".".join((*keys, name)) for name in new]
 
 

@@ -16,7 +16,7 @@ from pipelines.evaluation.pictures import FILMED, pictured
 from pipelines.evaluation.score import available, metrics_by_protocol
 from pipelines.metrics import consistency
 from pipelines.results import Restored
-from pipelines.runtime import placing, workers
+from pipelines.runtime import placement, workers
 from pipelines.runtime.dvc.lineage import Stage, verify
 from pipelines.runtime.ray import devices_used
 from pipelines.runtime.ray.saved_results import SavedResults
@@ -112,9 +112,9 @@ def _score(
     if todo:
         network = runs_network(measured)
         seconds = (
-            None if network else placing.PIXEL * placing.pixels(restored, todo) * len(measured)
+            None if network else placement.PIXEL * placement.pixels(restored, todo) * len(measured)
         )
-        with placing.placed(seconds, stage.work, network) as place:
+        with placement.placed(seconds, stage.work, network) as place:
             factory = partial(worker, place.device, pictured(clips))
             try:
                 if place.here:

@@ -8,7 +8,7 @@ from pipelines import params, results
 from pipelines.clips.store import Store
 from pipelines.results import MEASURED, Timing
 from pipelines.runtime.dvc.lineage import Stage, verify
-from pipelines.support.computing import usable_cores
+from pipelines.support.cpu import usable_cores
 from stages.common import ROOT, begin, data, end, main
 from stages.externals import tools as shared
 

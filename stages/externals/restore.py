@@ -13,10 +13,10 @@ from pydantic import TypeAdapter
 from pipelines import params, results
 from pipelines.clips import fit, matching
 from pipelines.clips.corpora.clips import listed
-from pipelines.clips.footage import Footage
+from pipelines.clips.media import Footage
 from pipelines.clips.store import Clip, ClipAttributes, ClipWriter, Store, assemble, finished
 from pipelines.evaluation import misalignment, shifts
-from pipelines.external import fitting, inputs, losses
+from pipelines.external import conformance, inputs, losses
 from pipelines.external.folder import Results
 from pipelines.results import Restored
 from pipelines.runtime import workers
@@ -157,13 +157,15 @@ def _write(
 ) -> None:
     """Store the part of a tool's result that is scored, with all that is to be said about it."""
     restored, what = made(lr)
-    how = fitting.fit(name, external, restored, what, len(fit.spanned(lr)), _size(lr), lr.name)
+    how = conformance.fit(name, external, restored, what, len(fit.spanned(lr)), _size(lr), lr.name)
     source = lr.attributes
     rate = source.fps * fit.time_factor(lr)
     search = shifts.Search(how.count, how.scored) if fit.has_truth(hr.clip(lr.name)) else None
     top, left = how.origin or (0, 0)
     with ClipWriter(work, lr.name, compress=True) as writer:
-        for index, frame in enumerate(progress.counted(fitting.fitted(restored, how)), how.first):
+        for index, frame in enumerate(
+            progress.counted(conformance.fitted(restored, how)), how.first
+        ):
             writer.append({"rgb": frame})
             if search:
                 search.add(
@@ -209,7 +211,7 @@ def _warnings(
 def _notes(external: params.External, taken: Sequence[Clip]) -> tuple[list[str], list[str]]:
     """The `notes` and the `caveats` of the result."""
     parameters = [clip.attributes.parameters for clip in taken]
-    fits = [TypeAdapter(fitting.Fit).validate_python(one["fit"]) for one in parameters]
+    fits = [TypeAdapter(conformance.Fit).validate_python(one["fit"]) for one in parameters]
     origin = (
         f"the command {Path(external.words[0]).name}"
         if external.command
@@ -219,7 +221,7 @@ def _notes(external: params.External, taken: Sequence[Clip]) -> tuple[list[str],
     lossy = [f"{results.LOSSY} ({codecs})"] if codecs else []
     misaligned = misalignment.notes(taken, "results")
     caveats = [results.LOSSY] * bool(lossy) + [results.MISALIGNED] * bool(misaligned)
-    return [f"external: {origin}", *fitting.notes(fits, external), *lossy, *misaligned], caveats
+    return [f"external: {origin}", *conformance.notes(fits, external), *lossy, *misaligned], caveats
 
 
 def _size(lr: Clip) -> fit.Size:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 
 from pipelines import params
-from pipelines.datasets import finding
+from pipelines.datasets import locations
 from pipelines.runtime.dvc import readiness
 from stages.common import ROOT, main
 
@@ -13,7 +13,7 @@ from stages.common import ROOT, main
 def run(arguments: Namespace) -> None:
     """Check all of params.yaml, link the data sets that it names and download the weights that it needs. It has no output."""
     loaded = params.load()
-    finding.link_all(ROOT, loaded)
+    locations.link_all(ROOT, loaded)
     readiness.check(loaded, readiness.all_stages(loaded))
 
 

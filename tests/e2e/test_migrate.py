@@ -20,17 +20,17 @@ from pipelines.runtime.dvc import lineage
 from pipelines.runtime.dvc.stage_graph import StageGraph
 from pipelines.runtime.migration import (
     documents,
+    lock_update,
     lockfile,
     params1,
     params2,
     plan,
     recorded,
-    relocking,
 )
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 from pipelines.training import state
-from pipelines.workspace import editing
+from pipelines.workspace import yaml_editor
 
 FIRST, SECOND = "8a6e9fb", "d887e7c"
 PARAMS = Path("params.yaml")
@@ -80,7 +80,9 @@ def changed(root: Path) -> set[str]:
 
 
 def planned(root: Path) -> params.Params:
-    return editing.check(root, {Path(file): text for file, text in plan.make(root).files.items()})
+    return yaml_editor.check(
+        root, {Path(file): text for file, text in plan.make(root).files.items()}
+    )
 
 
 @pytest.mark.slow
@@ -181,7 +183,7 @@ def test_first_release_is_continued_after_an_interruption_and_trains_nothing(tmp
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patched, pytest.raises(KeyboardInterrupt):
-        patched.setattr(relocking, "_reproduce", interrupt)
+        patched.setattr(lock_update, "_reproduce", interrupt)
         migrate(root)
     edit(root / PARAMS, "title: Mine", "title: Edited meanwhile")
     assert "No finished training is outdated" in migrate(root)

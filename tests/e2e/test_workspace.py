@@ -11,7 +11,7 @@ import zipfile
 import pytest
 
 from pipelines.runtime import job, shortcuts, submit
-from pipelines.workspace import editing
+from pipelines.workspace import yaml_editor
 from tests.support.front_door import error, film, tree
 from tests.support.project import ROOT, Project, install, wheel
 
@@ -154,7 +154,7 @@ def test_the_same_bytes_without_shortcuts(workspace):
 
 def test_weights_that_cannot_be_had_are_named_first(workspace, tmp_path):
     text = PARAMS.replace("metrics: [psnr]", "metrics: [psnr, niqe]")
-    text = editing.with_entry(
+    text = yaml_editor.with_entry(
         text,
         ["baselines"],
         "lost: {method: safmn, profile: published, prior: none, weights: ./lost.pth, sha256: abcdef01}",

@@ -15,7 +15,7 @@ from pipelines.clips import parallax
 from pipelines.params import Parallax
 from pipelines.restoring.cost import cost
 from pipelines.training import saved_network
-from pipelines.training.starting import begin_with
+from pipelines.training.warm_start import begin_with
 
 SHIPPED = ("lite_clean", "lite_blind")
 

@@ -26,8 +26,8 @@ from pipelines.support.errors import VSRError
 from pipelines.training import loop
 from pipelines.training.batches.crops import generator
 from pipelines.training.batches.samplers import Degraded
-from pipelines.training.checking import check_discriminator
 from pipelines.training.initial import initialise_near_base
+from pipelines.training.preflight import check_discriminator
 from pipelines.training.restoration import Restoration
 from pipelines.training.tasks import restoration_task
 from tests.support.moving import training

@@ -16,11 +16,11 @@ from PIL import Image
 from skimage.metrics import peak_signal_noise_ratio
 
 from pipelines import params, results
-from pipelines.clips import footage, matching, readers
+from pipelines.clips import matching, media, readers
 from pipelines.clips.store import Clip, Store
 from pipelines.evaluation import misalignment, shifts
 from pipelines.evaluation.given import IngestGiven
-from pipelines.external import fitting, inputs, losses
+from pipelines.external import conformance, inputs, losses
 from pipelines.external.folder import Results
 from pipelines.params.alignment import Aligned
 from pipelines.support import digests
@@ -151,14 +151,14 @@ def test_an_ambiguous_name_has_no_match():
 def test_what_an_entry_states_is_scored_without_loss(tmp_path, made, keys, true):
     scene = scenes(8, 56, 72)
     truth = scene[:, 4:52, 4:68]
-    (clip,) = footage.open_source(put(tmp_path / "a", scene[made])).values()
-    how = fitting.fit("x", params.External(results="x", **keys), clip, "a", 8, (48, 64), "a")
-    frames = np.stack(list(fitting.fitted(clip, how)))
+    (clip,) = media.open_source(put(tmp_path / "a", scene[made])).values()
+    how = conformance.fit("x", params.External(results="x", **keys), clip, "a", 8, (48, 64), "a")
+    frames = np.stack(list(conformance.fitted(clip, how)))
     assert np.array_equal(frames, truth[true])
     part = truth[how.part["first"] :, how.part["top"] :, how.part["left"] :]
     assert np.array_equal(frames, part[: how.count, : how.scored[0], : how.scored[1]])
     with pytest.raises(VSRError, match="nothing in common"):
-        fitting.fit(
+        conformance.fit(
             "x",
             params.External(results="x", size="centre", offset={"frames": 9}),
             clip,
@@ -191,7 +191,7 @@ def test_lossy_videos(tmp_path, options, said):
         *options.split(),
         tmp_path / "a.mkv",
     )
-    assert losses.lossy_codec(footage.open_source(tmp_path / "a.mkv")["a"]) == said
+    assert losses.lossy_codec(media.open_source(tmp_path / "a.mkv")["a"]) == said
 
 
 @pytest.mark.parametrize(
@@ -207,7 +207,7 @@ def test_lossy_videos(tmp_path, options, said):
 )
 def test_lossy_images(tmp_path, name, options, said):
     assert (
-        losses.lossy_codec(footage.open_source(save(tmp_path / name, scenes(1)[0], **options))["a"])
+        losses.lossy_codec(media.open_source(save(tmp_path / name, scenes(1)[0], **options))["a"])
         == said
     )
 
@@ -222,7 +222,7 @@ def test_the_writer_that_the_docs_give_for_flashvsr_is_lossless(tmp_path):
     ) as writer:
         for frame in scenes(2):
             writer.append_data(frame)
-    clip = footage.open_source(tmp_path / "a.mp4")["a"]
+    clip = media.open_source(tmp_path / "a.mp4")["a"]
     assert losses.lossy_codec(clip) is None and np.array_equal(list(clip.frames()), scenes(2))
 
 

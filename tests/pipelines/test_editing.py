@@ -9,7 +9,7 @@ import yaml
 from dvc.utils.serialize import parse_yaml
 
 from pipelines import params
-from pipelines.workspace import editing
+from pipelines.workspace import yaml_editor
 
 TEXT = """\
 # recipes
@@ -73,14 +73,14 @@ def new_lines(old, new):
     "value", [1e-5, "1e-5", "a, b: #c\n", None, [1, {"a": True}], {"new": []}, REMOVED], ids=str
 )
 def test_every_value_can_be_set_and_no_other_changes(value):
-    tree = editing.values_of(TEXT)
+    tree = yaml_editor.values_of(TEXT)
     assert tree == parse_yaml(TEXT, "")
     for keys in [
         *places(tree),
         *([] if value is REMOVED else [("new",), ("same", "new"), ("last", "none", "new")]),
     ]:
         wanted = changed(tree, keys, value)
-        assert parse_yaml(editing.with_values(TEXT, wanted), "") == wanted, keys
+        assert parse_yaml(yaml_editor.with_values(TEXT, wanted), "") == wanted, keys
 
 
 @pytest.mark.parametrize(
@@ -105,7 +105,9 @@ def test_every_value_can_be_set_and_no_other_changes(value):
 )
 def test_only_the_lines_of_the_value_and_of_those_who_shared_it_change(keys, value, lines):
     assert (
-        new_lines(TEXT, editing.with_values(TEXT, changed(editing.values_of(TEXT), keys, value)))
+        new_lines(
+            TEXT, yaml_editor.with_values(TEXT, changed(yaml_editor.values_of(TEXT), keys, value))
+        )
         == lines
     )
 
@@ -114,12 +116,12 @@ def test_only_the_lines_of_the_value_and_of_those_who_shared_it_change(keys, val
 @pytest.mark.parametrize("file", ["params.yaml", *map(str, params.FILES.values())])
 def test_values_of_the_shipped_files_can_be_set_and_all_comments_stay(file):
     text = (params.ROOT / file).read_text()
-    tree = wanted = editing.values_of(text)
-    assert editing.with_values(text, tree) == text
+    tree = wanted = yaml_editor.values_of(text)
+    assert yaml_editor.with_values(text, tree) == text
     leaves = set(places(tree)) - {keys[:-1] for keys in places(tree)}
     for number, keys in enumerate(random.Random(0).sample(sorted(leaves, key=str), 40)):
         wanted = changed(wanted, keys, f"value_{number}")
-    edited = editing.with_values(text, wanted)
+    edited = yaml_editor.with_values(text, wanted)
     assert yaml.load(edited, yaml.CSafeLoader) == wanted
     assert edited.count("#") == text.count("#")
     assert edited.count("\n") < 1.05 * text.count("\n")

@@ -13,15 +13,15 @@ import yaml
 from skimage.metrics import peak_signal_noise_ratio
 
 from pipelines import params, results
-from pipelines.clips import footage, readers
+from pipelines.clips import media, readers
 from pipelines.clips.export import export
 from pipelines.clips.store import Store
 from pipelines.evaluation.clips import Score, combine
-from pipelines.external import fitting, inputs
+from pipelines.external import conformance, inputs
 from pipelines.external.command import Tool
 from pipelines.support import digests
 from pipelines.support.errors import VSRError
-from pipelines.workspace import creating, editing
+from pipelines.workspace import creation, yaml_editor
 from tests.support import forking
 from tests.support.front_door import error, film, moving, put, resized, stored
 from tests.support.project import Project, recall_analyses
@@ -99,12 +99,12 @@ def test_a_tool_is_stopped_with_its_children(tmp_path):
 
 
 def test_what_does_not_fit_is_refused_with_what_was_found(tmp_path):
-    (clip,) = footage.open_source(
+    (clip,) = media.open_source(
         put(tmp_path / "a", [frame[4:44] for frame in TRUTH["a"][:4]])
     ).values()
 
     def fit(**options):
-        return fitting.fit(
+        return conformance.fit(
             "theirs", params.External(results="x", **options), clip, "a", 6, (48, 64)
         )
 
@@ -119,16 +119,20 @@ def test_what_does_not_fit_is_refused_with_what_was_found(tmp_path):
 
 
 def test_surplus_is_cut_and_another_size_is_resized(tmp_path):
-    (clip,) = footage.open_source(put(tmp_path / "a", TRUTH["a"])).values()
-    padded = fitting.fit(
+    (clip,) = media.open_source(put(tmp_path / "a", TRUTH["a"])).values()
+    padded = conformance.fit(
         "x", params.External(results="x", frames="first", size="centre"), clip, "a", 4, (40, 60)
     )
     assert padded.part is None and np.array_equal(
-        list(fitting.fitted(clip, padded)), np.stack(TRUTH["a"])[:4, 4:44, 2:62]
+        list(conformance.fitted(clip, padded)), np.stack(TRUTH["a"])[:4, 4:44, 2:62]
     )
-    halved = fitting.fit("x", params.External(results="x", size="resized"), clip, "a", 6, (24, 32))
+    halved = conformance.fit(
+        "x", params.External(results="x", size="resized"), clip, "a", 6, (24, 32)
+    )
     assert (
-        np.abs(next(fitting.fitted(clip, halved)).astype(int) - resized(TRUTH["a"][0], 0.5)).max()
+        np.abs(
+            next(conformance.fitted(clip, halved)).astype(int) - resized(TRUTH["a"][0], 0.5)
+        ).max()
         <= 1
     )
 
@@ -164,7 +168,7 @@ def workspace(root, corpora, externals, degradations, protocols=("rgb",), metric
         "protocols": [*protocols],
         "metrics": [*metrics],
     }
-    tree = yaml.safe_load(creating.params_of([]).text) | {
+    tree = yaml.safe_load(creation.params_of([]).text) | {
         "corpora": corpora,
         "externals": externals,
     }
@@ -178,7 +182,7 @@ def workspace(root, corpora, externals, degradations, protocols=("rgb",), metric
         "metrics": [*metrics],
     }
     tree["suites"] = {"all": {"title": "100% of them", **rows}}
-    creating.create(root, json.dumps(tree, indent=1))
+    creation.create(root, json.dumps(tree, indent=1))
     recall_analyses(root)
     project = Project(root)
     project.environment["PYTHONPATH"] = os.environ["PYTHONPATH"]
@@ -209,8 +213,8 @@ def test_mistakes_in_params(vsr, tmp_path, monkeypatch):
     assert "does not say which degradation its results belong to: add `degradation`" in error(
         vsr("repro")
     )
-    text = editing.with_entry(
-        creating.params_of(["starter"]).text,
+    text = yaml_editor.with_entry(
+        creation.params_of(["starter"]).text,
         ["baselines"],
         "theirs: {method: external, results: x}",
     )
@@ -285,7 +289,7 @@ def test_pairs_results_and_a_command_in_one_table(tmp_path):
     given = Store(tmp_path / "data" / "lr" / "mine" / "given")
     export(given, ["a"], tmp_path / "exported", True, lossless=True)
     assert np.array_equal(
-        list(footage.open_source(tmp_path / "exported")["a"].frames()), given.read("a")
+        list(media.open_source(tmp_path / "exported")["a"].frames()), given.read("a")
     )
 
 

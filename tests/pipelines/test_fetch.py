@@ -17,7 +17,7 @@ from pipelines import params, weights
 from pipelines.clips import readers
 from pipelines.clips.corpora.testsets import RELEASES
 from pipelines.datasets.registry import DATASETS, Archive
-from pipelines.workspace import creating
+from pipelines.workspace import creation
 from tests.support.front_door import tree
 from tests.support.project import recall_analyses
 
@@ -316,7 +316,7 @@ def test_vsr_data_comes_first_and_is_linked(vsr, server, tmp_path, monkeypatch):
         vsr("fetch", "vid4", "--to", "mine").code == 0
         and (tmp_path / "mine" / "testset_Vid4.tar.gz").exists()
     )
-    creating.create(tmp_path / "work", creating.params_of(["benchmark"]).text)
+    creation.create(tmp_path / "work", creation.params_of(["benchmark"]).text)
     recall_analyses(tmp_path / "work")
     monkeypatch.chdir(tmp_path / "work")
     monkeypatch.setenv("VSR_NETWORKS", "")

@@ -11,7 +11,7 @@ from pipelines.evaluation import protocols
 from pipelines.runtime.dvc.stage_graph import StageGraph
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
-from pipelines.workspace import costs, creating, editing, studies
+from pipelines.workspace import costs, creation, studies, yaml_editor
 from tests.support import choices
 from tests.support.front_door import error
 from tests.support.project import recall_analyses
@@ -25,7 +25,7 @@ PRETRAINED = {"benchmark", "published"}
 def root(initialised, tmp_path, monkeypatch):
     """A workspace with the study `starter`, as the working directory."""
     shutil.copytree(initialised, tmp_path, dirs_exist_ok=True)
-    creating.create(tmp_path, creating.params_of([studies.STARTER]).text)
+    creation.create(tmp_path, creation.params_of([studies.STARTER]).text)
     recall_analyses(tmp_path)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("VSR_NETWORKS", "")  # commands set it
@@ -50,7 +50,7 @@ def test_there_is_a_study_for_every_suite_and_paper():
 @pytest.mark.sampled(5)
 @pytest.mark.parametrize("name", studies.shipped())
 def test_every_study_has_a_graph(root, name):
-    (root / "params.yaml").write_text(creating.params_of([name]).text)
+    (root / "params.yaml").write_text(creation.params_of([name]).text)
     loaded = params.load()
     protocols.check(loaded)
     with closing(StageGraph(root)) as graph:
@@ -63,7 +63,7 @@ def test_every_study_has_a_graph(root, name):
 
 @pytest.mark.slow
 def test_the_small_studies_are_the_released_params():
-    merged = creating.params_of(RELEASED["suites"])
+    merged = creation.params_of(RELEASED["suites"])
     tree = yaml.safe_load(merged.text)
     assert not merged.kept and tree.pop("version") == params.VERSION and tree.pop("externals") == {}
     for each in (tree, RELEASED, tree["tests"], RELEASED["tests"]):
@@ -92,7 +92,7 @@ def test_the_shipped_params_have_every_system_and_agree_with_the_studies():
         if each.prior in loaded.priors
     }
     assert consumed >= {("seem_basicvsr", "sam2"), ("sdatc_mini", "raft")}
-    assert not creating.params_of([studies.SYSTEMS, *RELEASED["suites"]]).kept
+    assert not creation.params_of([studies.SYSTEMS, *RELEASED["suites"]]).kept
 
 
 @pytest.mark.slow
@@ -136,8 +136,8 @@ def test_adding_keeps_every_line_and_can_be_repeated(vsr, root):
     ],
 )
 def test_any_layout_is_extended(text):
-    edited = editing.with_items(
-        editing.with_entry(text, ["a"], "new:\n  k: 1"), ["b"], ["x", "011"]
+    edited = yaml_editor.with_items(
+        yaml_editor.with_entry(text, ["a"], "new:\n  k: 1"), ["b"], ["x", "011"]
     )
     before = yaml.safe_load(text)
     assert yaml.safe_load(edited) == before | {

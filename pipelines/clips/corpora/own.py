@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import PurePosixPath
 
 from pipelines import params
-from pipelines.clips import finding, gbuffers, video
+from pipelines.clips import discovery, gbuffers, video
 from pipelines.clips.corpora.clips import (
     FRAMES_FPS,
     Frames,
@@ -63,7 +63,7 @@ def clips(corpus: params.Footage, place: Place, *, flat_is_clip: bool = True) ->
     elif corpus.kind == "gbuffers":
         found = {name: (name, location) for name, location in _hr_frames(corpus, place).items()}
     else:
-        folders = finding.find(place, "frames", "hr", corpus.exclude, SEPARATOR)
+        folders = discovery.find(place, "frames", "hr", corpus.exclude, SEPARATOR)
         flat = folders.get("")
         if flat and flat.files and (not flat_is_clip or differ_in_size(flat.place, flat.files)):
             found = {
@@ -145,12 +145,12 @@ def _hr_frames(corpus: params.Footage, place: Place) -> dict[str, Frames]:
 
 
 def video_files(place: Place, exclude: Sequence[str] = ()) -> dict[str, str]:
-    """The paths of the video files below a place, by clip name, in natural order; see `finding.find`.
+    """The paths of the video files below a place, by clip name, in natural order; see `discovery.find`.
 
     Raises:
         VSRError: the place is missing, has no videos, or has two for one clip name.
     """
-    found = finding.find(place, "videos", "hr", exclude, SEPARATOR)
+    found = discovery.find(place, "videos", "hr", exclude, SEPARATOR)
     if not found:
         raise VSRError(
             f"{place} has no video files ({', '.join(sorted(video.READABLE))}): give another folder."

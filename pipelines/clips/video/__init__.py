@@ -26,15 +26,15 @@ from pipelines.clips.video.decoding import (
 )
 from pipelines.clips.video.encoding import CODECS, WRITABLE, Coding, coding, encode
 from pipelines.clips.video.frames import PixelFormat, check_size, rational
-from pipelines.clips.video.planning import Plan, notes_of, plan
 from pipelines.clips.video.probing import VideoInfo, probe
 from pipelines.clips.video.process import Encoder, check_encoder, check_vmaf
 from pipelines.clips.video.raw import Raw, is_raw
 from pipelines.clips.video.raw import described as raw_format_of
 from pipelines.clips.video.recompression import recompressed
-from pipelines.clips.video.remaking import remake
+from pipelines.clips.video.remux import remake
 from pipelines.clips.video.stream import Matrix, Stream, raw_header
 from pipelines.clips.video.stream import write as write_stream
+from pipelines.clips.video.track_plan import Plan, notes_of, plan
 from pipelines.clips.video.vmaf import VMAF_SMALLEST, Vmaf
 
 __all__ = [

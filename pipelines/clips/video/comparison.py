@@ -7,9 +7,9 @@ from fractions import Fraction
 from pathlib import Path
 
 from pipelines.clips.video.encoding import HDR
-from pipelines.clips.video.planning import MP4, Plan, notes_of
 from pipelines.clips.video.probing import VideoInfo, probe
 from pipelines.clips.video.reader import first_packet
+from pipelines.clips.video.track_plan import MP4, Plan, notes_of
 from pipelines.support.errors import VSRError
 
 _SAME_IN_MP4 = {"mp1": "MPEG audio", "mp2": "MPEG audio", "mp3": "MPEG audio"}

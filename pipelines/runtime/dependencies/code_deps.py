@@ -34,7 +34,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.support.checkout": "says where the code lies",
     "pipelines.support.cuda": "decides where the work runs",
     "pipelines.support.digests": "SHA-256 has one value",
-    "pipelines.support.downloading": "what it downloads is checked",
+    "pipelines.support.downloads": "what it downloads is checked",
     "pipelines.support.errors": "messages",
     "pipelines.moved": "other names of the same modules",
     "pipelines.params": "checks values that DVC tracks; no field has a default that changes a result (tested)",
@@ -45,7 +45,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.monitoring": "progress lines, curves and images of a training, and PSNR, which has one value",
     "pipelines.support.atomic": "decides when outputs are published, not what they contain",
     "pipelines.support.exits": "messages",
-    "pipelines.support.computing": "decides how threads wait for each other",
+    "pipelines.support.cpu": "decides how threads wait for each other",
     "pipelines.support.progress": "messages",
     "stages.common": "starts and ends a stage",
 }

@@ -63,9 +63,9 @@ def _modify(path: str, fs: object = None) -> Iterator[dict[str, Any]]:
     """Yield the content of a file of params, and save the changes made to it."""
     from dvc.utils.serialize import modify_yaml
 
-    from pipelines.params import reading
+    from pipelines.params import yaml_files
     from pipelines.runtime.dvc import experiments
-    from pipelines.workspace import editing
+    from pipelines.workspace import yaml_editor
 
     root = checkout.workspace_here()
     file = Path(path).resolve()
@@ -74,12 +74,12 @@ def _modify(path: str, fs: object = None) -> Iterator[dict[str, Any]]:
             yield values
         return
     with _as_error_of_dvc():
-        reading.read(file)  # explains a file that is invalid or too large
+        yaml_files.read(file)  # explains a file that is invalid or too large
     text = file.read_text(encoding="utf-8")
-    values = editing.values_of(text)
+    values = yaml_editor.values_of(text)
     yield values
     with _as_error_of_dvc(f"{path}: "):
-        editing.write(root, {file: editing.with_values(text, values)})
+        yaml_editor.write(root, {file: yaml_editor.with_values(text, values)})
 
 
 @contextmanager

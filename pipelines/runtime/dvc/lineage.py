@@ -28,7 +28,7 @@ from typing import TYPE_CHECKING
 
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dependencies.imports import PACKAGES
-from pipelines.runtime.shortcuts.dvc_reading import cached_params, defined_stage
+from pipelines.runtime.shortcuts.dvc_read_cache import cached_params, defined_stage
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:

@@ -101,13 +101,13 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
     from models.common import registry
     from pipelines import networks
     from pipelines.evaluation import score
-    from pipelines.training import checking
+    from pipelines.training import preflight
     from pipelines.weights import pretrained
 
     if group == "priors":
         weights.provenance(loaded.priors[name])
     elif group == "experiments":
-        checking.check(loaded, name)
+        preflight.check(loaded, name)
     elif group == "tests.corpora":
         split, there = loaded.tests.corpora[name].split, params.splits(loaded.corpora[name])
         if split not in there:

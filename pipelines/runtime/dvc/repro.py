@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from pipelines import params
-from pipelines.datasets import finding
+from pipelines.datasets import locations
 from pipelines.external import inputs
 from pipelines.params import Suite
 from pipelines.runtime import shortcuts
@@ -191,7 +191,7 @@ def _repro(
 
 def _refresh_inputs(root: Path, loaded: params.Params) -> None:
     """Link the data sets of this machine, and record what external methods depend on, so that DVC sees both."""
-    finding.link_all(root, loaded)
+    locations.link_all(root, loaded)
     for name in loaded.externals:
         inputs.record(loaded, name, root)
 

@@ -9,9 +9,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pipelines.datasets.finding import how_to_get
+from pipelines.datasets.locations import how_to_get
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.runtime.shortcuts.dvc_reading import read_at_once
+from pipelines.runtime.shortcuts.dvc_read_cache import read_at_once
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:

@@ -1,6 +1,6 @@
 """Brings a workspace of an older release up to date without training again (docs/upgrading.md).
 
-`plan.py` decides on the new files, `journal.py` saves the old ones and writes the new, `relocking.py` converts dvc.lock, and `work.py`
+`plan.py` decides on the new files, `journal.py` saves the old ones and writes the new, `lock_update.py` converts dvc.lock, and `work.py`
 renames unfinished work. Version 1 is that of commit 8a6e9fb, version 2 that of d887e7c, version 3 that of ec9a12a.
 """
 
@@ -11,8 +11,8 @@ from contextlib import nullcontext
 from pathlib import Path
 
 from pipelines.runtime.dvc import workspace_lock
-from pipelines.runtime.migration import journal, lockfile, plan, relocking, work
-from pipelines.workspace import creating
+from pipelines.runtime.migration import journal, lock_update, lockfile, plan, work
+from pipelines.workspace import creation
 
 
 def migrate(root: Path, say: Callable[[str], None], *, dry: bool = False) -> None:
@@ -36,8 +36,8 @@ def migrate(root: Path, say: Callable[[str], None], *, dry: bool = False) -> Non
             return say("Nothing has changed: run `vsr migrate` without --dry.")
         backup = backup or journal.begin(root, planned)
         journal.apply(root, planned, backup)
-        creating.ensure_repository(root)
-        outdated = relocking.relock(root, planned.kept, work.interrupted(root).values())
+        creation.ensure_repository(root)
+        outdated = lock_update.relock(root, planned.kept, work.interrupted(root).values())
         for line in work.carry_over(root, lockfile.read(backup)):
             say(line)
         journal.finish(backup)

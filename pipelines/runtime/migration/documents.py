@@ -11,7 +11,7 @@ from ruamel.yaml import YAML
 from ruamel.yaml.comments import CommentedMap, CommentedSeq
 from ruamel.yaml.representer import RoundTripRepresenter
 
-from pipelines.workspace import editing
+from pipelines.workspace import yaml_editor
 
 
 def load(text: str) -> CommentedMap:
@@ -32,7 +32,7 @@ def dump(document: CommentedMap) -> str:
 
 def inline(value: object) -> Any:
     """A plain list or mapping as a part of a document, written on one line."""
-    return _yaml().load(editing.flow(value))
+    return _yaml().load(yaml_editor.flow(value))
 
 
 def parts(node: Any) -> Iterator[Any]:

@@ -23,7 +23,7 @@ from pipelines.runtime.migration.lockfile import GRAPH
 from pipelines.runtime.migration.params1 import PARAMS
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
-from pipelines.workspace import editing, templates
+from pipelines.workspace import templates, yaml_editor
 
 _IGNORES = (Path(".gitignore"), Path(".dvcignore"))
 _GONE = re.compile(r"train_(guided|any_scale)|evaluate(_guided|_any_scale|_baseline)?")
@@ -76,7 +76,7 @@ def make(root: Path) -> Plan | None:
     for file in params.FILES.values():
         texts[file] = documents.with_shipped(texts[file], shipped[file])
     if "version" in tree:
-        editing.check(root, texts)
+        yaml_editor.check(root, texts)
         texts, lines = recorded.add_back(texts, recorded.made(second), second, override=False)
         changes += lines
     else:
@@ -90,7 +90,7 @@ def make(root: Path) -> Plan | None:
             texts, recorded.of_version_1(first, recorded.tree_of(texts)), first, override=True
         )
         changes += lines
-    moves = lock1.moves(editing.check(root, texts), root)
+    moves = lock1.moves(yaml_editor.check(root, texts), root)
     texts = _other_files(root, shipped) | texts | _own_networks(root)
     files = {
         str(file): new
@@ -155,7 +155,9 @@ def _other_files(root: Path, shipped: dict[Path, str]) -> dict[Path, str]:
             for name in tree.get("stages", ())
             if name not in known and not _GONE.fullmatch(name)
         ):
-            graph = editing.with_entry(graph, ["stages"], editing.entry_of(old, ["stages", name]))
+            graph = yaml_editor.with_entry(
+                graph, ["stages"], yaml_editor.entry_of(old, ["stages", name])
+            )
         texts[GRAPH] = graph
     return texts
 

@@ -14,7 +14,7 @@ from pipelines import params
 from pipelines.runtime.migration import documents, lockfile, params1, params2
 from pipelines.runtime.migration.lockfile import Entries
 from pipelines.runtime.migration.params1 import PARAMS
-from pipelines.workspace import editing, studies
+from pipelines.workspace import studies, yaml_editor
 
 Tree = dict[str, Any]
 """The content of params.yaml with that of the recipes, as in `params.Params`."""
@@ -111,7 +111,7 @@ def add_back(
             for name in names
             if name not in reduce(lambda part, key: part[key], keys, today)
         ]
-        texts[PARAMS] = editing.with_items(texts[PARAMS], keys, names)
+        texts[PARAMS] = yaml_editor.with_items(texts[PARAMS], keys, names)
     texts[PARAMS], removed = _without_rendered(texts[PARAMS])
     changes = {
         "added back from dvc.lock": added,
@@ -175,9 +175,11 @@ def _with_entry(text: str, keys: list[str], value: object) -> str:
     if len(keys) == 2 and keys[0] not in params1.MAPS + (
         "priors",
     ):  # a profile, of a method that may share its mapping
-        return documents.with_shipped(text, f"{keys[0]}:\n  {keys[1]}: {editing.flow(value)}\n")
-    line = f"{keys[-1]}: {editing.flow(value)}"
-    return editing.with_entry(text, keys[:-1], line) if keys[:-1] else f"{text.rstrip()}\n{line}\n"
+        return documents.with_shipped(text, f"{keys[0]}:\n  {keys[1]}: {yaml_editor.flow(value)}\n")
+    line = f"{keys[-1]}: {yaml_editor.flow(value)}"
+    return (
+        yaml_editor.with_entry(text, keys[:-1], line) if keys[:-1] else f"{text.rstrip()}\n{line}\n"
+    )
 
 
 def _with_value(text: str, keys: list[str], value: object) -> str:

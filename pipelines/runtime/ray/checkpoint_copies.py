@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from pipelines.runtime.ray.repeating import repeating
+from pipelines.runtime.ray.periodic import repeating
 from pipelines.support.errors import VSRError
 
 VARIABLE = "VSR_CHECKPOINTS"

@@ -29,7 +29,7 @@ from pipelines.runtime.ray.gpus import device_here, wanted
 from pipelines.runtime.resources import parallel_stages
 from pipelines.runtime.workers import ClipCount, Job, Result, Sink, Worker, failed, reason
 from pipelines.support.atomic import write
-from pipelines.support.computing import keep_freed_memory
+from pipelines.support.cpu import keep_freed_memory
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress, listening
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Generic
 from uuid import uuid4
 
-from pipelines.clips.storage import writing
+from pipelines.clips.storage import writer as writing
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame
 from pipelines.runtime.workers import Job, Worker, run_here
 from pipelines.support import progress
@@ -83,7 +83,7 @@ def build(
         if here:
             run_here(todo, factory, sink, label=label, lengths=lengths, native=native)
         else:
-            from pipelines.runtime.ray import joining, pool  # Ray takes a second to import
+            from pipelines.runtime.ray import pool, shard_assembly  # Ray takes a second to import
 
             direct = pool.Direct[Job, Part | _Draft | OSError](
                 drafts, partial(_Drafter, factory, stores, drafts)
@@ -99,7 +99,7 @@ def build(
                 native=native,
             )
             join = partial(
-                joining.join, nodes=list(sink.nodes.values()), drafts=drafts, label=label
+                shard_assembly.join, nodes=list(sink.nodes.values()), drafts=drafts, label=label
             )
         if verify is not None:
             verify()

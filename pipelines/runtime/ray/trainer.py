@@ -38,10 +38,10 @@ from pipelines.runtime.ray import devices_used, gpus
 from pipelines.runtime.ray.checkpoint_copies import copying
 from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.ray.outbox import Outbox
-from pipelines.runtime.ray.repeating import repeating
+from pipelines.runtime.ray.periodic import repeating
 from pipelines.runtime.resources import parallel_stages, positive_integer
 from pipelines.runtime.shortcuts.fork_server import TRAINING_MODULES, preload
-from pipelines.support.computing import keep_freed_memory
+from pipelines.support.cpu import keep_freed_memory
 from pipelines.support.errors import VSRError, mistake
 from pipelines.training.batches.microbatches import TooLarge, is_out_of_memory
 from pipelines.training.loop import Task, fit

@@ -23,7 +23,7 @@ from dvc.dvcfile import Lockfile
 from dvc.stage.serialize import to_lockfile
 from dvc.utils.serialize import dumps_yaml, parse_yaml
 
-from pipelines.runtime.shortcuts.dvc_reading import cached_params
+from pipelines.runtime.shortcuts.dvc_read_cache import cached_params
 from pipelines.support.atomic import write
 
 HEADER = "schema: '2.0'\nstages:\n"

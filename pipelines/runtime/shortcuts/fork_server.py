@@ -133,7 +133,7 @@ def preload(modules: Iterable[str]) -> None:
 
 
 def _start(address: str) -> subprocess.Popen[bytes]:
-    from pipelines.support.computing import ENVIRONMENT
+    from pipelines.support.cpu import ENVIRONMENT
 
     with _listen(address) as listener:
         # One thread, as Ray sets it: this fixes the order of summation.

@@ -20,8 +20,8 @@ from pipelines.priors import kinds
 from pipelines.priors.kinds import KINDS, Kind
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.clip_sets import clip_set
-from pipelines.training.batches.feeding import Batch, send
-from pipelines.training.batches.feeding import to_device as to_device
+from pipelines.training.batches.prefetch import Batch, send
+from pipelines.training.batches.prefetch import to_device as to_device
 
 FLOW_SCALE = 4
 """Flow networks are trained on frames reduced by this factor, because VSR methods apply them to LR frames."""
@@ -180,7 +180,7 @@ class PairCrops:
         return send(self.compact(step, index), CPU)
 
     def compact(self, step: int, index: int) -> Batch:
-        """The tensors of `sample` as they travel to a device, see `feeding.send`: frames as uint8, masks as bool."""
+        """The tensors of `sample` as they travel to a device, see `prefetch.send`: frames as uint8, masks as bool."""
         rng = generator(self._seed, step, index)
         window = self._sampler.draw(rng, self._crop)
         orientation = Orientation.draw(rng) if self._flips else UPRIGHT

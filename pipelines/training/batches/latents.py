@@ -22,7 +22,7 @@ from pipelines.clips.store import ClipAttributes, Frame, Store
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import CPU, Batch, Window, as_tensor, generator, stack
-from pipelines.training.batches.feeding import send
+from pipelines.training.batches.prefetch import send
 from pipelines.training.batches.samplers import Stored
 
 LATENTS = "latents"

@@ -13,7 +13,7 @@ import torch
 
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import CPU, Batch
-from pipelines.training.batches.feeding import Uploads
+from pipelines.training.batches.prefetch import Uploads
 
 _AHEAD = 4
 """Micro-batches that are prepared in advance, each in its own thread. Degrading clips with codecs can take longer than a step."""

@@ -36,7 +36,7 @@ from pipelines.training.batches.crops import (
     to_device,
     to_tensor,
 )
-from pipelines.training.batches.feeding import send
+from pipelines.training.batches.prefetch import send
 
 SHARPENED = "sharpened"
 """The name of the sharpened HR frames in a batch."""

@@ -23,7 +23,7 @@ from pipelines.support import digests
 from pipelines.support.errors import VSRError
 from pipelines.training import saved_network
 from pipelines.training.recompute import recompute
-from pipelines.training.starting import begin_with
+from pipelines.training.warm_start import begin_with
 from pipelines.weights import pretrained
 from tests.support.networks.lively import liven
 from tests.support.networks.tiny_pipelines import SDATC_OPTIONS, save_stable_diffusion

@@ -215,7 +215,7 @@ def test_every_published_tensor_takes_part(monkeypatch: pytest.MonkeyPatch) -> N
     """In restoring a clip of the paper's size, every parameter of the denoiser and of the autoencoder is an operand."""
     from torch.overrides import TorchFunctionMode
 
-    from pipelines.restoring.counting import work
+    from pipelines.restoring.meta_counters import work
 
     used: set[int] = set()
 

@@ -15,7 +15,7 @@ import OpenEXR
 import pytest
 from PIL import Image
 
-from pipelines.clips import footage, video
+from pipelines.clips import media, video
 from pipelines.clips.images import read_picture, write_png
 from pipelines.clips.store import ClipAttributes, ClipWriter, assemble
 from tests.support.front_door import (
@@ -366,7 +366,7 @@ def test_frames_of_another_size_are_not_resumed(
                 raise KeyboardInterrupt
             write_png(path, frame)
 
-        patch.setattr(footage.destination, "write_png", write)
+        patch.setattr(media.destination, "write_png", write)
         assert vsr("restore", source, tmp_path / "sr", *command, 2).code == 130
     done = vsr("restore", source, tmp_path / "sr", *command, 3)
     assert done.code == 0 and "resumes" not in done.err

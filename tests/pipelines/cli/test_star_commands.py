@@ -26,7 +26,7 @@ from pipelines import params
 from pipelines.restoring import forecast
 from pipelines.restoring.clips import Restore
 from pipelines.restoring.cost import cost
-from pipelines.restoring.counting import work
+from pipelines.restoring.meta_counters import work
 from stages import guide, restore, train
 from tests.support.front_door import Vsr, error
 from tests.support.moving import black_store, picture

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from pipelines.clips.footage import open_source
 from pipelines.clips.lists import numbered_clips
+from pipelines.clips.media import open_source
 from pipelines.clips.places import Folder
 from pipelines.support.errors import VSRError
 from tests.support.front_door import Vsr, error, film, moving, put

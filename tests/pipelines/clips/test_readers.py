@@ -19,11 +19,11 @@ from PIL import Image
 from pipelines import params
 from pipelines.clips import parallax, video
 from pipelines.clips.corpora.clips import SourceClip
+from pipelines.clips.frame_batches import BATCH_BYTES, batches
 from pipelines.clips.images import picture_header, read_picture, write_png
 from pipelines.clips.ingest import Ingest
 from pipelines.clips.readers import frame_files, list_clips, open_clip
 from pipelines.clips.store import ClipAttributes, Frame
-from pipelines.clips.streaming import BATCH_BYTES, batches
 from pipelines.support.errors import VSRError
 
 

@@ -15,7 +15,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from pipelines.clips import store
-from pipelines.clips.storage import layout, writing
+from pipelines.clips.storage import layout
+from pipelines.clips.storage import writer as writing
 from pipelines.clips.store import ClipAttributes, ClipWriter, Store, assemble
 from pipelines.support.errors import VSRError
 

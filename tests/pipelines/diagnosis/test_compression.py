@@ -12,9 +12,9 @@ from pydantic import TypeAdapter
 
 from pipelines import params
 from pipelines.clips import video
-from pipelines.clips.footage import open_source
+from pipelines.clips.media import open_source
 from pipelines.clips.video import quantisers
-from pipelines.diagnosis import coding, compression
+from pipelines.diagnosis import codec_estimate, compression
 from pipelines.diagnosis.diagnose import diagnose
 from pipelines.diagnosis.estimate import Estimate
 from pipelines.diagnosis.severity import Severity, near, of_degraded
@@ -78,7 +78,7 @@ def test_x264_loses_as_much_at_the_estimated_crf(
     folder: Path, tmp_path: Path, encoder: str
 ) -> None:
     path = encoded(folder, tmp_path / "other.mkv", encoder)
-    found = coding.crf(quantisers.stream(path, Fraction(25)))
+    found = codec_estimate.crf(quantisers.stream(path, Fraction(25)))
     assert isinstance(found, Estimate)
     finer, coarser = (
         error(encoded(folder, tmp_path / "x264.mkv", f"libx264 -crf {found.value + off}"))

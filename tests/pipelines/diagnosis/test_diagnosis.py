@@ -18,12 +18,12 @@ import skimage.data
 import torch
 
 from pipelines import params
-from pipelines.clips import footage, video
+from pipelines.clips import media, video
 from pipelines.clips.video import quantisers
 from pipelines.clips.video.process import find_binary
 from pipelines.degradations import filtering, recipes
 from pipelines.degradations.steps.jpeg import jpeg
-from pipelines.diagnosis import coding, estimator, frames, recipe
+from pipelines.diagnosis import codec_estimate, estimator, frames, recipe
 from pipelines.diagnosis import noise as kinds
 from pipelines.diagnosis.diagnose import Diagnosis, diagnose
 from pipelines.diagnosis.estimate import Estimate, Unknown
@@ -83,7 +83,7 @@ def test_too_small_a_clip_says_nothing() -> None:
 
 
 def test_the_axes_of_a_kernel_and_back() -> None:
-    from pipelines.diagnosis.fitting import log_covariance
+    from pipelines.diagnosis.train_estimator import log_covariance
 
     for sigma_x, sigma_y, theta in ((2.0, 0.7, 0.3), (1.5, 1.4, -1.2), (3.0, 0.5, math.pi / 2)):
         assert estimator.axes(np.array(log_covariance(sigma_x, sigma_y, theta))) == pytest.approx(
@@ -152,8 +152,8 @@ def test_shot_noise_is_told_at_the_mean_level(clip: list[np.ndarray]) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("quality", [35, 80])
 def test_the_quality_of_jpeg(clip: list[np.ndarray], quality: int) -> None:
-    assert isinstance(coding.jpeg(clip[:2]), Unknown)
-    found = coding.jpeg(pixels(jpeg(tensor(clip[:2]), [quality] * 2)))
+    assert isinstance(codec_estimate.jpeg(clip[:2]), Unknown)
+    found = codec_estimate.jpeg(pixels(jpeg(tensor(clip[:2]), [quality] * 2)))
     assert isinstance(found, Estimate) and found.value == quality
 
 
@@ -253,13 +253,13 @@ def test_the_rate_factor_from_the_message_and_without(
         str(silent), codec="copy", **{"bsf:v": "filter_units=remove_types=6"}
     ).run(find_binary(), quiet=True)
     told, mute = quantisers.stream(path, RATE), quantisers.stream(silent, RATE)
-    assert coding.crf(told) == Estimate.exact(factor) and mute.settings is None
-    alone = coding.crf(mute)
+    assert codec_estimate.crf(told) == Estimate.exact(factor) and mute.settings is None
+    alone = codec_estimate.crf(mute)
     assert isinstance(alone, Estimate) and abs(alone.value - factor) <= 2
     assert told.bit_rate > mute.bit_rate and told.kinds[0] == "I" and told.keys[0] == 0
-    quantiser = coding.quantiser(told)
+    quantiser = codec_estimate.quantiser(told)
     assert isinstance(quantiser, Estimate) and quantiser.low <= quantiser.value <= quantiser.high
-    assert isinstance(coding.crf(None), Unknown)
+    assert isinstance(codec_estimate.crf(None), Unknown)
 
 
 def test_quantisers_of_interlaced_coding(clip: list[np.ndarray], tmp_path: Path) -> None:
@@ -279,14 +279,14 @@ def test_the_rate_factor_of_x265_is_not_one_of_x264(clip: list[np.ndarray], tmp_
         clip[:4], tmp_path / "clip.mp4", RATE, video.coding(tmp_path / "clip.mp4", None, "hevc", 28)
     )
     stream = quantisers.stream(tmp_path / "clip.mp4", RATE)
-    assert stream.setting("crf") == "28.0" and coding.crf(stream) != Estimate.exact(28)
+    assert stream.setting("crf") == "28.0" and codec_estimate.crf(stream) != Estimate.exact(28)
 
 
 @pytest.fixture(scope="module")
 def found(clip: list[np.ndarray], tmp_path_factory: pytest.TempPathFactory) -> Diagnosis:
     path = tmp_path_factory.mktemp("found") / "tape.mp4"
     video.encode(clip, path, RATE, video.coding(path, None, "h264", 24))
-    return diagnose(next(iter(footage.open_source(path).values())))
+    return diagnose(next(iter(media.open_source(path).values())))
 
 
 @pytest.mark.slow
@@ -481,7 +481,7 @@ def test_options_are_checked_before_the_clips(vsr: Vsr, tmp_path: Path) -> None:
 
 def test_blur_of_real_frames(shared_data: Path) -> None:
     """A few of the draws that benchmarks/README.md has the table of."""
-    (walk,) = footage.open_source(shared_data / "Vid4" / "GT" / "walk").values()
+    (walk,) = media.open_source(shared_data / "Vid4" / "GT" / "walk").values()
     real = [frame for frame, _ in zip(walk.frames(), range(3), strict=False)]
     away, turned = [], []
     for sigmas in ((3.5, 1.8, 0.5), (2.6, 2.0, -1.0), (3.8, 2.6, 1.3)):

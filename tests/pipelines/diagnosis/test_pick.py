@@ -18,7 +18,7 @@ from scipy.stats import ttest_rel
 
 import models
 from pipelines import results
-from pipelines.clips import footage
+from pipelines.clips import media
 from pipelines.degradations import filtering, recipes
 from pipelines.diagnosis.diagnose import diagnose
 from pipelines.diagnosis.recipe import steps as recipes_of
@@ -81,7 +81,7 @@ def test_the_nearest_degradation_answers(tmp_path: Path) -> None:
     cells = results.load(tmp_path / "results")
     for name, sigma in (("bi_x4", 0.6), ("crf25_x4", 2.2)):
         put(tmp_path / name, window(sigma, 3))
-        (clip,) = footage.open_source(tmp_path / name).values()
+        (clip,) = media.open_source(tmp_path / name).values()
         found = pick(diagnose(clip), known, cells, "psnr", "my clip", 4)
         assert found.degradation == name and found.distance < 1.2
         said = found.as_json()
@@ -187,7 +187,7 @@ def test_the_clip_restored_by_the_first_methods(
     ):
         saved_network.write(tmp_path / "data" / "trained" / name, network, {})
     put(tmp_path / "clip", window(1.0, 5))
-    (clip,) = footage.open_source(tmp_path / "clip").values()
+    (clip,) = media.open_source(tmp_path / "clip").values()
     path, ranked = tmp_path / "pictures" / "new.png", ["missing", "small", "bicubic"]
     found = diagnose(clip)
     small, bicubic = trial.compare(path, clip, found, ranked, 4)

@@ -3,13 +3,13 @@
 import pytest
 
 from pipelines import params
-from pipelines.params import reading
+from pipelines.params import yaml_files
 from pipelines.runtime.dvc import readiness
 from pipelines.runtime.dvc.plan import Times
 from pipelines.support.errors import VSRError
-from pipelines.workspace import creating, editing, templates
+from pipelines.workspace import creation, templates, yaml_editor
 
-STARTER = creating.params_of(["starter"]).text
+STARTER = creation.params_of(["starter"]).text
 OWN = "mine: {kind: frames, source: clips, split: train}"
 
 
@@ -50,7 +50,7 @@ def faults(load, text):
     ],
 )
 def test_what_is_not_read_as_text(load, place, line, word):
-    text = editing.with_entry(STARTER, [place], line)
+    text = yaml_editor.with_entry(STARTER, [place], line)
     number = text[: text.index(line)].count("\n") + 1
     assert faults(load, text) == [
         f"params.yaml: {word} in line {number} is not read as text: put it in quotes, '{word}'."
@@ -79,7 +79,9 @@ def test_all_mistakes_at_once(load):
 
 
 def test_splits_are_checked_before_any_stage(load):
-    text = editing.with_entry(STARTER, ["corpora"], OWN).replace("corpus: parallax", "corpus: mine")
+    text = yaml_editor.with_entry(STARTER, ["corpora"], OWN).replace(
+        "corpus: parallax", "corpus: mine"
+    )
     loaded = load(
         text.replace("    parallax: {split", "    mine: {split").replace(
             "corpora: [parallax]", "corpora: [mine]"
@@ -100,18 +102,18 @@ def test_the_limit_of_a_file(tmp_path, monkeypatch):
         (tmp_path / "file").write_text("\n".join(lines))
         return tmp_path / "file"
 
-    assert len(reading.read(nested(5))) == 5
+    assert len(yaml_files.read(nested(5))) == 5
     for levels in (6, 60):
         with pytest.raises(
             VSRError,
             match="more than 1,000,000 values with its aliases written out: .* raise VSR_MAX_YAML_VALUES",
         ):
-            reading.read(nested(levels))
+            yaml_files.read(nested(levels))
     (tmp_path / "file").write_text("a: &a [*a]")
     with pytest.raises(VSRError, match="an alias contains itself"):
-        reading.read(tmp_path / "file")
+        yaml_files.read(tmp_path / "file")
     monkeypatch.setenv("VSR_MAX_YAML_VALUES", "1300000")
-    assert len(reading.read(nested(6))) == 6
+    assert len(yaml_files.read(nested(6))) == 6
 
 
 def test_the_estimate_follows_the_length_of_a_training(tmp_path):
@@ -134,4 +136,4 @@ def test_what_is_hard_to_see_is_named(load, old, new, said):
 
 def test_a_key_that_overrides_a_merged_one_is_no_duplicate(tmp_path):
     (tmp_path / "file").write_text("a: {<<: &b {<<: {x: 1}, x: 2}}\nb: *b")
-    assert reading.read(tmp_path / "file") == {"a": {"x": 2}, "b": {"x": 2}}
+    assert yaml_files.read(tmp_path / "file") == {"a": {"x": 2}, "b": {"x": 2}}

@@ -14,8 +14,8 @@ from torch import Tensor
 from models.common.warp import flow_warp
 from pipelines import params
 from pipelines.clips import parallax
+from pipelines.clips.frame_batches import BATCH_BYTES, batches
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
-from pipelines.clips.streaming import BATCH_BYTES, batches
 from pipelines.params import Parallax, Rendered
 from pipelines.priors import kinds
 from pipelines.priors.kinds import KINDS

@@ -20,12 +20,12 @@ from pipelines.support.errors import VSRError
 from pipelines.support.spreadsheets import as_text
 from pipelines.weights import default
 from pipelines.weights.registry import network_weights
-from pipelines.workspace import creating, editing, studies
+from pipelines.workspace import creation, studies, yaml_editor
 from tests.support import fabricated
 
 BASICVSR = "basicvsr_vimeo90k_bi_basicsr"
-BENCHMARK = editing.check(
-    checkout.SHIPPED, {Path("params.yaml"): creating.params_of(["benchmark"]).text}
+BENCHMARK = yaml_editor.check(
+    checkout.SHIPPED, {Path("params.yaml"): creation.params_of(["benchmark"]).text}
 )
 
 

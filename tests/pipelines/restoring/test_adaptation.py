@@ -22,7 +22,7 @@ from pipelines.clips.store import Store
 from pipelines.degradations import filtering
 from pipelines.params import Adaptation, Passes
 from pipelines.restoring import kernel
-from pipelines.restoring.adapting import adapted
+from pipelines.restoring.adaptation import adapted
 from pipelines.restoring.clips import Restore
 from pipelines.runtime.ray import store_builder
 from pipelines.support.errors import VSRError

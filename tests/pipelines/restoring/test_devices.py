@@ -17,7 +17,8 @@ from models.common.pooling import adaptive_max_pool
 from models.common.warp import flow_warp
 from pipelines.footage import guidance
 from pipelines.monitoring.progress import TrainingLog
-from pipelines.restoring import adapting, devices, speed
+from pipelines.restoring import adaptation as adapting
+from pipelines.restoring import devices, speed
 from pipelines.restoring.restore import TooLarge, restore
 from pipelines.restoring.speed import (
     Speed,

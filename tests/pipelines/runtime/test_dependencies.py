@@ -145,7 +145,7 @@ def test_all_modules_that_python_imports_are_found() -> None:
         if name.partition(".")[0] in ("stages", "pipelines", "models")
     }
     packages = [
-        "pipelines.clips.footage",
+        "pipelines.clips.media",
         "pipelines.clips.video",
         "pipelines.weights",
     ]  # they import all of their modules, of which a stage uses some

@@ -13,7 +13,7 @@ from dvc.dependency.param import read_param_file
 from dvc.fs import localfs
 
 from pipelines.runtime.shortcuts.dvc_command import HEADER, with_entries
-from pipelines.runtime.shortcuts.dvc_reading import cached_params
+from pipelines.runtime.shortcuts.dvc_read_cache import cached_params
 
 STAGES = """
 stages:

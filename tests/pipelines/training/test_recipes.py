@@ -26,9 +26,9 @@ from pipelines.training.batches.samplers import Stored
 from pipelines.training.losses import charbonnier
 from pipelines.training.recompute import recompute
 from pipelines.training.restoration import Restoration
-from pipelines.training.starting import begin_with
 from pipelines.training.state import State, final_weights, load, save
 from pipelines.training.tasks import restoration_task
+from pipelines.training.warm_start import begin_with
 from stages.train import profile_note
 from tests.support.moving import (
     HEIGHT,

@@ -23,7 +23,7 @@ from pipelines.metrics import perceptual
 from pipelines.priors import flows, kinds, masks
 from pipelines.restoring.restore import restore
 from pipelines.training import loop, losses
-from pipelines.training.autoencoding import autoencoding_task
+from pipelines.training.autoencoder import autoencoding_task
 from pipelines.training.batches.crops import Batch, to_device
 from pipelines.training.batches.microbatches import Feeder
 from pipelines.training.flow import flow_task

@@ -13,7 +13,7 @@ import numpy as np
 import pytest
 
 from pipelines.clips import video
-from pipelines.clips.footage import open_source
+from pipelines.clips.media import open_source
 from pipelines.clips.video.frames import SWSCALE
 from pipelines.support.atomic import atomic_folder
 from pipelines.support.errors import VSRError

@@ -10,7 +10,7 @@ import av
 import pytest
 from PIL import ExifTags, Image
 
-from pipelines.clips import footage, video
+from pipelines.clips import media, video
 from tests.support.films import FFMPEG, picture, remade, run, same_times, told
 
 
@@ -318,9 +318,9 @@ def test_a_timecode_that_cannot_count_the_frames_is_left_out(
 
 def test_frames_at_another_rate_have_no_timecode(tmp_path: Path) -> None:
     run(*picture(25, 0.4), "-timecode", "01:02:03:04", tmp_path / "in.mov")
-    clip = next(iter(footage.open_source(tmp_path / "in.mov").values()))
+    clip = next(iter(media.open_source(tmp_path / "in.mov").values()))
     frames = list(clip.frames())
-    _, made = footage.write_like(tmp_path / "out.mov", clip, frames[::2], range(0, clip.count, 2))
+    _, made = media.write_like(tmp_path / "out.mov", clip, frames[::2], range(0, clip.count, 2))
     assert (
         "its timecode is left out" in made["on_purpose"]
         and video.probe(tmp_path / "out.mov").extras.timecode is None

@@ -15,7 +15,7 @@ import yaml
 from pipelines import params
 from pipelines.runtime.dvc import experiments
 from pipelines.support.errors import VSRError
-from pipelines.workspace import creating, editing, studies
+from pipelines.workspace import creation, studies, yaml_editor
 from tests.support.front_door import film
 from tests.support.project import ROOT, Project, recall_analyses
 
@@ -38,9 +38,9 @@ def project_at(root):
 
 def workspace(root, **entries):
     """An empty workspace with these entries of params.yaml, committed."""
-    text = creating.params_of([]).text
-    creating.create(root, editing.with_values(text, editing.values_of(text) | entries))
-    creating.commit(root)
+    text = creation.params_of([]).text
+    creation.create(root, yaml_editor.with_values(text, yaml_editor.values_of(text) | entries))
+    creation.commit(root)
     recall_analyses(root)
     return project_at(root)
 
@@ -79,7 +79,7 @@ def test_set_param_changes_the_named_values_and_no_others(tmp_path):
         "code",
         *(f"-S{METHODS}:{key}={value}" for key, value in values.items()),
     )
-    wanted = editing.values_of(before)
+    wanted = yaml_editor.values_of(before)
     wanted["basicvsr"]["small"]["options"]["channels"] = 32
     wanted["basicvsr"]["small_tuned"]["options"]["blocks"] = 5
     wanted["basicvsr"]["small"]["training"]["optimiser"]["decay"] = 0.25
@@ -220,9 +220,9 @@ def test_the_sweep_of_the_docs_shows_in_dvc_and_mlflow(tmp_path):
     for name in ("town", "beach"):
         film(tmp_path / "holidays" / f"{name}.mp4", count=5, size="128x128")
     text = (project.root / METHODS).read_text()
-    short = editing.values_of(text)
+    short = yaml_editor.values_of(text)
     short["basicvsr"]["small"]["training"]["iterations"] = 4
-    (project.root / METHODS).write_text(editing.with_values(text, short))
+    (project.root / METHODS).write_text(yaml_editor.with_values(text, short))
 
     for command in commands("docs/workspaces.md", "--queue"):
         project.run(*command)

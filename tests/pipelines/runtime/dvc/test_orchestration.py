@@ -23,7 +23,7 @@ from pipelines.params import Suite
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import lineage, workspace_lock
 from pipelines.runtime.dvc import repro as module
-from pipelines.runtime.dvc.cleaning import clean
+from pipelines.runtime.dvc.cleanup import clean
 from pipelines.runtime.dvc.display import display
 from pipelines.runtime.dvc.plan import Times
 from pipelines.runtime.dvc.repro import Graph, _methods, _reproduce, _run, _startable, repro

@@ -19,7 +19,7 @@ from ray.util.placement_group import placement_group_table
 import models
 from pipelines import metrics, params
 from pipelines.restoring import devices
-from pipelines.runtime import doctor, placing
+from pipelines.runtime import doctor, placement
 from pipelines.runtime.ray import cluster, devices_used, gpus, pool, trainer
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.support import cuda
@@ -120,7 +120,7 @@ def test_a_cluster_whose_gpu_comes_late(
     monkeypatch.delenv("VSR_GPUS")
     monkeypatch.setattr(cluster, "connect", contextlib.nullcontext)
     for metric, wanted in ("ssim", ("cpu", 0)), ("lpips_alex", ("cuda", 1)):
-        with placing.placed(None, tmp_path, runs_network(["psnr", metric])) as place:
+        with placement.placed(None, tmp_path, runs_network(["psnr", metric])) as place:
             assert (place.device, place.gpus) == wanted
     assert [pool._pool_size(1000, share) for share in (0, 1)] == [65, 1]
     assert devices_used.of(tmp_path) == "cpu+cuda"

@@ -331,7 +331,7 @@ class Copied:
 def test_a_store_elsewhere_keeps_few_shards_open(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("pipelines.clips.storage.writing.SHARD_BYTES", 1)
+    monkeypatch.setattr("pipelines.clips.storage.writer.SHARD_BYTES", 1)
     monkeypatch.setattr("pipelines.clips.store._MAX_OPEN", 2)
     hr = moving.hr_store(tmp_path / "hr")
     wanted = {clip: hr.frame(clip, 1).tobytes() for clip in hr.clips}

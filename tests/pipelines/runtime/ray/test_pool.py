@@ -15,9 +15,9 @@ import numpy as np
 import pytest
 import ray
 
-from pipelines.clips.storage import writing
+from pipelines.clips.storage import writer as writing
 from pipelines.clips.store import ClipAttributes, ClipWriter, Frame, Store, assemble
-from pipelines.runtime.ray import joining, pool, store_builder
+from pipelines.runtime.ray import pool, shard_assembly, store_builder
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.support import progress
 from pipelines.support.errors import VSRError
@@ -368,7 +368,7 @@ def test_the_driver_writes_the_shards_of_a_lost_node(
     shards = dict.fromkeys(
         [tmp_path / "one", tmp_path / "two"], sorted((tmp_path / "parts").glob("*.arrow"))
     )
-    joining.join(shards, [ray.NodeID.from_random().hex()], tmp_path, "paint")
+    shard_assembly.join(shards, [ray.NodeID.from_random().hex()], tmp_path, "paint")
     assert [shard.read_bytes() for shard in shards] == [wanted] * 2
     assert "paint: a worker was lost" in capsys.readouterr().err
 

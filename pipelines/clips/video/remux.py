@@ -26,10 +26,10 @@ import numpy as np
 
 from pipelines.clips.video.comparison import compare
 from pipelines.clips.video.encoding import MUXERS, start_encoding
-from pipelines.clips.video.keeping import KeptFrames
-from pipelines.clips.video.planning import MOV, MP4, Plan
+from pipelines.clips.video.frame_cache import KeptFrames
 from pipelines.clips.video.probing import VideoInfo, probe
 from pipelines.clips.video.process import Sink, capture, check_log, find_binary, url
+from pipelines.clips.video.track_plan import MOV, MP4, Plan
 from pipelines.support.errors import VSRError
 
 PART = 120

@@ -12,7 +12,7 @@ from typing import Literal
 
 import numpy as np
 
-from pipelines.clips import database, finding, video
+from pipelines.clips import database, discovery, video
 from pipelines.clips.corpora import own
 from pipelines.clips.corpora.clips import FRAMES_FPS, Frames
 from pipelines.clips.images import PICTURES, decode_picture
@@ -31,7 +31,7 @@ class Reading:
 
     Attributes:
         deep, alpha: what to read besides 8-bit RGB: more than 8 bits per colour, and transparency.
-        side, exclude: which clips of a folder, see `finding.find`.
+        side, exclude: which clips of a folder, see `discovery.find`.
         raw: the format of raw videos, instead of the one in their names.
         matrix, range: of videos without such tags, see `video.with_colours`.
         partial: accept gaps in the numbers of frames.
@@ -39,7 +39,7 @@ class Reading:
 
     deep: bool = False
     alpha: Alpha = "refuse"
-    side: finding.Side | None = None
+    side: discovery.Side | None = None
     exclude: tuple[str, ...] = ()
     raw: video.Raw | None = None
     matrix: str | None = None
@@ -185,7 +185,7 @@ def open_source(
                     path.stem, path, Frames(Folder(path.parent), (path.name,)), True, reading
                 )
             }
-        if not finding.is_video(path.name):
+        if not discovery.is_video(path.name):
             raise VSRError(
                 f"{path} does not have the suffix of a video or an image: give one of them, or a folder of clips."
             )
@@ -195,7 +195,7 @@ def open_source(
         raise VSRError(
             f"{path} is neither a file nor a folder: restore a pipe as a stream, with `vsr restore - -`."
         )
-    found = finding.find(Folder(path), side=reading.side, exclude=reading.exclude)
+    found = discovery.find(Folder(path), side=reading.side, exclude=reading.exclude)
     if not found:
         raise VSRError(
             f"{path} has neither frames ({', '.join(sorted(PICTURES))}) nor videos nor folders of frames: give another path."
@@ -236,7 +236,7 @@ def open_images(path: Path, failures: dict[str, str], reading: Reading) -> dict[
     """
     check_exists(path)
     clips = {}
-    for folder in finding.find(Folder(path), side=reading.side, exclude=reading.exclude).values():
+    for folder in discovery.find(Folder(path), side=reading.side, exclude=reading.exclude).values():
         for stem, file in own.images(folder.place, folder.files or ()).items():
             name = f"{folder.name}/{stem}" if folder.name else stem
             try:

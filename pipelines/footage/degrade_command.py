@@ -8,12 +8,12 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from pipelines import params
-from pipelines.clips import footage
+from pipelines.clips import media
 from pipelines.clips.images import write_png
 from pipelines.degradations import recipes
 from pipelines.degradations.draw import draw, rng
 from pipelines.footage.folders import each_clip
-from pipelines.footage.opening import check_apart, check_name, reading
+from pipelines.footage.inputs import check_apart, check_name, reading
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
 
@@ -46,11 +46,11 @@ def degrade_files(
         VSRError: the recipe is unknown or does not fit a clip, SRC cannot be read, or DST exists.
     """
     source, destination, steps = Path(source), Path(destination), steps_of(recipe)
-    lossless = footage.Writing(
+    lossless = media.Writing(
         lossless=True, codec="ffv1" if destination.suffix.lower() == ".mkv" else None
     )
 
-    def work(clip: footage.Footage, progress: Progress) -> None:
+    def work(clip: media.Footage, progress: Progress) -> None:
         frames, drawn = recipes.degrade(
             steps,
             clip.frames(),
@@ -60,15 +60,15 @@ def degrade_files(
             size=clip.size,
             fps=clip.rate,
         )
-        target, _ = footage.write_like(
+        target, _ = media.write_like(
             destination, clip, progress.counted(frames), recipes.hr_indices(drawn), lossless
         )
         _record_of(target).write_text(json.dumps({"degradation": recipe, **drawn}) + "\n")
 
     check_name(destination)
-    clips = footage.open_source(source, reading=reading("hr", exclude, raw))
+    clips = media.open_source(source, reading=reading("hr", exclude, raw))
     check_apart(source, destination)
-    for target in footage.check_destination(destination, clips, lossless).values():
+    for target in media.check_destination(destination, clips, lossless).values():
         if _record_of(target.path).exists():
             raise VSRError(f"{_record_of(target.path)} already exists: choose another name.")
     each_clip(clips, destination, work)
@@ -97,7 +97,7 @@ def preview_file(
         )
     if destination.exists():
         raise VSRError(f"{destination} already exists: choose another name.")
-    clip = next(iter(footage.open_source(source, reading=reading("hr", exclude, raw)).values()))
+    clip = next(iter(media.open_source(source, reading=reading("hr", exclude, raw)).values()))
     frames = list(itertools.islice(clip.frames(), PREVIEWED))
     drawn = draw(steps, rng(recipe, clip.name), len(frames), clip.size, float(clip.rate))
     shown = len(frames) // 2

@@ -13,8 +13,8 @@ from PIL import Image
 
 from pipelines import params
 from pipelines.clips import video
-from pipelines.clips.footage import Reading, open_source
 from pipelines.clips.images import encode_png
+from pipelines.clips.media import Reading, open_source
 from pipelines.clips.readers import list_clips, open_clip
 from pipelines.support.errors import VSRError
 from tests.support.front_door import Vsr, error, film, moving, pngs, put, run_ffmpeg, tree

@@ -3,14 +3,14 @@ progressive, and `destination` writes new frames."""
 
 from __future__ import annotations
 
-from pipelines.clips.footage.destination import (
+from pipelines.clips.media.destination import (
     Target,
     Writing,
     check_destination,
     side_multiples,
     write_like,
 )
-from pipelines.clips.footage.source import (
+from pipelines.clips.media.source import (
     Footage,
     Reading,
     check_exists,

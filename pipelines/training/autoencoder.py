@@ -24,7 +24,7 @@ from pipelines.monitoring import Images, Metrics, validation
 from pipelines.params import Schedule
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import CPU, Batch, HRCrops, Window
-from pipelines.training.batches.feeding import send
+from pipelines.training.batches.prefetch import send
 from pipelines.training.learners import Learner
 from pipelines.training.losses import fft
 

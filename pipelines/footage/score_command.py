@@ -8,12 +8,12 @@ from pathlib import Path
 from typing import get_args
 
 from pipelines import metrics as all_metrics
-from pipelines.clips import footage, video
+from pipelines.clips import media, video
 from pipelines.clips.corpora.clips import listed
 from pipelines.evaluation import pairing, protocols
 from pipelines.evaluation.footage import score_alone, score_pair
 from pipelines.evaluation.score import ClipScore, available
-from pipelines.footage.opening import reading
+from pipelines.footage.inputs import reading
 from pipelines.support.errors import VSRError, unknown
 from pipelines.support.progress import Progress
 
@@ -81,13 +81,13 @@ def score_files(
         reading(None, exclude, raw), deep=True, matrix=matrix, range=levels, partial=partial
     )
     open_clips = (
-        footage.open_images
-        if restored.is_dir() and footage.holds_images(truth or restored, how)
-        else footage.open_source
+        media.open_images
+        if restored.is_dir() and media.holds_images(truth or restored, how)
+        else media.open_source
     )
     ours = open_clips(restored, failures, how)
     theirs = open_clips(truth, failures, replace(how, side="hr")) if truth else {}
-    pairs: dict[str, tuple[footage.Footage, footage.Footage | None]] = {
+    pairs: dict[str, tuple[media.Footage, media.Footage | None]] = {
         name: (clip, None) for name, clip in ours.items()
     }
     notes: dict[str, list[str]] = {}

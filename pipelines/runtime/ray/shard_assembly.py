@@ -14,17 +14,17 @@ from ray import ObjectRef
 from ray.exceptions import RayError, RayTaskError
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
-from pipelines.clips.storage import writing
+from pipelines.clips.storage import writer
 
 
-def join(shards: writing.Shards, nodes: Sequence[str], drafts: Path, label: str) -> None:
+def join(shards: writer.Shards, nodes: Sequence[str], drafts: Path, label: str) -> None:
     """Write shards in Ray tasks, one at a time for each entry of `nodes`. The driver writes them if there is no node, or only one shard.
 
     The tasks reserve no core: a finished stage would otherwise wait for one behind a training that has taken them meanwhile.
     """
     waiting, idle = deque(shards), list(nodes) if len(shards) > 1 else []
     running: dict[ObjectRef[None], tuple[Path, Path, str]] = {}
-    task = ray.remote(writing.join)
+    task = ray.remote(writer.join)
     while running or (waiting and idle):
         while waiting and idle:
             shard, draft, node = waiting.popleft(), drafts / f"{uuid4().hex}.arrow", idle.pop()
@@ -49,4 +49,4 @@ def join(shards: writing.Shards, nodes: Sequence[str], drafts: Path, label: str)
         else:
             shutil.move(draft, shard)
             idle.append(node)
-    writing.join({shard: shards[shard] for shard in waiting})
+    writer.join({shard: shards[shard] for shard in waiting})

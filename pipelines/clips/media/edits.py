@@ -11,8 +11,8 @@ import numpy as np
 
 from pipelines.clips import video
 from pipelines.clips.corpora.clips import frame_numbers
-from pipelines.clips.footage.source import Footage
 from pipelines.clips.images import to_uint8
+from pipelines.clips.media.source import Footage
 from pipelines.clips.video import fields
 from pipelines.support.errors import VSRError, unknown
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TypedDict
 
-from pipelines.clips.footage import Footage
+from pipelines.clips.media import Footage
 from pipelines.support.atomic import write
 
 MARK = ".unfinished"

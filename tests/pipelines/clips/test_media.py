@@ -14,9 +14,9 @@ import pytest
 from PIL import Image
 
 from pipelines.clips import video
-from pipelines.clips.footage import Writing, check_destination, open_source, write_like
-from pipelines.clips.footage import destination as module
 from pipelines.clips.images import read_picture, write_png
+from pipelines.clips.media import Writing, check_destination, open_source, write_like
+from pipelines.clips.media import destination as module
 from pipelines.support.errors import VSRError
 
 PNG = Writing(lossless=True)

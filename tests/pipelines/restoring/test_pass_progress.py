@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 import models
-from pipelines.restoring.reporting import reported
+from pipelines.restoring.pass_progress import reported
 from pipelines.restoring.restore import restore
 from pipelines.support import progress
 

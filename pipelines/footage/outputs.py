@@ -7,11 +7,11 @@ from pathlib import Path
 
 import numpy as np
 
-from pipelines.clips import footage
-from pipelines.clips.footage import Footage, Writing
+from pipelines.clips import media
+from pipelines.clips.media import Footage, Writing
 from pipelines.footage.folders import say
+from pipelines.footage.journal import Comparison
 from pipelines.footage.restorer import Restorer
-from pipelines.footage.resuming import Comparison
 from pipelines.restoring.scenes import Cuts
 from pipelines.restoring.sizes import Sizes
 from pipelines.support.progress import Progress
@@ -46,7 +46,7 @@ def write_restored(
         **identity,
         "cuts": [],
     }  # as in the work of a release, which looked for cuts beforehand
-    _, made = footage.write_like(
+    _, made = media.write_like(
         destination, clip, frames, None, writing, sizes.written, known, progress.note, scale
     )
     if cuts.found:

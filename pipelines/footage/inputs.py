@@ -7,9 +7,9 @@ from dataclasses import replace
 from fractions import Fraction
 from pathlib import Path
 
-from pipelines.clips import footage, video
-from pipelines.clips.finding import Side
-from pipelines.clips.footage import Footage, Reading, editing
+from pipelines.clips import media, video
+from pipelines.clips.discovery import Side
+from pipelines.clips.media import Footage, Reading, edits
 from pipelines.clips.transparency import Alpha
 from pipelines.footage.folders import say
 from pipelines.footage.options import FileOptions
@@ -49,12 +49,12 @@ def open_lr(
 
     `failures` receives the reason for every clip of a folder that cannot be opened, by name; without it, the first is raised.
     """
-    span = editing.position("--from", options.start), editing.position("--to", options.end)
+    span = edits.position("--from", options.start), edits.position("--to", options.end)
     check_name(destination)
     alpha: Alpha = "refuse" if options.alpha is None else "keep" if options.alpha else "drop"
     how = reading("lr", options.exclude, options.raw)
     how = replace(how, deep=deep, alpha=alpha, matrix=options.matrix, range=options.levels)
-    clips = footage.open_source(source, failures, how)
+    clips = media.open_source(source, failures, how)
     if failures and not clips:
         raise VSRError(next(iter(failures.values())))
     _check_read(source, clips, options.raw, options.matrix, options.levels)
@@ -89,15 +89,15 @@ def _check_read(
 
 def _edited(
     clip: Footage,
-    span: tuple[editing.Position | None, editing.Position | None],
+    span: tuple[edits.Position | None, edits.Position | None],
     fields: str | None,
     fps: Fraction | None,
 ) -> Footage:
     """A clip after --from, --to and --deinterlace. Says what they did."""
     if any(span):
-        clip, said = editing.part(clip, *span, fps)
+        clip, said = edits.part(clip, *span, fps)
         say(f"{clip.path.name}: {said}.")
     if fields:
-        clip, said = editing.progressive(clip, fields)
+        clip, said = edits.progressive(clip, fields)
         say(f"{clip.path.name}: {said}.")
     return clip

@@ -12,8 +12,8 @@ from pathlib import Path
 import numpy as np
 
 from pipelines.clips import image_metadata, video
-from pipelines.clips.footage.source import Footage
 from pipelines.clips.images import PICTURES, check_writable, write_image, write_png
+from pipelines.clips.media.source import Footage
 from pipelines.clips.video.frames import subsampling
 from pipelines.support.atomic import atomic_folder
 from pipelines.support.errors import VSRError

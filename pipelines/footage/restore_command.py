@@ -8,18 +8,18 @@ from dataclasses import asdict
 from fractions import Fraction
 from pathlib import Path
 
-from pipelines.clips import footage
-from pipelines.clips.footage import Footage, Writing
-from pipelines.clips.footage.destination import lost_metadata
-from pipelines.footage import resuming
-from pipelines.footage.announcing import announce
+from pipelines.clips import media
+from pipelines.clips.media import Footage, Writing
+from pipelines.clips.media.destination import lost_metadata
+from pipelines.footage import journal
+from pipelines.footage.cost_estimate import announce
 from pipelines.footage.folders import each_clip, say
+from pipelines.footage.inputs import open_lr
+from pipelines.footage.journal import Begun, Comparison
 from pipelines.footage.model import Model
-from pipelines.footage.opening import open_lr
 from pipelines.footage.options import FileOptions
+from pipelines.footage.outputs import write_restored
 from pipelines.footage.restorer import Restorer
-from pipelines.footage.resuming import Begun, Comparison
-from pipelines.footage.writing import write_restored
 from pipelines.restoring.sizes import Sizes
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
@@ -66,9 +66,9 @@ def restore_files(
     restorer, identity, report = Restorer(model, options), _identity(model, options), options.report
 
     def sizes(clip: Footage) -> Sizes:
-        return restorer.sizes(clip, footage.side_multiples(destination, clip, writing))
+        return restorer.sizes(clip, media.side_multiples(destination, clip, writing))
 
-    before = resuming.begun_in(destination)
+    before = journal.begun_in(destination)
     if report is not None and report.exists() and str(report.resolve()) != before["report"]:
         raise VSRError(f"{report} already exists: choose another name.")
     unopened: dict[str, str] = {}
@@ -78,7 +78,7 @@ def restore_files(
     for note in dict.fromkeys(note for clip in clips.values() for note in sizes(clip).notes):
         say(f"{note}.")
     made_from = {
-        name: resuming.made_from(clip, [identity, repr(writing)])
+        name: journal.made_from(clip, [identity, repr(writing)])
         for name, clip in clips.items()
         if not clip.alone
     }
@@ -87,7 +87,7 @@ def restore_files(
     )
     if made_from and not before["made_from"]:
         same = _earlier(destination, clips, writing)
-    targets = footage.check_destination(
+    targets = media.check_destination(
         destination, clips, writing, lambda clip: sizes(clip).written, same
     )
     _check_used(targets, options.fps, options.codec, options.crf)
@@ -120,9 +120,9 @@ def restore_files(
             restorer, clip, sizes(clip), destination, writing, identity, progress
         )
         if not clip.alone:
-            resuming.mark(destination, begun)
+            journal.mark(destination, begun)
 
-    with resuming.marked_unfinished(destination, begun):
+    with journal.marked_unfinished(destination, begun):
         try:
             frames = sum(model.network.output_frames(clip.count) for clip in remaining.values())
             each_clip(remaining, destination, work, frames, unopened)
@@ -139,7 +139,7 @@ def _earlier(destination: Path, clips: Mapping[str, Footage], writing: Writing) 
 
     If that is true of all clips, nothing was added, and none counts: the command was repeated, probably with other options.
     """
-    targets = footage.check_destination(destination, clips, writing, None, frozenset(clips))
+    targets = media.check_destination(destination, clips, writing, None, frozenset(clips))
     restored = frozenset(
         name
         for name, target in targets.items()
@@ -155,7 +155,7 @@ def _identity(model: Model, options: FileOptions) -> dict[str, object]:
         name: value for name, value in asdict(options).items() if name not in UNCHANGED_FRAMES
     }
     values |= {
-        "weights": model.checkpoint and resuming.file_stamp(model.checkpoint),
+        "weights": model.checkpoint and journal.file_stamp(model.checkpoint),
         "method": model.method,
         "prompt": model.prompt,
     }
@@ -170,7 +170,7 @@ def _identity(model: Model, options: FileOptions) -> dict[str, object]:
 
 
 def _check_used(
-    targets: Mapping[str, footage.Target], fps: str | None, codec: str | None, crf: int | None
+    targets: Mapping[str, media.Target], fps: str | None, codec: str | None, crf: int | None
 ) -> None:
     """Check that the options for videos apply to one of the targets."""
     if fps is not None and not any(target.coding for target in targets.values()):

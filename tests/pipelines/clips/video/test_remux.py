@@ -15,7 +15,7 @@ import numpy as np
 import pytest
 
 from pipelines.clips import video
-from pipelines.clips.video import keeping, remaking
+from pipelines.clips.video import frame_cache, remux
 from pipelines.support.errors import VSRError
 from tests.support.films import remade
 
@@ -24,10 +24,10 @@ def test_a_video_that_differs_from_its_source_is_removed_and_its_parts_stay(
     recording: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The comparison reads the file itself; here the times of its frames are wrong."""
-    monkeypatch.setattr(remaking, "timescale", lambda info: 24 * 512 + 60)
-    real = remaking._join
+    monkeypatch.setattr(remux, "timescale", lambda info: 24 * 512 + 60)
+    real = remux._join
     monkeypatch.setattr(
-        remaking,
+        remux,
         "_join",
         lambda parts, path, made: real(
             parts, path, made.__class__(**{**made.__dict__, "info": faster(made.info)})
@@ -49,7 +49,7 @@ def test_what_the_new_container_does_not_hold_shows_before_the_work(
     recording: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(
-        remaking, "_add_tracks", lambda stream, target, planned: shutil.copy(stream, target)
+        remux, "_add_tracks", lambda stream, target, planned: shutil.copy(stream, target)
     )
     monkeypatch.setattr(video, "decode", None)
     with pytest.raises(VSRError, match="the audio is .*, not .*'aac'"):
@@ -88,8 +88,8 @@ def test_an_interrupted_video_resumes(
     resumed: list[int],
 ) -> None:
     """After the last part of seven frames, or after the last frame if frames take long."""
-    monkeypatch.setattr(remaking, "PART", 7)
-    monkeypatch.setattr(keeping, "SLOW", slow)
+    monkeypatch.setattr(remux, "PART", 7)
+    monkeypatch.setattr(frame_cache, "SLOW", slow)
     target = tmp_path / "out.mp4"
     remade(recording, tmp_path / "undisturbed.mp4")
     info = video.probe(recording)
@@ -129,14 +129,14 @@ def test_an_interrupted_video_resumes(
 def test_a_part_that_a_crash_damaged_is_made_again(
     recording: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, damage: str
 ) -> None:
-    def interrupt(kept: keeping.KeptFrames, end: int) -> None:
+    def interrupt(kept: frame_cache.KeptFrames, end: int) -> None:
         if end == 24:
             raise KeyboardInterrupt
 
-    monkeypatch.setattr(remaking, "PART", 12)
+    monkeypatch.setattr(remux, "PART", 12)
     remade(recording, tmp_path / "undisturbed.mp4")
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr(keeping.KeptFrames, "discard", interrupt)
+        patch.setattr(frame_cache.KeptFrames, "discard", interrupt)
         remade(recording, tmp_path / "out.mp4")
     part = tmp_path / ".out.mp4.parts" / "000001.mkv"
     with av.open(part) as file:
@@ -168,8 +168,8 @@ def test_signals_leave_finished_parts_alone(
     """Even if the encoder is still busy with them, and the whole process group gets the signal, as by Ctrl-C."""
     program = (
         "import os, sys\nfrom pathlib import Path\nfrom pipelines.clips import video\nfrom pipelines.support.exits import translate_errors\n"
-        "from pipelines.clips.video import remaking\n"
-        "source, target, remaking.PART = Path(sys.argv[1]), Path(sys.argv[2]), int(sys.argv[4])\n"
+        "from pipelines.clips.video import remux\n"
+        "source, target, remux.PART = Path(sys.argv[1]), Path(sys.argv[2]), int(sys.argv[4])\n"
         "with translate_errors():\n info = video.probe(source)\n"
         " plan = video.plan(source, info, target, video.coding(target, info), (64, 96))\n"
         " def frames(first):\n  for i, frame in enumerate(video.decode(source, info)):\n"

@@ -10,9 +10,9 @@ from pathlib import Path
 from rich.console import Console
 
 from pipelines.clips import readers
-from pipelines.datasets import archives, finding
+from pipelines.datasets import archives, locations
 from pipelines.datasets.registry import Archive, Dataset
-from pipelines.support import digests, downloading
+from pipelines.support import digests, downloads
 from pipelines.support.atomic import temporary_path
 from pipelines.support.errors import VSRError
 
@@ -68,7 +68,7 @@ def _archive(dataset: Dataset, archive: Archive, home: Path, work: Path) -> Path
     file = next(
         (
             path
-            for folder in (*finding.folders(), home, work)
+            for folder in (*locations.folders(), home, work)
             if (path := folder / archive.file).is_file()
         ),
         None,
@@ -76,8 +76,8 @@ def _archive(dataset: Dataset, archive: Archive, home: Path, work: Path) -> Path
     if file is None:
         file, partial = work / archive.file, work / f"{archive.file}.partial"
         try:
-            downloading.fetch(archive.url, partial)
-        except downloading.Unreachable as error:
+            downloads.fetch(archive.url, partial)
+        except downloads.Unreachable as error:
             raise VSRError(
                 f"{archive.url} cannot be downloaded ({error}): run the command again to resume, or get {dataset.folder} from "
                 f"{dataset.page} and put the archive at {home / archive.file}, or the unpacked folder at $VSR_DATA/{dataset.folder}."

@@ -13,7 +13,7 @@ from threadpoolctl import threadpool_info, threadpool_limits
 
 from models.common.threads import limit_threads
 from models.native import routine
-from pipelines.runtime import placing, resources, workers
+from pipelines.runtime import placement, resources, workers
 from pipelines.runtime.ray import cluster, devices_used
 from pipelines.runtime.ray.saved_results import SavedResults
 from pipelines.support.errors import VSRError
@@ -28,8 +28,8 @@ OWN = {"RAY_ADDRESS": "127.0.0.1:1", resources.OWN_CLUSTER: "127.0.0.1:1"}
         (9, {}, False, False, True),
         (11, {}, False, False, False),
         (None, {}, False, False, False),
-        (11, {placing.SMALL: "12"}, False, False, True),
-        (0, {placing.SMALL: "0"}, False, False, False),
+        (11, {placement.SMALL: "12"}, False, False, True),
+        (0, {placement.SMALL: "0"}, False, False, False),
         (1, OWN, False, False, True),
         (1, {**OWN, "RAY_ADDRESS": "127.0.0.1:2"}, False, False, False),
         (1, {}, True, False, True),
@@ -42,13 +42,13 @@ OWN = {"RAY_ADDRESS": "127.0.0.1:1", resources.OWN_CLUSTER: "127.0.0.1:1"}
 def test_only_small_work_for_the_cpu_of_this_machine_stays_here(
     tmp_path, monkeypatch, seconds, variables, network, gpu, here
 ):
-    for name in ("RAY_ADDRESS", "VSR_GPUS", placing.SMALL, resources.OWN_CLUSTER):
+    for name in ("RAY_ADDRESS", "VSR_GPUS", placement.SMALL, resources.OWN_CLUSTER):
         monkeypatch.setenv(name, variables.get(name, ""))
     connections = []
     monkeypatch.setattr(torch.cuda, "is_available", lambda: gpu)
     monkeypatch.setattr(cluster, "connect", lambda: nullcontext(connections.append(1)))
     monkeypatch.setattr(cluster, "gpu_share", lambda: float(gpu))
-    with placing.placed(seconds, tmp_path, network) as place:
+    with placement.placed(seconds, tmp_path, network) as place:
         assert place.here == here == (not connections)
         assert (
             place.device
@@ -57,19 +57,23 @@ def test_only_small_work_for_the_cpu_of_this_machine_stays_here(
         )
 
 
-@pytest.mark.parametrize("variable", [placing.SMALL, "VSR_WORKERS"])
+@pytest.mark.parametrize("variable", [placement.SMALL, "VSR_WORKERS"])
 def test_a_wrong_setting_is_named(monkeypatch, variable):
     monkeypatch.setenv(variable, "few")
     with (
         pytest.raises(VSRError, match=f"{variable} is 'few': set it to a whole number"),
-        placing.placed(0),
+        placement.placed(0),
     ):
         pass
 
 
 def test_pixels(tmp_path):
     store = black_store(tmp_path / "store", 4, 6, frames=3)
-    assert (placing.pixels(store), placing.pixels(store, ["clip"]), placing.pixels(store, [])) == (
+    assert (
+        placement.pixels(store),
+        placement.pixels(store, ["clip"]),
+        placement.pixels(store, []),
+    ) == (
         72,
         72,
         0,

@@ -10,8 +10,8 @@ import numpy as np
 
 from pipelines.clips import matching
 from pipelines.clips.fit import Size
-from pipelines.clips.footage import Footage, Reading
 from pipelines.clips.images import to_uint8
+from pipelines.clips.media import Footage, Reading
 from pipelines.params import External
 from pipelines.support.errors import VSRError
 

@@ -1,4 +1,4 @@
-"""Trains the estimator of blur and noise (`estimator.py`): python -m pipelines.diagnosis.fitting
+"""Trains the estimator of blur and noise (`estimator.py`): python -m pipelines.diagnosis.train_estimator
 
 The training data has no real footage. Pictures that come with scikit-image, scikit-learn and matplotlib, and frames of the training clips of
 `parallax`, are moved, blurred, reduced, made noisy and coded by the steps of this project's recipes. A small network learns to predict the

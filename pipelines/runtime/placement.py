@@ -12,7 +12,7 @@ from pipelines.clips.store import Store
 from pipelines.runtime import resources
 from pipelines.runtime.ray import devices_used
 from pipelines.support import cuda
-from pipelines.support.computing import importing_torch
+from pipelines.support.cpu import importing_torch
 
 SMALL, _SMALL_SECONDS = "VSR_SMALL_SECONDS", 10
 """The variable with the most work, in estimated seconds of one core, that a stage does itself, and its default."""

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from pipelines.datasets.registry import DATASETS, LINKS, Dataset
 from pipelines.params import Params
-from pipelines.support import downloading
+from pipelines.support import downloads
 from pipelines.support.errors import VSRError
 
 VARIABLE = "VSR_DATA"
@@ -19,7 +19,7 @@ VARIABLE = "VSR_DATA"
 
 def cache() -> Path:
     """The folder that data sets are downloaded to by default."""
-    return downloading.cache() / "datasets"
+    return downloads.cache() / "datasets"
 
 
 def folders() -> list[Path]:

@@ -47,6 +47,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.support.exits": "messages",
     "pipelines.support.cpu": "decides how threads wait for each other",
     "pipelines.support.progress": "messages",
+    "pipelines.support.settings": "says where the work runs and which inputs are refused",
     "stages.common": "starts and ends a stage",
 }
 """Modules and whole packages that cannot change the outputs of any stage, with the reason."""

@@ -1,0 +1,150 @@
+"""The `VSR_*` environment variables, each with its type, default and meaning.
+
+They control where work runs and which inputs are accepted, never what a stage computes. A value is
+read at every use, because stages and tests set variables at run time.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Generic, TypeVar
+
+from pipelines.support.errors import VSRError
+
+Value = TypeVar("Value")
+Default = TypeVar("Default")
+
+
+@dataclass
+class Setting(Generic[Value, Default]):
+    """An environment variable. `expected` completes the error message "set it to …"."""
+
+    name: str
+    default: Default
+    parse: Callable[[str], Value]
+    expected: str = ""
+    valid: Callable[[str], bool] = bool
+
+    def get(self) -> Value | Default:
+        """Return the current value, or the default if the variable is unset or empty.
+
+        Raises:
+            VSRError: `valid` rejects the text, or it cannot be parsed.
+        """
+        text = os.environ.get(self.name)
+        if not text:
+            return self.default
+        with suppress(ValueError):
+            if self.valid(text):
+                return self.parse(text)
+        raise VSRError(f"{self.name} is {text!r}: set it to {self.expected}.")
+
+
+def integer(
+    name: str, default: Default, expected: str = "a whole number, at least 1", least: int = 1
+) -> Setting[int, Default]:
+    """Declare a variable that holds an integer of at least `least`."""
+    return Setting(name, default, int, expected, lambda text: int(text) >= least)
+
+
+def _folders(text: str) -> list[Path]:
+    return [Path(name) for name in text.split(os.pathsep) if name]
+
+
+@dataclass(frozen=True)
+class Limit:
+    """An upper limit, counted in `unit`. The environment `variable` overrides `default`."""
+
+    variable: str
+    default: int
+    unit: str
+
+    @property
+    def most(self) -> int:
+        """The current limit. Raises `VSRError` if the variable is not a positive integer."""
+        expected = f"a number of {self.unit}, such as {2 * self.default}"
+        return integer(self.variable, self.default, expected).get()
+
+    def check(self, amount: int, what: str) -> None:
+        """Raise `VSRError` if `amount` exceeds the limit. The message starts with `what`."""
+        if amount > self.most:
+            raise VSRError(
+                f"{what}, above the limit of {self.most:,} {self.unit}: if that is intended, "
+                f"raise {self.variable}."
+            )
+
+
+# Cores of a local cluster; by default all.
+WORKERS = integer("VSR_WORKERS", None, "a whole number of cores, at least 1")
+# A stage whose estimated work on one core is shorter than this runs without Ray.
+SMALL_SECONDS = integer("VSR_SMALL_SECONDS", 10, "a whole number of seconds", least=0)
+# GPUs that a stage with a network requests; by default it uses those that the cluster has.
+GPUS = integer("VSR_GPUS", None, "a whole number of GPUs, or to 0 for the CPU", least=0)
+# How long it waits for them. A new node has to boot and download the container image.
+GPU_WAIT = integer("VSR_GPU_WAIT", 1200, "a whole number of seconds", least=0)
+# Fraction of a GPU that each worker of a pool reserves.
+GPU_SHARE = Setting(
+    "VSR_GPU_SHARE", 1.0, float, "a number above 0 and at most 1", lambda text: 0 < float(text) <= 1
+)
+# Size of a node's cache of the driver's files; by default half of the free disk space.
+NODE_CACHE = Setting(
+    "VSR_NODE_CACHE",
+    None,
+    float,
+    "the size of the file cache on a node in GB, above 0",
+    lambda text: 1 <= float(text) * 1e9 < math.inf,
+)
+# Whether to patch DVC and Ray for speed.
+SHORTCUTS = Setting(
+    "VSR_SHORTCUTS",
+    True,
+    lambda text: text == "1",
+    "0 to run DVC and Ray unpatched, or unset it",
+    lambda text: text in ("0", "1"),
+)
+# Folder in which submitted jobs run. Read by `runtime/job.py`, which cannot import this module.
+JOBS = Setting("VSR_JOBS", "~/vsr-jobs", str)
+
+# Number of training processes, and cores of each; by default derived from the cluster.
+TRAIN_WORKERS = integer("VSR_TRAIN_WORKERS", None)
+TRAIN_CPUS = integer("VSR_TRAIN_CPUS", None)
+# Maximum number of samples that a training process computes at a time.
+TRAIN_MICROBATCH = integer("VSR_TRAIN_MICROBATCH", None)
+# If set, the optimiser state is sharded across the training processes.
+TRAIN_SHARDED = integer("VSR_TRAIN_SHARDED", None)
+# Address to which checkpoints are copied, e.g. `s3://bucket/prefix`.
+CHECKPOINTS = Setting("VSR_CHECKPOINTS", None, str)
+# Unix time at which trainings write an extra checkpoint.
+CHECKPOINT_AT = integer("VSR_CHECKPOINT_AT", None)
+
+# Colon-separated folders that are searched for weights and data sets before the cache.
+WEIGHTS = Setting("VSR_WEIGHTS", (), _folders)
+DATA = Setting("VSR_DATA", (), _folders)
+# Folder of the user's own networks. Read by `models.common.registry`.
+NETWORKS = Setting("VSR_NETWORKS", None, str)
+# If 1, nothing is downloaded from other machines.
+OFFLINE = Setting("VSR_OFFLINE", False, lambda text: text == "1")
+
+# Size of an input frame (16384x8192) and of a restored frame (8K upscaled four times fits).
+MAX_PIXELS = Limit("VSR_MAX_PIXELS", 2**27, "pixels")
+MAX_OUTPUT_PIXELS = Limit("VSR_MAX_OUTPUT_PIXELS", 2**29, "pixels")
+# Depth of the folders that are searched for clips.
+MAX_DEPTH = Limit("VSR_MAX_DEPTH", 32, "levels")
+# Size of a file that lists clips. The longest list of Vimeo-90K has 2 MB.
+MAX_LIST_BYTES = Limit("VSR_MAX_LIST_BYTES", 2**25, "bytes")
+# Values in a YAML file with its aliases expanded. The shipped recipes have a thirtieth of this.
+MAX_YAML_VALUES = Limit("VSR_MAX_YAML_VALUES", 1_000_000, "values")
+# Unpacked size of an archive. Vimeo-90K, the largest data set, has 82 GB.
+MAX_UNPACKED_GB = Setting("VSR_MAX_UNPACKED_GB", 200, float, "a number of gigabytes")
+
+# Internal, set by `vsr repro`: the number of stages that share the cluster, and the address of the
+# local cluster that it started for them.
+PARALLEL_STAGES = integer("VSR_PARALLEL_STAGES", 1)
+OWN_CLUSTER = Setting("VSR_OWN_CLUSTER", None, str)
+# Internal: socket of the fork server. The server and its client are scripts that read it directly.
+FORK_SERVER = Setting("VSR_FORK_SERVER", None, str)

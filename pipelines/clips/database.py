@@ -1,4 +1,6 @@
-"""An LMDB of image files, as BasicSR, mmagic and KAIR write it, read like the folder that it was made from.
+"""Reads an LMDB of image files as if it were the folder that it was made from.
+
+BasicSR, mmagic and KAIR write such databases.
 
 The key `000/00000007`, or `000_00000007`, is the file `000/00000007.png`.
 """
@@ -24,7 +26,7 @@ DATA = "data.mdb"
 
 @dataclass(frozen=True)
 class Database(Folder):
-    """The LMDB in the folder `root`, or the folder `path` within it."""
+    """A folder within an LMDB: `root` is the database's folder on disk, `path` at or below it."""
 
     root: Path
 
@@ -60,12 +62,15 @@ class Database(Folder):
 
     @property
     def _identity(self) -> tuple[Path, int]:
-        """The data file on this node, and the process: a fork must not use its parent's connection."""
+        """The cache key of the connection: the data file's local path and the process id.
+
+        The id keeps a forked process from using its parent's connection.
+        """
         return files.local(self.root / DATA).resolve(), os.getpid()
 
 
 def opened(place: Place) -> Place:
-    """The database in a folder, or the place itself if it is none."""
+    """Return a `Database` if the place is a local folder that holds an LMDB, else the place."""
     return (
         Database(place.path, place.path)
         if type(place) is Folder and (place.path / DATA).is_file()
@@ -75,24 +80,27 @@ def opened(place: Place) -> Place:
 
 @functools.cache
 def _contents(file: Path, process: int) -> tuple[dict[str, bytes], dict[str, Entries]]:
-    """The key of every file by its path, and the entries of every folder."""
+    """Index an LMDB: the key of each image by file path, and the entries of each folder."""
     with _transaction(file, process) as transaction:
         keys = [bytes(key) for key in transaction.cursor().iternext(values=False)]
         first = bytes(transaction.get(keys[0])[:4]) if keys else b""
     if not first.startswith((b"\x89PNG", b"\xff\xd8\xff")):
         raise VSRError(
-            f"the LMDB {file.parent} holds no PNG or JPEG files: give the folder of frames that it was made from."
+            f"the LMDB {file.parent} holds no PNG or JPEG files: "
+            "give the folder of frames that it was made from."
         )
     paths = {_path(key.decode(errors="replace")): key for key in keys}
     for path in paths:
         if not {"", ".", ".."}.isdisjoint(path.split("/")):
             raise VSRError(
-                f"the LMDB {file.parent} has the key {path!r}, which is not a valid path: give its folder of frames."
+                f"the LMDB {file.parent} has the key {path!r}, which is not a valid path: "
+                "give its folder of frames."
             )
     return paths, index(paths)
 
 
 def _path(key: str) -> str:
+    """The file path that an LMDB key stands for; `.png` is added if it has no image suffix."""
     path = key.replace("\\", "/")
     if "/" not in path:
         path = re.sub(r"_(\d+)$", r"/\1", path)

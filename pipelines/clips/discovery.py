@@ -1,8 +1,9 @@
-"""Finds the clips in a folder as it lies on disk, for all commands and for corpora of your own.
+"""Finds the clips in a folder tree, for the commands and for users' own corpora.
 
-A clip is a video or a folder of frames, at any depth, and is named by its path. Where a dataset keeps ground truth beside LR frames
-(`GT/` and `LQ/`, or `<clip>/truth` and `<clip>/blur4`), only the side that the caller needs is taken, and its folder is no part of the
-names. One warning names all that is not taken.
+A clip is a video or a folder of frames, at any depth, and is named by its path. A dataset may keep
+two *sides*, ground truth and LR frames, next to each other (`GT/` and `LQ/`, or `<clip>/truth` and
+`<clip>/blur4`). Then only the side that the caller needs is taken, and its folder is omitted from
+the clip names. Warnings list everything that is skipped.
 """
 
 from __future__ import annotations
@@ -27,26 +28,29 @@ Side = Literal["hr", "lr"]
 Kind = Literal["frames", "videos"]
 
 _PLAIN = {"hr": re.compile(r"gt|hr|hq|truth|ground[_ -]?truth"), "lr": re.compile(r"lq|lr")}
-"""Names of folders that tell their side by themselves."""
+"""Folder names that identify ground truth or LR frames on their own."""
 
 _SIDES: dict[Side, re.Pattern[str]] = {
     "lr": re.compile(
-        r"(.*[_-])?l[qr]([_-].*)?|.*lrx\d|(b[id])?x\d|(blur|input)\d*|low_resolution|(train|val|test)_(sharp_bicubic|blur).*"
+        r"(.*[_-])?l[qr]([_-].*)?|.*lrx\d|(b[id])?x\d|(blur|input)\d*|low_resolution"
+        r"|(train|val|test)_(sharp_bicubic|blur).*"
     ),
     "hr": re.compile(
-        r"(.*[_-])?(gt|hr|hq|truth)|ground[_ -]?truth|sharp|target|sequences|(train|val|test)_sharp(_with_val)?"
+        r"(.*[_-])?(gt|hr|hq|truth)|ground[_ -]?truth|sharp|target|sequences"
+        r"|(train|val|test)_sharp(_with_val)?"
     ),
 }
-"""Names that tell it beside a folder of the other side."""
+"""Folder names that identify a side only if a folder of the other side is next to them."""
 
 
 @dataclass(frozen=True)
 class Found:
-    """A clip, before any of its files is opened.
+    """The name and location of a discovered clip, none of whose files has been opened yet.
 
     Attributes:
-        name: its path without the folder of its side and the suffix of a video; empty if the searched folder is the clip.
-        path: of the video or the folder of frames, below the searched folder.
+        name: its path without a side's folder (such as `GT`) or a video's suffix; empty if the
+            searched folder is the clip.
+        path: the video or the folder of frames, relative to the searched folder.
         place: the folder that holds the video or the frames.
         files: the files of a folder of frames; None for a video.
     """
@@ -64,17 +68,22 @@ def find(
     exclude: Sequence[str] = (),
     separator: str = "/",
 ) -> dict[str, Found]:
-    """The clips in a place by name, in natural order, videos first; empty if there are none.
+    """Find the clips in a place, keyed by name, in natural order with videos first.
+
+    The result is empty if there are none.
 
     Args:
         place: the folder to search.
-        kind: that of a corpus; None for the source of a command, which may hold both.
-        side: what to take of a dataset that has ground truth and LR frames; None for all.
+        kind: whether a corpus consists of frames or videos; None for the source of a command, which
+            may hold both.
+        side: whether to take the ground truth or the LR frames of a dataset that has both; None for
+            both.
         exclude: names of clips, or paths below `place`, to leave out; `*` and `?` are wildcards.
         separator: joins the folders in a name.
 
     Raises:
-        VSRError: the place is missing or too deep, it is not clear what the clips are, or an entry of a corpus's `exclude` matches nothing.
+        VSRError: the place is missing or nested too deeply, its layout is ambiguous, or an entry of
+            a corpus's `exclude` matches nothing.
     """
     search = _Search(place, kind, side, exclude)
     named = [
@@ -86,18 +95,18 @@ def find(
             continue
         if clip.name in clips:
             raise VSRError(
-                f"{place / clips[clip.name].path} and {clip.path} would both be the clip {clip.name!r}: rename or exclude one."
+                f"{place / clips[clip.name].path} and {clip.path} would both be the clip "
+                f"{clip.name!r}: rename or exclude one."
             )
         clips[clip.name] = clip
     for pattern in exclude:
         if pattern in search.matched:
             continue
         error = unknown(f"clip to exclude from {place}", pattern, [clip.name for clip in named])
-        if (
-            kind is not None
-        ):  # a test clip that stays in a corpus by a typing error would go unnoticed
+        # In a corpus, a typo could leave a test clip in unnoticed.
+        if kind is not None:
             raise error
-        log.warning("%s", error)  # of the two folders that are scored, one may lack it
+        log.warning("%s", error)  # one of two scored folders may lack the clip
     for reason, paths in search.left_out.items():
         if clips:
             log.warning("%s: %s: %s.", place, reason, listed(paths))
@@ -109,15 +118,14 @@ def is_video(name: str) -> bool:
 
 
 class _Search:
-    """One search; see `find` for the arguments."""
+    """The state of one recursive search for clips; see `find` for the arguments."""
 
     def __init__(
         self, root: Place, kind: Kind | None, side: Side | None, exclude: Sequence[str]
     ) -> None:
         self._root, self._kind, self._side, self._exclude = root, kind, side, exclude
-        self._listed = (
-            root.index() if isinstance(root, Bucket) else None
-        )  # a request per folder would take minutes
+        # A bucket is listed once, because a request per folder would take minutes.
+        self._listed = root.index() if isinstance(root, Bucket) else None
         self._entered: set[Path] = (
             set(root.path.resolve().parents) if isinstance(root, Folder) else set()
         )
@@ -125,16 +133,20 @@ class _Search:
         self.left_out: dict[str, list[str]] = {}
 
     def excludes(self, path: str) -> bool:
-        found = {
+        """Whether an `exclude` pattern matches the path. Matching patterns go into `matched`."""
+        patterns = {
             pattern
             for pattern in self._exclude
             if path == pattern.rstrip("/") or fnmatchcase(path, pattern)
         }
-        self.matched |= found
-        return bool(found)
+        self.matched |= patterns
+        return bool(patterns)
 
     def clips(self, place: Place, path: str) -> list[Found]:
-        """The clips in the folder `place`, which is `path` below the root. Their names start below it."""
+        """Find the clips in the folder `place` recursively, and name them relative to it.
+
+        `path` is the folder's path relative to the root of the search.
+        """
         depth = len(PurePosixPath(path).parts)
         limits.DEPTH.check(
             depth, f"{self._root} has folders nested {depth} deep, in {path.partition('/')[0]}"
@@ -149,47 +161,45 @@ class _Search:
         self._leave("links that lead nowhere are left out", path, entries.broken)
         entries = self._not_excluded(entries, path)
         frames = frame_names(entries.files)[0] if self._kind != "videos" else ()
-        names = [name for name in entries.files if is_video(name)] if self._kind != "frames" else []
+        video_names = (
+            [name for name in entries.files if is_video(name)] if self._kind != "frames" else []
+        )
         folders = entries.folders
         if path and is_sequence(frames):
-            names, folders = [], []
+            video_names, folders = [], []
         elif (
             not path
             and self._kind == "videos"
-            and (plain := [name for name in names if not video.is_raw(name)])
+            and (containers := [name for name in video_names if not video.is_raw(name)])
         ):
-            names, folders = (
-                plain,
-                [],
-            )  # as in the first releases, whose stores must stay as they are
-        videos = [Found(PurePosixPath(name).stem, _join(path, name), place) for name in names]
-        below = self._below(place, path, folders)
+            # Only these videos count, as in the first releases, whose stores must not change.
+            video_names, folders = containers, []
+        videos = [Found(PurePosixPath(name).stem, _join(path, name), place) for name in video_names]
+        nested = self._below(place, path, folders)
         if not path and self._kind is None and is_sequence(frames):
-            if below or len(videos) > 1:
+            if nested or len(videos) > 1:
                 raise VSRError(
-                    f"{place} has frames, such as {frames[0]}, beside videos or folders, such as {[*below, *videos][0].path}: "
+                    f"{place} has frames, such as {frames[0]}, beside videos or folders, such as "
+                    f"{[*nested, *videos][0].path}: "
                     "give a folder that holds one or the other, or exclude the rest."
                 )
-            names, videos = (
-                [],
-                [],
-            )  # the video that the frames were taken from, or that was made of them
-        is_clip = bool(frames) and not (videos or below)
+            # Skip a single video: it is the source of the frames, or was made from them.
+            video_names, videos = [], []
+        is_clip = bool(frames) and not (videos or nested)
         taken = {
-            *names,
+            *video_names,
             *folders,
             *(name for name in entries.files if is_clip and _is_image(name, frames)),
         }
-        records = {
-            f"{name}.json" for name in (*entries.folders, *names)
-        }  # what `vsr degrade` has drawn for a clip
+        # `vsr degrade` records the parameters that it drew for a clip in these files.
+        records = {f"{name}.json" for name in (*entries.folders, *video_names)}
         others = [
             name
             for name in (*entries.folders, *entries.files)
             if name not in taken and name not in records
         ]
         self._leave("not taken for clips or frames", path, others)
-        return [Found("", path, place, tuple(entries.files))] if is_clip else [*videos, *below]
+        return [Found("", path, place, tuple(entries.files))] if is_clip else [*videos, *nested]
 
     def _not_excluded(self, entries: Entries, path: str) -> Entries:
         if not self._exclude:
@@ -201,28 +211,28 @@ class _Search:
         return Entries(folders, files)
 
     def _below(self, place: Place, path: str, folders: Sequence[str]) -> list[Found]:
-        """The clips in these subfolders."""
+        """Find the clips in the given subfolders of `place`, skipping the unwanted side."""
         # At the top, a folder of frames is a clip, whatever its name.
-        plain = not path and all(frame_names(self._files(place, name))[0] for name in folders)
-        wanted = list(folders) if plain else self._of_side(folders)
+        all_frames = not path and all(frame_names(self._files(place, name))[0] for name in folders)
+        wanted = list(folders) if all_frames else self._of_side(folders)
         side = "ground truth" if self._side == "hr" else "LR frames"
         self._leave(
             f"left out beside the {side}", path, sorted(set(folders) - set(wanted), key=natural)
         )
-        found = {name: self.clips(place / name, _join(path, name)) for name in wanted}
+        by_folder = {name: self.clips(place / name, _join(path, name)) for name in wanted}
         self._leave(
             "folders without clips are left out",
             path,
-            [name for name, clips in found.items() if not clips],
+            [name for name, clips in by_folder.items() if not clips],
         )
-        found = {name: clips for name, clips in found.items() if clips}
-        if len(found) == 1 and _side_of(next(iter(found))):
-            (clips,) = found.values()
+        by_folder = {name: clips for name, clips in by_folder.items() if clips}
+        if len(by_folder) == 1 and _side_of(next(iter(by_folder))):
+            (clips,) = by_folder.values()
             if path or clips[0].name:
                 return clips
         return [
             replace(clip, name=_join(name.removesuffix(".lmdb"), clip.name))
-            for name, clips in found.items()
+            for name, clips in by_folder.items()
             for clip in clips
         ]
 
@@ -231,7 +241,7 @@ class _Search:
         return ((place / name).entries() if self._listed is None else self._listed[name]).files
 
     def _of_side(self, folders: Sequence[str]) -> list[str]:
-        """The folders of the wanted side, or all if their names tell no sides."""
+        """Select the folders of the wanted side (HR or LR), or all if the names show no sides."""
         sides = {name: _side_of(name) for name in folders}
         ours = [name for name, side in sides.items() if side and side == self._side]
         if ours and (
@@ -242,6 +252,7 @@ class _Search:
         return list(folders)
 
     def _leave(self, reason: str, path: str, names: Iterable[str]) -> None:
+        """Record skipped entries of the folder `path`, for one warning per reason."""
         for name in names:
             self.left_out.setdefault(reason, []).append(_join(path, name))
 
@@ -252,7 +263,10 @@ def _side_of(folder: str) -> Side | None:
 
 
 def _is_image(name: str, frames: Sequence[str]) -> bool:
-    """Whether a file is a frame or an image that `own.frames` reports. EXR files beside other frames are neither."""
+    """Whether a file is an image of a clip: a frame, or a stray that `own.frames` warns about.
+
+    EXR files count only if the clip's `frames` are EXR files too.
+    """
     suffix = PurePosixPath(name).suffix.lower()
     return suffix in PICTURES and (suffix != ".exr" or frames[0].lower().endswith(".exr"))
 

@@ -26,11 +26,13 @@ def export(
     counted: Callable[[Frames], Frames] = iter,
     lossless: bool = False,
 ) -> None:
-    """Write clips as `<out>/<clip>/<frame>.png` or `<out>/<clip>.mp4`. `out` appears only when it is complete.
+    """Write clips of a store as `<out>/<clip>/<frame>.png` or `<out>/<clip>.mp4`.
+
+    The folder `out` appears only when it is complete.
 
     Args:
-        store: the store.
-        clips: names of clips.
+        store: the store to read.
+        clips: the names of the clips to export.
         out: a new folder.
         as_video: write videos instead of PNG files.
         counted: wraps the frames of each clip, e.g. to show progress.
@@ -60,13 +62,14 @@ def export(
                     _write(folder / exported_name(clip), frames)
     except OSError as error:
         raise VSRError(
-            f"{out} cannot be written ({error.strerror or error}): free some space or choose another place."
+            f"{out} cannot be written ({error.strerror or error}): "
+            "free some space or choose another place."
         ) from error
 
 
 def exported_name(clip: str) -> str:
-    """A file name for any clip name, neither hidden nor outside the folder."""
-    name = re.sub(r"[^\w ().~-]", lambda found: urllib.parse.quote(found[0], safe=""), clip)
+    """Escape a clip name into a file name that is not hidden and cannot leave its folder."""
+    name = re.sub(r"[^\w ().~-]", lambda match: urllib.parse.quote(match[0], safe=""), clip)
     return shorten("%2E" + name[1:] if name.startswith(".") else name, clip)
 
 

@@ -1,4 +1,4 @@
-"""OpenEXR files: the channels of a header, the pixels of channels, and frames in scene-linear light.
+"""Reads OpenEXR files: headers, raw channels, and scene-linear images as sRGB frames.
 
 The header is checked before any pixel is decoded, because a damaged one can claim any size.
 """
@@ -19,16 +19,19 @@ MAX_BYTES = 2**31
 """Maximum decoded size of a file; 60 channels of 3840x2160 fit."""
 
 _FAULTS = (RuntimeError, ValueError, TypeError, OSError, MemoryError, KeyError)
-"""What OpenEXR raises on damaged files. A KeyError is a part whose pixels cannot be decoded."""
+"""Exceptions that OpenEXR raises on damaged files; KeyError for a part it cannot decode."""
 
 _COLOUR_LAYERS = {"", "combined"}
-"""Layers that hold the picture: plain EXR and Blender's `<layer>.Combined`, in lower case."""
+"""Lower-case names of layers that hold the image: none (plain EXR) or Blender's `Combined`."""
 
 
 @dataclass(frozen=True)
 class Header:
-    """The channels of all parts by their full names, and the corners (left, top, right, bottom) of the first part, inclusive:
-    `data` of the stored pixels, `display` of the frame."""
+    """The channel names and pixel windows of an EXR file.
+
+    `channels` has the full names from all parts. `data` bounds the stored pixels of the first part
+    and `display` its frame, both as inclusive (left, top, right, bottom).
+    """
 
     channels: tuple[str, ...]
     data: tuple[int, int, int, int]
@@ -42,7 +45,7 @@ class Header:
 
 
 def read_header(data: bytes, name: str) -> Header:
-    """The header of a file, from its first bytes; `name` is what errors call the file.
+    """Parse and check the header of an EXR file; `name` identifies the file in errors.
 
     Raises:
         VSRError: the file is damaged, deep, sub-sampled, or claims more than `MAX_BYTES`.
@@ -64,20 +67,20 @@ def read_header(data: bytes, name: str) -> Header:
             len(header["channels"]) * _pixels(stored)
             for header, (stored, _) in zip(headers, windows, strict=True)
         )
-        found = Header(tuple(channel.name for channel in channels), *windows[0])
+        parsed = Header(tuple(channel.name for channel in channels), *windows[0])
     except (*_FAULTS, IndexError) as error:
         raise damaged(name) from error
     if deep:
         raise VSRError(f"{name} is a deep EXR, with several values per pixel: export a flat one.")
     if any((channel.xSampling, channel.ySampling) != (1, 1) for channel in channels):
         raise VSRError(f"{name} has sub-sampled channels: export all of them at the frame's size.")
-    if 4 * max(values, _pixels(found.display)) > MAX_BYTES:
+    if 4 * max(values, _pixels(parsed.display)) > MAX_BYTES:
         raise too_large(name)
-    return found
+    return parsed
 
 
 def read_channels(data: bytes, name: str) -> dict[str, np.ndarray]:
-    """The pixels of every channel, (H, W) in the type of the file.
+    """Decode every channel to an (H, W) array of its stored type, keyed by channel name.
 
     Raises:
         VSRError: the file is damaged.
@@ -94,16 +97,17 @@ def read_channels(data: bytes, name: str) -> dict[str, np.ndarray]:
 
 
 def read_frame(data: bytes, name: str) -> np.ndarray:
-    """The picture in an EXR file, as it looks on an sRGB display.
+    """Decode the image in an EXR file as it looks on an sRGB display.
 
-    EXR holds linear light, and colour that is multiplied by alpha. The frame has the transfer curve of sRGB (IEC 61966-2-1) and
-    straight alpha; light beyond 0 to 1 is clipped. Pixels outside the stored window are black and transparent.
+    EXR holds linear light, with premultiplied alpha. The frame has the transfer curve of sRGB
+    (IEC 61966-2-1) and straight alpha; light beyond 0 to 1 is clipped. Pixels outside the stored
+    window are black and transparent.
 
     Returns:
         (H, W, 3) RGB or (H, W, 4) RGBA, float32 in [0, 1].
 
     Raises:
-        VSRError: the file is damaged, has no picture or several, or a value that is not a number.
+        VSRError: the file is damaged, has no image or several, or contains NaN.
     """
     header = read_header(data, name)
     layer = _colour_layer(header.channels, name)
@@ -127,7 +131,7 @@ def read_frame(data: bytes, name: str) -> np.ndarray:
 
 
 def summary(channels: Sequence[str]) -> str:
-    """Channels as errors list them: `ViewLayer.Combined.A/B/G/R, Z`."""
+    """Format channel names compactly for an error message: `ViewLayer.Combined.A/B/G/R, Z`."""
     split = sorted(channel.rpartition(".")[::2] for channel in channels)
     groups = [
         (layer, "/".join(component for _, component in group))
@@ -147,12 +151,13 @@ def damaged(name: str) -> VSRError:
 
 def too_large(name: str) -> VSRError:
     return VSRError(
-        f"{name} claims to hold more than {MAX_BYTES / 2**30:g} GiB: it is damaged, or has to be exported with fewer layers."
+        f"{name} claims to hold more than {MAX_BYTES / 2**30:g} GiB: "
+        "it is damaged, or has to be exported with fewer layers."
     )
 
 
 def _colour_layer(channels: Sequence[str], name: str) -> str:
-    """What precedes R, G and B in the names of the picture's channels: `ViewLayer.Combined.` or nothing."""
+    """The name prefix of the image's R, G and B channels: `ViewLayer.Combined.` or empty."""
     layers = [
         channel[:-1]
         for channel in channels
@@ -166,13 +171,14 @@ def _colour_layer(channels: Sequence[str], name: str) -> str:
         )
     if len(layers) > 1 and "" not in layers:
         raise VSRError(
-            f"{name} has several images, {layers[0]}R/G/B and {layers[1]}R/G/B: export one layer alone."
+            f"{name} has several images, {layers[0]}R/G/B and {layers[1]}R/G/B: "
+            "export one layer alone."
         )
     return "" if "" in layers else layers[0]
 
 
 def _placed(stored: np.ndarray, header: Header) -> np.ndarray:
-    """The stored pixels in the frame: cropped to the display window, with zeros where nothing is stored."""
+    """Fit the stored pixels to the display window, cropping them or padding them with zeros."""
     if header.data == header.display:
         return stored
     left, top = (header.data[axis] - header.display[axis] for axis in (0, 1))

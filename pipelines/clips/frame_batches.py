@@ -1,4 +1,4 @@
-"""Batches of frames, sent from a worker to the store."""
+"""Groups frames into the batches that a worker sends to the store's writer."""
 
 from __future__ import annotations
 
@@ -9,13 +9,18 @@ from pipelines.support import progress
 
 BATCH_BYTES = 8 * 2**20
 BATCH_FRAMES = 8
-"""Small frames that wait lie between freed tensors on the heap, whose space cannot be joined: each can hold megabytes."""
+"""Maximum number of frames in a batch.
+
+Small frames that wait in a batch fragment the heap: they lie between freed tensors, whose space
+then cannot be merged, so each frame can pin megabytes.
+"""
 
 
 def batches(frames: Iterable[Frame]) -> Iterator[list[Frame]]:
-    """Group frames into lists of about `BATCH_BYTES` and at most `BATCH_FRAMES`, which bounds both the number of messages and memory.
+    """Group frames into lists of about `BATCH_BYTES` and at most `BATCH_FRAMES` frames.
 
-    Every frame of the clip is reported to `progress.made` as it arrives, since a list of small frames can take minutes.
+    This bounds both the number of messages and the memory. Each frame is reported to
+    `progress.made` as it arrives, since filling a list of small frames can take minutes.
     """
     batch: list[Frame] = []
     size = 0

@@ -1,4 +1,4 @@
-"""The G-buffer of one rendered frame, read from an EXR or an NPZ file.
+"""Reads the G-buffer of one rendered frame from an EXR or an NPZ file.
 
 Both hold four buffers of the same size, (H, W) or (H, W, channels), with the top row first:
 
@@ -12,12 +12,14 @@ albedo    `<layer>.DiffCol.R/G/B`, since Blender 5   `albedo.R/G/B`             
           `<layer>.Diffuse Color.R/G/B`
 ========= ========================================== ============================ =====================
 
-Motion points back in time, in pixels: the position of a surface point in the previous frame minus its position now, x right, y
-**up**. Blender's Vector pass is defined so: its manual says "motion towards the next and previous frame position in pixel space"
-(Render > Layers and Passes > Passes). X and Y are the previous minus the current raster position, measured from the bottom left
-corner (Cycles, kernel/geom/primitive.h, `primitive_motion_vector`). Z and W, current minus next, are not read. Flow in this
-project has y down, so flow_backward = (X, -Y). A point that moves 3 pixels right and 2 down has motion (-3, 2) and flow_backward
-(-3, -2), and frame_t(p) ~ frame_{t-1}(p + flow_backward(p)).
+Motion points back in time, in pixels: the position of a surface point in the previous frame minus
+its position now, x right, y **up**. Blender's Vector pass is defined so: its manual says "motion
+towards the next and previous frame position in pixel space" (Render > Layers and Passes > Passes).
+X and Y are the previous minus the current raster position, measured from the bottom left corner
+(Cycles, kernel/geom/primitive.h, `primitive_motion_vector`). Z and W, current minus next, are not
+read. Flow in this project has y down, so flow_backward = (X, -Y). A point that moves 3 pixels right
+and 2 down has motion (-3, 2) and flow_backward (-3, -2), and
+frame_t(p) ~ frame_{t-1}(p + flow_backward(p)).
 """
 
 from __future__ import annotations
@@ -35,7 +37,10 @@ from pipelines.support.errors import VSRError
 READABLE = frozenset({".exr", ".npz"})
 
 SCALES = {"normals": 1 / 32767}
-"""Steps of the columns that a store keeps as int16. Motion is not among them: near the camera and at cuts it has no limit."""
+"""Quantisation steps of the columns that a store keeps as int16.
+
+Motion is not among them, because it is unbounded near the camera and at cuts.
+"""
 
 _COMPONENTS = {"depth": "Z", "normals": "XYZ", "motion": "XY", "albedo": "RGB"}
 _PASSES = {
@@ -52,33 +57,38 @@ _EXPECTED = {
 }
 
 _HALF_STEP = 2**-10
-"""Distance from 1 to the next larger float16. The components of a unit vector that is stored as float16 may exceed 1 by this
-much."""
+"""Distance from 1 to the next larger float16.
+
+The components of a unit vector that is stored as float16 may exceed 1 by this much.
+"""
 
 
 def read(data: bytes, name: str) -> dict[str, np.ndarray]:
-    """Decode the G-buffer in a file's bytes into the columns that the embedded corpus has.
+    """Decode a G-buffer file into store columns, named as in the `parallax` corpus.
 
     Args:
         data: the whole file.
-        name: what errors call the file; its suffix, `.exr` or `.npz`, selects the format.
+        name: the file's name in errors; its suffix, `.exr` or `.npz`, selects the format.
 
     Returns:
-        depth: (H, W) float32, as in the file; in Blender the distance along the optical axis in scene units.
-        normals: (H, W, 3) float32, unit vectors (0 for the background) in the renderer's axes, in Blender the world's.
-        flow_backward: (H, W, 2) float32, pixels to the previous frame, x right, y down; see the module's docstring.
-        albedo: (H, W, 3) uint8. Real values must be in 0..1; they are multiplied by 255 and rounded half up, without a
-            transfer curve. uint8 is kept as it is. Any reflectance may be used; RDG mixes Blender's DiffCol and GlossCol.
+        depth: (H, W) float32, as in the file; in Blender the distance along the optical axis in
+            scene units.
+        normals: (H, W, 3) float32, unit vectors (0 for the background) in the renderer's axes, in
+            Blender the world's.
+        flow_backward: (H, W, 2) float32, pixels to the previous frame, x right, y down; see the
+            module's docstring.
+        albedo: (H, W, 3) uint8. Real values must be in 0..1; they are multiplied by 255 and rounded
+            half up, without a transfer curve. uint8 is kept as it is. Any reflectance may be used;
+            RDG mixes Blender's DiffCol and GlossCol.
 
     Raises:
-        VSRError: the file is damaged or truncated, or lacks a buffer or has it twice; or a buffer differs in size from
-            depth, is not finite, or is out of range.
+        VSRError: the file is damaged or truncated, or lacks a buffer or has it twice; or a buffer
+            differs in size from depth, is not finite, or is out of range.
     """
     buffers = _read_exr(data, name) if name.lower().endswith(".exr") else _read_npz(data, name)
     _check_shapes(buffers, name)
-    with np.errstate(
-        over="ignore"
-    ):  # values beyond float32 become infinite, which _check_finite reports
+    # Values beyond float32 become infinite, which `_check_finite` reports.
+    with np.errstate(over="ignore"):
         buffers = {buffer: _to_float32(buffer, array) for buffer, array in buffers.items()}
     _check_finite(buffers, name)
     return {
@@ -93,7 +103,7 @@ def read(data: bytes, name: str) -> dict[str, np.ndarray]:
 
 
 def _read_exr(data: bytes, name: str) -> dict[str, np.ndarray]:
-    """The four buffers as stored in an EXR file."""
+    """Read the depth, normals, motion and albedo of an EXR file, without converting them."""
     layers = _layers(exr.read_header(data, name).channels, name)
     pixels = exr.read_channels(data, name)
     try:
@@ -110,29 +120,29 @@ def _read_exr(data: bytes, name: str) -> dict[str, np.ndarray]:
 
 
 def _layers(channels: Sequence[str], name: str) -> dict[str, str]:
-    """For each buffer, what precedes the component in the names of its channels: `ViewLayer.Depth.` or nothing."""
-    found = {buffer: _candidates(buffer, channels) for buffer in _COMPONENTS}
+    """Map each buffer to the name prefix of its EXR channels: `ViewLayer.Depth.` or empty."""
+    candidates = {buffer: _candidates(buffer, channels) for buffer in _COMPONENTS}
     missing = [
         f"{buffer} ({_EXPECTED[buffer]} of a Blender layer, or {_plain(buffer)})"
-        for buffer in found
-        if not found[buffer]
+        for buffer in candidates
+        if not candidates[buffer]
     ]
     if missing:
         raise VSRError(
-            f"{name} lacks the channels of {', '.join(missing)} and has only {exr.summary(channels)}: "
-            "enable these passes and render again."
+            f"{name} lacks the channels of {', '.join(missing)} and has only "
+            f"{exr.summary(channels)}: enable these passes and render again."
         )
-    for buffer, layers in found.items():
+    for buffer, layers in candidates.items():
         if len(layers) > 1:
-            one, other = (layer + _COMPONENTS[buffer] for layer in layers[:2])
+            first, second = (layer + _COMPONENTS[buffer] for layer in layers[:2])
             raise VSRError(
-                f"{name} has {buffer} twice, as {one} and {other}: export one layer alone."
+                f"{name} has {buffer} twice, as {first} and {second}: export one layer alone."
             )
-    return {buffer: layers[0] for buffer, layers in found.items()}
+    return {buffer: layers[0] for buffer, layers in candidates.items()}
 
 
 def _candidates(buffer: str, channels: Sequence[str]) -> list[str]:
-    """The layers that have all components of a buffer."""
+    """The name prefixes of the EXR layers that are named like a buffer and have its components."""
     components = _COMPONENTS[buffer]
     split = [
         (channel[: channel.rfind(".") + 1], channel[channel.rfind(".") + 1 :])
@@ -152,7 +162,7 @@ def _plain(buffer: str) -> str:
 
 
 def _read_npz(data: bytes, name: str) -> dict[str, np.ndarray]:
-    """The four buffers as stored in an NPZ file."""
+    """Read the depth, normals, motion and albedo of an NPZ file, without converting them."""
     try:
         with zipfile.ZipFile(io.BytesIO(data)) as archive:
             members = {
@@ -160,36 +170,40 @@ def _read_npz(data: bytes, name: str) -> dict[str, np.ndarray]:
             }
             missing = [buffer for buffer in _COMPONENTS if buffer not in members]
             if missing:
-                held = ", ".join(sorted(members)) or "none"
+                present = ", ".join(sorted(members)) or "none"
                 raise VSRError(
-                    f"{name} lacks the arrays {', '.join(missing)} and has only {held}: save all four."
+                    f"{name} lacks the arrays {', '.join(missing)} and has only {present}: "
+                    "save all four."
                 )
             wanted = {buffer: members[buffer] for buffer in _COMPONENTS}
-            # NumPy writes no other compression, and others may unpack to more than the header claims.
+            # NumPy writes only these; other compressions may unpack to more than the stated size.
             if any(
                 member.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED)
                 for member in wanted.values()
             ):
                 raise VSRError(
-                    f"{name} has a compression that NumPy does not write: save it with `numpy.savez_compressed`."
+                    f"{name} has a compression that NumPy does not write: "
+                    "save it with `numpy.savez_compressed`."
                 )
             if sum(member.file_size for member in wanted.values()) > exr.MAX_BYTES:
                 raise exr.too_large(name)
             raw = {buffer: archive.read(member) for buffer, member in wanted.items()}
-    # RuntimeError: the archive is encrypted. NotImplementedError, its subclass: a feature of ZIP that Python lacks.
+    # RuntimeError: the archive is encrypted. NotImplementedError, its subclass: a feature of ZIP
+    # that Python lacks.
     except (zipfile.BadZipFile, zlib.error, EOFError, OSError, ValueError, RuntimeError) as error:
         raise exr.damaged(name) from error
     return {buffer: _array(buffer, content, name) for buffer, content in raw.items()}
 
 
 def _array(buffer: str, content: bytes, name: str) -> np.ndarray:
-    """The array of a `.npy` file. Pickled objects are refused, because unpickling can run code."""
+    """Parse the bytes of a `.npy` file. Pickles are refused, because loading one can run code."""
     try:
         array = np.lib.format.read_array(io.BytesIO(content), allow_pickle=False)
     except (ValueError, EOFError, MemoryError, OverflowError, TypeError, SyntaxError) as error:
         if "allow_pickle" in str(error):
             raise VSRError(
-                f"{name}: {buffer} holds Python objects, not numbers: save it as an array of float32."
+                f"{name}: {buffer} holds Python objects, not numbers: "
+                "save it as an array of float32."
             ) from error
         raise exr.damaged(name) from error
     if array.dtype.kind not in "fiu":
@@ -205,20 +219,21 @@ def _array(buffer: str, content: bytes, name: str) -> np.ndarray:
 def _check_shapes(buffers: Mapping[str, np.ndarray], name: str) -> None:
     if buffers["depth"].ndim != 2 or 0 in buffers["depth"].shape:
         raise VSRError(
-            f"{name}: depth has the shape {buffers['depth'].shape}, not (H, W): save one value per pixel."
+            f"{name}: depth has the shape {buffers['depth'].shape}, not (H, W): "
+            "save one value per pixel."
         )
     for buffer, components in _COMPONENTS.items():
         size = buffers["depth"].shape
         expected = size if buffer == "depth" else (*size, len(components))
         if buffers[buffer].shape != expected:
             raise VSRError(
-                f"{name}: {buffer} has the shape {buffers[buffer].shape}, but depth requires {expected}: "
-                "export all buffers at one size."
+                f"{name}: {buffer} has the shape {buffers[buffer].shape}, "
+                f"but depth requires {expected}: export all buffers at one size."
             )
 
 
 def _to_float32(buffer: str, array: np.ndarray) -> np.ndarray:
-    """The array as float32; 8-bit albedo stays as it is."""
+    """Convert a buffer to float32, except for uint8 albedo, which is returned unchanged."""
     return array if buffer == "albedo" and array.dtype == np.uint8 else array.astype(np.float32)
 
 
@@ -228,8 +243,9 @@ def _check_finite(buffers: Mapping[str, np.ndarray], name: str) -> None:
         if not finite.all():
             row, column = np.argwhere(~finite)[0, :2]
             raise VSRError(
-                f"{name}: {buffer} has {'NaN' if np.isnan(array).any() else 'infinite'} values, the first at column {column}, "
-                f"row {row}: give the background finite values, or render the frame again."
+                f"{name}: {buffer} has {'NaN' if np.isnan(array).any() else 'infinite'} values, "
+                f"the first at column {column}, row {row}: "
+                "give the background finite values, or render the frame again."
             )
 
 
@@ -237,7 +253,8 @@ def _unit(normals: np.ndarray, name: str) -> np.ndarray:
     longest = float(np.abs(normals).max())
     if longest > 1 + _HALF_STEP:
         raise VSRError(
-            f"{name}: normals reach {longest:g}, but unit vectors have components within ±1: export unit vectors, without loss."
+            f"{name}: normals reach {longest:g}, but unit vectors have components within ±1: "
+            "export unit vectors, without loss."
         )
     return np.clip(normals, -1, 1)
 
@@ -250,6 +267,7 @@ def _to_uint8(albedo: np.ndarray, name: str) -> np.ndarray:
     if levels.min() < 0 or levels.max() > 255:
         low, high = float(albedo.min()), float(albedo.max())
         raise VSRError(
-            f"{name}: albedo ranges from {low:g} to {high:g}, not within 0..1: divide it, or save it as uint8."
+            f"{name}: albedo ranges from {low:g} to {high:g}, not within 0..1: "
+            "divide it, or save it as uint8."
         )
     return levels.astype(np.uint8)

@@ -1,10 +1,15 @@
-"""Frames as picture files. PNG is written; PNG, JPEG, TIFF, WebP, BMP and EXR are read, and rotated as their EXIF data says.
+"""Reads and writes frames as image files.
 
-Frames are 8-bit RGB. Grey and palette pictures become RGB without loss, and an alpha channel that is opaque everywhere is
-ignored. What does not fit is refused unless the caller asks for it: more than 8 bits per channel (`deep`) and transparency
-(`alpha`). EXR holds scene-linear light and no levels, so it can be read at either depth; see `exr.read_frame`.
+PNG, JPEG, TIFF, WebP, BMP and EXR are read, and rotated as their EXIF data says. Frames are written
+as PNG; `write_image` also writes the other formats except EXR.
 
-Specifications: W3C, Portable Network Graphics, third edition, 2025; CIPA DC-008 (Exif), tag Orientation.
+Frames are 8-bit RGB. Grey and palette images become RGB without loss, and an alpha channel that is
+opaque everywhere is ignored. More than 8 bits per channel and transparency are refused unless the
+caller asks for them (`deep`, `alpha`). EXR holds scene-linear light and no levels, so it can be
+read at either depth; see `exr.read_frame`.
+
+Specifications: W3C, Portable Network Graphics, third edition, 2025; CIPA DC-008 (Exif), tag
+Orientation.
 """
 
 from __future__ import annotations
@@ -33,7 +38,10 @@ PICTURES = frozenset({".png", ".jpg", ".jpeg", ".tif", ".tiff", ".webp", ".bmp",
 """Suffixes of the files that are read."""
 
 HEADER_BYTES = 65536
-"""Bytes of a PNG file that include its header. Other formats have theirs at any place, and of any length."""
+"""Number of leading bytes that suffice to read a PNG header.
+
+In other formats the header can be anywhere, and of any length.
+"""
 
 PNG_SIGNATURE = b"\x89PNG\r\n\x1a\n"
 _PNG_HEADER = len(PNG_SIGNATURE) + 8 + 13  # IHDR's length, type and data
@@ -43,19 +51,19 @@ _ALPHA = {"RGBA", "LA", "PA", "RGBa", "La"}
 _ORIENTATION, _SIDEWAYS = 0x0112, {5, 6, 7, 8}
 _BITS_PER_SAMPLE = 258  # TIFF 6.0
 
-Image.MAX_IMAGE_PIXELS = None  # `limits.PIXELS` takes its place, which users can raise
+Image.MAX_IMAGE_PIXELS = None  # replaced by `limits.PIXELS`, which users can raise
 
 
 @dataclass(frozen=True)
 class Header:
-    """(height, width) of a picture as displayed, and whether it has more than 8 bits per channel."""
+    """The (height, width) of an image as displayed, and whether it has over 8 bits per channel."""
 
     size: tuple[int, int]
     deep: bool
 
 
 def picture_header(path: Path, *, deep: bool = False) -> Header:
-    """The header of a picture file; see `read_header`.
+    """Read the size and bit depth of an image file; see `read_header`.
 
     Raises:
         VSRError: the file cannot be read, or see `read_header`.
@@ -68,17 +76,18 @@ def picture_header(path: Path, *, deep: bool = False) -> Header:
 
 
 def read_header(data: bytes, name: str, *, deep: bool = False) -> Header:
-    """The header of a picture.
+    """Parse the size and bit depth of an image from its bytes, without decoding the pixels.
 
     Args:
         data: the whole file; the first `HEADER_BYTES` suffice for a PNG file.
-        name: what errors call the file.
+        name: the file's name in errors.
         deep: accept more than 8 bits per channel.
 
     Raises:
-        VSRError: it is not a picture, is truncated, or has more than 8 bits or too many pixels.
+        VSRError: the file is not an image, is truncated, or has more than 8 bits or too many
+            pixels.
     """
-    plain = PurePosixPath(name)
+    path = PurePosixPath(name)
     if data.startswith(_EXR_SIGNATURE):
         size = exr.read_header(data, name).size
         limits.check_frame(size, name)
@@ -88,10 +97,11 @@ def read_header(data: bytes, name: str, *, deep: bool = False) -> Header:
             raise _damaged(name)
         width, height, bits = struct.unpack(">IIB", data[16:25])
         orientation = _png_orientation(data)
-    elif plain.suffix.lower() not in PICTURES - {".png", EXR} and data[:3] != b"\xff\xd8\xff":
-        kind = "EXR" if plain.suffix.lower() == EXR else "PNG"
+    elif path.suffix.lower() not in PICTURES - {".png", EXR} and data[:3] != b"\xff\xd8\xff":
+        kind = "EXR" if path.suffix.lower() == EXR else "PNG"
         raise VSRError(
-            f"{name} is not a {kind} file, whatever its name says: convert it, e.g. `ffmpeg -i {shlex.quote(plain.name)} frame.png`."
+            f"{name} is not a {kind} file, whatever its name says: "
+            f"convert it, e.g. `ffmpeg -i {shlex.quote(path.name)} frame.png`."
         )
     else:
         with _pillow(data, name) as picture:
@@ -100,13 +110,14 @@ def read_header(data: bytes, name: str, *, deep: bool = False) -> Header:
     limits.check_frame((height, width), name)
     if bits > 8 and (not deep or bits > 16 or orientation != 1):
         raise VSRError(
-            f"{name} has {bits} bits per channel, frames have 8: convert it, e.g. with ffmpeg's `-pix_fmt rgb24`."
+            f"{name} has {bits} bits per channel, frames have 8: "
+            "convert it, e.g. with ffmpeg's `-pix_fmt rgb24`."
         )
     return Header((width, height) if orientation in _SIDEWAYS else (height, width), bits > 8)
 
 
 def read_picture(path: Path, *, deep: bool = False, alpha: Alpha = "refuse") -> np.ndarray:
-    """The pixels of a picture file; see `decode_picture`.
+    """Read an image file as an RGB or RGBA array; see `decode_picture`.
 
     Raises:
         VSRError: the file cannot be read, or see `decode_picture`.
@@ -118,19 +129,21 @@ def read_picture(path: Path, *, deep: bool = False, alpha: Alpha = "refuse") -> 
 def decode_picture(
     data: bytes, name: str, *, deep: bool = False, alpha: Alpha = "refuse"
 ) -> np.ndarray:
-    """The pixels of a picture.
+    """Decode the bytes of an image file to an RGB or RGBA array.
 
     Args:
         data: the whole file.
-        name: what errors call the file.
+        name: the file's name in errors.
         deep: return 16 bits per channel, whatever the file has.
         alpha: how to read transparency.
 
     Returns:
-        (H, W, 3) RGB, or (H, W, 4) RGBA to "keep" alpha; uint8, or uint16 of full scale if `deep`.
+        (H, W, 3) RGB, or (H, W, 4) RGBA if `alpha` is "keep"; uint8, or full-scale uint16 if
+        `deep`.
 
     Raises:
-        VSRError: it is not a picture, is truncated or damaged, or has transparency or more bits that the caller did not ask for.
+        VSRError: the file is not an image, is truncated or damaged, or has transparency or a bit
+            depth that the caller did not ask for.
     """
     header = read_header(data, name, deep=deep)
     pixels: np.ndarray
@@ -160,7 +173,8 @@ def decode_picture(
     if pixels.shape[2] == 4:
         if alpha == "refuse" and pixels[..., 3].min() < opaque:
             raise VSRError(
-                f"{name} has transparency, frames are opaque RGB: convert it, e.g. with ffmpeg's `-pix_fmt rgb24`, or let `vsr restore` "
+                f"{name} has transparency, frames are opaque RGB: "
+                "convert it, e.g. with ffmpeg's `-pix_fmt rgb24`, or let `vsr restore` "
                 "drop it (--no-alpha) or restore it (--alpha)."
             )
         pixels = np.ascontiguousarray(pixels[..., :3])
@@ -180,17 +194,21 @@ def check_writable(path: Path, *, alpha: bool) -> None:
     """Check that an image can be written in the format that its suffix names.
 
     Raises:
-        VSRError: the format is not written, or has no transparency.
+        VSRError: the format is EXR, or cannot hold the transparency that `alpha` asks for.
     """
     suffix = path.suffix.lower()
     if suffix == EXR or (alpha and suffix in (".jpg", ".jpeg", ".bmp")):
         raise VSRError(
-            f"{path} cannot be written{' with transparency' if alpha else ''}: choose a name that ends in .png."
+            f"{path} cannot be written{' with transparency' if alpha else ''}: "
+            "choose a name that ends in .png."
         )
 
 
 def write_image(path: Path, frame: np.ndarray, profile: bytes | None = None) -> None:
-    """Like `write_png`, in the format that the suffix names. JPEG has quality 95, WebP is lossless, and only PNG and TIFF keep 16 bits.
+    """Write a frame atomically, in the image format that the path's suffix names.
+
+    JPEG has quality 95, WebP is lossless, and only PNG and TIFF keep 16 bits. The ICC `profile` is
+    embedded if the format is in `HOLDS_PROFILE`.
 
     Raises:
         VSRError: the image is too large for the format.
@@ -203,14 +221,15 @@ def write_image(path: Path, frame: np.ndarray, profile: bytes | None = None) -> 
         encoded = False
     if not encoded:
         raise VSRError(
-            f"{path} cannot hold {frame.shape[1]}x{frame.shape[0]} pixels: choose a name that ends in .png."
+            f"{path} cannot hold {frame.shape[1]}x{frame.shape[0]} pixels: "
+            "choose a name that ends in .png."
         )
     path.parent.mkdir(parents=True, exist_ok=True)
     _write(path, data.tobytes())
 
 
 def to_uint8(frame: np.ndarray) -> np.ndarray:
-    """A frame as uint8, from uint8 or full-scale uint16."""
+    """Round a full-scale uint16 frame to uint8; a uint8 frame is returned unchanged."""
     return (
         ((frame.astype(np.uint32) * 255 + 32767) // 65535).astype(np.uint8)
         if frame.dtype == np.uint16
@@ -219,9 +238,8 @@ def to_uint8(frame: np.ndarray) -> np.ndarray:
 
 
 def _write(path: Path, data: bytes) -> None:
-    partial = path.with_name(
-        f".{zlib.crc32(path.name.encode()):08x}.{os.getpid()}.partial"
-    )  # `path.name` may have maximum length
+    # The name is hashed, because it may already have the maximum length.
+    partial = path.with_name(f".{zlib.crc32(path.name.encode()):08x}.{os.getpid()}.partial")
     try:
         partial.write_bytes(data)
         os.replace(partial, path)
@@ -230,7 +248,10 @@ def _write(path: Path, data: bytes) -> None:
 
 
 def encode_png(frame: np.ndarray, profile: bytes | None = None) -> bytes:
-    """The bytes of a PNG file of (H, W, 3) RGB or (H, W, 4) RGBA, uint8 or uint16, with an ICC `profile` if one is given."""
+    """Encode (H, W, 3) RGB or (H, W, 4) RGBA, uint8 or uint16, as the bytes of a PNG file.
+
+    The ICC `profile` is embedded if one is given.
+    """
     return _encode(".png", frame, profile)[1].tobytes()
 
 
@@ -256,12 +277,13 @@ def _open(path: Path) -> BinaryIO:
 
 
 def _check_chunks(data: bytes, name: str) -> bool:
-    """Check the length and checksum of every PNG chunk up to IEND, because OpenCV accepts damaged files.
+    """Check the length and checksum of every PNG chunk, since OpenCV accepts damaged files.
 
     Returns:
         Whether the file holds pixels alone: no alpha channel, no transparent colour, no EXIF data.
     """
-    position, plain = len(PNG_SIGNATURE), data[25] not in (4, 6)
+    position = len(PNG_SIGNATURE)
+    plain = data[25] not in (4, 6)  # the colour types with alpha
     view = memoryview(data)
     while position + 12 <= len(data):
         length, kind = struct.unpack_from(">I4s", data, position)
@@ -279,7 +301,7 @@ def _check_chunks(data: bytes, name: str) -> bool:
 
 
 def _png_orientation(data: bytes) -> int:
-    """The EXIF orientation of a PNG, from its chunk eXIf before the pixels; 1 (upright) without one."""
+    """The EXIF orientation in a PNG's eXIf chunk; 1 (upright) if none precedes the pixels."""
     position = len(PNG_SIGNATURE)
     while position + 12 <= len(data):
         length, kind = struct.unpack_from(">I4s", data, position)
@@ -295,12 +317,13 @@ def _png_orientation(data: bytes) -> int:
 
 
 def _opencv(data: bytes, name: str, size: tuple[int, int], flags: int) -> np.ndarray:
-    """The picture as OpenCV decodes it."""
+    """Decode an image with OpenCV, and check that it has the (height, width) `size`."""
     try:
         pixels = cv2.imdecode(np.frombuffer(data, np.uint8), flags)
     except cv2.error as error:
         raise VSRError(
-            f"{name} is {size[1]}x{size[0]}, too large for OpenCV or for the memory: cut it into parts."
+            f"{name} is {size[1]}x{size[0]}, too large for OpenCV or for the memory: "
+            "cut it into parts."
         ) from error
     if pixels is None or pixels.shape[:2] != size:
         raise _damaged(name)
@@ -308,7 +331,7 @@ def _opencv(data: bytes, name: str, size: tuple[int, int], flags: int) -> np.nda
 
 
 def _pillow(data: bytes, name: str) -> Image.Image:
-    """The picture, opened by Pillow."""
+    """Open an image with Pillow, raising VSRError if it is damaged."""
     try:
         return Image.open(io.BytesIO(data))
     except (UnidentifiedImageError, OSError, SyntaxError, ValueError, struct.error) as error:
@@ -316,7 +339,7 @@ def _pillow(data: bytes, name: str) -> Image.Image:
 
 
 def _read_pillow(data: bytes, name: str) -> np.ndarray:
-    """The 8-bit picture as Pillow decodes it, upright: (H, W, 3) RGB or (H, W, 4) RGBA."""
+    """Decode an 8-bit image with Pillow, upright, to (H, W, 3) RGB or (H, W, 4) RGBA."""
     with _pillow(data, name) as picture:
         try:
             picture.load()
@@ -327,7 +350,8 @@ def _read_pillow(data: bytes, name: str) -> np.ndarray:
             return np.array(upright.convert("RGBA"))
         if upright.mode not in _EXACT:
             raise VSRError(
-                f"{name} is an image of mode {upright.mode}, frames are RGB: convert it, e.g. with ffmpeg's `-pix_fmt rgb24`."
+                f"{name} is an image of mode {upright.mode}, frames are RGB: "
+                "convert it, e.g. with ffmpeg's `-pix_fmt rgb24`."
             )
         return np.array(upright.convert("RGB"))
 

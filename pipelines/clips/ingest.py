@@ -13,8 +13,8 @@ from pipelines.clips.store import ClipAttributes, Frame
 class Ingest:
     """A worker that reads one clip per call.
 
-    It yields lists of frames (`rgb`, and the G-buffer of a rendered clip), then the clip's attributes. It raises VSRError if a
-    file is missing or damaged.
+    It yields lists of frames (`rgb`, and the G-buffer of a rendered clip), then the clip's
+    attributes. It raises VSRError if a file is missing or damaged.
     """
 
     def __call__(self, clip: SourceClip) -> Iterator[list[Frame] | ClipAttributes]:
@@ -27,16 +27,16 @@ class Ingest:
 
 
 def lengths(clips: Sequence[SourceClip]) -> dict[str, int] | None:
-    """The number of frames of every clip; None if one is a video, which would have to be read for it."""
-    found = {}
+    """The frame count of each clip by name; None if any is a video, which would need reading."""
+    counts = {}
     for clip in clips:
         match clip.location:
             case Video():
                 return None
             case Frames(names=names):
-                found[clip.name] = len(names)
+                counts[clip.name] = len(names)
             case LrRender(corpus=corpus):
-                found[clip.name] = corpus.frames
+                counts[clip.name] = corpus.frames
             case corpus:
-                found[clip.name] = corpus.frames
-    return found
+                counts[clip.name] = corpus.frames
+    return counts

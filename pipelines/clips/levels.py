@@ -10,21 +10,22 @@ from torch import Tensor
 
 
 def rounded(levels: Tensor) -> Tensor:
-    """Levels 0 to 255 as uint8, rounded half up and clipped, as MATLAB converts to uint8; the shape stays."""
-    return (
-        levels if levels.dtype == torch.uint8 else levels.add(0.5).clamp_(0, 255).to(torch.uint8)
-    )  # which truncates
+    """Convert levels from 0 to 255 to uint8 as MATLAB does: rounded half up and clipped."""
+    # The cast truncates, so adding 0.5 rounds.
+    return levels if levels.dtype == torch.uint8 else levels.add(0.5).clamp_(0, 255).to(torch.uint8)
 
 
 def quantise(levels: Tensor) -> np.ndarray:
-    """Levels (C, H, W), 0 to 255, as an 8-bit frame (H, W, C)."""
-    return np.stack(
-        [*rounded(levels).cpu().contiguous().numpy()], axis=-1
-    )  # three times as fast as a copy by PyTorch
+    """Round a tensor (C, H, W) of levels from 0 to 255 to a uint8 frame (H, W, C)."""
+    # Stacking is three times as fast as a copy by PyTorch.
+    return np.stack([*rounded(levels).cpu().contiguous().numpy()], axis=-1)
 
 
 def to_frame(image: Tensor, deep: bool = False) -> np.ndarray:
-    """(C, H, W) in [0, 1], unclipped, as a frame (H, W, C): uint8, or uint16 of full scale if `deep`."""
+    """Convert a tensor (C, H, W) in [0, 1] to a frame (H, W, C), clipping values outside.
+
+    The frame is uint8, or full-scale uint16 if `deep`.
+    """
     if deep:
         exact = image.cpu().double()  # Apple's GPU has no float64
         levels = (exact * 65535).add_(0.5).floor_().clamp_(0, 65535).to(torch.int32)
@@ -33,12 +34,15 @@ def to_frame(image: Tensor, deep: bool = False) -> np.ndarray:
 
 
 def to_planes(frames: np.ndarray) -> Tensor:
-    """(..., H, W, C) to (..., C, H, W); the type stays."""
+    """Convert an array (..., H, W, C) to a tensor (..., C, H, W) of the same dtype."""
     return torch.from_numpy(np.ascontiguousarray(np.moveaxis(frames, -1, -3)))
 
 
 def to_tensor(frames: np.ndarray | Sequence[np.ndarray]) -> Tensor:
-    """(..., H, W, C), or a list of T frames (H, W, C), to float32 (..., C, H, W). uint8 and uint16 are scaled to [0, 1]."""
+    """Convert frames (..., H, W, C), or a list of frames, to a float32 tensor (..., C, H, W).
+
+    uint8 and uint16 values are scaled to [0, 1].
+    """
     frames = np.asarray(frames)
     if frames.dtype == np.uint16:  # torch supports few operations on it
         return to_planes(frames.astype(np.float32)) / 65535

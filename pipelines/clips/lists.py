@@ -1,4 +1,4 @@
-"""Text files that list clips, one per line, as any editor, shell or spreadsheet saves them."""
+"""Reads text files that list one clip per line, as saved by any editor, shell or spreadsheet."""
 
 from __future__ import annotations
 
@@ -18,13 +18,14 @@ _MARKS = (
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
 _INVISIBLE = re.compile("[\ufeff\u200b\x00\x1a]")
-"""Byte order marks, also within joined files, spaces without width, padding, and the end of a DOS file."""
+"""Byte order marks (also inside concatenated files), zero-width spaces, NULs and DOS's EOF."""
 
 
 def numbered_clips(place: Place, name: str) -> list[str]:
-    """The clips in a list whose names are paths of numbers, such as `00001/0266`, in its order.
+    """Read the clip names, numeric paths such as `00001/0266`, from the list file `name`.
 
-    A clip is the first field of a line. Empty lines, comments and a heading are skipped; the separator of paths may be `\\`.
+    The order is kept. A name is the first field of a line. Empty lines, comments and a heading are
+    skipped; the separator of paths may be `\\`.
 
     Raises:
         VSRError: the file cannot be read, or is larger than `limits.LIST_BYTES`.

@@ -16,49 +16,59 @@ from pipelines.clips.corpora.clips import listed
 from pipelines.params.alignment import Aligned
 
 _SIDE_WORD = re.compile(r"gt|hr|hq|l[rq]\d?|sr|x\d|bicubic")
-"""Words by which data sets tell the versions of an image apart: `baby_HR`, `baby_LR`, `0801x4`."""
+"""Words that datasets use to mark versions of one image: `baby_HR`, `baby_LR`, `0801x4`."""
 
 
 def by_name(ours: Iterable[str], truth: Iterable[str]) -> dict[str, str]:
-    """For each true clip that has a match, the name of that match among `ours`.
+    """Map each ground-truth clip name to the matching name in `ours`, omitting unmatched ones.
 
-    Names are equal, or one is within the other (`walk_x4` or `results/walk` for `walk`), or they
-    differ only in words such as `HR` and `LR`. An ambiguous name has no match.
+    Names match if they are equal, if one contains the other (`walk_x4` or `results/walk` for
+    `walk`), or if they differ only in words such as `HR` and `LR`. An ambiguous name has no match.
     """
     ours, truth = set(ours), set(truth)
-    found = {name: name for name in ours & truth}
-    ours -= found.keys()
-    truth -= found.keys()
-    found |= _within(truth, ours) or {true: name for name, true in _within(ours, truth).items()}
-    our_stems = _by_stem(ours - set(found.values()))
-    true_stems = _by_stem(truth - found.keys())
-    return found | {
+    matches = {name: name for name in ours & truth}
+    ours -= matches.keys()
+    truth -= matches.keys()
+    matches |= _within(truth, ours) or {true: name for name, true in _within(ours, truth).items()}
+    our_stems = _by_stem(ours - set(matches.values()))
+    true_stems = _by_stem(truth - matches.keys())
+    return matches | {
         true_stems[stem]: our_stems[stem] for stem in our_stems.keys() & true_stems.keys()
     }
 
 
 def name_notes(found: Mapping[str, str]) -> list[str]:
-    """A note on the matches of `by_name` whose names differ, if there are any."""
+    """A note that lists the matches of `by_name` whose names differ; empty if there are none."""
     guessed = [f"{ours} with {true}" for true, ours in sorted(found.items()) if ours != true]
     return [f"clips are paired by similar names: {listed(guessed, 3)}"] if guessed else []
 
 
 def rate_notes(ours: Fraction | float | None, truth: Fraction | float | None) -> list[str]:
-    """A note if two clips have different frame rates; None stands for frames, which have none."""
+    """A note if two clips' frame rates differ by more than 0.2%; otherwise an empty list.
+
+    A rate of None stands for a folder of frames, which has no rate and gets no note.
+    """
     if not (ours and truth) or abs(float(ours) / float(truth) - 1) <= 0.002:
         return []
     return [
-        f"frames are paired in order, although they have {float(ours):g} and {float(truth):g} per second"
+        f"frames are paired in order, "
+        f"although they have {float(ours):g} and {float(truth):g} per second"
     ]
 
 
 def numbers_text(side: str, ours: Sequence[int], truth: Sequence[int]) -> str:
-    """The frame numbers of two clips, as the start of a note. `side` is `restored` or `LR`."""
-    return f"{side} frames have the numbers {ours[0]} to {ours[-1]} and true ones {truth[0]} to {truth[-1]}"
+    """Describe the ranges of frame numbers in a clip and its ground truth, to start a note.
+
+    `side` is the note's word for our clip: `restored` or `LR`.
+    """
+    return (
+        f"{side} frames have the numbers {ours[0]} to {ours[-1]} "
+        f"and true ones {truth[0]} to {truth[-1]}"
+    )
 
 
 def colour_notes(info: video.VideoInfo, entry: Aligned) -> list[str]:
-    """`video.colour_notes` for an entry of params.yaml, which has keys instead of options."""
+    """The notes of `video.colour_notes`, naming keys of params.yaml instead of `--options`."""
     return [
         re.sub(r"--(\w+)", r"`\1`", note)
         for note in video.colour_notes(info, entry.matrix, entry.range)
@@ -66,7 +76,10 @@ def colour_notes(info: video.VideoInfo, entry: Aligned) -> list[str]:
 
 
 class Overlap(NamedTuple):
-    """`length` frames or pixels that two clips share, from index `ours` in one and `truth` in the other."""
+    """A run of `length` frames or pixels that a clip shares with its ground truth.
+
+    It starts at index `ours` in the clip and at index `truth` in the ground truth.
+    """
 
     ours: int
     truth: int
@@ -74,12 +87,15 @@ class Overlap(NamedTuple):
 
 
 def overlap(ours: int, truth: int, centred: bool, offset: int = 0) -> Overlap:
-    """The part that two clips share along one axis; its length is not positive if there is none.
+    """Compute the part that a clip shares with its ground truth along one axis (time, y or x).
+
+    Its length is zero or negative if they share nothing.
 
     Args:
         ours, truth: their lengths along the axis.
-        centred: their centres coincide, instead of their starts.
-        offset: by how much our clip shows everything later, lower or further right than that.
+        centred: align their centres instead of their starts.
+        offset: how much later, lower or further right the content is in our clip after that
+            alignment.
     """
     if centred:
         shorter = min(ours, truth)
@@ -89,11 +105,15 @@ def overlap(ours: int, truth: int, centred: bool, offset: int = 0) -> Overlap:
 
 
 def _within(short: set[str], long: set[str]) -> dict[str, str]:
-    """For each short name, the only long name that has its words in a row, or that begins with them."""
+    """Map each short name to the one long name that contains its words consecutively.
+
+    Of several such long names, the only one that begins with these words is taken. Short names
+    without an unambiguous match are omitted.
+    """
     by_words: dict[tuple[str, ...], list[str]] = {}
     for name in short:
         by_words.setdefault(_words(name), []).append(name)
-    hosts: dict[str, list[tuple[int, str]]] = {}
+    candidates: dict[str, list[tuple[int, str]]] = {}
     for name in long:
         words = _words(name)
         spans = [
@@ -102,20 +122,24 @@ def _within(short: set[str], long: set[str]) -> dict[str, str]:
         spans = [(start, stop) for start, stop in spans if words[start:stop] in by_words]
         if not spans:
             continue
-        start, stop = spans[0]  # the longest of the first: `a_b_out` belongs to `a_b`, not to `a`
-        guests = by_words[words[start:stop]]
+        # The longest of the earliest spans: `a_b_out` belongs to `a_b`, not to `a`.
+        start, stop = spans[0]
+        short_names = by_words[words[start:stop]]
         rivals = {words[begin:end] for begin, end in spans if end > stop} - {words[start:stop]}
-        if len(guests) == 1 and (start == 0 or not rivals):
-            hosts.setdefault(guests[0], []).append((start, name))
+        if len(short_names) == 1 and (start == 0 or not rivals):
+            candidates.setdefault(short_names[0], []).append((start, name))
     best = {
-        guest: [name for start, name in names if start == 0 or len(names) == 1]
-        for guest, names in hosts.items()
+        short_name: [name for start, name in names if start == 0 or len(names) == 1]
+        for short_name, names in candidates.items()
     }
-    return {guest: names[0] for guest, names in best.items() if len(names) == 1}
+    return {short_name: names[0] for short_name, names in best.items() if len(names) == 1}
 
 
 def _by_stem(names: set[str]) -> dict[tuple[str, ...], str]:
-    """The names by their words without those of `_SIDE_WORD`, where that leaves them distinct."""
+    """Key names by their stem: their words without markers such as `HR` or `x4`.
+
+    Names whose stem is empty or shared with another name are omitted.
+    """
     groups: dict[tuple[str, ...], list[str]] = {}
     for name in names:
         groups.setdefault(
@@ -125,5 +149,5 @@ def _by_stem(names: set[str]) -> dict[tuple[str, ...], str]:
 
 
 def _words(name: str) -> tuple[str, ...]:
-    """The words of a name. A scale at its end is a word of its own, as in DIV2K's `0801x4`."""
+    """Split a name into lower-case words; a final scale, as in DIV2K's `0801x4`, is split off."""
     return tuple(re.findall(r"[^\W_]+", re.sub(r"(x\d)$", r" \1", name.lower())))

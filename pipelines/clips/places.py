@@ -1,8 +1,8 @@
-"""Places that footage is read from: a folder, or a prefix in an S3 bucket, with the same interface.
+"""Places that footage is read from: a folder or an S3 prefix, behind one interface.
 
-A place holds no connection, so it can be sent to workers; each process creates its own client. The S3 endpoint is boto3's default
-or `AWS_ENDPOINT_URL`, and credentials come from boto3's default chain (`AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`,
-`AWS_PROFILE`, an instance's role).
+A place holds no connection, so it can be sent to workers; each process creates its own client. The
+S3 endpoint is boto3's default or `AWS_ENDPOINT_URL`, and credentials come from boto3's default
+chain (`AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, `AWS_PROFILE`, an instance's role).
 """
 
 from __future__ import annotations
@@ -31,7 +31,10 @@ _ATTEMPTS = 3
 
 @dataclass(frozen=True)
 class Entries:
-    """The names directly in a place, in natural order, without litter. `broken` are links that lead nowhere."""
+    """The names of the folders and files directly in a place, in natural order.
+
+    Hidden and system files (`is_litter`) are omitted. `broken` names the dangling symbolic links.
+    """
 
     folders: list[str]
     files: list[str]
@@ -39,35 +42,40 @@ class Entries:
 
 
 _LITTER = re.compile(
-    r"\..*|__macosx|__pycache__|(eh)?thumbs\.db|desktop\.ini|icon\r|@eadir|#recycle|\$recycle\.bin|system volume information"
+    r"\..*|__macosx|__pycache__|(eh)?thumbs\.db|desktop\.ini|icon\r|@eadir"
+    r"|#recycle|\$recycle\.bin|system volume information"
     r"|lost\+found|paxheaders?(\.\w+)?|pax_global_header|.*zone\.identifier",
     re.IGNORECASE | re.DOTALL,
 )
 
 
 def is_litter(name: str) -> bool:
-    """Whether a file or folder is hidden, or one that archivers, operating systems and file servers put beside the data."""
+    """Whether a name is hidden, or is clutter from an archiver, operating system or file server."""
     return _LITTER.fullmatch(name) is not None
 
 
 def index(paths: Iterable[str]) -> dict[str, Entries]:
-    """The entries of all folders by their path, the top one being "", from the paths of files. Paths of folders end in a slash."""
-    found: dict[str, tuple[set[str], set[str]]] = {"": (set(), set())}
+    """Build the listing of every folder from a flat list of paths.
+
+    The result is keyed by folder path, with "" for the top folder. In `paths`, a folder's own path
+    ends in a slash.
+    """
+    contents: dict[str, tuple[set[str], set[str]]] = {"": (set(), set())}
     for path in paths:
         *folders, file = path.split("/")
-        above = ""
+        parent = ""
         for folder in folders:
             if is_litter(folder):
                 break
-            found[above][0].add(folder)
-            above = f"{above}/{folder}" if above else folder
-            found.setdefault(above, (set(), set()))
+            contents[parent][0].add(folder)
+            parent = f"{parent}/{folder}" if parent else folder
+            contents.setdefault(parent, (set(), set()))
         else:
             if file and not is_litter(file):
-                found[above][1].add(file)
+                contents[parent][1].add(file)
     return {
         path: Entries(sorted(folders, key=natural), sorted(files, key=natural))
-        for path, (folders, files) in found.items()
+        for path, (folders, files) in contents.items()
     }
 
 
@@ -94,8 +102,8 @@ class Folder:
         """
         folders, files, broken = [], [], []
         try:
-            with os.scandir(self.path) as found:
-                for entry in found:
+            with os.scandir(self.path) as listing:
+                for entry in listing:
                     if is_litter(entry.name):
                         continue
                     if entry.is_symlink() and not os.path.exists(entry.path):
@@ -118,7 +126,7 @@ class Folder:
         )
 
     def tree(self) -> dict[str, list[str]]:
-        """The files of every subfolder, both in natural order.
+        """Map each subfolder's name to the names of its files, both in natural order.
 
         Raises:
             VSRError: see `entries`.
@@ -155,7 +163,10 @@ class Folder:
 
 @dataclass(frozen=True)
 class Bucket:
-    """The objects below a prefix of an S3 bucket, with keys as paths; `prefix` neither begins nor ends with a slash."""
+    """A prefix of an S3 bucket, read like a folder whose paths are the objects' keys.
+
+    `prefix` neither begins nor ends with a slash.
+    """
 
     name: str
     prefix: str = ""
@@ -175,11 +186,11 @@ class Bucket:
         return next(self._keys(PaginationConfig={"PageSize": 2}), None) is not None
 
     def entries(self) -> Entries:
-        """List what is directly below the prefix.
+        """List the folders and files directly below the prefix.
 
         Raises:
-            VSRError: there are no objects, the bucket is missing or not readable, the endpoint does not answer, there are no
-                credentials, or a key leads out of its folder.
+            VSRError: there are no objects, the bucket is missing or not readable, the endpoint does
+                not answer, there are no credentials, or a key leads out of its folder.
         """
         names = list(self._keys(Delimiter="/"))
         if not names:
@@ -190,16 +201,16 @@ class Bucket:
         return Entries(sorted(folders, key=natural), sorted(files, key=natural))
 
     def tree(self) -> dict[str, list[str]]:
-        """The files of every folder directly below the prefix, both in natural order.
+        """Map each folder directly below the prefix to its file names, both in natural order.
 
         Raises:
             VSRError: see `entries`.
         """
-        found = self.index()
-        return {folder: found[folder].files for folder in found[""].folders}
+        listings = self.index()
+        return {folder: listings[folder].files for folder in listings[""].folders}
 
     def index(self) -> dict[str, Entries]:
-        """The entries of all folders below the prefix, see `index`.
+        """List all folders below the prefix recursively, keyed by path; see the function `index`.
 
         Raises:
             VSRError: see `entries`.
@@ -227,7 +238,9 @@ class Bucket:
 
     @contextlib.contextmanager
     def local(self, name: str) -> Iterator[Path]:
-        """The path of an object, for tools that need one: a temporary copy, which is deleted when the context ends.
+        """Download an object to a temporary file, and yield its path, for tools that need one.
+
+        The copy is deleted when the context ends.
 
         Errors that mention the copy are changed to name the object.
 
@@ -241,7 +254,8 @@ class Bucket:
                     _client().download_file(self.name, self._key(name), str(path))
                 except OSError as error:
                     raise VSRError(
-                        f"{self / name} cannot be fetched to {folder} ({error.strerror}): free some space, or set TMPDIR to a larger disk."
+                        f"{self / name} cannot be fetched to {folder} ({error.strerror}): "
+                        "free some space, or set TMPDIR to a larger disk."
                     ) from error
             try:
                 yield path
@@ -252,7 +266,11 @@ class Bucket:
         return f"{self.prefix}/{name}" if self.prefix else name
 
     def _keys(self, **options: object) -> Iterator[str]:
-        """Yield the names below the prefix. With the option `Delimiter="/"`, folders are listed too, with a slash at the end."""
+        """Yield the keys below the prefix, relative to it.
+
+        With the option `Delimiter="/"`, only direct children are listed, and folders end in a
+        slash.
+        """
         below = f"{self.prefix}/" if self.prefix else ""
         with _faults(self):
             pages = (
@@ -268,17 +286,18 @@ class Bucket:
                         continue
                     if not {"", ".", ".."}.isdisjoint(name.removesuffix("/").split("/")):
                         raise VSRError(
-                            f"{self} has the key {key!r}, which is not a valid path: rename that object."
+                            f"{self} has the key {key!r}, which is not a valid path: "
+                            "rename that object."
                         )
                     yield name
 
     def _get(self, name: str, **options: str) -> bytes:
         from botocore.exceptions import ClientError, HTTPClientError, IncompleteReadError
 
-        left = _ATTEMPTS
+        attempts_left = _ATTEMPTS
         with _faults(self, name):
             while True:
-                left -= 1
+                attempts_left -= 1
                 try:
                     body = _client().get_object(Bucket=self.name, Key=self._key(name), **options)[
                         "Body"
@@ -290,13 +309,14 @@ class Bucket:
                 try:
                     return bytes(body.read())
                 except (HTTPClientError, IncompleteReadError):
-                    # botocore retries a request without an answer, but not an answer that breaks off.
-                    if not left:
+                    # botocore retries unanswered requests, but not responses that break off.
+                    if not attempts_left:
                         raise
 
     def _empty(self) -> VSRError:
         return VSRError(
-            f"{self} has no objects: check the bucket and the prefix, e.g. with `aws s3 ls {self}/`."
+            f"{self} has no objects: "
+            f"check the bucket and the prefix, e.g. with `aws s3 ls {self}/`."
         )
 
 
@@ -304,7 +324,9 @@ Place = Folder | Bucket
 
 
 def find(source: str, root: Path) -> Place:
-    """The place of a `source` in params.yaml: an absolute folder, one relative to `root`, or `s3://bucket/prefix`.
+    """Resolve a `source` of params.yaml to a `Folder` or a `Bucket`.
+
+    The source is an absolute path, a path relative to `root`, or `s3://bucket/prefix`.
 
     Raises:
         VSRError: an S3 address has no bucket.
@@ -319,7 +341,10 @@ def find(source: str, root: Path) -> Place:
 
 @lru_cache(maxsize=4096)
 def natural(name: str) -> tuple[tuple[tuple[int, int, str], ...], str]:
-    """A sort key for natural order, `9.png` before `10.png`. Names with the same numbers, 1 and 01, are ordered as text."""
+    """A sort key for natural order: `9.png` before `10.png`.
+
+    Names with equal numbers, such as 1 and 01, are ordered as text.
+    """
     parts = re.split(r"(\d+)", name)
     return tuple(
         (1, int(part), "") if index % 2 else (0, 0, part) for index, part in enumerate(parts)
@@ -327,13 +352,13 @@ def natural(name: str) -> tuple[tuple[tuple[int, int, str], ...], str]:
 
 
 def map_concurrently(function: Callable[[T], U], items: Iterable[T]) -> list[U]:
-    """Map a function over items in several threads, for functions that mostly wait for a server. The order is kept."""
+    """Map an I/O-bound function over items in several threads, keeping their order."""
     with ThreadPoolExecutor(_CONNECTIONS) as pool:
         return list(pool.map(function, items))
 
 
 def _temporary_name(name: str) -> str:
-    """The name of the copy of an object. Raw video keeps its own, which states its format."""
+    """The file name for an object's local copy. Raw video keeps its name, which has its format."""
     path = PurePosixPath(name)
     return path.name if path.suffix.lower() == ".yuv" else f"object{path.suffix}"
 
@@ -348,7 +373,7 @@ def _client() -> Any:
 
 @lru_cache(maxsize=1)
 def _connect(process: int, settings: tuple[tuple[str, str], ...]) -> object:
-    """A client for a process and its AWS settings; a forked process or a changed endpoint gets a new one."""
+    """Create an S3 client, cached so that only a fork or changed AWS settings get a new one."""
     import boto3  # imported here because it is slow, and most corpora are folders
     from botocore.config import Config
 
@@ -365,7 +390,7 @@ def _connect(process: int, settings: tuple[tuple[str, str], ...]) -> object:
 
 @contextlib.contextmanager
 def _faults(bucket: Bucket, name: str = "") -> Iterator[None]:
-    """Turn errors of S3 into one sentence, without the content of the request."""
+    """Turn S3 exceptions into a one-sentence VSRError that omits the content of the request."""
     from boto3.exceptions import Boto3Error
     from botocore import exceptions as fault
 
@@ -381,7 +406,8 @@ def _faults(bucket: Bucket, name: str = "") -> Iterator[None]:
         fault.CredentialRetrievalError,
     ) as error:
         raise VSRError(
-            f"{where} cannot be read without credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE."
+            f"{where} cannot be read without credentials: "
+            "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE."
         ) from error
     except (fault.ConnectionError, fault.HTTPClientError, fault.IncompleteReadError) as error:
         raise VSRError(
@@ -396,13 +422,16 @@ def _faults(bucket: Bucket, name: str = "") -> Iterator[None]:
 
 
 def _answer(bucket: Bucket, name: str, code: str) -> str:
-    """What an error code of the server means, and what to do."""
+    """Explain an S3 error code and its remedy, as the second half of an error message."""
     if code == "NoSuchBucket":
         return f"{_endpoint()} has no bucket {bucket.name!r}: check its name and AWS_ENDPOINT_URL."
     if name and code in {"NoSuchKey", "404"}:
         return "it no longer exists: list the bucket and run again."
     if code in {"AccessDenied", "AllAccessDisabled", "403"}:
-        return f"these credentials have no permission for the bucket {bucket.name!r} ({code}): grant s3:ListBucket and s3:GetObject."
+        return (
+            f"these credentials have no permission for the bucket {bucket.name!r} ({code}): "
+            "grant s3:ListBucket and s3:GetObject."
+        )
     if code in {
         "InvalidAccessKeyId",
         "SignatureDoesNotMatch",
@@ -410,11 +439,17 @@ def _answer(bucket: Bucket, name: str, code: str) -> str:
         "InvalidToken",
         "InvalidClientTokenId",
     }:
-        return f"{_endpoint()} does not accept the credentials ({code}): check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY."
-    return f"{_endpoint()} answered {code}: check the bucket {bucket.name!r}, its region (AWS_DEFAULT_REGION) and AWS_ENDPOINT_URL."
+        return (
+            f"{_endpoint()} does not accept the credentials ({code}): "
+            "check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY."
+        )
+    return (
+        f"{_endpoint()} answered {code}: "
+        f"check the bucket {bucket.name!r}, its region (AWS_DEFAULT_REGION) and AWS_ENDPOINT_URL."
+    )
 
 
 def _endpoint() -> str:
-    """The endpoint without a user name and password."""
+    """The URL of the S3 endpoint, without any user name and password."""
     parts = urllib.parse.urlsplit(_client().meta.endpoint_url)
     return f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}"

@@ -1,4 +1,4 @@
-"""Reads frames in a thread while the ones before them are worked on."""
+"""Reads frames in a background thread while the caller processes earlier ones."""
 
 from __future__ import annotations
 
@@ -10,11 +10,14 @@ from contextlib import closing
 import numpy as np
 
 MAX_FRAMES, MAX_BYTES = 32, 2**26
-"""Limits of what is read in advance. The frames are enough for the next pass of `vsr restore`."""
+"""Limits on the frames read in advance. `MAX_FRAMES` covers the next pass of `vsr restore`."""
 
 
 def read_ahead(frames: Generator[np.ndarray, None, None]) -> Iterator[np.ndarray]:
-    """The same frames. An error of the generator is raised after the frames before it."""
+    """Yield the generator's frames, reading them in advance in a background thread.
+
+    If the generator fails, its error is raised after all earlier frames have been yielded.
+    """
     with closing(frames), ThreadPoolExecutor(1, thread_name_prefix="reading") as thread:
         upcoming = deque([thread.submit(next, frames, None)])
         try:
@@ -23,5 +26,5 @@ def read_ahead(frames: Generator[np.ndarray, None, None]) -> Iterator[np.ndarray
                     upcoming.append(thread.submit(next, frames, None))
                 yield frame
         finally:
-            for each in upcoming:
-                each.cancel()
+            for future in upcoming:
+                future.cancel()

@@ -33,9 +33,10 @@ log = logging.getLogger(__name__)
 class OpenClip:
     """A clip that is being read.
 
-    `frames` yields `rgb` (H, W, 3) uint8, and the G-buffer columns of a rendered clip; `fps` is the frame rate, the mean rate of
-    a video whose rate varies. `parameters` of a video have `notes`, if there is something to know about it, and `timestamps`, if
-    its rate varies: the time of every frame, in seconds from the first.
+    `frames` yields `rgb` (H, W, 3) uint8, and the G-buffer columns of a rendered clip; `fps` is the
+    frame rate, the mean rate of a video whose rate varies. For a video, `parameters` has `notes` if
+    there are warnings about it, and `timestamps` if its rate varies: the time of every frame, in
+    seconds from the first.
     """
 
     fps: float
@@ -44,14 +45,15 @@ class OpenClip:
 
 
 def list_clips(corpus: params.Corpus, root: Path) -> list[SourceClip]:
-    """List the clips of a corpus by name, after checking file names and the first frame of each.
+    """List the clips of a corpus, sorted by name, after checking file names and first frames.
 
     Args:
         corpus: an entry of `corpora` in params.yaml.
-        root: the folder that a relative `source` starts from.
+        root: the folder that a relative `source` is resolved against.
 
     Raises:
-        VSRError: the source is missing, unreachable, or has no clips; or see the module of the corpus's layout.
+        VSRError: the source is missing, unreachable, or has no clips; or see the module of the
+            corpus's layout.
     """
     if isinstance(corpus, params.Parallax):
         clips = [
@@ -72,15 +74,17 @@ def list_clips(corpus: params.Corpus, root: Path) -> list[SourceClip]:
 
 
 def list_rendered(corpus: params.Corpus, root: Path) -> list[SourceClip]:
-    """List the clips that a corpus provides at LR size, with G-buffers, by name. Most corpora have none.
+    """List the clips that a corpus renders at LR size with G-buffers, sorted by name.
 
-    Their `parameters` are the provenance of a prior, and `crop`, the (height, width) of the HR frames that they show.
+    Most corpora have none. Each clip's `parameters` hold the provenance of its buffers, as for a
+    prior, and `crop`, the (height, width) of the HR region that it shows.
 
     Args:
         corpus, root: see `list_clips`.
 
     Raises:
-        VSRError: they do not match the clips of `list_clips`; see the module of the corpus's layout.
+        VSRError: they do not match the clips of `list_clips`; see the module of the corpus's
+            layout.
     """
     if isinstance(corpus, params.Footage):
         clips = own.rendered(corpus, places.find(corpus.source, root))
@@ -101,7 +105,9 @@ def list_rendered(corpus: params.Corpus, root: Path) -> list[SourceClip]:
 
 
 def list_given(corpus: params.Corpus, root: Path) -> list[SourceClip]:
-    """List the LR clips of a corpus of pairs or of unpaired footage, by name; other corpora have none.
+    """List the LR clips that a corpus of pairs or of unpaired footage supplies, sorted by name.
+
+    Other corpora have none.
 
     Args:
         corpus, root: see `list_clips`.
@@ -115,12 +121,12 @@ def list_given(corpus: params.Corpus, root: Path) -> list[SourceClip]:
 def list_given_with_truth(
     corpus: params.Corpus, root: Path
 ) -> list[tuple[SourceClip, SourceClip | None]]:
-    """`list_given`, each clip with its HR clip; None for unpaired footage."""
+    """List the clips of `list_given` as (LR, HR) pairs; HR is None for unpaired footage."""
     if not isinstance(corpus, params.Pairs | params.Unpaired):
         return []
-    found = pairs.with_truth(corpus, places.find(corpus.source, root))
-    check_first_frames([lr for lr, _ in found])
-    return sorted(found, key=lambda pair: pair[0].name)
+    clips = pairs.with_truth(corpus, places.find(corpus.source, root))
+    check_first_frames([lr for lr, _ in clips])
+    return sorted(clips, key=lambda pair: pair[0].name)
 
 
 @contextlib.contextmanager
@@ -128,7 +134,8 @@ def open_clip(clip: SourceClip) -> Iterator[OpenClip]:
     """Open a clip for reading.
 
     Raises:
-        VSRError: a file is missing or damaged, or a frame has the wrong size; also while frames are read.
+        VSRError: a file is missing or damaged, or a frame has the wrong size; also while frames are
+            read.
     """
     if isinstance(clip.location, params.Parallax):
         yield OpenClip(parallax.FPS, parallax.render(clip.location, clip.name), clip.parameters)
@@ -144,15 +151,15 @@ def open_clip(clip: SourceClip) -> Iterator[OpenClip]:
         with clip.location.place.local(clip.location.name) as path:
             info = video.with_colours(video.probe(path), clip.location.matrix, clip.location.levels)
             kept = clip.location.kept or range(info.frames)
-            found: dict[str, object] = {"notes": notes} if (notes := video.notes_of(info)) else {}
+            extras: dict[str, object] = {"notes": notes} if (notes := video.notes_of(info)) else {}
             if info.variable:
                 times = info.times()[kept.start : kept.stop]
-                found["timestamps"] = [round(float(time - times[0]), 6) for time in times]
+                extras["timestamps"] = [round(float(time - times[0]), 6) for time in times]
             frames = (
                 {"rgb": rgb}
                 for rgb in video.decode(path, info, kept=None if len(kept) == info.frames else kept)
             )
-            yield OpenClip(float(info.fps), _cropped(frames, clip), clip.parameters | found)
+            yield OpenClip(float(info.fps), _cropped(frames, clip), clip.parameters | extras)
     else:
         yield OpenClip(
             clip.fps or FRAMES_FPS, _cropped(clip.location.read(), clip), clip.parameters
@@ -160,7 +167,7 @@ def open_clip(clip: SourceClip) -> Iterator[OpenClip]:
 
 
 def _cropped(frames: Iterator[Frame], clip: SourceClip) -> Iterator[Frame]:
-    """The `region` of a clip in each of its frames."""
+    """Crop each frame to the clip's `region`, if it has one."""
     if clip.region is None:
         return frames
     top, left, height, width = clip.region
@@ -170,7 +177,7 @@ def _cropped(frames: Iterator[Frame], clip: SourceClip) -> Iterator[Frame]:
 
 
 def probe_video(path: Path) -> video.VideoInfo:
-    """Probe a video file, and log a warning for everything that a user may not expect of it.
+    """Probe a video file, and log a warning for each of its `video.notes_of`.
 
     Raises:
         VSRError: see `video.probe`.
@@ -185,7 +192,8 @@ def video_files(folder: Path) -> dict[str, Path]:
     """The video files of a folder by clip name, in natural order.
 
     Raises:
-        VSRError: the folder is missing, has no videos, has two for one clip name, or has a link that leads out of it.
+        VSRError: the folder is missing, has no videos, has two for one clip name, or has a link
+            that leads out of it.
     """
     return {name: folder / file for name, file in own.video_files(Folder(folder)).items()}
 
@@ -196,10 +204,10 @@ def clip_folders(folder: Path) -> dict[str, Path]:
     Raises:
         VSRError: the folder is missing, has no subfolders, or has a link that leads out of it.
     """
-    found = {name: folder / name for name in Folder(folder).entries().folders}
-    if not found:
+    folders = {name: folder / name for name in Folder(folder).entries().folders}
+    if not folders:
         raise own.no_folders(Folder(folder))
-    return found
+    return folders
 
 
 def frame_files(folder: Path, *, deep: bool = False) -> dict[Path, Header]:
@@ -210,8 +218,8 @@ def frame_files(folder: Path, *, deep: bool = False) -> dict[Path, Header]:
         deep: accept more than 8 bits per channel.
 
     Raises:
-        VSRError: there are no frames, their numbers have a gap or a duplicate, they differ in size, or a link leads out of the
-            folder.
+        VSRError: there are no frames, their numbers have a gap or a duplicate, they differ in size,
+            or a link leads out of the folder.
     """
     names = own.frames(Folder(folder), Folder(folder).entries().files).names
     headers = {folder / name: picture_header(folder / name, deep=deep) for name in names}
@@ -219,7 +227,8 @@ def frame_files(folder: Path, *, deep: bool = False) -> dict[Path, Header]:
     for file, header in headers.items():
         if header.size != first:
             raise VSRError(
-                f"{file} is {header.size[1]}x{header.size[0]} but {names[0]} is {first[1]}x{first[0]}: "
+                f"{file} is {header.size[1]}x{header.size[0]} but {names[0]} is "
+                f"{first[1]}x{first[0]}: "
                 "all frames of a clip must have the same size."
             )
     return headers

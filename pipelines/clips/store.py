@@ -1,6 +1,7 @@
 """The clip store: frames, masks, flows and G-buffers in memory-mapped Arrow files.
 
-This module reads stores. `storage/layout.py` describes their format, and `storage/writer.py` writes them.
+This module reads stores. `storage/layout.py` describes their format, and `storage/writer.py` writes
+them.
 """
 
 from __future__ import annotations
@@ -45,13 +46,17 @@ __all__ = [
 ]
 
 _MAX_OPEN = 16
-"""Maximum number of shards that a store keeps open if they are local copies. Closed copies can be deleted."""
+"""Maximum number of shards that a store keeps open when it reads local copies of remote files.
+
+A copy can be deleted only once it is closed.
+"""
 
 
 class Store:
     """Reads a clip store.
 
-    A store can be pickled and sent to other processes and nodes; each process maps the files itself, see `pipelines.support.files`.
+    A store can be pickled and sent to other processes and nodes; each process maps the files
+    itself, see `pipelines.support.files`.
 
     Args:
         path: the store's folder.
@@ -65,7 +70,8 @@ class Store:
         manifest = files.local(self.path / MANIFEST)
         if not manifest.is_file():
             raise VSRError(
-                f"{self.path} is not a clip store (no {MANIFEST}): run its stage, or `dvc pull {self.path}`."
+                f"{self.path} is not a clip store (no {MANIFEST}): "
+                f"run its stage, or `dvc pull {self.path}`."
             )
         try:
             with pq.ParquetFile(manifest) as file:  # `pq.read_table` would import pandas
@@ -83,7 +89,7 @@ class Store:
         return {**vars(self), "_readers": {}}
 
     def lengths(self) -> dict[str, int]:
-        """The number of frames of every clip, in manifest order. Unlike `clips`, it decodes no rows."""
+        """The frame count of each clip, in manifest order. Unlike `clips`, it decodes no rows."""
         return self._rows.lengths()
 
     def clip(self, name: str) -> Clip:
@@ -105,7 +111,8 @@ class Store:
         """
         if not self.clips:
             raise VSRError(
-                f"{self.path} has no clips, because its corpus provides none: choose another corpus."
+                f"{self.path} has no clips, because its corpus provides none: "
+                "choose another corpus."
             )
         clips = [clip for clip in self.clips.values() if clip.attributes.split == name]
         if not clips:
@@ -117,21 +124,22 @@ class Store:
         return clips
 
     def frame(self, clip: str, index: int, column: str = "rgb") -> np.ndarray:
-        """One array of a frame.
+        """Read the array in one column of one frame.
 
-        Plain columns are read-only views of the file, without a copy. Packed and compressed columns are decoded in every call.
+        Plain columns are read-only views of the file, without a copy. Packed and compressed columns
+        are decoded in every call.
 
         Returns:
             `rgb`: (H, W, 3) uint8. Columns with a scale are float32, packed columns are bool.
         """
-        # Views are not cached. Each would be a small allocation between the batches of a training, and keep the C library from reusing
-        # their memory: on 20,000 frames that costs 4 MB per step.
+        # Views are not cached. Each would be a small allocation between training batches that keeps
+        # the C library from reusing their memory: on 20,000 frames that costs 4 MB per step.
         return self._decode(self._map(clip, index, column), clip, column)
 
     def read(
         self, clip: str, start: int = 0, stop: int | None = None, column: str = "rgb"
     ) -> np.ndarray:
-        """Frames `start` to `stop` of a clip, stacked to (T, ...); see `frame`."""
+        """Read frames `start` to `stop` (exclusive) of a clip, stacked to (T, ...); see `frame`."""
         frames = self.clip(clip).frames
         return np.stack(
             [
@@ -154,17 +162,20 @@ class Store:
         ]
 
     def scale(self, clip: str, column: str) -> float | None:
-        """The step of a column of scaled integers, whose maximum error is half a step; None for other columns."""
+        """The quantisation step of a column that stores real values as int16; None for others.
+
+        The maximum error of such a column is half a step.
+        """
         scale = self._metadata(clip, column).get(b"scale")
         return float(scale) if scale else None
 
     def _reader(self, file: str) -> pa.ipc.RecordBatchFileReader:
         if file not in self._readers:
-            here = files.local(self.path / file)
+            local_path = files.local(self.path / file)
             try:
-                self._readers[file] = pa.ipc.open_file(pa.memory_map(str(here)))
+                self._readers[file] = pa.ipc.open_file(pa.memory_map(str(local_path)))
             except (pa.ArrowException, OSError) as error:
-                raise _damaged(self.path / file, here, error) from error
+                raise _damaged(self.path / file, local_path, error) from error
             if files.is_remote() and len(self._readers) > _MAX_OPEN:
                 del self._readers[next(iter(self._readers))]
         return self._readers[file]
@@ -201,7 +212,10 @@ class Store:
 
 
 class _Rows(Mapping[str, Clip]):
-    """The rows of a manifest by clip name, in order. Rows are decoded on demand in blocks, because there may be a million."""
+    """The rows of a manifest by clip name, in order.
+
+    Rows are decoded on demand in blocks, because there may be a million.
+    """
 
     _BLOCK = 256
 
@@ -239,7 +253,8 @@ class _Rows(Mapping[str, Clip]):
 def _damaged(path: Path, here: Path, error: Exception) -> VSRError:
     if here != path:
         return VSRError(
-            f"the copy of {path} on {platform.node()} cannot be read ({error}): remove {here.parent} there and run the command again."
+            f"the copy of {path} on {platform.node()} cannot be read ({error}): "
+            f"remove {here.parent} there and run the command again."
         )
     return VSRError(
         f"{path} cannot be read ({error}): remove {path.parent} and run its stage again."

@@ -1,4 +1,4 @@
-"""Transparency: how it is read, and how frames are split into pictures that networks can restore."""
+"""Splits RGBA frames into colour and alpha images that networks can restore, and rejoins them."""
 
 from __future__ import annotations
 
@@ -9,18 +9,19 @@ import cv2
 import numpy as np
 
 Alpha = Literal["refuse", "drop", "keep"]
-"""How transparency is read: as an error, as RGB without it, or as RGBA."""
+"""How to read a transparent image: raise an error, drop its alpha, or keep it as RGBA."""
 
 
 def grey_alpha(frame: np.ndarray) -> np.ndarray:
-    """The alpha channel of (H, W, 4) RGBA as a grey picture (H, W, 3)."""
+    """The alpha channel of (H, W, 4) RGBA as a grey image (H, W, 3)."""
     return np.repeat(frame[..., 3:], 3, axis=2)
 
 
 def visible_colours(frame: np.ndarray) -> np.ndarray:
-    """The RGB (H, W, 3) of RGBA, in which every fully transparent pixel has the colour of the nearest visible one.
+    """Convert RGBA to RGB (H, W, 3), filling transparent pixels with the nearest visible colour.
 
-    Files store any colour there, often black, which upscaling would spread into the edge as an outline.
+    Files store arbitrary colours in fully transparent pixels, often black, which upscaling would
+    spread into the edge as an outline.
     """
     hidden = frame[..., 3] == 0
     if hidden.all() or not hidden.any():
@@ -32,6 +33,6 @@ def visible_colours(frame: np.ndarray) -> np.ndarray:
 
 
 def join_alpha(colours: Iterable[np.ndarray], alphas: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
-    """Join RGB frames (H, W, 3) and grey pictures of their alpha (H, W, 3) to RGBA frames (H, W, 4)."""
+    """Join RGB frames and grey images of their alpha, both (H, W, 3), to RGBA frames (H, W, 4)."""
     for colour, alpha in zip(colours, alphas, strict=True):
         yield np.dstack([colour, cv2.cvtColor(alpha, cv2.COLOR_RGB2GRAY)])

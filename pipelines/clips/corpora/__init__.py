@@ -1,5 +1,6 @@
-"""The layouts of corpora on disk or in a bucket, one module each. Importing one in `pipelines.clips.readers` registers it.
+"""The folder layouts of corpora, on disk or in a bucket, one module each.
 
-A layout lists the clips that it finds, after checking names and counts. Damage that only reading a file reveals fails that clip
-alone, later.
+A layout is registered by importing it in `pipelines.clips.readers`. It lists the clips that it
+finds, after checking names and counts. Damage inside a file shows only when it is read, and then
+fails that clip alone.
 """

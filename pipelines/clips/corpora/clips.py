@@ -1,4 +1,4 @@
-"""A source clip: its name, its split, and what its frames are read from."""
+"""Source clips: their names, splits and locations, and the rules for naming frame files."""
 
 from __future__ import annotations
 
@@ -28,10 +28,10 @@ FRAMES_FPS = 25.0
 _NUMBER = re.compile(r"\d+")
 
 _MAX_HEADERS = 1000
-"""Number of clips whose first frame is checked before any work."""
+"""Maximum number of clips whose first frame is checked before any work."""
 
 _MAX_NAMED = 50
-"""Number of faulty clips that an error names."""
+"""Maximum number of faulty clips that an error names."""
 
 T = TypeVar("T")
 U = TypeVar("U")
@@ -41,8 +41,8 @@ U = TypeVar("U")
 class Frames:
     """The image files of a clip, in order.
 
-    `size` is the (height, width) that every frame must have; None requires that of the first. `buffers` are the G-buffer files,
-    one per frame, or none.
+    `size` is the (height, width) that every frame must have; None requires that of the first.
+    `buffers` are the G-buffer files, one per frame, or none.
     """
 
     place: Place
@@ -56,8 +56,8 @@ class Frames:
         Raises:
             VSRError: it is not a readable image, or has the wrong size.
         """
-        found = self.first_size()
-        self._check_size(found, self.names[0], self.size or found)
+        size = self.first_size()
+        self._check_size(size, self.names[0], self.size or size)
 
     def first_size(self) -> tuple[int, int]:
         """(height, width) of the first frame, from its header.
@@ -105,21 +105,22 @@ class Frames:
         for array in buffers.values():
             if array.shape[:2] != size:
                 raise VSRError(
-                    f"{self.place / name} is {array.shape[1]}x{array.shape[0]} but its frame is {size[1]}x{size[0]}: "
-                    "render both at one size."
+                    f"{self.place / name} is {array.shape[1]}x{array.shape[0]} but its frame is "
+                    f"{size[1]}x{size[0]}: render both at one size."
                 )
         return buffers
 
     def _check_size(self, found: tuple[int, int], name: str, size: tuple[int, int]) -> None:
         if found == size:
             return
-        is_but = f"{self.place / name} is {found[1]}x{found[0]} but"
+        prefix = f"{self.place / name} is {found[1]}x{found[0]} but"
         if self.size:
             raise VSRError(
-                f"{is_but} the corpus is published with {size[1]}x{size[0]}: unpack it again."
+                f"{prefix} the corpus is published with {size[1]}x{size[0]}: unpack it again."
             )
         raise VSRError(
-            f"{is_but} {self.names[0]} is {size[1]}x{size[0]}: all frames of a clip must have the same size."
+            f"{prefix} {self.names[0]} is {size[1]}x{size[0]}: "
+            "all frames of a clip must have the same size."
         )
 
 
@@ -127,7 +128,7 @@ class Frames:
 class Video:
     """The video file of a clip.
 
-    `kept` are the frames that belong to the clip; None for all, before they are counted. `matrix`
+    `kept` is the range of frames that belong to the clip; None means all, not yet counted. `matrix`
     and `levels` apply if the file has no such tags, see `video.with_colours`.
     """
 
@@ -140,7 +141,7 @@ class Video:
 
 @dataclass(frozen=True)
 class LrRender:
-    """A clip that the embedded corpus renders at LR size."""
+    """The location of a clip that the `parallax` corpus renders directly at LR size."""
 
     corpus: params.Parallax
 
@@ -149,9 +150,11 @@ class LrRender:
 class SourceClip:
     """A clip of a corpus before ingest.
 
-    `location` is what its frames are read from, or the corpus that renders them. `source` is its path in the corpus, with `/` on
-    every system. `fps` is in frames per second, None for a video, which has its own. `parameters` are further facts that its
-    layout knows (JSON values). `region` is (top, left, height, width) of the pixels that belong to the clip; None for all.
+    `location` is the image files or video that hold its frames, or the corpus that renders them.
+    `source` is its path in the corpus, with `/` on every system. `fps` is in frames per second,
+    None for a video, which has its own. `parameters` are further facts from the corpus's layout
+    (JSON values). `region` is (top, left, height, width) of the pixels that belong to the clip;
+    None for all.
     """
 
     name: str
@@ -164,7 +167,7 @@ class SourceClip:
 
 
 def frame_count(location: object) -> int:
-    """The number of frames in a folder, or in a video whose frames are counted."""
+    """The number of frames of a `Frames` location, or of a `Video` whose `kept` range is set."""
     if isinstance(location, Frames):
         return len(location.names)
     assert isinstance(location, Video) and location.kept is not None
@@ -174,10 +177,10 @@ def frame_count(location: object) -> int:
 def for_each(
     function: Callable[[T], U], items: Iterable[T], *, concurrently: bool = False
 ) -> list[U]:
-    """Apply a function to every clip of a corpus, so that all faulty ones are named in one run.
+    """Map a function over the clips of a corpus, and report all their errors together.
 
     Raises:
-        VSRError: with the errors of the function; its own if there is just one.
+        VSRError: the function failed for some clips. A single error is re-raised unchanged.
     """
 
     def attempt(item: T) -> U | VSRError:
@@ -202,15 +205,16 @@ def for_each(
 def check_first_frames(clips: Sequence[SourceClip]) -> None:
     """Check the first frame of every clip, or of 1,000 evenly spaced clips if there are more.
 
-    All other frames are checked when they are read, because fetching every header from a bucket takes minutes.
+    All other frames are checked when they are read, because fetching every header from a bucket
+    takes minutes.
 
     Raises:
         VSRError: see `Frames.check_first` and `for_each`.
     """
-    chosen = clips[:: -(-len(clips) // _MAX_HEADERS)] if clips else []
+    sample = clips[:: -(-len(clips) // _MAX_HEADERS)] if clips else []
     for_each(
         Frames.check_first,
-        [clip.location for clip in chosen if isinstance(clip.location, Frames)],
+        [clip.location for clip in sample if isinstance(clip.location, Frames)],
         concurrently=True,
     )
 
@@ -221,10 +225,11 @@ def png_names(files: Sequence[str]) -> tuple[str, ...]:
 
 
 def frame_names(files: Sequence[str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Split the images among `files` into the frames of a clip and others, both in the given order.
+    """Split the images among `files` into (frames of a clip, other images), keeping their order.
 
-    Frames are a series: names that differ only in their numbers. Beside one, a cover, a thumbnail or a few copies are no frames. EXR
-    files are frames only if there are no other images; otherwise they are G-buffers.
+    Frames are a series: names that differ only in their numbers. A cover, a thumbnail or a few
+    copies beside a series count as other images. EXR files are frames only if there are no other
+    images; otherwise they are G-buffers.
     """
     images = [name for name in files if _suffix(name) in PICTURES and _suffix(name) != EXR]
     images = images or [name for name in files if _suffix(name) == EXR]
@@ -245,9 +250,11 @@ def is_sequence(names: Sequence[str]) -> bool:
 
 
 def frame_numbers(names: Sequence[str]) -> list[int] | None:
-    """The number of every frame: the one that changes from name to name, wherever it stands; the last one of a single name.
+    """Extract each frame's number from its file name.
 
-    None if the names differ in more than one number.
+    It is the number that changes from name to name, wherever it stands, or the last number if none
+    changes. The result is None if the names have no number, are not one series, or differ in more
+    than one number.
     """
     if len(_series(names)) != 1:
         return None
@@ -257,7 +264,7 @@ def frame_numbers(names: Sequence[str]) -> list[int] | None:
 
 
 def _series(names: Sequence[str]) -> list[list[str]]:
-    """The names in groups that differ only in their numbers and suffixes, the largest first."""
+    """Group file names that differ only in their numbers and suffixes, largest group first."""
     groups: dict[object, list[str]] = {}
     for name in names:
         words = tuple(_NUMBER.split(_stem(name)))
@@ -284,15 +291,17 @@ def _ends_in_number(name: str) -> bool:
 
 
 def listed(names: Sequence[str], most: int = 8) -> str:
-    """The first names and the number of others: `a, b and 9 more`."""
+    """Join the first `most` names for a message, and count the rest: `a, b and 9 more`."""
     more = f" and {len(names) - most} more" if len(names) > most else ""
     return f"{', '.join(names[:most])}{more}"
 
 
 def numbering_fault(names: Sequence[str]) -> str | None:
-    """What is wrong with the frames of a clip, judged by their file names in natural order; None if nothing is.
+    """Describe a gap or duplicate in a clip's frame numbers, or return None if there is none.
 
-    The numbers of a series must increase in equal steps. Time stamps are accepted too: their steps differ by one unit of rounding.
+    `names` are file names in natural order; having none is a fault too. The description continues a
+    sentence about the clip: `lacks frame 7, after 6.png`. Numbers must increase in equal steps.
+    Time stamps are accepted too: their steps differ by one unit of rounding.
     """
     if not names:
         return "has no frames, PNG or other images"

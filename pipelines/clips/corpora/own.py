@@ -1,7 +1,9 @@
-"""Your own clips: videos or frame folders at any depth (see `finding`), or a folder of frame folders with G-buffers.
+"""Users' own corpora: videos, folders of frames, or folders of frames with G-buffers.
 
-Beside frame folders with G-buffers, the folder `lr` may hold the same clips rendered at LR size, with buffers of that size. The
-large frames then need no buffers.
+Videos and plain frame folders may be at any depth; see `discovery`.
+
+Beside frame folders with G-buffers, the folder `lr` may hold the same clips rendered at LR size,
+with buffers of that size. The HR frames then need no buffers.
 """
 
 from __future__ import annotations
@@ -41,61 +43,64 @@ SEPARATOR = "_"
 
 @register(params.Footage)
 def clips(corpus: params.Footage, place: Place, *, flat_is_clip: bool = True) -> list[SourceClip]:
-    """All clips of the corpus.
+    """List the clips of a user's own corpus of videos, frames or frames with G-buffers.
 
     Images directly in the place are the frames of one clip. If they differ in size, or without
     `flat_is_clip`, each is a clip of one frame.
 
     Raises:
-        VSRError: the place is missing or has no clips, two clips have the same name, a clip has no frames or a gap in their
-            numbers, a frame lacks its G-buffer, `splits` or `exclude` names an unknown clip, or `fps` is given for videos.
+        VSRError: the place is missing or has no clips, two clips have the same name, a clip has no
+            frames or a gap in their numbers, a frame lacks its G-buffer, `splits` or `exclude`
+            names an unknown clip, or `fps` is given for videos.
     """
     if corpus.kind == "videos" and corpus.fps is not None:
         raise VSRError(
-            f"fps is given for the videos in {corpus.source}, which have their own rates: remove it from params.yaml."
+            f"fps is given for the videos in {corpus.source}, which have their own rates: "
+            "remove it from params.yaml."
         )
-    found: dict[str, tuple[str, Frames | Video]]
+    sources: dict[str, tuple[str, Frames | Video]]
     if corpus.kind == "videos":
-        found = {
+        sources = {
             name: (file, Video(place, file))
             for name, file in video_files(place, corpus.exclude).items()
         }
     elif corpus.kind == "gbuffers":
-        found = {name: (name, location) for name, location in _hr_frames(corpus, place).items()}
+        sources = {name: (name, location) for name, location in _hr_frames(corpus, place).items()}
     else:
         folders = discovery.find(place, "frames", "hr", corpus.exclude, SEPARATOR)
         flat = folders.get("")
         if flat and flat.files and (not flat_is_clip or differ_in_size(flat.place, flat.files)):
-            found = {
+            sources = {
                 name: (file, Frames(flat.place, (file,)))
                 for name, file in images(place, flat.files).items()
             }
-            log.warning("%s: each of its %d images is a clip of one frame.", place, len(found))
+            log.warning("%s: each of its %d images is a clip of one frame.", place, len(sources))
         else:
             locations = for_each(
                 lambda clip: frames(clip.place, list(clip.files or ())), folders.values()
             )
-            found = {
+            sources = {
                 name or PurePosixPath(str(place)).name: (clip.path or ".", location)
                 for (name, clip), location in zip(folders.items(), locations, strict=True)
             }
-    if not found:
+    if not sources:
         raise no_folders(place)
     for name in corpus.splits:
-        if name not in found and name not in corpus.exclude:
-            raise unknown(f"clip in the splits of {corpus.source}", name, found)
+        if name not in sources and name not in corpus.exclude:
+            raise unknown(f"clip in the splits of {corpus.source}", name, sources)
     fps = None if corpus.kind == "videos" else corpus.fps or FRAMES_FPS
     return [
         SourceClip(name, corpus.splits.get(name, corpus.split), path, fps, location)
-        for name, (path, location) in found.items()
+        for name, (path, location) in sources.items()
     ]
 
 
 def rendered(corpus: params.Footage, place: Place) -> list[SourceClip]:
-    """The clips that are rendered at LR size; none if the corpus has no folder `lr`.
+    """List the clips rendered at LR size in the corpus's folder `lr`; none without that folder.
 
     Raises:
-        VSRError: the LR and HR folders differ in their clips or numbers of frames, or an LR frame lacks its G-buffer.
+        VSRError: the LR and HR folders differ in their clips or numbers of frames, or an LR frame
+            lacks its G-buffer.
     """
     if corpus.kind != "gbuffers" or LR not in place.entries().folders:
         return []
@@ -110,25 +115,29 @@ def rendered(corpus: params.Footage, place: Place) -> list[SourceClip]:
         if name not in hr or name not in lr:
             has, lacks = (place / LR, place) if name in lr else (place, place / LR)
             raise VSRError(
-                f"{has} has the clip {name!r} and {lacks} has not: render it at both sizes, or exclude it."
+                f"{has} has the clip {name!r} and {lacks} has not: "
+                "render it at both sizes, or exclude it."
             )
         if len(hr[name].names) != len(lr[name].names):
-            counts = f"{len(lr[name].names)} frames of the clip {name!r} and {place} has {len(hr[name].names)}"
-            raise VSRError(f"{place / LR} has {counts}: render the same frames at both sizes.")
-    found = []
+            raise VSRError(
+                f"{place / LR} has {len(lr[name].names)} frames of the clip {name!r} and {place} "
+                f"has {len(hr[name].names)}: render the same frames at both sizes."
+            )
+    lr_clips = []
     for name, location in lr.items():
         provenance: dict[str, object] = {
             "backend": "rendered",
             "normals": corpus.normals or "world",
             "crop": list(hr[name].first_size()),
         }
-        split, fps = corpus.splits.get(name, corpus.split), corpus.fps or FRAMES_FPS
-        found.append(SourceClip(name, split, f"{LR}/{name}", fps, location, provenance))
-    return found
+        split = corpus.splits.get(name, corpus.split)
+        fps = corpus.fps or FRAMES_FPS
+        lr_clips.append(SourceClip(name, split, f"{LR}/{name}", fps, location, provenance))
+    return lr_clips
 
 
 def _hr_frames(corpus: params.Footage, place: Place) -> dict[str, Frames]:
-    """The frames of every HR clip of a corpus with G-buffers."""
+    """The frame files of each HR clip of a corpus with G-buffers, keyed by clip name."""
     tree = place.tree()
     for name in corpus.exclude:
         if name not in tree:
@@ -145,30 +154,35 @@ def _hr_frames(corpus: params.Footage, place: Place) -> dict[str, Frames]:
 
 
 def video_files(place: Place, exclude: Sequence[str] = ()) -> dict[str, str]:
-    """The paths of the video files below a place, by clip name, in natural order; see `discovery.find`.
+    """Map clip names to the paths of the videos below a place; see `discovery.find`.
+
+    The paths are relative to the place, and in natural order.
 
     Raises:
         VSRError: the place is missing, has no videos, or has two for one clip name.
     """
-    found = discovery.find(place, "videos", "hr", exclude, SEPARATOR)
-    if not found:
+    videos = discovery.find(place, "videos", "hr", exclude, SEPARATOR)
+    if not videos:
         raise VSRError(
-            f"{place} has no video files ({', '.join(sorted(video.READABLE))}): give another folder."
+            f"{place} has no video files ({', '.join(sorted(video.READABLE))}): "
+            "give another folder."
         )
-    return {name: clip.path for name, clip in found.items()}
+    return {name: clip.path for name, clip in videos.items()}
 
 
 def frames(place: Place, files: list[str], gaps: bool = False) -> Frames:
-    """The frames among the files of a clip. A warning names the images that are left out.
+    """Select the frames among the files of a clip's folder, and warn about other images.
 
     Raises:
-        VSRError: there are no frames, or their numbers have a duplicate, or a gap unless `gaps` are allowed.
+        VSRError: there are no frames, or their numbers have a duplicate, or a gap unless `gaps` are
+            allowed.
     """
     names, others = frame_names(files)
     fault = numbering_fault(names)
     if fault and not (gaps and fault.startswith("lacks")):
         raise VSRError(
-            f"{place} {fault}: give each clip a folder with one file per frame, or exclude what does not belong."
+            f"{place} {fault}: "
+            "give each clip a folder with one file per frame, or exclude what does not belong."
         )
     if others:
         log.warning(
@@ -189,27 +203,33 @@ def frames(place: Place, files: list[str], gaps: bool = False) -> Frames:
 
 
 def images(place: Place, files: Sequence[str]) -> dict[str, str]:
-    """The images among the files of a folder, each as a clip that is named without the suffix.
+    """Map clip names to file names, treating each image among `files` as a one-frame clip.
+
+    A clip's name is its file's name without the suffix.
 
     Raises:
-        VSRError: two have the same name.
+        VSRError: two images would have the same clip name.
     """
     suffixes = (
         PICTURES
         if all(name.lower().endswith(EXR) for name in frame_names(files)[0])
         else PICTURES - {EXR}
     )
-    found: dict[str, str] = {}
+    by_stem: dict[str, str] = {}
     for path in map(PurePosixPath, files):
-        if path.suffix.lower() in suffixes and found.setdefault(path.stem, path.name) != path.name:
+        if (
+            path.suffix.lower() in suffixes
+            and by_stem.setdefault(path.stem, path.name) != path.name
+        ):
             raise VSRError(
-                f"{place / found[path.stem]} and {path} would both be the clip {path.stem!r}: remove one."
+                f"{place / by_stem[path.stem]} and {path} would both be the clip {path.stem!r}: "
+                "remove one."
             )
-    return found
+    return by_stem
 
 
 def differ_in_size(place: Place, files: Sequence[str]) -> bool:
-    """Whether the readable frames among these files have several sizes, so that they are no clip."""
+    """Whether the readable frames among these files differ in size, and so cannot form one clip."""
     sizes = set()
     for name in frame_names(files)[0]:
         with suppress(VSRError):  # reported when the image is read
@@ -226,7 +246,7 @@ def no_folders(place: Place) -> VSRError:
 
 
 def _with_buffers(place: Place, files: list[str]) -> Frames:
-    """The frames among the files of a clip, each with its G-buffer."""
+    """Select the frames among a clip's files, and pair each with the G-buffer of the same stem."""
     clip = frames(place, files)
     buffers: dict[str, str] = {}
     for file in files:
@@ -235,13 +255,15 @@ def _with_buffers(place: Place, files: list[str]) -> Frames:
             continue
         if path.stem in buffers:
             raise VSRError(
-                f"{place} has both {buffers[path.stem]} and {file} for one frame: move one to another folder."
+                f"{place} has both {buffers[path.stem]} and {file} for one frame: "
+                "move one to another folder."
             )
         buffers[path.stem] = file
     stems = [PurePosixPath(name).stem for name in clip.names]
     for name, stem in zip(clip.names, stems, strict=True):
         if stem not in buffers:
             raise VSRError(
-                f"{place / name} has no G-buffer {stem}.exr or {stem}.npz beside it: render it, or use `kind: frames`."
+                f"{place / name} has no G-buffer {stem}.exr or {stem}.npz beside it: "
+                "render it, or use `kind: frames`."
             )
     return Frames(place, clip.names, buffers=tuple(buffers[stem] for stem in stems))

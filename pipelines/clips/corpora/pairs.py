@@ -1,6 +1,6 @@
-"""Corpora that bring their LR clips: pairs of LR and HR clips, and footage without ground truth.
+"""Corpora that supply their own LR clips: LR/HR pairs, and footage without ground truth.
 
-The footage of an unpaired corpus is stored in the place of HR clips, too, with the parameter `truth: false`.
+Unpaired footage is also stored in place of the HR clips, with the parameter `truth: false`.
 """
 
 from __future__ import annotations
@@ -24,11 +24,13 @@ log = logging.getLogger(__name__)
 
 @register(params.Pairs, params.Unpaired)
 def clips(corpus: params.Pairs | params.Unpaired, place: Place) -> list[SourceClip]:
-    """The HR clips of pairs, or the unpaired footage. If the entry says that its LR clips show only
-    a part of the HR clips, they are cut to that part.
+    """List the HR clips of a corpus of pairs, or the clips of unpaired footage.
+
+    If the corpus sets `frames`, `size` or an offset, the HR clips are cut to the part that their LR
+    clips show.
 
     Raises:
-        VSRError: as `own.clips`, and then also as `with_truth`.
+        VSRError: see `own.clips`, and `with_truth` if the clips are cut.
     """
     if isinstance(corpus, params.Unpaired):
         return [
@@ -42,19 +44,22 @@ def clips(corpus: params.Pairs | params.Unpaired, place: Place) -> list[SourceCl
 
 
 def given(corpus: params.Pairs | params.Unpaired, place: Place) -> list[SourceClip]:
-    """The LR clips of `with_truth`."""
+    """List the LR clips that the corpus supplies, without their HR clips; see `with_truth`."""
     return [lr for lr, _ in with_truth(corpus, place)]
 
 
 def with_truth(
     corpus: params.Pairs | params.Unpaired, place: Place
 ) -> list[tuple[SourceClip, SourceClip | None]]:
-    """Every LR clip, with its HR clip if there is one. Warnings name every guess, as those of `vsr score` do.
+    """List the corpus's clips as (LR, HR) pairs; HR is None for unpaired footage.
+
+    Every guess made in pairing them is logged as a warning, as in `vsr score`.
 
     LR clips have the parameter `crop`, the (height, width) that they are restored to.
 
     Raises:
-        VSRError: as `own.clips`; or the two folders differ in their clips, or pairs in their length or shape.
+        VSRError: see `own.clips`; or the two folders differ in their clips, or pairs in their
+            length or shape.
     """
     if isinstance(corpus, params.Unpaired):
         return for_each(
@@ -62,24 +67,26 @@ def with_truth(
             clips(corpus, place),
         )
     pairs, notes = _pairs(corpus, place)
-    clips_of: dict[str, list[str]] = {note: [] for note in notes}
+    sources_by_note: dict[str, list[str]] = {note: [] for note in notes}
     for pair in pairs:
         for source, note in pair.notes:
-            clips_of.setdefault(note, []).append(source)
-    for note, sources in clips_of.items():
+            sources_by_note.setdefault(note, []).append(source)
+    for note, sources in sources_by_note.items():
         log.warning("%s: %s.", listed(sources, 3) or place, note)
     return [(pair.lr, pair.hr) for pair in pairs]
 
 
 def stated(corpus: params.Pairs) -> Aligned:
-    """What an entry says about how its LR clips match its HR clips."""
+    """Extract a corpus's settings for aligning its LR clips with its HR clips."""
     return Aligned.model_validate(corpus.model_dump(include=set(Aligned.model_fields)))
 
 
 @dataclass(frozen=True)
 class _Shape:
-    """The number of frames of a clip and their size. `info` describes a video, and `numbers` are
-    those in the names of frames."""
+    """The frame count and frame size of a clip.
+
+    `info` is set for a video, and `numbers`, the numbers in the file names, for a folder of frames.
+    """
 
     count: int
     size: fit.Size
@@ -89,7 +96,10 @@ class _Shape:
 
 @dataclass(frozen=True)
 class _Pair:
-    """The common part of two clips. Each of the `notes` follows the source of the clip that it is about."""
+    """An HR and an LR clip, cut to the part that both show.
+
+    `notes` are warnings, each as (source of the clip concerned, text).
+    """
 
     hr: SourceClip
     lr: SourceClip
@@ -97,59 +107,58 @@ class _Pair:
 
 
 def _pairs(corpus: params.Pairs, place: Place) -> tuple[list[_Pair], list[str]]:
-    """All pairs, and notes on how their names were matched."""
+    """Pair the corpus's LR and HR clips by name; also return notes on inexact name matches."""
     hr = {clip.name: clip for clip in _footage(corpus, place, corpus.hr)}
     lr = {
         clip.name: clip
         for clip in _footage(corpus.model_copy(update={"splits": {}}), place, corpus.lr)
     }
-    found = matching.by_name(lr, hr)
+    lr_names = matching.by_name(lr, hr)
     unmatched = (
-        (corpus.hr, corpus.lr, hr.keys() - found),
-        (corpus.lr, corpus.hr, lr.keys() - found.values()),
+        (corpus.hr, corpus.lr, hr.keys() - lr_names),
+        (corpus.lr, corpus.hr, lr.keys() - lr_names.values()),
     )
     for has, lacks, names in unmatched:
         if names:
             raise VSRError(
-                f"{place / has} has {listed(sorted(names))} and {place / lacks} has not: every clip needs the same name in both folders."
+                f"{place / has} has {listed(sorted(names))} and {place / lacks} has not: "
+                "every clip needs the same name in both folders."
             )
     entry = stated(corpus)
     for name in entry.offsets or ():
         if name not in hr:
             raise unknown(f"clip in the offsets of {corpus.source}", name, hr)
-    return for_each(
-        lambda name: _pair(hr[name], lr[found[name]], entry, place), hr
-    ), matching.name_notes(found)
+    pairs = for_each(lambda name: _pair(hr[name], lr[lr_names[name]], entry, place), hr)
+    return pairs, matching.name_notes(lr_names)
 
 
 def _footage(corpus: params.Pairs | params.Unpaired, place: Place, folder: str) -> list[SourceClip]:
-    """The videos, or else the folders of frames or the images, in a folder of the corpus."""
+    """List the clips in a folder of the corpus: its videos if any, else frame folders or images."""
     place = place / folder if folder else place
-    videos = any(
+    has_videos = any(
         PurePosixPath(file).suffix.lower() in video.READABLE for file in place.entries().files
     )
     if isinstance(corpus, params.Pairs):
         split, splits, entry = corpus.split, corpus.splits, stated(corpus)
-        one_clip = (
-            PurePosixPath(corpus.hr).name == PurePosixPath(corpus.lr).name
-        )  # as `GT/walk` and `LQ/walk`
+        # Folders of the same name, such as `GT/walk` and `LQ/walk`, hold the frames of one clip.
+        one_clip = PurePosixPath(corpus.hr).name == PurePosixPath(corpus.lr).name
     else:
         split, splits, entry, one_clip = None, {}, Aligned(), True
     footage = params.Footage(
-        kind="videos" if videos else "frames",
+        kind="videos" if has_videos else "frames",
         source=str(place),
         split=split or "test",
         splits=splits,
         fps=corpus.fps,
     )
-    found = []
+    source_clips = []
     for clip in own.clips(footage, place, flat_is_clip=one_clip):
         if isinstance(clip.location, Video):
             clip = replace(
                 clip, location=replace(clip.location, matrix=entry.matrix, levels=entry.range)
             )
-        found.append(replace(clip, source=str(PurePosixPath(folder, clip.source))))
-    return found
+        source_clips.append(replace(clip, source=str(PurePosixPath(folder, clip.source))))
+    return source_clips
 
 
 def _with_crop(clip: SourceClip, size: fit.Size, scale: int = 1) -> SourceClip:
@@ -170,12 +179,16 @@ def _shape(clip: SourceClip) -> _Shape:
 
 
 def _pair(hr: SourceClip, lr: SourceClip, entry: Aligned, place: Place) -> _Pair:
-    """Cut two clips to the frames and pixels that both show. The LR clip gets the name and split of the HR clip."""
+    """Cut an HR and an LR clip to the frames and pixels that both show.
+
+    The LR clip gets the name and split of the HR clip.
+    """
     large, small = _shape(hr), _shape(lr)
     late, down, right = entry.offset_of(hr.name)
     if large.count != small.count and not (entry.frames or late):
         raise VSRError(
-            f"{place / lr.source} has {small.count} frames and {place / hr.source} has {large.count}: give both the same frames, "
+            f"{place / lr.source} has {small.count} frames and {place / hr.source} has "
+            f"{large.count}: give both the same frames, "
             "or add `frames: first` or `frames: middle` to the corpus."
         )
     notes = _notes(hr, lr, large, small, entry)
@@ -197,7 +210,8 @@ def _pair(hr: SourceClip, lr: SourceClip, entry: Aligned, place: Place) -> _Pair
         covered = _covered(hr, lr, large.size, small.size, place)
     if min(time.length, *covered) < 1:
         raise VSRError(
-            f"{place / lr.source} has nothing in common with {hr.source}: reduce the offset of the corpus."
+            f"{place / lr.source} has nothing in common with {hr.source}: "
+            "reduce the offset of the corpus."
         )
     lr = _with_crop(replace(lr, name=hr.name, split=hr.split), covered)
     return _Pair(_cut(hr, time.truth, time.length), _cut(lr, time.ours, time.length), notes)
@@ -206,27 +220,29 @@ def _pair(hr: SourceClip, lr: SourceClip, entry: Aligned, place: Place) -> _Pair
 def _notes(
     hr: SourceClip, lr: SourceClip, large: _Shape, small: _Shape, entry: Aligned
 ) -> list[tuple[str, str]]:
-    """What is guessed about a pair, see `_Pair`."""
+    """Collect the warnings about a pair's colours, frame rates and frame numbers.
+
+    Each is (source of the clip concerned, text).
+    """
     notes: list[tuple[str, str]] = []
     for clip, info in ((hr, large.info), (lr, small.info)):
         notes += [
             (clip.source, note) for note in (matching.colour_notes(info, entry) if info else ())
         ]
-    of_lr = (
-        video.notes_of(small.info) if small.info else []
-    )  # `ingest` reports those of the HR clip
+    # `ingest` reports the notes on the HR video.
+    lr_notes = video.notes_of(small.info) if small.info else []
     if small.info and large.info:
-        of_lr += matching.rate_notes(small.info.fps, large.info.fps)
+        lr_notes += matching.rate_notes(small.info.fps, large.info.fps)
     explained = entry.frames or entry.offset_of(hr.name)[0] or small.count == 1
     if small.numbers and large.numbers and small.numbers != large.numbers and not explained:
-        of_lr.append(
+        lr_notes.append(
             f"{matching.numbers_text('LR', small.numbers, large.numbers)}: they are paired in order"
         )
-    return notes + [(lr.source, note) for note in of_lr]
+    return notes + [(lr.source, note) for note in lr_notes]
 
 
 def _cut(clip: SourceClip, first: int, count: int) -> SourceClip:
-    """`count` frames of a clip, from the index `first` on."""
+    """Restrict a clip to `count` frames, starting at the index `first`."""
     if isinstance(clip.location, Frames):
         return replace(
             clip, location=replace(clip.location, names=clip.location.names[first : first + count])
@@ -236,7 +252,11 @@ def _cut(clip: SourceClip, first: int, count: int) -> SourceClip:
 
 
 def _scale(hr: SourceClip, large: fit.Size, small: fit.Size, entry: Aligned, place: Place) -> int:
-    """The whole scale of a pair that is to be cropped. With `size`, it is the one nearest to the sizes."""
+    """The integer scale between the HR size `large` and the LR size `small`, for cropping a pair.
+
+    If the entry's `size` is `centre` or `top_left`, it is the integer nearest to the ratio of the
+    sizes. Otherwise the sizes must fit an integer scale, or VSRError is raised.
+    """
     ratio = math.sqrt(math.prod(large) / math.prod(small))
     nearest = min(
         max(1, math.floor(ratio)), math.ceil(ratio), key=lambda whole: abs(math.log(whole / ratio))
@@ -244,7 +264,8 @@ def _scale(hr: SourceClip, large: fit.Size, small: fit.Size, entry: Aligned, pla
     scale = nearest if entry.size in ("centre", "top_left") else fit.whole_scale(large, small)
     if not scale:
         raise VSRError(
-            f"{place / hr.source} is {large[1]}x{large[0]}, no multiple of its LR clip of {small[1]}x{small[0]}: "
+            f"{place / hr.source} is {large[1]}x{large[0]}, no multiple of its LR clip of "
+            f"{small[1]}x{small[0]}: "
             "crop both to the same view, or add `size: top_left` or `size: centre` to the corpus."
         )
     return scale
@@ -253,8 +274,11 @@ def _scale(hr: SourceClip, large: fit.Size, small: fit.Size, entry: Aligned, pla
 def _whole_pixels(
     small: int, large: int, scale: int, centred: bool, offset: int
 ) -> tuple[int, int, int]:
-    """Along one axis: the first LR pixel and the first HR pixel that both clips show, and the
-    number of LR pixels from there. `offset` is in HR pixels."""
+    """Find the overlap of an LR and an HR frame along one axis, in whole LR pixels.
+
+    `small` and `large` are the LR and the HR length, and `offset` is in HR pixels. The result is
+    (first LR pixel, first HR pixel, number of LR pixels).
+    """
     shared = matching.overlap(scale * small, large, centred, offset)
     first = -(-shared.ours // scale)
     return (
@@ -272,9 +296,13 @@ def _covered(
         return scale * small[0], scale * small[1]
     ratio = large[0] / small[0]
     if ratio < 1 or abs(ratio * small[1] - large[1]) > ratio:
-        other_shape = "has another shape: crop both to the same view, or add `size: top_left` or `size: centre` to the corpus"
+        other_shape = (
+            "has another shape: crop both to the same view, "
+            "or add `size: top_left` or `size: centre` to the corpus"
+        )
         fault = "is larger: swap `hr` and `lr`" if ratio < 1 else other_shape
         raise VSRError(
-            f"{place / hr.source} is {large[1]}x{large[0]}, and its LR clip {lr.source} of {small[1]}x{small[0]} {fault}."
+            f"{place / hr.source} is {large[1]}x{large[0]}, and its LR clip {lr.source} of "
+            f"{small[1]}x{small[0]} {fault}."
         )
     return large

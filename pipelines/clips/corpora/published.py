@@ -1,4 +1,4 @@
-"""Checks a published corpus against what its publisher states."""
+"""Checks a copy of a published corpus against the official clip names, lengths and sizes."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pipelines.support.errors import VSRError
 
 @dataclass(frozen=True)
 class Shape:
-    """A clip of `frames` frames of `height` x `width` pixels."""
+    """The length and frame size of a clip: `frames` frames of `height` x `width` pixels."""
 
     frames: int
     height: int
@@ -21,7 +21,7 @@ class Shape:
 
 @dataclass(frozen=True)
 class Uniform:
-    """`count` clips of the same shape, for sets whose copies name their clips differently."""
+    """`count` clips of one shape, for datasets whose clip names vary between copies."""
 
     count: int
     shape: Shape
@@ -41,10 +41,10 @@ def check(
     """Check the names and frame counts of all clips, and return their frames.
 
     Args:
-        release: the corpus as it must be.
+        release: the expected clips.
         found: the folder and the files of every clip.
-        place: the corpus, for errors.
-        subset: what to do with an intentionally incomplete corpus, for errors.
+        place: the corpus's location, named in errors.
+        subset: the advice that errors give in case the corpus is incomplete on purpose.
 
     Raises:
         VSRError: clips are missing or additional, or have the wrong number of frames.
@@ -60,7 +60,8 @@ def check(
             faults.append(f"{name} {fault}")
     if faults:
         raise VSRError(
-            f"{release.title} in {place} is not as published, {listed_clips(faults)}: unpack it again."
+            f"{release.title} in {place} is not as published, {listed_clips(faults)}: "
+            "unpack it again."
         )
     return {
         name: Frames(found[name][0], png_names(found[name][1]), (shape.height, shape.width))
@@ -69,28 +70,31 @@ def check(
 
 
 def listed_clips(clips: Sequence[str]) -> str:
-    """`clip a`, or `clips a, b and 9 more`."""
+    """Name clips in a message: `clip a`, or `clips a, b and 9 more`."""
     return f"{'clip' if len(clips) == 1 else 'clips'} {listed(clips)}"
 
 
 def _shapes(
     release: Release, found: Mapping[str, tuple[Place, Sequence[str]]], place: Place, subset: str
 ) -> Mapping[str, Shape]:
-    """The shape that every clip must have."""
+    """Check that exactly the release's clips are present, and return the expected shape of each."""
     if isinstance(release.clips, Uniform):
         if len(found) != release.clips.count:
             raise VSRError(
-                f"{release.title} in {place} has {len(found)} clips instead of {release.clips.count}: unpack it again, or {subset}."
+                f"{release.title} in {place} has {len(found)} clips instead of "
+                f"{release.clips.count}: unpack it again, or {subset}."
             )
         return dict.fromkeys(found, release.clips.shape)
     missing = [name for name in release.clips if name not in found]
     if missing:
         raise VSRError(
-            f"{release.title} in {place} lacks the {listed_clips(missing)}: unpack it again, or {subset}."
+            f"{release.title} in {place} lacks the {listed_clips(missing)}: "
+            f"unpack it again, or {subset}."
         )
     extra = [name for name in found if name not in release.clips]
     if extra:
         raise VSRError(
-            f"{release.title} in {place} has the {listed_clips(extra)}, which the publisher does not have: move them elsewhere, or {subset}."
+            f"{release.title} in {place} has the {listed_clips(extra)}, which the publisher does "
+            f"not have: move them elsewhere, or {subset}."
         )
     return release.clips

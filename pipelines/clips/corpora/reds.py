@@ -1,10 +1,11 @@
 """REDS (Nah et al., NTIRE 2019): 240 training and 30 validation clips of 100 frames.
 
-The clips are in `train/train_sharp/000` to `239` and `val/val_sharp/000` to `029`, or both folders are directly in the source.
-The validation clips are renumbered 240 to 269 as in EDVR ("regrouping"), and may already be in `train_sharp` under these numbers,
-moved or copied, or with it in BasicSR's `train_sharp_with_val.lmdb`.
-Two partitions are in use, and their results cannot be compared: REDS4 holds out four clips of the original training set (Wang et
-al., EDVR, CVPRW 2019), `official` the publisher's validation set.
+The clips are in `train/train_sharp/000` to `239` and `val/val_sharp/000` to `029`, or both folders
+are directly in the source. The validation clips are renumbered 240 to 269 as in EDVR
+("regrouping"), and may already be in `train_sharp` under these numbers, moved or copied, or with it
+in BasicSR's `train_sharp_with_val.lmdb`. Two partitions are in use, and their results cannot be
+compared: REDS4 holds out four clips of the original training set (Wang et al., EDVR, CVPRW 2019),
+`official` the publisher's validation set.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ class _Clip(NamedTuple):
 
 @register(params.Reds)
 def clips(corpus: params.Reds, place: Place, release: Release = RELEASE) -> list[SourceClip]:
-    """All clips, split by the corpus's partition.
+    """List the clips of REDS, assigned to splits by the corpus's `partition`.
 
     Raises:
         VSRError: there is no folder train_sharp, or the clips are not as published.
@@ -52,23 +53,28 @@ def clips(corpus: params.Reds, place: Place, release: Release = RELEASE) -> list
     )
     if train is None:
         raise VSRError(
-            f"{place} has no folder train/train_sharp or train_sharp: give the folder that REDS was unpacked to."
+            f"{place} has no folder train/train_sharp or train_sharp: "
+            "give the folder that REDS was unpacked to."
         )
-    found = _numbered(place, train, 0)
+    by_name = _numbered(place, train, 0)
     validation = _part(place, "val/val_sharp", "val_sharp/val/val_sharp", "val_sharp")
     if validation is not None:
         renumbered = _numbered(place, validation, TRAIN)
-        for name in sorted(found.keys() & renumbered.keys()):
-            if _first_frame(found[name]) != _first_frame(renumbered[name]):
+        for name in sorted(by_name.keys() & renumbered.keys()):
+            if _first_frame(by_name[name]) != _first_frame(renumbered[name]):
                 raise VSRError(
-                    f"REDS in {place} has different clips as {found[name].path} and {renumbered[name].path}: unpack it again."
+                    f"REDS in {place} has different clips as {by_name[name].path} and "
+                    f"{renumbered[name].path}: unpack it again."
                 )
-        found = renumbered | found
-    located = {name: (clip.place, clip.files) for name, clip in found.items()}
-    subset = f"use the clips that are there as a corpus of `kind: frames` with the source {place / train}"
+        by_name = renumbered | by_name
+    located = {name: (clip.place, clip.files) for name, clip in by_name.items()}
+    subset = (
+        "use the clips that are there as a corpus of `kind: frames` "
+        f"with the source {place / train}"
+    )
     checked = check(release, located, place, subset)
     return [
-        SourceClip(name, _split(corpus, name), found[name].path, FPS, frames)
+        SourceClip(name, _split(corpus, name), by_name[name].path, FPS, frames)
         for name, frames in checked.items()
     ]
 
@@ -80,7 +86,7 @@ def _split(corpus: params.Reds, name: str) -> params.Split:
 
 
 def _numbered(place: Place, part: str, first: int) -> dict[str, _Clip]:
-    """The clips in a folder, numbered from `first`."""
+    """The clips in the subfolder `part`, keyed by their three-digit number plus `first`."""
     folder = database.opened(place / part)
     return {
         f"{int(name) + first:03d}" if name.isdecimal() and len(name) == 3 else name: _Clip(
@@ -95,5 +101,5 @@ def _first_frame(clip: _Clip) -> list[bytes]:
 
 
 def _part(place: Place, *paths: str) -> str | None:
-    """The first of these folders that exists."""
+    """The first of `paths` that exists as a folder in `place`; None if none does."""
     return next((path for path in paths if (place / path).exists()), None)

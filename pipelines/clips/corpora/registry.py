@@ -1,4 +1,7 @@
-"""The function that lists the clips of a corpus, by the corpus's schema. The modules of this package register themselves here."""
+"""The registry that maps a corpus's schema to the function that lists its clips.
+
+The modules of this package register themselves here.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from pipelines.clips.corpora.clips import SourceClip
 from pipelines.params.corpora import Described
 
 Layout = Callable[..., list[SourceClip]]
-"""Takes a corpus and the `Place` of its source."""
+"""A function that lists the clips of a corpus, given the corpus and its source's `Place`."""
 
 L = TypeVar("L", bound=Layout)
 
@@ -17,7 +20,7 @@ LAYOUTS: dict[type[Described], Layout] = {}
 
 
 def register(*schemas: type[Described]) -> Callable[[L], L]:
-    """Decorate the function that lists the clips of corpora with these schemas."""
+    """Return a decorator that registers a function to list the clips of these kinds of corpora."""
 
     def decorate(layout: L) -> L:
         LAYOUTS.update(dict.fromkeys(schemas, layout))

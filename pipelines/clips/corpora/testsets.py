@@ -1,7 +1,8 @@
 """The test sets Vid4, UDM10, SPMCS and REDS4.
 
-They are distributed in two layouts: `GT/<clip>/<frame>.png` (mmagic, BasicSR) and `<clip>/truth/<frame>.png` (the authors of
-SPMCS and PFNL). The names of frames differ, their order does not. The sources of the figures are in docs/datasets.md.
+They are distributed in two layouts: `GT/<clip>/<frame>.png` (mmagic, BasicSR) and
+`<clip>/truth/<frame>.png` (the authors of SPMCS and PFNL). The names of frames differ, their order
+does not. The sources of the figures are in docs/datasets.md.
 """
 
 from __future__ import annotations
@@ -34,39 +35,47 @@ RELEASES: Mapping[str, Release] = {
 
 @register(params.TestSet)
 def clips(corpus: params.TestSet, place: Place, release: Release | None = None) -> list[SourceClip]:
-    """The clips of a test set.
+    """List the clips of a standard test set, after checking them against its release.
 
     Raises:
-        VSRError: it is in neither layout, or not as published.
+        VSRError: the source has neither `GT/<clip>` nor `<clip>/truth`, or is not as published.
     """
     release = release or RELEASES[corpus.kind]
     folders = place.entries().folders
     if "GT" in folders:
-        found = {name: (f"GT/{name}", files) for name, files in (place / "GT").tree().items()}
-        subset = f"use the clips that are there as a corpus of `kind: frames` with the source {place / 'GT'}"
+        located = {name: (f"GT/{name}", files) for name, files in (place / "GT").tree().items()}
+        subset = (
+            "use the clips that are there as a corpus of `kind: frames` "
+            f"with the source {place / 'GT'}"
+        )
     else:
         paths = {name: f"{name}/truth" for name in folders}
-        there = map_concurrently(lambda path: (place / path).exists(), paths.values())
+        existing = map_concurrently(lambda path: (place / path).exists(), paths.values())
         paths = {
-            name: path for (name, path), exists in zip(paths.items(), there, strict=True) if exists
+            name: path
+            for (name, path), exists in zip(paths.items(), existing, strict=True)
+            if exists
         }
         if not paths:
             raise VSRError(
-                f"{place} has neither `GT/<clip>/<frame>.png` nor `<clip>/truth/<frame>.png`: give the folder of {release.title} above "
-                "these."
+                f"{place} has neither `GT/<clip>/<frame>.png` nor `<clip>/truth/<frame>.png`: "
+                f"give the folder of {release.title} above these."
             )
         files = map_concurrently(lambda path: (place / path).entries().files, paths.values())
-        found = {
+        located = {
             name: (path, names) for (name, path), names in zip(paths.items(), files, strict=True)
         }
-        subset = f"move its folders `<clip>/truth` to `GT/<clip>` and use {place / 'GT'} as a corpus of `kind: frames`"
+        subset = (
+            f"move its folders `<clip>/truth` to `GT/<clip>` and use {place / 'GT'} "
+            "as a corpus of `kind: frames`"
+        )
     checked = check(
         release,
-        {name: (place / path, files) for name, (path, files) in found.items()},
+        {name: (place / path, files) for name, (path, files) in located.items()},
         place,
         subset,
     )
     fps = reds.FPS if corpus.kind == "reds4" else FRAMES_FPS
     return [
-        SourceClip(name, "test", found[name][0], fps, frames) for name, frames in checked.items()
+        SourceClip(name, "test", located[name][0], fps, frames) for name, frames in checked.items()
     ]

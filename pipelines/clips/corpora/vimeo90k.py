@@ -1,7 +1,10 @@
-"""The septuplets of Vimeo-90K (Xue et al., IJCV 2019): `sequences/<video>/<septuplet>/im1.png` to `im7.png`.
+"""The septuplets (seven-frame clips) of Vimeo-90K (Xue et al., IJCV 2019).
 
-The publisher's two lists split the septuplets into training and test; those in neither list are not used. Three more lists, which
-papers have used since RBPN (Haris et al., CVPR 2019), sort the test septuplets by motion; nine septuplets are in none of them.
+Their frames are `sequences/<video>/<septuplet>/im1.png` to `im7.png`.
+
+The publisher's two lists split the septuplets into training and test; those in neither list are not
+used. Three more lists, which papers have used since RBPN (Haris et al., CVPR 2019), sort the test
+septuplets by motion; nine septuplets are in none of them.
 """
 
 from __future__ import annotations
@@ -27,16 +30,16 @@ META_INFO = {
         for kind in ("fast", "medium", "slow")
     },
 }
-"""The names of the same lists in BasicSR and mmagic, in lower case."""
+"""Maps the name of each list file to its name in BasicSR and mmagic, in lower case."""
 ARCHIVE = "vimeo_septuplet"
 FOLDERS = ("sequences", "GT", f"{ARCHIVE}/sequences")
-"""Where the septuplets are: as published, as mmagic renames them, or in the archive's own folder."""
+"""Folders that may hold the septuplets: as published, renamed by mmagic, or in `ARCHIVE`."""
 SEPTUPLET = tuple(f"im{number}.png" for number in range(1, 8))
 
 
 @dataclass(frozen=True)
 class Release:
-    """The lengths of the lists, and the shape of a septuplet."""
+    """The published lengths of Vimeo-90K's clip lists, and the shape of a septuplet."""
 
     train: int = 64_612
     test: int = 7_824
@@ -51,12 +54,16 @@ RELEASE = Release()
 
 @register(params.Vimeo90k)
 def clips(corpus: params.Vimeo90k, place: Place, release: Release = RELEASE) -> list[SourceClip]:
-    """The listed septuplets, named `<video>_<septuplet>`. Their motion, if a list has it, is the parameter `motion`.
+    """List the septuplets in Vimeo-90K's training and test lists, named `<video>_<septuplet>`.
 
-    Without the training list, the source must contain the test septuplets only, as the publisher's test archive does.
+    A septuplet in one of the motion lists has the parameter `motion`: `fast`, `medium` or `slow`.
+
+    Without the training list, the source must contain the test septuplets only, as the publisher's
+    test archive does.
 
     Raises:
-        VSRError: a list is missing or has the wrong length, a septuplet is missing or in two lists, or lacks a frame.
+        VSRError: a list is missing or has the wrong length, a septuplet is missing or in two lists,
+            or lacks a frame.
     """
     inner = ARCHIVE if not _lists(place) and (place / ARCHIVE).exists() else ""
     listing = place / inner if inner else place
@@ -70,22 +77,24 @@ def clips(corpus: params.Vimeo90k, place: Place, release: Release = RELEASE) -> 
     both = sorted(set(train) & set(test))
     if both:
         raise VSRError(
-            f"{place}: {both[0]} is in {TRAIN_LIST} and in {TEST_LIST}: get the publisher's lists again."
+            f"{place}: {both[0]} is in {TRAIN_LIST} and in {TEST_LIST}: "
+            "get the publisher's lists again."
         )
     motion = _motion(listing, lists, test, release)
     folder = next((name for name in FOLDERS if (place / name).exists()), FOLDERS[0])
     sequences = place / folder
-    found = _septuplets(sequences)
-    if not train and found.keys() - set(test):
+    septuplets = _septuplets(sequences)
+    if not train and septuplets.keys() - set(test):
         raise VSRError(
-            f"{place} has more septuplets than {TEST_LIST} names, and no {TRAIN_LIST}: add that list."
+            f"{place} has more septuplets than {TEST_LIST} names, and no {TRAIN_LIST}: "
+            "add that list."
         )
     train = _without(train, corpus.exclude)
     _check(
         listing,
         sequences,
         {lists.get(TRAIN_LIST, TRAIN_LIST): train, lists[TEST_LIST]: test},
-        found,
+        septuplets,
     )
     size = (release.shape.height, release.shape.width)
     splits: dict[str, params.Split] = {
@@ -106,11 +115,15 @@ def clips(corpus: params.Vimeo90k, place: Place, release: Release = RELEASE) -> 
 
 
 def _lists(place: Place) -> dict[str, str]:
-    """The lists in a folder by the publisher's names, in any case. Without them, those of BasicSR and mmagic count."""
+    """Map the lower-case published name of each list to its actual file name in a folder.
+
+    Case is ignored. If the publisher's test list is absent, the lists of BasicSR and mmagic are
+    used.
+    """
     files = {name.lower().replace(".txt.txt", ".txt"): name for name in place.entries().files}
     if TEST_LIST in files:
         return files
-    return {ours: files[theirs] for ours, theirs in META_INFO.items() if theirs in files}
+    return {published: files[alias] for published, alias in META_INFO.items() if alias in files}
 
 
 def _without(train: Sequence[str], exclude: Sequence[str]) -> list[str]:
@@ -118,7 +131,8 @@ def _without(train: Sequence[str], exclude: Sequence[str]) -> list[str]:
     left_out = {name.replace("_", "/") for name in exclude}
     for key in sorted(left_out - set(train)):
         raise VSRError(
-            f"`exclude` names {key}, which is not in {TRAIN_LIST}: only training septuplets can be left out."
+            f"`exclude` names {key}, which is not in {TRAIN_LIST}: "
+            "only training septuplets can be left out."
         )
     return [key for key in train if key not in left_out]
 
@@ -126,45 +140,48 @@ def _without(train: Sequence[str], exclude: Sequence[str]) -> list[str]:
 def _motion(
     place: Place, lists: Mapping[str, str], test: Sequence[str], release: Release
 ) -> dict[str, str]:
-    """`fast`, `medium` or `slow` for every septuplet in the lists by motion; empty without these lists."""
+    """Map test septuplets to `fast`, `medium` or `slow`; empty if there are no motion lists."""
     names = {
         kind: lists.get(f"{kind}_testset.txt") or lists.get(f"sep_{kind}_testset.txt")
         for kind in release.motion
     }
     if not any(names.values()):
         return {}
-    known, found = set(test), dict[str, str]()
+    test_keys = set(test)
+    motions: dict[str, str] = {}
     for kind, name in names.items():
         if name is None:
             raise VSRError(f"{place} has lists by motion but not {kind}_testset.txt: add it.")
         for key in _read(place, name, release.motion[kind]):
-            if key not in known:
+            if key not in test_keys:
                 raise VSRError(
                     f"{place / name} names {key}, which is not in {TEST_LIST}: get the lists again."
                 )
-            if key in found:
+            if key in motions:
                 raise VSRError(
-                    f"{place / name} names {key}, which is {found[key]} in another list: get the lists again."
+                    f"{place / name} names {key}, which is {motions[key]} in another list: "
+                    "get the lists again."
                 )
-            found[key] = kind
-    return found
+            motions[key] = kind
+    return motions
 
 
 def _read(place: Place, name: str, count: int) -> list[str]:
-    """The septuplets in a list, one at the start of each line."""
+    """Read the septuplet names in a list file, and check that there are `count` distinct ones."""
     keys = numbered_clips(place, name)
     twice = [key for key, times in Counter(keys).items() if times > 1]
     if twice:
         raise VSRError(f"{place / name} names {twice[0]} more than once: get the list again.")
     if len(keys) != count:
         raise VSRError(
-            f"{place / name} names {len(keys):,} septuplets instead of {count:,}: get the list again."
+            f"{place / name} names {len(keys):,} septuplets instead of {count:,}: "
+            "get the list again."
         )
     return keys
 
 
 def _septuplets(sequences: Place) -> dict[str, list[str]]:
-    """The files of every septuplet, by its name in the lists."""
+    """The file names in each septuplet's folder, keyed by `<video>/<septuplet>`."""
     videos = sequences.entries().folders
     trees = map_concurrently(lambda video: (sequences / video).tree(), videos)
     return {
@@ -185,7 +202,8 @@ def _check(
         missing = [key for key in keys if key not in found]
         if missing:
             raise VSRError(
-                f"{place / name} names the {listed_clips(missing)}, missing from {sequences}: unpack it again."
+                f"{place / name} names the {listed_clips(missing)}, missing from {sequences}: "
+                "unpack it again."
             )
     faults = []
     for key in (key for keys in lists.values() for key in keys):

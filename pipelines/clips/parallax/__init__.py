@@ -1,8 +1,9 @@
 """The embedded corpus `parallax`: procedural clips with exact ground truth.
 
-A perspective camera moves through rooms, along streets and over tables made of textured planes, in which flat objects move
-rigidly at several depths. Optical flow in both directions, occlusion, depth, normals, albedo and object ids are known in closed
-form. Nothing is downloaded: the photographs among the textures come with scikit-image and scikit-learn.
+A perspective camera moves through rooms, along streets and over tables made of textured planes, in
+which flat objects move rigidly at several depths. Optical flow in both directions, occlusion,
+depth, normals, albedo and object ids are known in closed form. Nothing is downloaded: the
+photographs among the textures come with scikit-image and scikit-learn.
 
 A clip depends only on the parameters of the corpus and on its own name.
 """
@@ -25,10 +26,13 @@ from pipelines.support.errors import VSRError, unknown
 FPS = 25.0
 
 SCALES = {"flow_forward": 1 / 128, "flow_backward": 1 / 128, "normals": 1 / 32767}
-"""Steps of the columns that a store keeps as int16; flow can reach ±255 pixels."""
+"""Quantisation steps of the columns that a store keeps as int16; flow can reach ±255 pixels."""
 
 _FIRST_PATH: dict[Split, int] = {"train": 0, "validation": 0, "test": 2}
-"""Index of the camera path of a split's first clip. Four test clips thus have the paths orbit, zoom, handheld and whip."""
+"""Index of the camera path of a split's first clip.
+
+Four test clips thus have the paths orbit, zoom, handheld and whip.
+"""
 
 
 def clips(spec: Parallax) -> list[tuple[str, Split]]:
@@ -41,7 +45,7 @@ def clips(spec: Parallax) -> list[tuple[str, Split]]:
 
 
 def scene(spec: Parallax, name: str) -> Scene:
-    """The scene of a clip.
+    """Build the scene of a clip, determined by the corpus's parameters and the clip's name.
 
     Raises:
         VSRError: the corpus has no such clip.
@@ -52,7 +56,8 @@ def scene(spec: Parallax, name: str) -> Scene:
     number, path = int(name.split("_")[1]), name.split("_")[2]
     rng = np.random.default_rng([spec.seed, zlib.crc32(name.encode())])
     furnished = Set(rng, spec.seed, splits[name])
-    # There are six paths and three layouts. The shift after each round combines every path with every layout.
+    # There are six paths and three layouts. The shift after each round combines every path with
+    # every layout.
     layout = LAYOUTS[(number + number // len(PATHS)) % len(LAYOUTS)](furnished)
     camera = PATHS[path](rng, layout.base, layout.reach, spec.width, FPS)
     return Scene(tuple(furnished.surfaces), layout.lamp, camera, spec.height, spec.width)
@@ -63,7 +68,8 @@ def render(spec: Parallax, name: str) -> Iterator[dict[str, np.ndarray]]:
 
     Yields:
         rgb, albedo: (H, W, 3) uint8.
-        flow_forward, flow_backward, occlusion_forward, occlusion_backward, depth, normals, ids: see `truth.gbuffer`.
+        flow_forward, flow_backward, occlusion_forward, occlusion_backward, depth, normals, ids: see
+            `truth.gbuffer`.
 
     Raises:
         VSRError: the corpus has no such clip.
@@ -77,18 +83,20 @@ def rendered(spec: Parallax, name: str) -> Iterator[dict[str, np.ndarray]]:
     Pixels are antialiased as those of HR frames are (`images.LENS`), and as path tracers do.
 
     Yields:
-        The arrays of `render` at LR size; flow is in LR pixels, and all buffers are exact at the centres of LR pixels.
+        The arrays of `render` at LR size; flow is in LR pixels, and all buffers are exact at the
+        centres of LR pixels.
 
     Raises:
         VSRError: the corpus has no such clip, or the scale leaves no pixel.
     """
     assert spec.rendered is not None
-    small = scene(spec, name).reduced(spec.rendered.scale)
-    if min(small.height, small.width) < 1:
+    lr_scene = scene(spec, name).reduced(spec.rendered.scale)
+    if min(lr_scene.height, lr_scene.width) < 1:
         raise VSRError(
-            f"{spec.width}x{spec.height} at scale {spec.rendered.scale:g} leaves no pixel: lower `rendered.scale`."
+            f"{spec.width}x{spec.height} at scale {spec.rendered.scale:g} leaves no pixel: "
+            "lower `rendered.scale`."
         )
-    return _frames(spec, small)
+    return _frames(spec, lr_scene)
 
 
 def covered(spec: Parallax) -> tuple[int, int]:

@@ -1,7 +1,10 @@
-"""The embedded corpus `collage`: layers of photographs and procedural textures that drift, turn, zoom and deform over each other.
+"""The embedded corpus `collage`: moving layers of photographs and procedural textures.
 
-It is made for training. A frame takes a few milliseconds, so a corpus can have a thousand clips, and each has its own colours, sharpness,
-speed, motion blur and sensor noise. Unlike `parallax`, it has no exact flow. Its splits share no texture with each other, or with the other
+The layers drift, turn, zoom and deform over each other.
+
+The corpus is made for training. A frame takes a few milliseconds, so a corpus can have a thousand
+clips, and each has its own colours, sharpness, speed, motion blur and sensor noise. Unlike
+`parallax`, it has no exact flow. Its splits share no texture with each other, or with the other
 splits of `parallax`.
 """
 
@@ -33,18 +36,20 @@ PHOTOGRAPHS: dict[Split, dict[str, int]] = {
     "validation": {"flower.jpg": 4, "coins.png": 2, "moon.png": 1},
     "test": {"china.jpg": 4, "chelsea.png": 2, "camera.png": 2, "grass.png": 1},
 }
-"""The photographs of scikit-image and scikit-learn in each split, with their relative frequencies."""
+"""The photographs of scikit-image and scikit-learn in each split, with their relative frequencies.
+"""
 
 _SHARES = {"photograph": 0.45, "pattern": 0.3, "leaves": 0.25}
-_PATTERNS = [
-    name for name in PATTERNS if name not in ("plaster", "hills")
-]  # these have almost no detail to restore
+# Plaster and hills have almost no detail to restore.
+_PATTERNS = [name for name in PATTERNS if name not in ("plaster", "hills")]
 _STILL = 0.1
-"""Share of the clips whose background does not move. Recurrent networks that never saw one diverge on long static shots."""
+"""Share of the clips whose background does not move.
 
-_load = lru_cache(maxsize=128)(
-    textures.load.__wrapped__
-)  # a split has more textures than a scene of `parallax`
+Recurrent networks that were trained without such clips diverge on long static shots.
+"""
+
+# A larger cache, because a split has more textures than a scene of `parallax`.
+_load = lru_cache(maxsize=128)(textures.load.__wrapped__)
 
 
 @dataclass(frozen=True)
@@ -54,8 +59,9 @@ class _Layer:
     Attributes:
         texture: (h, w, 4) float32, RGB in levels and opacity in [0, 1]; it repeats mirrored.
         motion: (frames, 2, 3), for each frame the affine map from its pixels (x, y, 1) to texels.
-        bends: (2, H, W, 2) float32, two displacement fields in texels, between which the layer oscillates.
-        pace: the phase of that oscillation per frame, in radians.
+        bends: (2, H, W, 2) float32, two displacement fields in texels, between which the layer
+            oscillates.
+        pace: the phase advance of that oscillation per frame, in radians.
     """
 
     texture: np.ndarray
@@ -64,7 +70,10 @@ class _Layer:
     pace: float
 
     def at(self, time: float, pixels: np.ndarray) -> np.ndarray:
-        """The layer (H, W, 4) at a time in frames, seen at `pixels` (H, W, 2)."""
+        """Sample the layer's RGBA (H, W, 4) at the coordinates `pixels` (H, W, 2).
+
+        `time` is in frames, and may be fractional.
+        """
         frame = int(time)
         affine = self.motion[frame] + (time - frame) * (self.motion[frame + 1] - self.motion[frame])
         bend = cv2.addWeighted(
@@ -84,9 +93,10 @@ def clips(spec: Collage) -> list[tuple[str, Split]]:
 
 
 def render(spec: Collage, name: str, split: Split) -> Iterator[dict[str, np.ndarray]]:
-    """Render the frames of a clip, `rgb` (H, W, 3) uint8. They depend only on `spec`, `name` and `split`."""
+    """Yield a clip's frames as `rgb` (H, W, 3) uint8; they depend only on the arguments."""
     rng = np.random.default_rng([spec.seed, zlib.crc32(name.encode())])
-    # A second generator, so that `soft` and `restless` leave the clips that they do not select unchanged.
+    # A second generator, so that `soft` and `restless` leave the clips that they do not select
+    # unchanged.
     variety = np.random.default_rng([spec.seed, zlib.crc32(name.encode()), 1])
     soft, restless = variety.random(2) < (spec.soft or 0, spec.restless or 0)
     speed = _log_uniform(rng, *((2, 14) if restless else (0.3, 8)))
@@ -129,7 +139,7 @@ def _composite(layers: list[_Layer], time: float, pixels: np.ndarray) -> np.ndar
 def _layer(
     rng: np.random.Generator, spec: Collage, split: Split, speed: float, opaque: bool
 ) -> _Layer:
-    """A layer that moves by about `speed` pixels per frame."""
+    """Draw a random textured layer that moves by about `speed` pixels per frame."""
     colours = _texture(rng, spec.seed, split)
     height, width = colours.shape[:2]
     opacity = np.ones((height, width), np.float32) if opaque else _silhouette(rng, height, width)
@@ -164,7 +174,7 @@ def _layer(
 
 
 def _writhing(rng: np.random.Generator, layer: _Layer) -> _Layer:
-    """The layer with a strong, quick deformation added, which neither a codec nor optical flow follows well."""
+    """Add a strong, fast deformation to a layer, which codecs and optical flow follow poorly."""
     height, width = layer.bends.shape[1:3]
     cell = _log_uniform(rng, 24, 80)
     fields = [noise(rng, height, width, max(2, round(width / cell)), 2, 0.4) for _ in range(4)]
@@ -175,7 +185,10 @@ def _writhing(rng: np.random.Generator, layer: _Layer) -> _Layer:
 
 
 def _texture(rng: np.random.Generator, seed: int, split: Split) -> np.ndarray:
-    """A texture (h, w, 3) float32 in levels, at a random size and in random colours, with one texel per pixel of a frame."""
+    """Draw a random texture of random size and colours: (h, w, 3) float32 from 0 to 255.
+
+    One texel corresponds to one pixel of a frame.
+    """
     kind = rng.choice(list(_SHARES), p=list(_SHARES.values()))
     if kind == "pattern":
         name = textures.pattern(
@@ -187,10 +200,10 @@ def _texture(rng: np.random.Generator, seed: int, split: Split) -> np.ndarray:
     else:
         image, zoom = _dead_leaves(rng, _photograph(rng, seed, split)), _log_uniform(rng, 0.4, 0.7)
     aspect = _log_uniform(rng, 0.85, 1.18)
-    how = cv2.INTER_AREA if zoom < 1 else cv2.INTER_CUBIC
-    colours = cv2.resize(image, None, fx=zoom * aspect, fy=zoom / aspect, interpolation=how).astype(
-        np.float32
-    )
+    interpolation = cv2.INTER_AREA if zoom < 1 else cv2.INTER_CUBIC
+    colours = cv2.resize(
+        image, None, fx=zoom * aspect, fy=zoom / aspect, interpolation=interpolation
+    ).astype(np.float32)
     if rng.random() < 0.3:  # cameras sharpen
         colours += np.float32(rng.uniform(0.2, 0.8)) * (
             colours - cv2.GaussianBlur(colours, (0, 0), 1)
@@ -216,10 +229,13 @@ def _photograph(rng: np.random.Generator, seed: int, split: Split) -> np.ndarray
 
 
 def _dead_leaves(rng: np.random.Generator, palette: np.ndarray, side: int = 640) -> np.ndarray:
-    """Opaque shapes of all sizes that cover each other, in the colours of the image `palette`: (side, side, 3) uint8.
+    """Draw a dead-leaves texture, (side, side, 3) uint8: overlapping opaque shapes of all sizes.
 
-    With radii of density r⁻³ they have the edge and scale statistics of natural images (Lee, Mumford and Huang, "Occlusion Models for
-    Natural Images", IJCV 2001), and restoration networks can be trained on them (Achddou, Gousseau and Ladjal, SSVM 2021).
+    The colours are sampled from the image `palette`.
+
+    With radii of density r⁻³, such textures have the edge and scale statistics of natural images
+    (Lee, Mumford and Huang, "Occlusion Models for Natural Images", IJCV 2001), and restoration
+    networks can be trained on them (Achddou, Gousseau and Ladjal, SSVM 2021).
     """
     count, smallest = 2500, _log_uniform(rng, 3, 10)
     radii = np.minimum(smallest / np.sqrt(1 - rng.random(count)), side / 4)
@@ -246,7 +262,10 @@ def _dead_leaves(rng: np.random.Generator, palette: np.ndarray, side: int = 640)
 
 
 def _silhouette(rng: np.random.Generator, height: int, width: int) -> np.ndarray:
-    """Opacity (height, width) float32 of a few blobs with smooth or ragged edges, one pixel wide."""
+    """Draw an opacity mask (height, width) float32 of a few random blobs.
+
+    Their outlines are smooth or ragged, and fade over about one pixel.
+    """
     field = noise(
         rng,
         height,

@@ -1,8 +1,10 @@
-"""Renders images of a scene: the mean of several rays per pixel, with textures filtered to the spacing of the rays.
+"""Renders images of a scene by averaging several rays per pixel.
 
-Textures are prefiltered along each axis separately (a "rip-map": McReynolds and Blythe, Advanced Graphics Programming Using
-OpenGL, Sec. 14.4), so floors and walls at grazing angles neither alias nor blur. All textures of a scene share one atlas, so one
-look-up serves one ray of every pixel.
+Textures are filtered to match the spacing of the rays.
+
+Textures are prefiltered along each axis separately (a "rip-map": McReynolds and Blythe, Advanced
+Graphics Programming Using OpenGL, Sec. 14.4), so floors and walls at grazing angles neither alias
+nor blur. All textures of a scene share one atlas, so one look-up serves one ray of every pixel.
 """
 
 from __future__ import annotations
@@ -19,9 +21,12 @@ from pipelines.clips.parallax.scene import Scene, View, per_pixel
 
 @dataclass(frozen=True)
 class Sampling:
-    """The rays of a pixel: one per entry of `rows`, from a square with sides of `aperture` pixels.
+    """The pattern of rays within a pixel, for antialiasing.
 
-    The square is divided into a grid with one ray in every row and column; `rows` gives the row of the ray in each column.
+    There is one ray per entry of `rows`, within a square with sides of `aperture` pixels.
+
+    The square is divided into a grid with one ray in every row and column; `rows` gives the row of
+    the ray in each column.
     """
 
     aperture: float
@@ -29,7 +34,7 @@ class Sampling:
 
     @property
     def offsets(self) -> tuple[tuple[float, float], ...]:
-        """The positions of the rays relative to the pixel's centre, in pixels to the right and down."""
+        """The (right, down) offset of each ray from the pixel's centre, in pixels."""
         places = [
             self.aperture * ((step + 0.5) / len(self.rows) - 0.5) for step in range(len(self.rows))
         ]
@@ -37,10 +42,10 @@ class Sampling:
 
 
 LENS = Sampling(1.35, (1, 3, 5, 0, 2, 4))
-"""A lens and a sensor: light comes from slightly more than the pixel's square."""
+"""The default sampling: as in a camera, light comes from slightly more than a pixel's square."""
 
 BAND = 2**14
-"""Pixels that are shaded at once, so that their arrays stay in the cache."""
+"""Number of pixels that are shaded at once, so that their arrays stay in the CPU's cache."""
 
 LEVELS = 6
 """Number of sizes of a texture along an axis: 1, 1/2, … 1/32."""
@@ -48,7 +53,9 @@ LEVELS = 6
 
 @dataclass(frozen=True)
 class Atlas:
-    """All levels of all textures in one image.
+    """A texture atlas: every downscaled level of a scene's textures, packed into one image.
+
+    S is the number of surfaces.
 
     Attributes:
         image: (A, B, 3) uint8.
@@ -64,7 +71,7 @@ class Atlas:
 
 
 def atlas(scene: Scene, seed: int) -> Atlas:
-    """The atlas of a scene's textures, by the seed of the corpus."""
+    """Build the texture atlas of a scene; `seed` is the corpus's seed for procedural textures."""
     return _atlas(tuple(surface.texture for surface in scene.surfaces), seed)
 
 
@@ -100,17 +107,20 @@ def _atlas(of_surfaces: tuple[str, ...], seed: int) -> Atlas:
     for block in blocks:
         image[top : top + len(block), : block.shape[1]] = block
         top += len(block)
-    of = [names.index(name) for name in of_surfaces]
+    indices = [names.index(name) for name in of_surfaces]
     return Atlas(
         image,
-        np.array(sizes, np.float32)[of],
-        np.array(scales, np.float32).transpose(1, 0, 2)[:, of],
-        np.array(starts, np.float32).transpose(1, 0, 2)[:, of],
+        np.array(sizes, np.float32)[indices],
+        np.array(scales, np.float32).transpose(1, 0, 2)[:, indices],
+        np.array(starts, np.float32).transpose(1, 0, 2)[:, indices],
     )
 
 
 def _levels(size: int) -> tuple[list[int], list[int]]:
-    """The sizes and start positions of the levels along an axis, each with a border of one texel."""
+    """The sizes and start positions of a texture's downscaled levels along one atlas axis.
+
+    Each level has a border of one texel.
+    """
     sizes = [max(size >> level, 1) for level in range(LEVELS)]
     starts = [1]
     for length in sizes[:-1]:
@@ -121,13 +131,15 @@ def _levels(size: int) -> tuple[list[int], list[int]]:
 def image(
     scene: Scene, view: View, atlas: Atlas, sampling: Sampling = LENS
 ) -> tuple[np.ndarray, np.ndarray]:
-    """The frame and its albedo, (H, W, 3) uint8 each; a ray returns albedo x shading.
+    """Render a view to (frame, albedo), each (H, W, 3) uint8; the frame is albedo x shading.
 
-    Shading multiplies gamma-encoded values, so the ratio of frame and albedo follows Lambert's law directly.
+    Shading multiplies gamma-encoded values, so the ratio of frame and albedo follows Lambert's law
+    directly.
     """
-    lit = np.zeros((scene.height, scene.width, 3), np.float32)
-    plain = np.zeros_like(lit)
-    table, rows = _table(scene, view), -(-BAND // scene.width)
+    shaded_sum = np.zeros((scene.height, scene.width, 3), np.float32)
+    albedo_sum = np.zeros_like(shaded_sum)
+    table = _table(scene, view)
+    rows = -(-BAND // scene.width)
     bands = [slice(top, top + rows) for top in range(0, scene.height, rows)]
     for number, (dx, dy) in enumerate(sampling.offsets):
         x = (np.arange(scene.width) + dx).astype(np.float32)
@@ -138,10 +150,10 @@ def image(
                 table, atlas, index[band], x, y[band, None], number, sampling
             )
             albedo = cv2.remap(atlas.image, column, row, cv2.INTER_LINEAR).astype(np.float32)
-            plain[band] += albedo
+            albedo_sum[band] += albedo
             albedo *= cv2.merge([shading] * 3)  # faster than broadcasting over so short an axis
-            lit[band] += albedo
-    return _average(lit, sampling), _average(plain, sampling)
+            shaded_sum[band] += albedo
+    return _average(shaded_sum, sampling), _average(albedo_sum, sampling)
 
 
 def _average(total: np.ndarray, sampling: Sampling) -> np.ndarray:
@@ -149,10 +161,11 @@ def _average(total: np.ndarray, sampling: Sampling) -> np.ndarray:
 
 
 def _table(scene: Scene, view: View) -> np.ndarray:
-    """The parameters of every surface for its rays: (15, S) float32.
+    """Tabulate the projection and lighting of each of S surfaces for shading: (15, S) float32.
 
-    Rows 0-8 map (x, y, 1) to the inverse depth times (texel column, texel row, 1). Rows 9-12 describe the lamp in texels: its
-    foot point on the surface (two rows), its height squared, and its height. Rows 13-14 are ambient light and strength.
+    Rows 0-8 map (x, y, 1) to the inverse depth times (texel column, texel row, 1). Rows 9-12
+    describe the lamp in texels: its foot point on the surface (two rows), its height squared, and
+    its height. Rows 13-14 are ambient light and strength.
     """
     table = np.zeros((15, len(scene.surfaces)))
     for number, surface in enumerate(scene.surfaces):
@@ -176,14 +189,17 @@ def _look_up(
     number: int,
     sampling: Sampling,
 ) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
-    """Column and row in the atlas and shading for one ray per pixel, (H, W) float32 each."""
+    """Compute the atlas column, atlas row and shading of each pixel's ray `number`.
+
+    Each of the three arrays is (H, W) float32.
+    """
     rays = len(sampling.rows)
     m = per_pixel(table[:9], index)
     depth = 1 / (m[6] * x + m[7] * y + m[8])
     u = (m[0] * x + m[1] * y + m[2]) * depth
     v = (m[3] * x + m[4] * y + m[5]) * depth
-    # The level depends on the spacing of the rays on the texture along each axis. The rays of a pixel round it up or down
-    # alternately, so their mean blends neighbouring levels.
+    # The level depends on the spacing of the rays on the texture along each axis. The rays of a
+    # pixel round it up or down alternately, so their mean blends neighbouring levels.
     spacing = depth * np.float32(sampling.aperture / np.sqrt(rays))
     level_u = _level(
         (m[0] - u * m[6]) * spacing, (m[1] - u * m[7]) * spacing, (number + 0.5) / rays
@@ -206,7 +222,10 @@ def _look_up(
 
 
 def _level(dx: np.ndarray, dy: np.ndarray, dither: float) -> np.ndarray:
-    """floor(log2(hypot(dx, dy)) + dither), clipped to the existing levels."""
+    """Choose the texture level for a ray spacing of (dx, dy) texels.
+
+    It is floor(log2(hypot(dx, dy)) + dither), clipped to the existing levels.
+    """
     _, exponent = np.frexp((dx * dx + dy * dy) * np.float32(4**dither))
     return np.clip((exponent - 1) >> 1, 0, LEVELS - 1)
 

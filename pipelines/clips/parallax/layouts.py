@@ -35,7 +35,7 @@ Vector = tuple[float, float, float]
 
 @dataclass
 class Set:
-    """A scene under construction. It draws textures of one split and assigns object ids.
+    """A scene under construction: collects surfaces, draws a split's textures, assigns object ids.
 
     No photograph repeats until all have been used.
     """
@@ -48,12 +48,13 @@ class Set:
     _pictures: list[str] = field(default_factory=list)
 
     def pattern(self, *kinds: str) -> str:
-        """Draw a procedural texture of one of these kinds."""
+        """Draw the name of a random procedural texture of one of these kinds."""
         return textures.pattern(
             self.split, str(self.rng.choice(kinds)), int(self.rng.integers(textures.VARIANTS))
         )
 
     def picture(self) -> str:
+        """Draw the texture name of a photograph for an object."""
         if not self._pictures:
             self._pictures = [
                 textures.photo(file) for file in self.rng.permutation(textures.PICTURES[self.split])
@@ -61,10 +62,11 @@ class Set:
         return self._pictures.pop()
 
     def ground(self, *kinds: str) -> str:
-        """Draw a material for the ground, photographed or procedural."""
+        """Draw the name of a ground texture: a photograph, or a pattern of one of these kinds."""
         return self._mixed(textures.GROUNDS[self.split], kinds)
 
     def distance(self) -> str:
+        """Draw the name of a texture for the distant background."""
         return self._mixed(textures.VIEWS[self.split], ("hills",))
 
     def _mixed(self, photographs: tuple[str, ...], kinds: tuple[str, ...]) -> str:
@@ -72,7 +74,7 @@ class Set:
         return str(self.rng.choice(choices)) or self.pattern(*kinds)
 
     def next(self) -> int:
-        """A new object id."""
+        """Allocate and return a new object id."""
         self.objects += 1
         return self.objects
 
@@ -85,8 +87,10 @@ class Set:
         width: float,
         top: float | None = None,
     ) -> None:
-        """Add an unbounded plane with a texture `width` metres wide. `top` moves the texture's lower edge to (s, t) = (0,
-        top)."""
+        """Add an unbounded plane with a texture `width` metres wide.
+
+        The texture is centred on `origin`, unless `top` moves its lower edge to (s, t) = (0, top).
+        """
         height_px, width_px = textures.load(self.seed, texture).shape[:2]
         texels = width_px / width
         anchor = (width_px / 2, height_px / 2 if top is None else height_px - top * texels)
@@ -120,8 +124,10 @@ class Set:
         self.card(shape, texture, Motion(Pose(axes, np.array(origin))))
 
     def box(self, size: Vector, sides: tuple[str, ...], motion: Motion) -> None:
-        """Add a closed box of `size` metres. `sides` are the textures of front and back, of left and right, and of top and
-        bottom."""
+        """Add a closed box of `size` metres.
+
+        `sides` are three textures: for front and back, left and right, and top and bottom.
+        """
         id = self.next()
         a, b, c = (length / 2 for length in size)
         for axes, shift, extent, texture in (
@@ -169,7 +175,7 @@ class Layout:
 
 
 def room(on: Set) -> Layout:
-    """A room with pictures, a shelf and furniture; objects swing, roll and slide."""
+    """Build a room with pictures, a shelf and furniture, in which objects swing, roll and slide."""
     rng = on.rng
     half, back = rng.uniform(2.3, 2.8), rng.uniform(4.6, 5.2)
     floor, ceiling = 1.25, -1.45
@@ -251,7 +257,7 @@ def room(on: Set) -> Layout:
 
 
 def street(on: Set) -> Layout:
-    """A street with house fronts, trees and a distant view; a van, a wheel and a kite move."""
+    """Build a street with house fronts, trees, a distant view, and a moving van, wheel and kite."""
     rng = on.rng
     ground = 1.5
     hand = rng.choice([-1.0, 1.0])
@@ -321,7 +327,7 @@ def street(on: Set) -> Layout:
 
 
 def table(on: Set) -> Layout:
-    """A table from above with prints and books; small objects slide and turn."""
+    """Build a table seen from above, with prints, books, and small objects that slide and turn."""
     rng = on.rng
     top = 0.9
     hand = rng.choice([-1.0, 1.0])
@@ -400,7 +406,7 @@ def _sliding(
     rock: Vector = (0, 0, 0),
     roll: float = 0.0,
 ) -> Motion:
-    """A motion that begins near its maximum speed, in a random direction."""
+    """Draw an oscillation about `rest` that starts near its top speed, in a random direction."""
     phase = rng.uniform(-0.8, 0.2) + np.pi * rng.integers(2)
     return Motion(
         rest,
@@ -413,7 +419,7 @@ def _sliding(
 
 
 def _crown(rng: np.random.Generator, radius: float) -> Polygon:
-    """The outline of a treetop or a bush."""
+    """Draw a random wavy polygon of about this radius, the outline of a treetop or a bush."""
     angles = np.linspace(0, 2 * np.pi, 28, endpoint=False)
     radii = np.full(28, radius)
     for waves in (2, 3, 5, 8, 11):

@@ -1,7 +1,7 @@
 """Camera paths: smooth, bounded, and similar in pixels for every frame size.
 
-Each function draws a path from a generator. A path returns the camera at a time in seconds. `reach` is the distance to the
-subject in metres, and speeds scale with it.
+Each function draws a path from a generator. A path returns the camera at a time in seconds. `reach`
+is the distance to the subject in metres, and speeds scale with it.
 """
 
 from __future__ import annotations
@@ -22,12 +22,10 @@ MAX_SPEED = 90.0
 
 
 def dolly(rng: np.random.Generator, base: Pose, reach: float, width: int, fps: float) -> Path:
-    """Forward and back, slightly sideways."""
-    period, phase, side = (
-        rng.uniform(3.2, 4.2),
-        rng.uniform(-0.5, 0.1) + np.pi * rng.integers(2),
-        rng.uniform(-0.4, 0.4),
-    )
+    """Draw a camera path that moves forward and back, and slightly sideways."""
+    period = rng.uniform(3.2, 4.2)
+    phase = rng.uniform(-0.5, 0.1) + np.pi * rng.integers(2)
+    side = rng.uniform(-0.4, 0.4)
 
     def at(seconds: float) -> Camera:
         along = 0.3 * reach * np.sin(2 * np.pi * seconds / period + phase)
@@ -39,8 +37,9 @@ def dolly(rng: np.random.Generator, base: Pose, reach: float, width: int, fps: f
 
 
 def pan(rng: np.random.Generator, base: Pose, reach: float, width: int, fps: float) -> Path:
-    """A pan from side to side. The camera rests on a shoulder, so its centre moves too."""
-    period, phase = rng.uniform(3.6, 4.4), rng.uniform(-0.7, -0.3) + np.pi * rng.integers(2)
+    """Draw a camera path that pans from side to side; as on a shoulder, its centre moves too."""
+    period = rng.uniform(3.6, 4.4)
+    phase = rng.uniform(-0.7, -0.3) + np.pi * rng.integers(2)
 
     def at(seconds: float) -> Camera:
         wave = np.sin(2 * np.pi * seconds / period + phase)
@@ -51,25 +50,24 @@ def pan(rng: np.random.Generator, base: Pose, reach: float, width: int, fps: flo
 
 
 def orbit(rng: np.random.Generator, base: Pose, reach: float, width: int, fps: float) -> Path:
-    """An arc around the subject, which stays in the centre."""
-    period, phase, radius = (
-        rng.uniform(3.4, 4.4),
-        rng.uniform(-0.6, 0.0) + np.pi * rng.integers(2),
-        0.8 * reach,
-    )
+    """Draw a camera path along an arc around the subject, which stays in the centre."""
+    period = rng.uniform(3.4, 4.4)
+    phase = rng.uniform(-0.6, 0.0) + np.pi * rng.integers(2)
+    radius = 0.8 * reach
 
     def at(seconds: float) -> Camera:
         angle = 0.28 * np.sin(2 * np.pi * seconds / period + phase)
         rise = 0.04 * reach * np.sin(2 * np.pi * seconds / (1.3 * period))
-        where = (-radius * np.sin(angle), rise, radius * (1 - np.cos(angle)))
-        return _camera(base, where, (angle, rise / radius, 0), FOCAL * width)
+        position = (-radius * np.sin(angle), rise, radius * (1 - np.cos(angle)))
+        return _camera(base, position, (angle, rise / radius, 0), FOCAL * width)
 
     return at
 
 
 def zoom(rng: np.random.Generator, base: Pose, reach: float, width: int, fps: float) -> Path:
-    """A zoom in and out, with slight shake."""
-    period, phase = rng.uniform(3.0, 4.0), rng.uniform(-0.9, -0.5)
+    """Draw a camera path that zooms in and out, with slight shake."""
+    period = rng.uniform(3.0, 4.0)
+    phase = rng.uniform(-0.9, -0.5)
 
     def at(seconds: float) -> Camera:
         focal = FOCAL * width * (1.3 + 0.3 * np.sin(2 * np.pi * seconds / period + phase))
@@ -80,7 +78,7 @@ def zoom(rng: np.random.Generator, base: Pose, reach: float, width: int, fps: fl
 
 
 def handheld(rng: np.random.Generator, base: Pose, reach: float, width: int, fps: float) -> Path:
-    """A walking camera: drift and shake about every axis."""
+    """Draw the path of a handheld camera, which drifts and shakes along and about every axis."""
     rates = np.array([0.45, 1.3, 2.9, 5.3])[:, None] * rng.uniform(0.85, 1.15, (4, 6))
     phases = rng.uniform(0, 2 * np.pi, (4, 6))
     sizes = (
@@ -97,8 +95,9 @@ def handheld(rng: np.random.Generator, base: Pose, reach: float, width: int, fps
 
 
 def whip(rng: np.random.Generator, base: Pose, reach: float, width: int, fps: float) -> Path:
-    """A fast pan and back, by tens of pixels per frame."""
-    period, phase = rng.uniform(1.5, 1.7), rng.uniform(-0.9, -0.6) + np.pi * rng.integers(2)
+    """Draw a whip pan: the camera turns quickly and back, by tens of pixels per frame."""
+    period = rng.uniform(1.5, 1.7)
+    phase = rng.uniform(-0.9, -0.6) + np.pi * rng.integers(2)
     size = min(0.42, MAX_SPEED / (FOCAL * width) * fps * period / (2 * np.pi))
 
     def at(seconds: float) -> Camera:
@@ -124,6 +123,6 @@ def _camera(
     turn: tuple[float, float, float] | np.ndarray,
     focal: float,
 ) -> Camera:
-    """A camera that is moved by `offset` and rotated by `turn` (yaw, pitch, roll) from its base pose."""
+    """The camera at the base pose, moved by `offset` and rotated by `turn` (yaw, pitch, roll)."""
     pose = base @ Pose(facing(*turn), np.asarray(offset, np.float64))
     return Camera(pose.axes, pose.origin, float(focal))

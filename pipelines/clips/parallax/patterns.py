@@ -1,7 +1,8 @@
 """Procedural textures.
 
-Every pattern depends only on a `numpy.random.Generator` and returns (h, w, 3) uint8 RGB. Its finest details (letters, grass,
-grain, gratings) are one or two texels wide, so downsampling by 4 loses detail that a network can restore.
+Every pattern depends only on a `numpy.random.Generator` and returns (h, w, 3) uint8 RGB. Its finest
+details (letters, grass, grain, gratings) are one or two texels wide, so downsampling by 4 loses
+detail that a network can restore.
 """
 
 from __future__ import annotations
@@ -30,7 +31,8 @@ def noise(
     octaves: int,
     gain: float = 0.5,
 ) -> np.ndarray:
-    """Value noise summed over octaves: (height, width) float32 with mean 0 and standard deviation 1.
+    """Value noise summed over octaves: (height, width) float32 with mean 0 and standard deviation
+    1.
 
     Args:
         coarsest: cells of the first octave along the width; each further octave has twice as many.
@@ -48,13 +50,13 @@ def noise(
 def _colour(
     rng: np.random.Generator, saturation: tuple[float, float], value: tuple[float, float]
 ) -> np.ndarray:
-    """A colour of random hue: (3,) float32 in [0, 255]."""
+    """Draw an RGB colour of random hue, (3,) float32 in [0, 255], within the given HSV ranges."""
     hsv = np.array([rng.uniform(0, 360), rng.uniform(*saturation), rng.uniform(*value)], np.float32)
     return cv2.cvtColor(hsv[None, None], cv2.COLOR_HSV2RGB)[0, 0] * 255
 
 
 def _paint(colour: np.ndarray, luminance: np.ndarray) -> np.ndarray:
-    """A colour multiplied by luminance (h, w)."""
+    """Multiply an RGB colour by a luminance map (h, w), giving an image (h, w, 3) uint8."""
     return _to_bytes(colour * luminance[..., None])
 
 
@@ -71,7 +73,7 @@ def _word(rng: np.random.Generator) -> str:
 
 
 def installed(package: str) -> Path:
-    """The folder of an installed package, which is not imported."""
+    """Locate the folder of an installed package without importing it."""
     spec = find_spec(package)
     assert spec is not None and spec.submodule_search_locations, (
         f"{package} is among the requirements"
@@ -87,7 +89,7 @@ def _font(name: str, size: int) -> ImageFont.FreeTypeFont:
 
 
 def page(rng: np.random.Generator) -> np.ndarray:
-    """A printed page: a heading, a rule and paragraphs."""
+    """Draw a texture of a printed page: a heading, a rule and paragraphs."""
     paper = np.array([226, 221, 209]) + rng.uniform(-10, 10, 3)
     image = Image.fromarray(_paint(paper, 1 + 0.012 * noise(rng, 640, SIDE, 8, 6, 0.8)))
     draw = ImageDraw.Draw(image)
@@ -109,7 +111,7 @@ def page(rng: np.random.Generator) -> np.ndarray:
 
 
 def sign(rng: np.random.Generator) -> np.ndarray:
-    """A board with large and small letters on a coloured ground."""
+    """Draw a texture of a signboard with large and small letters on a coloured background."""
     ground = _colour(rng, (0.5, 0.9), (0.3, 0.75))
     image = Image.fromarray(_paint(ground, 1 + 0.04 * noise(rng, 288, SIDE, 6, 6, 0.7)))
     draw = ImageDraw.Draw(image)
@@ -127,7 +129,7 @@ def sign(rng: np.random.Generator) -> np.ndarray:
 
 
 def chart(rng: np.random.Generator) -> np.ndarray:
-    """A test chart: zone plate, star, bars of rising frequency and letters of falling size."""
+    """Draw a test chart: zone plate, star, bars of rising frequency and letters of falling size."""
     y, x = np.mgrid[0:SIDE, 0:SIDE].astype(np.float32)
     image = np.full((SIDE, SIDE), 0.92, np.float32)
     quarter = SIDE // 2 - 24
@@ -160,7 +162,7 @@ def chart(rng: np.random.Generator) -> np.ndarray:
 
 
 def foliage(rng: np.random.Generator) -> np.ndarray:
-    """Leaves over leaves, the upper ones lighter."""
+    """Draw a texture of overlapping leaves, the upper ones lighter."""
     hue = rng.uniform(70, 125)
     image = np.full((SIDE, SIDE, 3), 22, np.uint8)
     count = 5200
@@ -192,7 +194,7 @@ def foliage(rng: np.random.Generator) -> np.ndarray:
 
 
 def grass(rng: np.random.Generator) -> np.ndarray:
-    """Blades of grass."""
+    """Draw a texture of blades of grass."""
     hue = rng.uniform(62, 100)
     image = np.full((SIDE, SIDE, 3), (34, 44, 22), np.uint8)
     count = 16000
@@ -214,7 +216,7 @@ def grass(rng: np.random.Generator) -> np.ndarray:
 
 
 def pebbles(rng: np.random.Generator) -> np.ndarray:
-    """Rounded stones of many sizes on dark sand."""
+    """Draw a texture of rounded stones of many sizes on dark sand."""
     image = _paint(np.array([70, 62, 54]), 1 + 0.2 * noise(rng, SIDE, SIDE, 64, 4, 0.8))
     warm = rng.uniform(-14, 18)
     for size in (26, 17, 11, 7):
@@ -234,7 +236,7 @@ def pebbles(rng: np.random.Generator) -> np.ndarray:
 
 
 def bricks(rng: np.random.Generator) -> np.ndarray:
-    """A running bond: every brick of its own shade, grainy mortar."""
+    """Draw a brick wall in running bond, with a shade per brick and grainy mortar."""
     rows, columns = 16, 8
     height, width = SIDE // rows, SIDE // columns
     base = np.array([rng.uniform(140, 185), rng.uniform(74, 100), rng.uniform(56, 82)])
@@ -253,7 +255,7 @@ def bricks(rng: np.random.Generator) -> np.ndarray:
 
 
 def planks(rng: np.random.Generator) -> np.ndarray:
-    """Floor boards with grain and dark joints."""
+    """Draw a texture of floorboards with wood grain and dark joints."""
     base = np.array([rng.uniform(130, 180), rng.uniform(92, 122), rng.uniform(58, 84)])
     image = np.zeros((SIDE, SIDE, 3), np.float32)
     boards = 7
@@ -280,7 +282,7 @@ def planks(rng: np.random.Generator) -> np.ndarray:
 
 
 def tiles(rng: np.random.Generator) -> np.ndarray:
-    """Glazed tiles in two colours with grout."""
+    """Draw a texture of glazed tiles in two colours, with grout."""
     count = int(rng.integers(6, 10))
     light = _colour(rng, (0.02, 0.12), (0.68, 0.82))
     dark = _colour(rng, (0.15, 0.4), (0.35, 0.55))
@@ -295,7 +297,7 @@ def tiles(rng: np.random.Generator) -> np.ndarray:
 
 
 def facade(rng: np.random.Generator) -> np.ndarray:
-    """A house front: courses of stone and windows with bars, sills and reflections."""
+    """Draw a house front: courses of stone, and windows with bars, sills and reflections."""
     base = _colour(rng, (0.1, 0.4), (0.55, 0.85))
     y, x = np.mgrid[0:SIDE, 0:SIDE]
     wall = 1 + 0.05 * noise(rng, SIDE, SIDE, 64, 4, 0.8) + 0.03 * noise(rng, SIDE, SIDE, 3, 3)
@@ -336,7 +338,7 @@ def facade(rng: np.random.Generator) -> np.ndarray:
 
 
 def fabric(rng: np.random.Generator) -> np.ndarray:
-    """A checked cloth with a visible weave."""
+    """Draw a texture of checked cloth with a visible weave."""
     colours = [_colour(rng, (0.15, 0.5), (0.4, 0.8)) for _ in range(4)]
     stripes = rng.integers(8, 40, 40)
     threads = np.concatenate([np.full((n, 3), colours[i % 4]) for i, n in enumerate(stripes)])[
@@ -350,7 +352,7 @@ def fabric(rng: np.random.Generator) -> np.ndarray:
 
 
 def plaster(rng: np.random.Generator) -> np.ndarray:
-    """A painted rough wall."""
+    """Draw a texture of a rough painted wall."""
     height = noise(rng, SIDE, SIDE, 24, 5, 0.75)
     relief = height - np.pad(height, 1, "edge")[:-2, :-2]  # lit from the upper left
     return _paint(
@@ -360,7 +362,7 @@ def plaster(rng: np.random.Generator) -> np.ndarray:
 
 
 def books(rng: np.random.Generator) -> np.ndarray:
-    """A shelf of books: spines of all widths and colours with titles running down."""
+    """Draw a bookshelf: spines of varied widths and colours, with titles running down them."""
     image = Image.new("RGB", (640, SIDE), (46, 34, 26))
     shelf = SIDE // 2
     for top in (0, shelf):
@@ -396,7 +398,7 @@ def books(rng: np.random.Generator) -> np.ndarray:
 
 
 def hills(rng: np.random.Generator) -> np.ndarray:
-    """A view: clouds, and ridges of wooded hills, the far ones paler."""
+    """Draw a landscape: clouds, and ridges of wooded hills, the far ones paler."""
     height, width = 448, 640
     sky = np.linspace(0, 1, height, dtype=np.float32)[:, None, None]
     image = (1 - sky) * np.array([92, 140, 205]) + sky * np.array([222, 226, 228])

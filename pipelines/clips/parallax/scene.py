@@ -1,13 +1,14 @@
-"""Geometry of the parallax corpus: planar surfaces that move rigidly in front of a perspective camera.
+"""Geometry of the parallax corpus: planar surfaces moving rigidly before a perspective camera.
 
-World units are metres with x right, y down and z forward. A surface lies in the plane z = 0 of its own frame. Its points are (s,
-t), and their image is a homography,
+World units are metres with x right, y down and z forward. A surface lies in the plane z = 0 of its
+own frame. Its points are (s, t), and their image is a homography,
 
     z (x, y, 1)^T = P (s, t, 1)^T,    P = K [R u, R v, R (o - c)],
 
-with pixel centres at integer (x, y), the surface's axes u, v and origin o in the world, the camera's rotation R and centre c, and
-the depth z. So the last row of M = P^-1 gives the inverse depth 1/z, affine in (x, y), and the other two rows divided by it give
-(s, t): the intersection of every ray with every surface is known in closed form (Hartley and Zisserman, Multiple View Geometry,
+with pixel centres at integer (x, y), the surface's axes u, v and origin o in the world, the
+camera's rotation R and centre c, and the depth z. So the last row of M = P^-1 gives the inverse
+depth 1/z, affine in (x, y), and the other two rows divided by it give (s, t): the intersection of
+every ray with every surface is known in closed form (Hartley and Zisserman, Multiple View Geometry,
 2nd edition, Sec. 8.1.1).
 """
 
@@ -43,7 +44,7 @@ class Shape(Protocol):
 
 @dataclass(frozen=True)
 class Endless:
-    """The whole plane."""
+    """The shape of an unbounded surface, which contains every point of its plane."""
 
     extent: None = None
 
@@ -73,7 +74,7 @@ class Rectangle:
 
 @dataclass(frozen=True)
 class Ellipse:
-    """An ellipse with half axes `a` and `b`. `hole` is the relative size of a hole in its centre, 0 for none."""
+    """An ellipse with half axes `a` and `b`, and a central hole of relative size `hole`."""
 
     a: float
     b: float
@@ -90,7 +91,7 @@ class Ellipse:
 
 @dataclass(frozen=True)
 class Polygon:
-    """A simple polygon, by the even-odd rule."""
+    """A polygon with vertices (s, t), whose inside is defined by the even-odd rule."""
 
     vertices: tuple[tuple[float, float], ...]
 
@@ -109,10 +110,12 @@ class Polygon:
 
 
 def facing(yaw: float, pitch: float = 0.0, roll: float = 0.0) -> np.ndarray:
-    """The axes of an observer: (3, 3), with the directions right, down and forward in the world as columns.
+    """The axes (3, 3) of an observer who is turned by yaw, pitch and roll.
 
-    Angles are in radians: yaw turns forward to the right, then pitch turns it up, then roll turns right to down.
-    A surface with these axes appears upright and unmirrored to this observer.
+    The columns are the observer's right, down and forward directions in the world.
+
+    Angles are in radians: yaw turns forward to the right, then pitch turns it up, then roll turns
+    right to down. A surface with these axes appears upright and unmirrored to this observer.
     """
     (cy, sy), (cp, sp), (cr, sr) = ((np.cos(angle), np.sin(angle)) for angle in (yaw, pitch, roll))
     about_y = np.array([[cy, 0, sy], [0, 1, 0], [-sy, 0, cy]])
@@ -137,8 +140,9 @@ class Pose:
 class Motion:
     """A rigid motion about the pose `rest`, periodic except for a spin in the surface's plane.
 
-    The origin swings by `swing` (3,) metres along a sine with `period` seconds and `phase` radians. The axes rock with it by
-    `rock` (yaw, pitch, roll) radians, and spin by `spin` radians per second.
+    The origin swings by `swing` (3,) metres along a sine with `period` seconds and `phase` radians.
+    The axes rock with it by `rock` (yaw, pitch, roll) radians, and spin by `spin` radians per
+    second.
     """
 
     rest: Pose
@@ -159,9 +163,9 @@ class Motion:
 class Surface:
     """A textured planar surface.
 
-    `texels` is the density of the texture in texels per metre, `anchor` the texture coordinate at (s, t) = (0, 0). Texture
-    coordinates run from 0 to the texture's width and height; beyond these the texture repeats mirrored. Surfaces of a `closed`
-    body are visible from the front only.
+    `texels` is the density of the texture in texels per metre, `anchor` the texture coordinate at
+    (s, t) = (0, 0). Texture coordinates run from 0 to the texture's width and height; beyond these
+    the texture repeats mirrored. Surfaces of a `closed` body are visible from the front only.
     """
 
     id: int
@@ -179,8 +183,11 @@ class Surface:
 
 @dataclass(frozen=True)
 class Camera:
-    """A pinhole camera: `axes` (3, 3), right, down and forward in the world; `centre` (3,) in metres; `focal` length in
-    pixels."""
+    """A pinhole camera.
+
+    The columns of `axes` (3, 3) are its right, down and forward directions in the world. `centre`
+    (3,) is in metres, and the `focal` length in pixels.
+    """
 
     axes: np.ndarray
     centre: np.ndarray
@@ -189,7 +196,10 @@ class Camera:
 
 @dataclass(frozen=True)
 class Lamp:
-    """A point light at `position` (3,) in metres: `ambient` light plus `strength` times Lambert's cosine."""
+    """A point light at `position` (3,) in metres.
+
+    A surface's shading is `ambient` plus `strength` times Lambert's cosine.
+    """
 
     position: tuple[float, float, float]
     ambient: float
@@ -211,8 +221,11 @@ class Scene:
     principal: tuple[float, float] | None = None
 
     def reduced(self, scale: float) -> Scene:
-        """The scene in an image that is `scale` times smaller. Each pixel covers `scale` x `scale` pixels of this one; the right
-        and bottom edges are cropped to whole pixels."""
+        """Return the same scene for an image that is `scale` times smaller.
+
+        Each new pixel covers `scale` x `scale` original pixels; the right and bottom edges are
+        cropped to whole pixels.
+        """
 
         def camera(seconds: float) -> Camera:
             full = self.camera(seconds)
@@ -224,7 +237,7 @@ class Scene:
         return replace(self, camera=camera, height=height, width=width, principal=principal)
 
     def view(self, seconds: float) -> View:
-        """The scene as the camera sees it at a time."""
+        """Compute the `View`: every surface's projection, normal and lighting at this time."""
         camera = self.camera(seconds)
         x, y = self._principal()
         intrinsics = np.array([[camera.focal, 0, x], [0, camera.focal, y], [0, 0, 1]])
@@ -261,8 +274,10 @@ class View:
         project: (S, 3, 3) from (s, t, 1) to depth x (x, y, 1).
         unproject: (S, 3, 3) its inverse.
         normals: (S, 3) unit, in camera axes, towards the camera.
-        lamps: (S, 3) the light in each surface's frame; its last coordinate is positive on the visible side.
-        turned: (S,) whether the camera sees the back of the surface, the side that its z axis points to.
+        lamps: (S, 3) the light in each surface's frame; its last coordinate is positive on the
+            visible side.
+        turned: (S,) whether the camera sees the back of the surface, the side that its z axis
+            points to.
     """
 
     scene: Scene
@@ -273,14 +288,15 @@ class View:
     turned: tuple[bool, ...]
 
     def visible(self, x: np.ndarray, y: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
-        """The first surface that each ray through a grid of image points hits.
+        """Find the nearest surface along the ray through each point of an image grid.
 
         Args:
             x: (w,) ascending columns in pixels.
             y: (h,) ascending rows in pixels.
 
         Returns:
-            The index of the surface, (h, w) uint8, and its inverse depth in 1/m, (h, w) in the type of `x`.
+            The index of the surface, (h, w) uint8, and its inverse depth in 1/m, (h, w) in the type
+            of `x`.
         """
         nearest = np.zeros((len(y), len(x)), x.dtype)
         index = np.zeros(nearest.shape, np.uint8)
@@ -305,7 +321,7 @@ class View:
     def hides(
         self, x: np.ndarray, y: np.ndarray, own: np.ndarray, inverse: np.ndarray
     ) -> np.ndarray:
-        """Whether other surfaces occlude points of the scene.
+        """Test, for each of N scene points, whether another surface occludes it in this view.
 
         Args:
             x, y: (N,) the image positions of the points, in pixels.
@@ -316,13 +332,13 @@ class View:
             (N,) bool.
         """
         hidden = np.zeros(len(x), bool)
-        # On an edge where two planes meet, both have the same depth. The tolerance keeps rounding from hiding such points.
+        # On an edge where two planes meet, both have the same depth. The tolerance keeps rounding
+        # from hiding such points.
         nearer = inverse * (1 + 1e-9)
-        # Points come roughly from top to bottom, so those that a surface can hide are a short run of them.
-        lowest_so_far, highest_to_come = (
-            np.maximum.accumulate(y),
-            np.minimum.accumulate(y[::-1])[::-1].copy(),
-        )
+        # Points come roughly from top to bottom, so those that a surface can hide are a short run
+        # of them.
+        lowest_so_far = np.maximum.accumulate(y)
+        highest_to_come = np.minimum.accumulate(y[::-1])[::-1].copy()
         for number, surface, (left, right), (top, bottom) in self._facing:
             run = slice(lowest_so_far.searchsorted(top), highest_to_come.searchsorted(bottom))
             m = self.unproject[number]
@@ -340,7 +356,10 @@ class View:
 
     @cached_property
     def _facing(self) -> list[tuple[int, Surface, Span, Span]]:
-        """The surfaces that can be visible, with their indices and bounds: all but the far sides of closed bodies."""
+        """The index, surface and image bounds (x, y) of each surface that may be visible.
+
+        Only the far sides of closed bodies are omitted.
+        """
         return [
             (number, surface, *self._bounds(number))
             for number, surface in enumerate(self.scene.surfaces)
@@ -348,23 +367,26 @@ class View:
         ]
 
     def _bounds(self, number: int) -> tuple[Span, Span]:
-        """The x and the y between which the image of a surface lies."""
+        """The x and y ranges in pixels, possibly infinite, that bound a surface's image."""
         extent = self.scene.surfaces[number].shape.extent
         if extent is not None:
             a, b = extent
             corners = self.project[number] @ np.array(
                 [[-a, a, -a, a], [-b, -b, b, b], [1, 1, 1, 1]]
             )
-            if (
-                corners[2] > NEAR
-            ).all():  # otherwise the projected corners do not bound the surface
+            # The projected corners bound the surface only if all lie beyond the near plane.
+            if (corners[2] > NEAR).all():
                 u, v = corners[0] / corners[2], corners[1] / corners[2]
                 return (u.min() - 1e-3, u.max() + 1e-3), (v.min() - 1e-3, v.max() + 1e-3)
         return (-np.inf, np.inf), (-np.inf, np.inf)
 
 
 def per_pixel(table: np.ndarray, index: np.ndarray) -> np.ndarray:
-    """`table[..., index]` for values of surfaces, (..., S), and the surface of each pixel, (H, W). Faster, as it fills runs of pixels."""
+    """Look up each pixel's values in a per-surface table: a faster `table[..., index]`.
+
+    `table` is (..., S), and `index` (H, W) holds the surface of each pixel. The speed comes from
+    filling runs of pixels with the same surface at once.
+    """
     flat = index.ravel()
     edges = np.concatenate([[0], np.flatnonzero(flat[1:] != flat[:-1]) + 1, [len(flat)]])
     return (

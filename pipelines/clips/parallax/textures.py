@@ -1,7 +1,8 @@
 """The textures of the parallax corpus, and their splits.
 
-`photo/<file>` is a photograph from the wheel of scikit-image or scikit-learn, `<split>/<pattern>/<variant>` is procedural. No two
-splits share a texture: each photograph belongs to one split, and the split is part of a pattern's seed.
+`photo/<file>` is a photograph from the wheel of scikit-image or scikit-learn,
+`<split>/<pattern>/<variant>` is procedural. No two splits share a texture: each photograph belongs
+to one split, and the split is part of a pattern's seed.
 """
 
 from __future__ import annotations
@@ -29,14 +30,14 @@ PICTURES: dict[Split, tuple[str, ...]] = {
     "validation": ("flower.jpg", "moon.png", "coins.png"),
     "test": ("china.jpg", "chelsea.png", "camera.png", "text.png"),
 }
-"""Photographs on objects."""
+"""The photographs that are shown on objects, by split."""
 
 GROUNDS: dict[Split, tuple[str, ...]] = {
     "train": ("gravel.png", "brick.png"),
     "validation": (),
     "test": ("grass.png",),
 }
-"""Photographs of materials. They are grey, and are tinted here."""
+"""Photographs of ground materials, by split. They are grey, and are tinted when loaded."""
 
 VIEWS: dict[Split, tuple[str, ...]] = {
     "train": ("rocket.jpg",),
@@ -69,7 +70,9 @@ def pattern(split: Split, kind: str, variant: int) -> str:
 
 @functools.lru_cache(maxsize=64)
 def load(seed: int, name: str) -> np.ndarray:
-    """A texture by its name and the seed of the corpus: (h, w, 3) uint8 RGB, read-only.
+    """Load or generate the texture of this name: (h, w, 3) uint8 RGB, cached and read-only.
+
+    `seed` is the corpus's seed, on which procedural textures depend.
 
     Raises:
         VSRError: a photograph is missing from its package.

@@ -12,14 +12,17 @@ Points = tuple[np.ndarray, np.ndarray, np.ndarray]
 def gbuffer(
     scene: Scene, before: View | None, now: View, after: View | None
 ) -> dict[str, np.ndarray]:
-    """The geometry at the pixel centres of `now`, and its motion to the neighbouring frames.
+    """Compute the G-buffer of the view `now`: its geometry, and its flow to adjacent frames.
+
+    All values are taken at pixel centres.
 
     Returns:
         depth: (H, W) float32, z in camera axes, metres.
-        normals: (H, W, 3) float32, unit, in camera axes (x right, y down, z forward), towards the camera.
+        normals: (H, W, 3) float32, unit, in camera axes (x right, y down, z forward), towards the
+            camera.
         ids: (H, W) uint8, the object; 0 is the far background.
-        flow_forward, flow_backward: (H, W, 2) float32, (dx, dy) in pixels to the next and the previous frame, with
-            rgb_t(p) ~ rgb_{t±1}(p + flow(p)); zero if there is no such frame.
+        flow_forward, flow_backward: (H, W, 2) float32, (dx, dy) in pixels to the next and the
+            previous frame, with rgb_t(p) ~ rgb_{t±1}(p + flow(p)); zero if there is no such frame.
         occlusion_forward, occlusion_backward: (H, W) bool, True if the point is hidden in the other
             frame or lies outside its pixel centres, and everywhere if there is no such frame.
     """
@@ -43,7 +46,7 @@ def gbuffer(
 def _points(
     view: View, index: np.ndarray, inverse: np.ndarray, x: np.ndarray, y: np.ndarray
 ) -> np.ndarray:
-    """The visible points in the coordinates of their surfaces: (2, H, W)."""
+    """The (s, t) coordinates on its surface of the point that each pixel shows: (2, H, W)."""
     rows = [
         m[0] * x + m[1] * y[:, None] + m[2]
         for m in per_pixel(view.unproject.transpose(1, 2, 0)[:2], index)
@@ -54,7 +57,7 @@ def _points(
 def _motion(
     scene: Scene, index: np.ndarray, points: np.ndarray, other: View | None
 ) -> tuple[np.ndarray, np.ndarray]:
-    """Flow (H, W, 2) to another frame, and whether each point is occluded there, (H, W) bool."""
+    """The flow (H, W, 2) to the view `other`, and a mask (H, W) of the points not visible there."""
     height, width = index.shape
     if other is None:
         return np.zeros((height, width, 2), np.float32), np.ones((height, width), bool)
@@ -63,13 +66,13 @@ def _motion(
         p[0] * s + p[1] * t + p[2] for p in per_pixel(other.project.transpose(1, 2, 0), index)
     )
     x, y = x / depth, y / depth
-    lost = (x < 0) | (x > width - 1) | (y < 0) | (y > height - 1)
-    kept = np.flatnonzero(~lost)
-    lost.reshape(-1)[kept] = other.hides(
-        x.reshape(-1)[kept],
-        y.reshape(-1)[kept],
-        index.reshape(-1)[kept],
-        1 / depth.reshape(-1)[kept],
+    occluded = (x < 0) | (x > width - 1) | (y < 0) | (y > height - 1)
+    inside = np.flatnonzero(~occluded)
+    occluded.reshape(-1)[inside] = other.hides(
+        x.reshape(-1)[inside],
+        y.reshape(-1)[inside],
+        index.reshape(-1)[inside],
+        1 / depth.reshape(-1)[inside],
     )
     flow = np.stack([x - np.arange(width), y - np.arange(height)[:, None]], 2)
-    return flow.astype(np.float32), lost
+    return flow.astype(np.float32), occluded

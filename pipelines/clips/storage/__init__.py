@@ -1,1 +1,4 @@
-"""The format of clip stores, and how they are written. `pipelines.clips.store` reads them and has the public names."""
+"""The format and the writer of clip stores.
+
+`pipelines.clips.store` has the reader and the public names.
+"""

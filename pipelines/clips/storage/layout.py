@@ -1,8 +1,8 @@
-"""The format of a clip store: what its reader and its writers agree on.
+"""The on-disk format of a clip store, shared by its reader and its writers.
 
-A store is a folder with a Parquet manifest, one row per clip, and Arrow IPC files, one record batch per frame. A file holds one
-or more whole clips. Columns hold raw array bytes, so reading a crop touches only its own pages. The metadata of a column tells
-how to decode it:
+A store is a folder with a Parquet manifest, one row per clip, and Arrow IPC files, one record batch
+per frame. A file holds one or more whole clips. Columns hold raw array bytes, so reading a crop
+touches only its own pages. The metadata of a column tells how to decode it:
 
 ============= =============================================================================
 `dtype`       the NumPy type; `bool` arrays are packed, eight values per byte
@@ -11,8 +11,8 @@ how to decode it:
 `predictor`   `differences` if 8-bit values are stored as differences, see `differences`
 ============= =============================================================================
 
-The column `<name>.shape` holds the shape of every array, so each frame can have any number of masks. The files depend on the data
-alone: they contain no time, host or path.
+The column `<name>.shape` holds the shape of every array, so each frame can have any number of
+masks. The files depend on the data alone: they contain no time, host or path.
 """
 
 from __future__ import annotations
@@ -29,7 +29,11 @@ import pyarrow.parquet as pq
 
 MANIFEST = "manifest.parquet"
 VERSION = 1
-"""Of the format. Later ones state it as `version` in the manifest's metadata. This one does not: trainings depend on the hashes of stores."""
+"""The version of the store format.
+
+Later versions state it as `version` in the manifest's metadata. Version 1 does not, because adding
+the key would change the hashes of stores, on which trainings depend.
+"""
 ABOUT = b"about"
 """The key of `Store.about` in the manifest's metadata."""
 
@@ -41,9 +45,9 @@ Frame = Mapping[str, np.ndarray]
 class ClipAttributes:
     """The properties of a clip besides its arrays.
 
-    `height` and `width` are those of its frames in pixels, also for priors of another size. `fps` is in frames per second.
-    `source` is the clip's path in its corpus. `parameters` holds the drawn degradation or the provenance of a prior (JSON
-    values).
+    `height` and `width` are those of its frames in pixels, also for priors of another size. `fps`
+    is in frames per second. `source` is the clip's path in its corpus. `parameters` holds the drawn
+    degradation or the provenance of a prior (JSON values).
     """
 
     split: str
@@ -56,7 +60,7 @@ class ClipAttributes:
 
 @dataclass(frozen=True)
 class Clip:
-    """A row of the manifest: a clip of `frames` frames that begins at batch `first` of the shard `file`."""
+    """A manifest row: a clip of `frames` frames, from record batch `first` of the shard `file`."""
 
     name: str
     frames: int
@@ -69,7 +73,8 @@ class Clip:
 def differences(array: np.ndarray) -> np.ndarray:
     """Differences of 8-bit values along the first axis, then along the second, modulo 256.
 
-    These are PNG's filters Up and Sub in sequence (W3C 2025, Sec. 9.2). They halve the compressed size.
+    These are PNG's filters Up and Sub in sequence (W3C 2025, Sec. 9.2). They halve the compressed
+    size.
     """
     for axis in range(min(2, array.ndim)):
         array = np.diff(array, axis=axis, prepend=np.zeros_like(array.take([0], axis)))
@@ -77,14 +82,14 @@ def differences(array: np.ndarray) -> np.ndarray:
 
 
 def sums(array: np.ndarray) -> np.ndarray:
-    """The inverse of `differences`."""
+    """Undo `differences` by cumulative sums along the first two axes, modulo 256."""
     for axis in range(min(2, array.ndim)):
         array = np.add.accumulate(array, axis=axis, dtype=np.uint8)
     return array
 
 
 def write_manifest(clips: Sequence[Clip], about: Mapping[str, object], path: Path) -> None:
-    """Write one row per clip, and the properties of the store (JSON values)."""
+    """Write the Parquet manifest: one row per clip, and `about` (JSON values) as its metadata."""
     rows = [
         {
             "clip": clip.name,
@@ -123,7 +128,10 @@ def write_manifest(clips: Sequence[Clip], about: Mapping[str, object], path: Pat
 
 
 def arrow_array(values: Sequence[object], kind: pa.DataType) -> pa.Array:
-    """`pa.array` of strings, int32 or float64 without nulls. That would import pandas, which takes longer than some stages."""
+    """Build an Arrow array of strings, int32 or float64, without nulls.
+
+    It replaces `pa.array`, which imports pandas; that import takes longer than some stages.
+    """
     if kind == pa.string():
         encoded = [str(value).encode() for value in values]
         buffers = [np.cumsum([0, *map(len, encoded)], dtype=np.int32).tobytes(), b"".join(encoded)]
@@ -135,7 +143,7 @@ def arrow_array(values: Sequence[object], kind: pa.DataType) -> pa.Array:
 
 
 def from_row(row: Mapping[str, Any]) -> Clip:
-    """The clip of a row of the manifest."""
+    """Convert a row of the manifest to a `Clip`."""
     attributes = ClipAttributes(
         row["split"],
         row["fps"],

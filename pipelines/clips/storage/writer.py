@@ -1,4 +1,4 @@
-"""Writes clip stores: every clip to a file of its own, then these files to shards with a manifest."""
+"""Writes clip stores: first one file per clip, then shards of these files and a manifest."""
 
 from __future__ import annotations
 
@@ -33,19 +33,21 @@ SHARD_BYTES = 256 * 2**20
 _CODEC, _LEVEL = "zstd", 1  # higher levels save 10% and take several times as long
 
 Shards = Mapping[Path, Sequence[Path]]
-"""Shards to write, each with the files of its clips in order."""
+"""Maps each shard to be written to the files of its clips, in order."""
 
 
 class ClipWriter:
     """Writes one clip to `<folder>/<clip>.arrow`, and its manifest row beside it.
 
-    The files appear when `finish` is called. If the context ends without it, the partial file is removed.
+    The files appear when `finish` is called. If the context ends without it, the partial file is
+    removed.
 
     Args:
         folder: collects finished clips until `assemble`.
         name: the clip's name; any text, quoted for the file system.
-        scales: for columns of real values, the step of their `int16` representation.
-        compress: compress frames without loss; for clips that are read in whole frames, not in crops.
+        scales: for columns of real values, the quantisation step of their `int16` representation.
+        compress: compress frames without loss; for clips that are read in whole frames, not in
+            crops.
     """
 
     def __init__(
@@ -156,7 +158,8 @@ class ClipWriter:
             if not np.all(np.abs(steps) <= 32767):
                 limit = 32767 * self._scales[name]
                 raise VSRError(
-                    f"clip {self.name!r} frame {self.frames}: {name} is not within ±{limit:g}, its column's range: "
+                    f"clip {self.name!r} frame {self.frames}: "
+                    f"{name} is not within ±{limit:g}, its column's range: "
                     "use smaller frames, or leave the clip out."
                 )
             array = steps.astype("<i2")
@@ -166,7 +169,7 @@ class ClipWriter:
 
 
 def part_path(folder: Path, name: str) -> Path:
-    """The path of a finished clip, for any name inside `folder`."""
+    """The path of a clip's Arrow file in `folder`. The name is escaped, so it stays inside."""
     return folder / f"{file_name(name)}.arrow"
 
 
@@ -185,19 +188,21 @@ def finished(folder: Path, name: str) -> Clip | None:
 
 
 def move(source: Path, target: Path, name: str) -> None:
-    """Move a finished clip to another folder of the same file system. Its row goes last, since that marks it as finished."""
+    """Move a finished clip to another folder of the same file system.
+
+    Its manifest row (the JSON file) is moved last, since that marks the clip as finished.
+    """
     stem = file_name(name)
     for file in (f"{stem}.arrow", f"{stem}.json"):
         os.replace(os.path.join(source, file), os.path.join(target, file))
 
 
 def join(shards: Shards) -> None:
-    """Write shards, one after the other."""
+    """Write each shard by concatenating the Arrow files of its clips."""
     for target, paths in shards.items():
         with _new_file(target, _schema(paths[0])) as writer:
-            for (
-                path
-            ) in paths:  # one open file at a time, because there may be thousands of small clips
+            # Open one file at a time, because there may be thousands of small clips.
+            for path in paths:
                 with pa.memory_map(str(path)) as source:
                     reader = pa.ipc.open_file(source)
                     for index in range(reader.num_record_batches):
@@ -256,7 +261,11 @@ def _binary(raw: np.ndarray) -> pa.Array:
 
 
 def _shards(folder: Path, names: Iterable[str]) -> Iterator[list[tuple[Clip, Path]]]:
-    """Group clips and their files into shards: by size, and by schema, since an Arrow file has only one."""
+    """Group finished clips and their files into shards of at most `SHARD_BYTES`.
+
+    A larger clip gets a shard of its own. A change of schema also starts a new shard, since an
+    Arrow file has only one.
+    """
     shard: list[tuple[Clip, Path]] = []
     size, shard_schema = 0, None
     for name in names:
@@ -264,12 +273,12 @@ def _shards(folder: Path, names: Iterable[str]) -> Iterator[list[tuple[Clip, Pat
         if clip is None:
             raise VSRError(f"clip {name!r} is not finished in {folder}: run the stage again.")
         path = part_path(folder, name)
-        bytes_, schema = path.stat().st_size, _schema(path)
-        if shard and (size + bytes_ > SHARD_BYTES or schema != shard_schema):
+        clip_size, schema = path.stat().st_size, _schema(path)
+        if shard and (size + clip_size > SHARD_BYTES or schema != shard_schema):
             yield shard
             shard, size = [], 0
         shard.append((clip, path))
-        size, shard_schema = size + bytes_, schema
+        size, shard_schema = size + clip_size, schema
     if shard:
         yield shard
 

@@ -1,1 +1,1 @@
-"""Workspaces, the folders that `dvc repro` runs in, and the studies that fill their params.yaml."""
+"""Creates workspaces, the folders that `dvc repro` runs in, and adds studies to them."""

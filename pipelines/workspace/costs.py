@@ -1,4 +1,4 @@
-"""What the comparison of a params.yaml needs and costs."""
+"""Counts the stages and training work of a params.yaml, and lists the downloads that it needs."""
 
 from __future__ import annotations
 
@@ -12,15 +12,14 @@ _EXTRAS = {
     "pipeline": "diffusion",
     "image": "image",
 }
-"""The extra of the package that a network needs, by the first word of its name."""
+"""The pip extra that a network needs, keyed by the first word of the network's name."""
 
 
 def stages(loaded: Params) -> int:
-    """The number of stages of dvc.yaml."""
+    """Count the stages that dvc.yaml expands to with these params."""
     once = len(("code", "check", "scratch", "report"))
-    of_corpora = len(loaded.corpora) * (
-        3 + len(loaded.degradations)
-    )  # ingest, given, in_step, degrade
+    # ingest, given, in_step, degrade
+    of_corpora = len(loaded.corpora) * (3 + len(loaded.degradations))
     of_entries = (
         len(loaded.masks)
         + len(loaded.flows)
@@ -28,16 +27,15 @@ def stages(loaded: Params) -> int:
         + len(loaded.joins)
         + len(loaded.latents)
     )
-    of_tests = len(loaded.tests.corpora) * (
-        1 + 2 * len(loaded.tests.degradations)
-    )  # measure, restore, score
-    return (
-        once + of_corpora + of_entries + len(loaded.tested) * (2 + of_tests) - len(loaded.externals)
-    )  # guide; train or adopt
+    # measure, restore, score
+    of_tests = len(loaded.tests.corpora) * (1 + 2 * len(loaded.tests.degradations))
+    # Each method also has a guide and, unless it is external, a train or adopt stage.
+    of_methods = len(loaded.tested) * (2 + of_tests) - len(loaded.externals)
+    return once + of_corpora + of_entries + of_methods
 
 
 def trainings(loaded: Params) -> list[params.Schedule]:
-    """The schedules of all that is trained."""
+    """The training schedules of all initial checkpoints and experiments that have one."""
     profiles = [loaded.methods[each.method][each.profile] for each in loaded.experiments.values()]
     schedules = [start.training for start in loaded.starts.values()] + [
         profile.training for profile in profiles
@@ -46,7 +44,10 @@ def trainings(loaded: Params) -> list[params.Schedule]:
 
 
 def pixels(loaded: Params) -> dict[str, float]:
-    """The pixels that each stage that trains sees in all, as a measure of its work."""
+    """Estimate the work of each training stage as the pixels that it sees, keyed by stage name.
+
+    The estimate is iterations × batch size × clip length × crop size².
+    """
     schedules: dict[str, params.Schedule | None] = {
         f"start@{name}": start.training for name, start in loaded.starts.items()
     }
@@ -55,14 +56,14 @@ def pixels(loaded: Params) -> dict[str, float]:
         for name, each in loaded.experiments.items()
     }
     return {
-        stage: one.iterations * one.batch * one.clip_length * one.crop**2
-        for stage, one in schedules.items()
-        if one
+        stage: schedule.iterations * schedule.batch * schedule.clip_length * schedule.crop**2
+        for stage, schedule in schedules.items()
+        if schedule
     }
 
 
 def footage(loaded: Params) -> list[str]:
-    """The corpora that the user has to bring, with their places."""
+    """The corpora whose footage the user must supply, each as "NAME in SOURCE"."""
     return [
         f"{name} in {corpus.source}"
         for name, corpus in loaded.corpora.items()
@@ -87,7 +88,7 @@ def weights(loaded: Params) -> list[str]:
 
 
 def extras(loaded: Params) -> list[str]:
-    """The extras of the package that its networks need."""
+    """The sorted pip extras, such as `diffusion`, that the networks in these params need."""
     methods: list[params.MethodProfile] = [*loaded.baselines.values(), *loaded.experiments.values()]
     networks = [
         *(each.method for each in methods),

@@ -1,4 +1,4 @@
-"""Makes a workspace: its files, and the repositories of git and DVC."""
+"""Creates a workspace: its files and its git and DVC repositories."""
 
 from __future__ import annotations
 
@@ -23,31 +23,32 @@ _RESERVED = (
     "results",
     "report",
 )
-"""What a new workspace would overwrite."""
+"""Paths that must not exist yet, because a new workspace would overwrite them."""
 
 
 def params_of(names: Iterable[str]) -> studies.Merged:
-    """A params.yaml with these studies and nothing else. Raises as `studies.merge`."""
+    """Build a params.yaml that contains only the named studies. Raises like `studies.merge`."""
     return studies.merge(Path(__file__).with_name("empty.yaml").read_text(encoding="utf-8"), names)
 
 
 def create(root: Path, params: str, replaced: Mapping[Path, str] | None = None) -> None:
-    """Make a workspace in a folder, which may exist and contain other files.
+    """Create a workspace in a folder, which may already exist and contain other files.
 
     Args:
         root: the folder.
         params: the text of its params.yaml.
-        replaced: texts in place of shipped files, by their paths within the workspace.
+        replaced: texts to write instead of the shipped files, keyed by path in the workspace.
 
     Raises:
-        VSRError: the folder has files of a workspace's names, or git or DVC fails. All that was made is removed again.
+        VSRError: existing files would be overwritten, or git or DVC fails. Everything created so
+            far is removed.
     """
     if root.exists() and not root.is_dir():
         raise VSRError(f"{root} is a file: name a folder for the workspace.")
     if taken := [name for name in _RESERVED if (root / name).exists()]:
         raise VSRError(
-            f"{root} already has {' and '.join(taken)}, which a workspace would overwrite: choose another folder, or if it is a workspace, "
-            "run `vsr add` or `vsr migrate` in it."
+            f"{root} already has {' and '.join(taken)}, which a workspace would overwrite: "
+            "choose another folder, or if it is a workspace, run `vsr add` or `vsr migrate` in it."
         )
     texts = {**templates.files(root), **(replaced or {}), Path("params.yaml"): params}
     with ExitStack() as undo:
@@ -57,9 +58,8 @@ def create(root: Path, params: str, replaced: Mapping[Path, str] | None = None) 
             if not path.exists():
                 undo.callback(_remove, path)
         root.mkdir(parents=True, exist_ok=True)
-        new = {
-            file for file in texts if not (root / file).exists()
-        }  # before `dvc init` writes some of them
+        # Listed now, because `dvc init` writes some of these files.
+        new = {file for file in texts if not (root / file).exists()}
         _repositories(root)
         for file, text in texts.items():
             (root / file).parent.mkdir(exist_ok=True)
@@ -71,7 +71,9 @@ def create(root: Path, params: str, replaced: Mapping[Path, str] | None = None) 
 
 
 def commit(root: Path) -> None:
-    """Make the first commit, which `vsr submit` and `dvc exp` need, unless the repository has one. Only the files of the workspace go in.
+    """Commit the workspace's own files if the git repository has no commit yet.
+
+    `vsr submit` and `dvc exp` need a commit. Other files in the folder are not added.
 
     Raises:
         VSRError: git fails.
@@ -80,10 +82,10 @@ def commit(root: Path) -> None:
         ["git", "rev-parse", "--verify", "--quiet", "HEAD"], cwd=root, capture_output=True
     ).returncode:
         return
-    named = not subprocess.run(
+    has_identity = not subprocess.run(
         ["git", "var", "GIT_COMMITTER_IDENT"], cwd=root, capture_output=True
     ).returncode
-    identity = () if named else ("-c", "user.name=vsr", "-c", "user.email=vsr@localhost")
+    identity = () if has_identity else ("-c", "user.name=vsr", "-c", "user.email=vsr@localhost")
     files = [*map(str, templates.files(root)), "params.yaml", ".dvc/.gitignore"]
     _run(root, "git", "add", "--force", "--", *files)
     _run(
@@ -100,7 +102,9 @@ def commit(root: Path) -> None:
 
 
 def ensure_repository(root: Path) -> None:
-    """Give a workspace that came without git, as from a ZIP file, the repository that DVC needs.
+    """Run `git init` unless the workspace is inside a git repository, which DVC needs.
+
+    A workspace that was unpacked from a ZIP file has none.
 
     Raises:
         VSRError: git is missing or fails.
@@ -111,17 +115,20 @@ def ensure_repository(root: Path) -> None:
 
 
 def add_lines(path: Path, text: str) -> None:
-    """Append the lines of a text that a file lacks."""
-    there = path.read_bytes().splitlines()
+    """Append to a file those lines of `text` that it does not contain yet."""
+    existing = path.read_bytes().splitlines()
     with path.open("ab") as file:
         file.write(
-            b"".join(b"\n" + line for line in text.encode().splitlines() if line not in there)
+            b"".join(b"\n" + line for line in text.encode().splitlines() if line not in existing)
             + b"\n"
         )
 
 
 def _repositories(root: Path) -> None:
-    """Run `git init` and `dvc init`, where they have not run. A workspace inside another repository gets its own."""
+    """Run `git init` and `dvc init` in `root`, unless it already has `.git` or `.dvc`.
+
+    A workspace inside another repository gets its own.
+    """
     if not (root / ".git").exists():
         _run(root, "git", "init", "--quiet")
     if not (root / ".dvc").exists():
@@ -130,7 +137,7 @@ def _repositories(root: Path) -> None:
 
 def _run(root: Path, *command: str) -> None:
     try:
-        done = subprocess.run(
+        process = subprocess.run(
             command,
             cwd=root,
             capture_output=True,
@@ -139,10 +146,11 @@ def _run(root: Path, *command: str) -> None:
         )
     except FileNotFoundError as error:
         raise VSRError("git is not installed, but DVC needs it: install git.") from error
-    if done.returncode:
+    if process.returncode:
         program = "git" if command[0] == "git" else "DVC"
         raise VSRError(
-            f"{program} failed in {root} ({' '.join(done.stderr.split())[:300]}): correct that, and run the command again."
+            f"{program} failed in {root} ({' '.join(process.stderr.split())[:300]}): correct that, "
+            "and run the command again."
         )
 
 

@@ -1,4 +1,7 @@
-"""Studies: shipped fragments of params.yaml, each with all that one comparison needs. The first line of a study is a comment, its title."""
+"""Studies: shipped fragments of params.yaml, each defining one complete comparison.
+
+The first line of a study's file is a comment with its title.
+"""
 
 from __future__ import annotations
 
@@ -16,10 +19,10 @@ from pipelines.support.errors import VSRError
 from pipelines.workspace import yaml_editor
 
 STARTER = "starter"
-"""The study of a new workspace for which none is named."""
+"""The study that a new workspace gets by default."""
 
 SYSTEMS = "systems"
-"""The study that is the shipped params.yaml."""
+"""The name under which the shipped params.yaml is offered as a study."""
 
 _MAPS = (
     *(
@@ -45,7 +48,7 @@ _OF_SUITES = ("methods", "corpora", "degradations")
 
 @dataclass(frozen=True)
 class Study:
-    """A study with the text of its file, and what that says."""
+    """A shipped study: its name, the text of its YAML file, and the parsed content (`tree`)."""
 
     name: str
     text: str
@@ -57,20 +60,24 @@ class Study:
 
     @property
     def embedded(self) -> bool:
-        """Whether it needs no footage."""
+        """Whether all its corpora are synthetic, so that the user need not supply footage."""
         return all(
             corpus["kind"] in ("parallax", "collage") for corpus in self.tree["corpora"].values()
         )
 
     @property
     def names(self) -> set[str]:
-        """All that it defines."""
+        """The names of all entries that the study defines: corpora, methods, suites and so on."""
         return {name for keys in (*_MAPS, *_LISTS) for name in _at(self.tree, keys)}
 
 
 @dataclass
 class Merged:
-    """The text of params.yaml with studies: what was `added`, and what was `kept` although a study has it otherwise, as `map.name`."""
+    """The result of merging studies into a params.yaml.
+
+    `text` is the new file. `added` lists the new entries, and `kept` the existing entries that were
+    left unchanged although a study defines them differently, both as `section.name`.
+    """
 
     text: str
     added: list[str] = field(default_factory=list)
@@ -79,7 +86,7 @@ class Merged:
 
 @cache
 def shipped() -> dict[str, Study]:
-    """All studies by name."""
+    """All shipped studies, keyed by name."""
     files = {file.stem: file for file in (checkout.SHIPPED / "studies").glob("*.yaml")} | {
         SYSTEMS: checkout.SHIPPED / "params.yaml"
     }
@@ -90,28 +97,34 @@ def shipped() -> dict[str, Study]:
 
 
 def providing(names: Iterable[str], suites: Iterable[str] = ()) -> list[str]:
-    """Few and small studies on the embedded corpus that together define these methods, degradations or other entries, and these suites.
-    Names that none of them defines are left out."""
-    small = sorted(
+    """Choose studies that together define the given entries and suites, and return their names.
+
+    `names` are methods, degradations or other entries of params.yaml. Only studies that need no
+    footage are considered, the smallest first. Names that none of them defines are ignored.
+    """
+    smallest_first = sorted(
         (study for study in shipped().values() if study.embedded),
         key=lambda study: len(study.names),
     )
-    chosen = [
+    selected = [
         study
         for suite in suites
-        for study in [each for each in small if suite in each.tree["suites"]][:1]
+        for study in [each for each in smallest_first if suite in each.tree["suites"]][:1]
     ]
     for name in names:
-        if not any(name in study.names for study in chosen):
-            chosen += [study for study in small if name in study.names][:1]
-    return list(dict.fromkeys(study.name for study in chosen))
+        if not any(name in study.names for study in selected):
+            selected += [study for study in smallest_first if name in study.names][:1]
+    return list(dict.fromkeys(study.name for study in selected))
 
 
 def merge(text: str, names: Iterable[str]) -> Merged:
-    """Add the entries of studies to the text of a params.yaml. An entry that is there stays as it is, except that lists of a suite grow.
+    """Add the entries of the named studies to the text of a params.yaml.
+
+    Existing entries stay unchanged, except that a suite gains the study's methods, corpora and
+    degradations.
 
     Raises:
-        VSRError: there is no such study, or see `editing`.
+        VSRError: there is no such study, or `yaml_editor` cannot extend the text.
     """
     merged = Merged(text)
     for study in [params.entry("study", shipped(), name) for name in names]:
@@ -119,8 +132,8 @@ def merge(text: str, names: Iterable[str]) -> Merged:
         for keys in _LISTS:
             _extend(merged, keys, _at(tree, keys), _at(study.tree, keys))
         for keys, name, entry in _entries(study):
-            there = _at(tree, keys).get(name)
-            if there is None:
+            existing = _at(tree, keys).get(name)
+            if existing is None:
                 merged.text = _with_key(merged.text, keys[0])
                 merged.text = yaml_editor.with_entry(
                     merged.text, keys, yaml_editor.entry_of(study.text, (*keys, name))
@@ -128,8 +141,8 @@ def merge(text: str, names: Iterable[str]) -> Merged:
                 merged.added.append(".".join((*keys, name)))
             elif keys == ("suites",):
                 for key in _OF_SUITES:
-                    _extend(merged, (*keys, name, key), there[key], entry[key])
-            elif there != entry:
+                    _extend(merged, (*keys, name, key), existing[key], entry[key])
+            elif existing != entry:
                 merged.kept.append(".".join((*keys, name)))
     return merged
 
@@ -138,7 +151,7 @@ def add(root: Path, names: Collection[str]) -> Merged:
     """Merge studies into the params.yaml of a workspace.
 
     Raises:
-        VSRError: params.yaml is invalid or would become so, or as `merge`. Nothing has changed.
+        VSRError: params.yaml is or would become invalid, or `merge` fails. The file is unchanged.
     """
     path = root / "params.yaml"
     params.load(path)
@@ -148,14 +161,15 @@ def add(root: Path, names: Collection[str]) -> Merged:
             yaml_editor.save(root, {Path(path.name): merged.text})
         except VSRError as error:
             raise VSRError(
-                f"{' and '.join(names)} cannot be added to this workspace ({str(error).rstrip('.')}): correct that, or make a workspace "
+                f"{' and '.join(names)} cannot be added to this workspace "
+                f"({str(error).rstrip('.')}): correct that, or make a workspace "
                 f"of its own with `vsr init DIR --study {' --study '.join(names)}`."
             ) from error
     return merged
 
 
 def _with_key(text: str, key: str) -> str:
-    """The text with a map that params.yaml need not have."""
+    """Append `key: {}` to a YAML text that lacks this optional top-level section."""
     return text if key in yaml.load(text, yaml.CSafeLoader) else f"{text.rstrip()}\n\n{key}: {{}}\n"
 
 
@@ -164,15 +178,15 @@ def _entries(study: Study) -> Iterator[tuple[tuple[str, ...], str, Any]]:
 
 
 def _extend(
-    merged: Merged, keys: tuple[str, ...], there: Collection[str], wanted: Iterable[str]
+    merged: Merged, keys: tuple[str, ...], existing: Collection[str], wanted: Iterable[str]
 ) -> None:
-    if new := [name for name in wanted if name not in there]:
+    if new := [name for name in wanted if name not in existing]:
         merged.text = yaml_editor.with_items(merged.text, keys, new)
         merged.added += [".".join((*keys, name)) for name in new]
 
 
 def _at(tree: Any, keys: tuple[str, ...]) -> Any:
-    """The value at these keys; empty if there is none."""
+    """The value at a path of keys in nested dicts, or {} if it is missing."""
     for key in keys:
         tree = tree.get(key) or {}
     return tree

@@ -1,4 +1,4 @@
-"""The files that every workspace has besides params.yaml, made of the shipped ones."""
+"""The files of a new workspace other than params.yaml, derived from the shipped ones."""
 
 from __future__ import annotations
 
@@ -10,13 +10,22 @@ from pipelines.support import checkout
 _CODE_IN_CHECKOUT = (
     "    deps:\n      - models\n      - networks\n      - pipelines\n      - stages\n"
 )
-_CODE_INSTALLED = "    always_changed: true # the installed package lies outside the workspace; unchanged fingerprints make nothing stale\n"
+_CODE_INSTALLED = (
+    "    always_changed: true # the installed package lies outside the workspace; "
+    "unchanged fingerprints make nothing stale\n"
+)
 
-_GITIGNORE = "/.venv/\n/.vsr/\n/data/\n/results/\n/report/\n/mlflow.db*\n/mlruns/\n__pycache__/\n.*.partial\n"
+_GITIGNORE = (
+    "/.venv/\n/.vsr/\n/data/\n/results/\n/report/\n/mlflow.db*\n/mlruns/\n"
+    "__pycache__/\n.*.partial\n"
+)
 
 
 def files(root: Path) -> dict[Path, str]:
-    """The texts of the files of a workspace at `root`, by their paths within it."""
+    """The text of each file of a workspace at `root` except params.yaml, keyed by relative path.
+
+    Outside a source checkout, dvc.yaml is adapted to run the installed package.
+    """
     plots = [
         path.relative_to(checkout.SHIPPED)
         for path in sorted((checkout.SHIPPED / ".dvc" / "plots").glob("*.json"))

@@ -1,6 +1,7 @@
-"""Edits YAML files as a person would: every other character stays, comments and layout included.
+"""Edits YAML text in place and preserves everything else, including comments and layout.
 
-ruamel.yaml keeps comments too, but it lays out anew every entry that spans lines, so the change would drown in the diff.
+ruamel.yaml also preserves comments, but it reformats every multi-line entry, which would bury the
+actual change in the diff.
 """
 
 from __future__ import annotations
@@ -22,16 +23,18 @@ from pipelines.support.atomic import temporary_path
 from pipelines.support.errors import VSRError
 
 Keys = Sequence[str]
-"""The keys that lead to a value; none for the whole file."""
+"""The path of keys to a value; empty for the whole file."""
 
 _MERGE = "tag:yaml.org,2002:merge"
 _INTEGER = re.compile(r"[-+]?\d+")
 _NUMBER = re.compile(r"[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?")
-"""Numbers as DVC reads them (YAML 1.2). PyYAML takes 1e-3 for text and 023 for octal."""
+"""Numbers as DVC reads them (YAML 1.2). PyYAML reads 1e-3 as a string and 023 as octal."""
 
 
 def with_entry(text: str, keys: Keys, entry: str) -> str:
-    """Add an entry, `key: value` on one or more lines without indentation, to the end of the mapping at `keys`.
+    """Return the YAML text with `entry` appended to the mapping at `keys`.
+
+    `entry` is unindented `key: value` text of one or more lines.
 
     Raises:
         VSRError: the mapping is written in a way that cannot be extended.
@@ -56,18 +59,18 @@ def with_entry(text: str, keys: Keys, entry: str) -> str:
 
 
 def with_items(text: str, keys: Keys, items: Sequence[str]) -> str:
-    """Add names to the end of the list at `keys`, except those that it has.
+    """Return the YAML text with `items` appended to the list at `keys`, except those already in it.
 
     Raises:
         VSRError: the list is written in a way that cannot be extended.
     """
     _, node = _at(text, keys)
-    there = _value(_parse(text), keys)
-    new = [item for item in items if item not in there]
+    existing = _value(_parse(text), keys)
+    new = [item for item in items if item not in existing]
     if not new:
         return text
     if not isinstance(node, yaml.SequenceNode) or not node.value:
-        edited = _replaced(text, node, flow([*there, *new]))
+        edited = _replaced(text, node, flow([*existing, *new]))
     elif node.flow_style:
         end = _end(text, node.value[-1])
         edited = f"{text[:end]}, {flow(new)[1:-1]}{text[end:]}"
@@ -83,15 +86,15 @@ def with_items(text: str, keys: Keys, items: Sequence[str]) -> str:
 
 
 def values_of(text: str) -> Any:
-    """The content of a YAML text with its aliases written out, so that no two places share a list or mapping."""
+    """Parse a YAML text, expanding aliases into copies so that no list or dict is shared."""
     return _content(yaml.compose(text, _Composer))
 
 
 def with_values(text: str, values: Mapping[str, Any]) -> str:
-    """Change a YAML text as little as possible, so that its content (`values_of`) becomes `values`.
+    """Edit a YAML text as little as possible so that it parses (`values_of`) to `values`.
 
-    A changed alias of a mapping becomes `{<<: *anchor, key: value}`. If an anchor's value changes, the entries that share it get their old
-    value written out.
+    A changed alias of a mapping becomes `{<<: *anchor, key: value}`. If an anchor's value changes,
+    its aliases are replaced by their old value.
 
     Raises:
         VSRError: the text is written in a way that cannot be edited.
@@ -106,7 +109,7 @@ def with_values(text: str, values: Mapping[str, Any]) -> str:
 
 
 def entry_of(text: str, keys: Keys) -> str:
-    """The lines of an entry of a block mapping, with its comments and without indentation."""
+    """Extract the block-mapping entry at `keys` from a YAML text, dedented, with its comments."""
     key, node = _at(text, keys)
     return textwrap.dedent(
         text[key.start_mark.index - key.start_mark.column : _line_end(text, _end(text, node))]
@@ -114,7 +117,7 @@ def entry_of(text: str, keys: Keys) -> str:
 
 
 def flow(value: object) -> str:
-    """A list or mapping as YAML on one line."""
+    """Format a list or mapping as one line of flow-style YAML."""
     return yaml.dump(
         value,
         Dumper=_Dumper,
@@ -126,7 +129,11 @@ def flow(value: object) -> str:
 
 
 def check(root: Path, texts: Mapping[Path, str]) -> params.Params:
-    """The params of a workspace if these files, by their paths within it, had these texts. Raises as `params.load`."""
+    """Validate and return the params that the workspace `root` would have with edited files.
+
+    `texts` has the new text of params.yaml or of recipe files, keyed by relative path. The
+    workspace is not changed. Raises like `params.load`.
+    """
     with tempfile.TemporaryDirectory(prefix="vsr-params-") as folder:
         for file in (Path("params.yaml"), *params.FILES.values()):
             Path(folder, file).parent.mkdir(exist_ok=True)
@@ -137,17 +144,20 @@ def check(root: Path, texts: Mapping[Path, str]) -> params.Params:
 
 
 def save(root: Path, texts: Mapping[Path, str]) -> None:
-    """Replace params.yaml or files beside it (`params.FILES`), by their paths within the workspace, in this order. They keep their line ends.
+    """Validate new texts of params.yaml or the recipe files (`params.FILES`), then write them.
+
+    `texts` is keyed by path relative to the workspace `root`. The files are replaced in that order
+    and keep their line endings.
 
     Raises:
-        VSRError: they would be invalid; nothing has changed.
+        VSRError: the params would be invalid; no file has changed.
     """
     check(root, texts)
     write(root, texts)
 
 
 def write(root: Path, texts: Mapping[Path, str]) -> None:
-    """`save` without its check."""
+    """Replace files under `root` with `texts`, keeping their line endings, without validation."""
     building = {file: temporary_path(root / file, ".new") for file in texts}
     try:
         for file, text in texts.items():
@@ -164,7 +174,7 @@ def write(root: Path, texts: Mapping[Path, str]) -> None:
 
 
 class _Dumper(yaml.SafeDumper):
-    """Writes no aliases, and quotes text that spans lines or that DVC would read as a number."""
+    """A YAML dumper that writes no aliases, and quotes multi-line and number-like strings."""
 
     def ignore_aliases(self, data: object) -> bool:
         return True
@@ -178,7 +188,11 @@ _Dumper.add_representer(str, _Dumper.represent_text)
 
 
 class _Composer(yaml.SafeLoader):
-    """Gives every node its `anchor`, and an alias a node at its own place in the text, with the anchor's node as `target`."""
+    """A YAML loader whose nodes record anchors and the positions of aliases.
+
+    Every node gets an `anchor` attribute. An alias becomes a node of its own, located where the
+    alias is written, whose `target` is the anchored node.
+    """
 
     def compose_node(self, parent: Any, index: Any) -> Any:
         event: Any = self.peek_event()
@@ -194,17 +208,19 @@ class _Composer(yaml.SafeLoader):
 
 
 class _Revision:
-    """Collects the replacements in a text that give its nodes new values. Nodes must be changed in the order of the text."""
+    """Collects the text replacements that give YAML nodes new values.
+
+    Nodes must be changed in the order in which they appear in the text.
+    """
 
     def __init__(self, text: str) -> None:
         self._text = text
         self._replacements: list[tuple[int, int, str]] = []
-        self._anchored: dict[
-            yaml.Node, Any
-        ] = {}  # the new values of the anchors that are still in the text
+        # The new values of the anchors that are still in the text.
+        self._anchored: dict[yaml.Node, Any] = {}
 
     def text(self) -> str:
-        """The text with all replacements."""
+        """The text with all collected replacements applied."""
         parts = []
         position = 0
         for start, end, new in sorted(self._replacements, key=lambda replacement: replacement[:2]):
@@ -213,7 +229,7 @@ class _Revision:
         return "".join(parts) + self._text[position:]
 
     def change(self, node: Any, new: Any) -> None:
-        """Give a node a value: by editing its parts if possible, else by writing it anew on one line."""
+        """Set a node to `new` by editing its children if possible, else by rewriting it inline."""
         if node.tag == "alias":
             done = self._change_alias(node, new)
         elif isinstance(node, yaml.MappingNode):
@@ -290,7 +306,8 @@ class _Revision:
         if node.anchor:
             new = f"&{node.anchor} {new}"
         elif start == node.end_mark.index or self._text.startswith("- ", start):
-            new = f" {new}"  # an empty value touches its colon, and a list may stand in the column of its key
+            # An empty value starts right after its colon, and a list may start in its key's column.
+            new = f" {new}"
         self._replacements.append((start, _end(self._text, node), new))
 
     def _indentation(self, node: Any) -> str:
@@ -298,7 +315,7 @@ class _Revision:
 
 
 def _content(node: Any) -> Any:
-    """The value of a node of `_Composer`."""
+    """Convert a node from `_Composer` to a Python value, resolving aliases and `<<` merges."""
     if node.tag == "alias":
         return _content(node.target)
     if isinstance(node, yaml.SequenceNode):
@@ -318,7 +335,7 @@ def _content(node: Any) -> Any:
 
 
 def _merged(mapping: Any) -> list[Any]:
-    """The nodes that a mapping merges by `<<`. The first one that has a key decides its value."""
+    """The nodes that a mapping merges with `<<`. If several have a key, the first one wins."""
     return [
         source for key, value in mapping.value if key.tag == _MERGE for source in _sources(value)
     ]
@@ -344,17 +361,17 @@ def _differing(new: dict[Any, Any], old: dict[Any, Any]) -> dict[Any, Any]:
 
 
 def _at(text: str, keys: Keys) -> tuple[Any, Any]:
-    """The nodes of the last key and of its value."""
+    """Find the entry at a path of keys in a YAML text, and return its key node and value node."""
     key, node = None, yaml.compose(text, _Composer)
     for name in keys:
-        found = (
+        matches = (
             [pair for pair in node.value if pair[0].value == name]
             if isinstance(node, yaml.MappingNode)
             else []
         )
-        if not found:
+        if not matches:
             raise _not_editable(keys)
-        key, node = found[0]
+        key, node = matches[0]
     return key, node
 
 
@@ -365,7 +382,10 @@ def _value(tree: Any, keys: Keys) -> Any:
 
 
 def _end(text: str, node: Any) -> int:
-    """The end of a node's text. For blocks, PyYAML's own end mark is the start of the next node."""
+    """The index in `text` at which a node ends.
+
+    PyYAML's own end mark of a block is the start of the next node.
+    """
     if isinstance(node, yaml.ScalarNode) or node.flow_style:
         return len(text[: node.end_mark.index].rstrip())
     last = node.value[-1]
@@ -377,7 +397,7 @@ def _line_end(text: str, index: int) -> int:
 
 
 def _below(text: str, index: int, column: int, lines: str) -> str:
-    """Insert lines below the one with this index."""
+    """Insert `lines`, indented to `column`, below the line that contains the character `index`."""
     end = _line_end(text, index)
     return f"{text[:end]}\n{textwrap.indent(lines, ' ' * column)}{text[end:] or chr(10)}"
 
@@ -387,7 +407,7 @@ def _replaced(text: str, node: Any, new: str) -> str:
 
 
 def _checked(text: str, edited: str, keys: Keys, new: Any) -> str:
-    """The edited text, if the value at `keys` is the old one with `new` added."""
+    """Return `edited` if its value at `keys` is that of `text` plus `new`; otherwise raise."""
     wanted = _value(_parse(text), keys)
     try:
         if _value(_parse(edited), keys) == (
@@ -401,7 +421,8 @@ def _checked(text: str, edited: str, keys: Keys, new: Any) -> str:
 
 def _not_editable(keys: Keys) -> VSRError:
     return VSRError(
-        f"params.yaml: {'.'.join(keys)!r} cannot be extended as it is written: write it out without anchors and aliases."
+        f"params.yaml: {'.'.join(keys)!r} cannot be extended as it is written: "
+        "write it out without anchors and aliases."
     )
 
 

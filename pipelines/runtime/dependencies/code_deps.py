@@ -20,7 +20,7 @@ _OF_PROFILES = (
 
 WITHOUT_EFFECT: Mapping[str, str] = {
     "models.autoencoder": _OF_NETWORKS,
-    "models.checkpoints": "in the fingerprints of all networks, and only they read or write parameters",
+    "models.checkpoints": "in every network's fingerprint; only networks load or save weights",
     "models.backbones.any_scale": _OF_NETWORKS,
     "models.common.blocks": _OF_NETWORKS,
     "models.common.deform": _OF_NETWORKS,
@@ -30,19 +30,19 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "models.backbones.online": _OF_NETWORKS,
     "models.common.registry": "in the fingerprints of all networks, and only they are registered",
     "models.spynet": _OF_NETWORKS,
-    PARALLAX: "its fingerprint is the `source` of its corpora, a dependency of ingest like any other source",
-    "pipelines.support.checkout": "says where the code lies",
+    PARALLAX: "its fingerprint is the `source` of its corpora, which ingest depends on",
+    "pipelines.support.checkout": "locates the code",
     "pipelines.support.cuda": "decides where the work runs",
-    "pipelines.support.digests": "SHA-256 has one value",
-    "pipelines.support.downloads": "what it downloads is checked",
+    "pipelines.support.digests": "every implementation of SHA-256 gives the same hash",
+    "pipelines.support.downloads": "downloaded files are verified",
     "pipelines.support.errors": "messages",
-    "pipelines.moved": "other names of the same modules",
-    "pipelines.params": "checks values that DVC tracks; no field has a default that changes a result (tested)",
+    "pipelines.moved": "aliases of moved modules",
+    "pipelines.params": "validates values that DVC tracks; no default changes a result (tested)",
     "pipelines.priors.picture": "images for MLflow",
-    "pipelines.weights.pretrained": "finds the parts of a pipeline, whose SHA-256 the networks contain",
+    "pipelines.weights.pretrained": "finds pretrained parts, whose SHA-256 the networks contain",
     "pipelines.restoring.forecast": "messages",
     "pipelines.runtime": "decides where and when the work runs",
-    "pipelines.monitoring": "progress lines, curves and images of a training, and PSNR, which has one value",
+    "pipelines.monitoring": "training progress, curves and images, and PSNR, which is standard",
     "pipelines.support.atomic": "decides when outputs are published, not what they contain",
     "pipelines.support.exits": "messages",
     "pipelines.support.cpu": "decides how threads wait for each other",
@@ -56,7 +56,7 @@ OF_STAGES: Mapping[str, Mapping[str, str]] = {
     "train": {
         DEGRADATIONS: _OF_PROFILES,
         "pipelines.clips.video": _OF_PROFILES,
-        "pipelines.weights": "finds the file of a perceptual loss by its name, which identifies one SHA-256 that the record contains",
+        "pipelines.weights": "finds a perceptual loss's weights, whose SHA-256 the record contains",
     },
     "latents": {
         DEGRADATIONS: "latents are sampled from stored LR clips",
@@ -75,7 +75,7 @@ step of the LR clips, on which restoring depends anyway."""
 
 
 def modules_of_recipe(steps: Iterable[Step]) -> frozenset[str]:
-    """The modules of a recipe's steps. They are imported by name, which `follow` cannot see."""
+    """The modules of a recipe's degradation steps, which `follow` misses as they load by name."""
     modules: set[str] = set()
     for step in steps:
         if isinstance(step, Choice):
@@ -86,7 +86,7 @@ def modules_of_recipe(steps: Iterable[Step]) -> frozenset[str]:
 
 
 def modules_of_profile(profile: Profile) -> frozenset[str]:
-    """The modules with which a profile degrades clips, in training or to adapt to a clip."""
+    """The degradation modules that a profile uses, in training or in test-time adaptation."""
     modules = {f"{DEGRADATIONS}.{name}" for name in _OF_ADAPTATION if profile.adaptation}
     if profile.training and profile.training.degradation:
         modules |= {f"{DEGRADATIONS}.recipes", *modules_of_recipe(profile.training.degradation)}
@@ -94,7 +94,7 @@ def modules_of_profile(profile: Profile) -> frozenset[str]:
 
 
 def of_modules(modules: Iterable[str], code: Path) -> dict[str, Path]:
-    """The source files of these modules and of all that they use, by module name."""
+    """The source files of these modules and of the project modules they use, by module name."""
     return dict(
         sorted(
             {item for module in modules for item in follow(module, code, WITHOUT_EFFECT).items()}
@@ -113,7 +113,10 @@ def of_parallax(code: Path) -> dict[str, Path]:
 
 
 def of_stage(name: str, code: Path) -> dict[str, Path]:
-    """The modules of a stage and the data files in their packages, by dotted name."""
+    """The source files that can change a stage's outputs, keyed by dotted name.
+
+    Data files in the packages of those modules are included.
+    """
     modules = follow(f"stages.{name}", code, {**WITHOUT_EFFECT, **OF_STAGES.get(name, {})})
     modules.pop("stages", None)  # only starts the stage
     packages = {

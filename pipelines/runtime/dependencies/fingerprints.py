@@ -25,7 +25,7 @@ STAGE = "code"
 FOLDER = Path("data/code")
 NETWORKS, STAGES, PARALLAX = FOLDER / "networks", FOLDER / "stages", FOLDER / "parallax.json"
 RECIPES, PROFILES = FOLDER / "recipes", FOLDER / "profiles"
-"""The degradation steps that a recipe uses, and those that a profile of a method uses."""
+"""Folders with the fingerprints of the degradation steps that each recipe or profile uses."""
 
 _ANALYSES = Path(".vsr/syntax.json")
 _LOCK = Path(".vsr/fingerprints.lock")
@@ -38,7 +38,7 @@ def is_fingerprint(path: Path) -> bool:
 
 
 def of(path: Path, root: Path) -> dict[str, str]:
-    """Compute the fingerprint for a path in the workspace `root`: a hash for every source file.
+    """Compute the fingerprint that belongs at `path` in the workspace `root`, as source file: hash.
 
     Raises:
         FileNotFoundError: there is no such network, stage, recipe or profile.
@@ -48,7 +48,7 @@ def of(path: Path, root: Path) -> dict[str, str]:
 
 
 def content(path: Path, root: Path) -> bytes:
-    """The bytes of a fingerprint's file; see `of`."""
+    """The JSON bytes that the fingerprint file at `path` should contain now. Raises like `of`."""
     return _encoded(of(path, root))
 
 
@@ -98,7 +98,7 @@ def _hashed(files: Mapping[str, Path], root: Path) -> dict[str, str]:
 
 
 def edited(paths: Iterable[Path], root: Path) -> list[str]:
-    """The source files that were edited after these fingerprints were written.
+    """List the source files that were edited after the fingerprints at `paths` were written.
 
     That can happen under `dvc repro --single-item`, which skips the stage `code`.
 
@@ -118,7 +118,10 @@ def edited(paths: Iterable[Path], root: Path) -> list[str]:
 
 
 def _cached(path: Path, root: Path) -> dict[str, str]:
-    """`of`, cached until one of the source files changes: a stage needs it three times."""
+    """Compute a fingerprint like `of`, cached until one of its source files changes.
+
+    A stage needs each fingerprint three times.
+    """
     with suppress(KeyError, OSError):
         contents, fingerprint = _checked[root / path]
         if all(file.read_bytes() == content for file, content in contents.items()):
@@ -136,7 +139,8 @@ def write(root: Path) -> list[Path]:
     """Update the fingerprints of a workspace, and remove those that are no longer needed.
 
     Returns:
-        The paths of those that changed, relative to the workspace. The others are not touched.
+        The paths of the fingerprints that changed, relative to the workspace. Unchanged files are
+        not rewritten.
 
     Raises:
         VSRError: params.yaml is invalid, a file is not valid Python, or one of the user's networks
@@ -144,12 +148,12 @@ def write(root: Path) -> list[Path]:
     """
     imports.recall(root / _ANALYSES)
     wanted = {path: content(path, root) for path in _paths(root)}
-    users = _degradation_modules(root)
-    shared = {
+    modules_by_path = _degradation_modules(root)
+    contents = {
         modules: _encoded(_hashed(code_deps.of_modules(modules, checkout.CODE), root))
-        for modules in set(users.values())
+        for modules in set(modules_by_path.values())
     }
-    wanted |= {path: shared[modules] for path, modules in users.items()}
+    wanted |= {path: contents[modules] for path, modules in modules_by_path.items()}
     (root / _LOCK).parent.mkdir(exist_ok=True)
     with (root / _LOCK).open("w") as lock:  # `vsr repro --dry` does not lock the workspace
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -176,7 +180,8 @@ def _paths(root: Path) -> Iterator[Path]:
     for name in own:
         if imports.file_of(f"models.{name}", checkout.CODE):
             raise VSRError(
-                f"{checkout.NETWORKS / name}.py is named like a module of vsr's `models`: give it and its network another name."
+                f"{checkout.NETWORKS / name}.py is named like a module of vsr's `models`: "
+                "give it and its network another name."
             )
     yield PARALLAX
     stages = checkout.CODE / "stages"
@@ -195,5 +200,5 @@ def _modules(folder: Path) -> list[str]:
 
 
 def _digest(file: Path) -> str:
-    """The SHA-256 of a data file, whichever line ends git gave it."""
+    """The SHA-256 of a data file, with CRLF read as LF so that git's line endings do not matter."""
     return hashlib.sha256(file.read_bytes().replace(b"\r\n", b"\n")).hexdigest()

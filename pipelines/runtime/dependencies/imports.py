@@ -1,6 +1,7 @@
 """Finds the modules of this project that a module uses, by parsing the sources.
 
-Imports by a computed name, as in `models.create`, are not found: networks have their own fingerprints (`fingerprints.py`).
+Imports by a computed name, as in `models.create`, are not found: networks have their own
+fingerprints (`fingerprints.py`).
 """
 
 from __future__ import annotations
@@ -22,19 +23,20 @@ PACKAGES = ("stages", "pipelines", "models")
 
 _ANALYSIS = Path(syntax.__file__).read_bytes()
 _analysed: dict[str, Syntax] = {}
-"""By a hash of the analysis, the module's name and its code, so that no entry can be outdated."""
+"""Cached analyses. The key hashes `syntax.py`, the module's name and its code, so none is stale."""
 _used: set[str] = set()
 
 
 def follow(
     module: str, root: Path, excluded: Collection[str] = (), own: Path | None = None
 ) -> dict[str, Path]:
-    """A module and all modules of the project that it uses, directly or indirectly, with their packages.
+    """Find the files of a module and of all project modules that it uses, directly or indirectly.
 
-    Of a package that only imports names for others, such as `pipelines.clips.video`, those modules count whose names are used.
+    Their parent packages are included. If a package only re-exports names, as
+    `pipelines.clips.video` does, only the modules behind the names in use are followed.
 
     Args:
-        module: its dotted name, e.g. `stages.train`.
+        module: the dotted name, e.g. `stages.train`.
         root: the folder with the packages.
         excluded: modules and whole packages to leave out, with their imports.
         own: a folder with further modules of `models`, the user's own networks.
@@ -48,7 +50,7 @@ def follow(
     """
     if file_of(module, root, own) is None:
         raise FileNotFoundError(f"{root} has no module {module}")
-    found: dict[str, Path] = {}
+    files: dict[str, Path] = {}
     exports: dict[str, dict[str, str]] = {}
     seen: set[str] = set()
     queue = [f"{module}.{ALL}"]
@@ -64,17 +66,21 @@ def follow(
                 if last in (alias, ALL)
             )
             if (file := file_of(name, root, own)) and not within(name, excluded):
-                found[name] = file
+                files[name] = file
                 code = analyse(name, file)
                 if code.exports is None:
                     queue.extend([*code.imports, *code.uses])
                 else:
                     exports[name] = code.exports
-    return dict(sorted(found.items()))
+    return dict(sorted(files.items()))
 
 
 def file_of(module: str, root: Path, own: Path | None = None) -> Path | None:
-    """The file of a module of this project, None for any other name. See `follow`."""
+    """The source file of a project module, or None if the dotted name is not such a module.
+
+    `root` contains the project's packages. `own` is the folder of the user's networks, which count
+    as modules of `models`.
+    """
     top, *rest = module.split(".")
     if top not in PACKAGES:
         return None
@@ -92,7 +98,7 @@ def file_of(module: str, root: Path, own: Path | None = None) -> Path | None:
 
 
 def with_packages(module: str) -> Iterator[str]:
-    """`a`, `a.b` and `a.b.c` for `a.b.c`: importing a module imports its packages."""
+    """Yield a dotted name's parent packages, then the name itself: `a`, `a.b`, `a.b.c`."""
     parts = module.split(".")
     return (".".join(parts[:count]) for count in range(1, len(parts) + 1))
 
@@ -103,15 +109,15 @@ def within(module: str, packages: Collection[str]) -> bool:
 
 
 def imported(module: str, file: Path) -> frozenset[str]:
-    """The dotted names that a file imports, see `Syntax`."""
+    """The dotted names that a module's file imports; `from a import b` gives `a` and `a.b`."""
     return frozenset(analyse(module, file).imports)
 
 
 def analyse(module: str, file: Path) -> Syntax:
-    """The syntax of a module's file as it is now.
+    """Return the code hash and imports of a module's file, cached by the file's content.
 
     Raises:
-        VSRError: it is not valid Python.
+        VSRError: the file is not valid Python.
     """
     code = file.read_bytes()
     key = hashlib.sha256(
@@ -122,14 +128,15 @@ def analyse(module: str, file: Path) -> Syntax:
             _analysed[key] = syntax.read(code, module, file.name == "__init__.py")
         except (SyntaxError, ValueError) as error:
             raise VSRError(
-                f"{file} is not valid Python ({str(error).replace('<unknown>, ', '')}): correct that line."
+                f"{file} is not valid Python ({str(error).replace('<unknown>, ', '')}): "
+                "correct that line."
             ) from error
     _used.add(key)
     return _analysed[key]
 
 
 def recall(path: Path) -> None:
-    """Take over the analyses that `remember` saved, if the file can be read: they only save time."""
+    """Load the cache of file analyses that `remember` saved. An unreadable file is ignored."""
     with suppress(OSError, ValueError, TypeError, AttributeError):
         _analysed.update(
             {key: Syntax(*fields) for key, fields in json.loads(path.read_text()).items()}
@@ -137,6 +144,6 @@ def recall(path: Path) -> None:
 
 
 def remember(path: Path) -> None:
-    """Save the analyses that this process has used."""
+    """Save the file analyses that this process has used as JSON, for `recall` to load."""
     path.parent.mkdir(exist_ok=True)
     atomic.write(path, json.dumps({key: _analysed[key] for key in sorted(_used)}).encode())

@@ -1,4 +1,4 @@
-"""What a Python file does and what it uses, read from its syntax tree without running it.
+"""Hashes a Python file's code and lists its imports from its syntax tree, without running it.
 
 Imports inside functions count, since workers run them; imports under `TYPE_CHECKING` do not.
 """
@@ -11,20 +11,24 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 ALL = "*"
-"""Ends a dotted name that is used as a whole."""
+"""The last part of a dotted name whose members may all be used, as in `a.b.*`."""
 
 _BLOCKS = ("body", "orelse", "handlers", "finalbody", "cases")
 """Attributes of syntax nodes that contain statements."""
 
 
 class Syntax(NamedTuple):
-    """A Python file.
+    """The result of analysing a Python file: a hash of its code, and the names that it imports.
 
     Args:
-        digest: SHA-256 of its code without comments, docstrings and layout, the same in every version of Python; empty if it has no code.
-        imports: the dotted names that it imports. `from a import b` gives `a` and `a.b`, whether or not `b` is a module.
-        uses: what it takes of them: `a.b.c.*` for `b.c`, and `a.b.*` if it passes `b` on.
-        exports: of a package that only imports names and lists them in `__all__`, where each of them comes from; otherwise None.
+        digest: SHA-256 of its code without comments, docstrings and layout, the same in every
+            version of Python; empty if it has no code.
+        imports: the dotted names that it imports. `from a import b` gives `a` and `a.b`, whether or
+            not `b` is a module.
+        uses: the imported names that it accesses. After `from a import b`, the expression `b.c`
+            gives `a.b.c.*`, and a bare `b` gives `a.b.*`.
+        exports: for a package that only re-exports names in `__all__`, the dotted origin of each
+            name; otherwise None.
     """
 
     digest: str
@@ -34,10 +38,10 @@ class Syntax(NamedTuple):
 
 
 def read(code: bytes, module: str, is_package: bool) -> Syntax:
-    """Analyse the code of a module with this dotted name.
+    """Parse the source of the module named `module`, and return its code hash and imports.
 
     Raises:
-        SyntaxError: it is not Python.
+        SyntaxError: the source is not valid Python.
     """
     tree = ast.parse(code)
     bound = list(_bindings(tree, module if is_package else module.rpartition(".")[0]))
@@ -65,7 +69,7 @@ def read(code: bytes, module: str, is_package: bool) -> Syntax:
 
 
 def _bindings(tree: ast.AST, package: str) -> Iterator[tuple[str, str, list[str]]]:
-    """For every import: the name that it binds, what that stands for, and the dotted names that it imports."""
+    """Yield (local name, its dotted target, the dotted names imported) for every imported name."""
     for node in _statements(tree):
         if isinstance(node, ast.Import):
             for alias in node.names:
@@ -98,7 +102,7 @@ def _for_type_checkers(test: ast.expr) -> bool:
 
 
 def _chains(tree: ast.AST) -> Iterator[tuple[str, ...]]:
-    """Every name with the attributes that follow it: (a, b, c) for `a.b.c`."""
+    """Yield every variable in a syntax tree with its attribute accesses: (a, b, c) for `a.b.c`."""
     queue: list[tuple[ast.AST, tuple[str, ...]]] = [(tree, ())]
     while queue:
         node, tail = queue.pop()
@@ -115,7 +119,7 @@ def _lists_exports(statement: ast.stmt) -> bool:
 
 
 def _is_prose(node: object) -> bool:
-    """Whether a node is a text that stands alone, such as a docstring."""
+    """Whether a syntax node is a bare string statement, such as a docstring."""
     return (
         isinstance(node, ast.Expr)
         and isinstance(node.value, ast.Constant)
@@ -124,7 +128,11 @@ def _is_prose(node: object) -> bool:
 
 
 def _canonical(node: object) -> str:
-    """A syntax tree as text. Unlike `ast.dump`, it omits empty fields and empty parts of f-strings, in which versions of Python differ."""
+    """Serialise a syntax tree without its docstrings, identically in every Python version.
+
+    Unlike `ast.dump`, this omits empty fields and empty parts of f-strings, in which versions
+    differ.
+    """
     if isinstance(node, ast.Constant):
         return ascii(node.value)
     if isinstance(node, list):
@@ -140,5 +148,6 @@ def _canonical(node: object) -> str:
         fields = (
             (name, _canonical(value)) for name, value in ast.iter_fields(node) if value is not None
         )
-        return f"{type(node).__name__}({';'.join(f'{name}=[{text}]' for name, text in fields if text)})"
+        joined = ";".join(f"{name}=[{text}]" for name, text in fields if text)
+        return f"{type(node).__name__}({joined})"
     return ascii(node)

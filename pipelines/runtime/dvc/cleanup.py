@@ -11,7 +11,7 @@ from pipelines.runtime.dvc import lineage
 
 @dataclass(frozen=True)
 class Removed:
-    """A removed work folder: its run key, its stage and its size in bytes."""
+    """A deleted work folder: its run key, the name of its stage and its size in bytes."""
 
     key: str
     stage: str
@@ -19,10 +19,10 @@ class Removed:
 
 
 def clean(root: Path) -> list[Removed]:
-    """Remove the work folders whose run key is outdated, because the inputs of their stage have changed.
+    """Delete the work folders whose run key is outdated because their stage's inputs have changed.
 
-    A stage with missing dependencies has no run key yet, so its folders stay. As long as there is such a stage, folders of unknown
-    stages stay too.
+    A stage with missing dependencies has no run key yet, so its folders are kept. While there is
+    such a stage, folders that do not record their stage are kept too.
     """
     work = root / ".vsr" / "work"
     if not work.is_dir():

@@ -1,7 +1,8 @@
-"""What `vsr repro` shows while stages run: a table that is redrawn on a terminal, otherwise a line now and then.
+"""The progress display of `vsr repro`: a live table on a terminal, plain lines elsewhere.
 
-Stages report progress in the lines that they print (`progress.py`, `monitoring/progress.py`). The display shows the last progress line of
-each running stage, and the last line of all as its result. All other lines are printed as they arrive.
+Stages report progress in the lines that they print (`support/progress.py`,
+`monitoring/progress.py`). The display shows the latest progress line of each running stage, and a
+stage's final line as its result. All other lines are passed through.
 """
 
 from __future__ import annotations
@@ -27,20 +28,20 @@ from pipelines.support.progress import format_clock
 SUMMARY_SECONDS = 60.0
 """Seconds between the summaries of `LineDisplay`."""
 CACHED = " is cached - skipping run"
-"""What DVC prints if it restores the outputs of an earlier run; this time does not count as the stage's."""
+"""DVC's message when it restores a stage from its run cache. Such a run is not timed."""
 _PROGRESS = re.compile(r"(?:^|: )(?:step )?(\d+)/(\d+)(?: clips,|  loss)")
 _TIME_LEFT = re.compile(r"  (\d+):(\d\d) left$")
 
 
 def progress_of(line: str) -> float | None:
-    """The progress that a line reports, from 0 to 1; None for any other line."""
-    found = _PROGRESS.search(line)
-    return int(found[1]) / max(1, int(found[2])) if found else None
+    """Parse a stage's output line for its progress from 0 to 1; None if it reports none."""
+    match = _PROGRESS.search(line)
+    return int(match[1]) / max(1, int(match[2])) if match else None
 
 
 @dataclass
 class RunningStage:
-    """A stage that runs. Times are in seconds of one clock.
+    """The state of a running stage. Times are readings of the display's clock, in seconds.
 
     Args:
         began: when it started.
@@ -55,7 +56,7 @@ class RunningStage:
     last_line: str = ""
 
     def update(self, line: str, now: float) -> None:
-        """Take over what a line reports."""
+        """Record an output line, and the progress and remaining time that it reports, if any."""
         self.last_line = line
         if (progress := progress_of(line)) is not None:
             self.progress = progress
@@ -63,7 +64,10 @@ class RunningStage:
             self.ends = now + 60 * int(left[1]) + int(left[2])
 
     def remaining(self, now: float, expected: float | None) -> float | None:
-        """Seconds left, by the stage's own estimate, else from its progress, else from the expected duration; None if unknown."""
+        """Estimate the seconds left, or return None if nothing is known.
+
+        Uses the stage's own estimate, else its progress, else its `expected` total duration.
+        """
         elapsed = now - self.began
         if self.ends is not None:
             return max(0.0, self.ends - now)
@@ -76,12 +80,12 @@ class LineDisplay:
     """Prints a line when a stage starts or ends, and a summary every minute.
 
     Args:
-        graph: all stages.
-        todo: those that will run.
-        times: of earlier runs; new ones are recorded.
+        graph: the dependencies of every stage.
+        todo: the stages that will run.
+        times: the durations of earlier runs; new durations are recorded in it.
         jobs: how many stages run at a time.
-        out: standard output by default.
-        clock: returns seconds.
+        out: the stream to print to; standard output by default.
+        clock: returns the current time in seconds.
     """
 
     def __init__(
@@ -93,19 +97,15 @@ class LineDisplay:
         out: TextIO | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._graph, self._times, self._jobs, self._out, self._clock = (
-            graph,
-            times,
-            jobs,
-            out,
-            clock,
-        )
-        self._todo, self._waiting, self._count, self._failed = (
-            frozenset(todo),
-            set(todo),
-            len(todo),
-            0,
-        )
+        self._graph = graph
+        self._times = times
+        self._jobs = jobs
+        self._out = out
+        self._clock = clock
+        self._todo = frozenset(todo)
+        self._waiting = set(todo)
+        self._count = len(todo)
+        self._failed = 0
         self._expected = times.expected(todo)
         self._running: dict[str, RunningStage] = {}
         self._lock = threading.Lock()  # the output of each stage is read by its own thread
@@ -123,28 +123,27 @@ class LineDisplay:
         pass
 
     def start(self, stage: str) -> None:
-        """A stage starts."""
+        """Mark a stage as running, and show that it has started."""
         with self._lock:
             self._waiting.discard(stage)
             self._running[stage] = RunningStage(self._clock())
             self._show_start(stage)
 
     def line(self, stage: str, line: str) -> None:
-        """A running stage has printed a line."""
+        """Record a stage's output line, and print its previous line unless that was progress."""
         with self._lock:
             self._print_last_line(stage)
             self._running[stage].update(line, self._clock())
 
     def end(self, stage: str, succeeded: bool) -> None:
-        """A stage has ended."""
+        """Show that a stage has ended, and record its duration if it ran successfully."""
         with self._lock:
             row = self._running[stage]
             seconds = self._clock() - row.began
             if succeeded and CACHED not in row.last_line:
                 self._times.record(stage, seconds)
-                self._expected = self._times.expected(
-                    self._todo
-                )  # now also of other stages of its kind
+                # The new duration also changes the estimates for other stages of this kind.
+                self._expected = self._times.expected(self._todo)
             if not succeeded:
                 self._print_last_line(stage)
                 self._failed += 1
@@ -152,7 +151,7 @@ class LineDisplay:
             self._show_end(stage, succeeded, seconds, row.last_line if succeeded else "")
 
     def tick(self) -> None:
-        """Refresh the display; call this about once a second."""
+        """Print a summary of the running stages if one is due. Call this about once a second."""
         if self._clock() - self._last_summary >= SUMMARY_SECONDS:
             with self._lock:
                 self._last_summary = self._clock()
@@ -163,7 +162,10 @@ class LineDisplay:
                 self._print(f"{self._summary()}; running: {', '.join(rows)}")
 
     def _print_last_line(self, stage: str) -> None:
-        """Print the last line of a stage, unless it only reports progress. It was held back, as it could have been the result."""
+        """Print a stage's latest line, unless it only reports progress.
+
+        The line was held back because it might have been the stage's final line, its result.
+        """
         line = self._running[stage].last_line
         if line and progress_of(line) is None:
             self._print(f"[{stage}] {line}")
@@ -174,9 +176,8 @@ class LineDisplay:
     def _show_end(self, stage: str, succeeded: bool, seconds: float, result: str) -> None:
         result = f": {_shorten(stage, result)}" if result else ""
         outcome = "done" if succeeded else "failed"
-        self._print(
-            f"[{stage}] {outcome} in {format_clock(seconds)} ({self._ended} of {self._count}){result}"
-        )
+        count = f"{self._ended} of {self._count}"
+        self._print(f"[{stage}] {outcome} in {format_clock(seconds)} ({count}){result}")
 
     def _print(self, line: str) -> None:
         print(line, file=self._out, flush=True)
@@ -188,10 +189,11 @@ class LineDisplay:
 
     def _summary(self) -> str:
         failed = f", {self._failed} failed" if self._failed else ""
-        return f"{self._ended} of {self._count} done{failed}, {len(self._waiting)} waiting{self._time_left()}"
+        waiting = f"{len(self._waiting)} waiting"
+        return f"{self._ended} of {self._count} done{failed}, {waiting}{self._time_left()}"
 
     def _time_left(self) -> str:
-        """The estimated time until all stages have ended."""
+        """The summary's suffix, such as `, about 5 min left`; empty without a useful estimate."""
         now = self._clock()
         running = {
             stage: row.remaining(now, self._expected.get(stage))
@@ -203,15 +205,14 @@ class LineDisplay:
         }
         seconds = duration(self._graph, known, self._jobs) if known else 0.0
         complete = len(known) == len(self._waiting) + len(self._running)
-        if round(seconds) == 0 or (
-            not complete and seconds < 60
-        ):  # little is known about the waiting stages
+        # A short estimate says little if some stages have none.
+        if round(seconds) == 0 or (not complete and seconds < 60):
             return ""
         return f", {'about' if complete else 'more than'} {format_duration(seconds)} left"
 
 
 class TableDisplay(LineDisplay):
-    """Draws a table of the running stages in place, and prints a line above it for each stage that ends."""
+    """Draws a live table of the running stages, and prints a line above it when a stage ends."""
 
     def __init__(
         self,
@@ -289,7 +290,7 @@ class TableDisplay(LineDisplay):
 
 
 def display(graph: Graph, todo: set[str], times: Times, jobs: int) -> LineDisplay:
-    """A table if standard output is a terminal, else lines."""
+    """Create a `TableDisplay` if standard output is a terminal, otherwise a `LineDisplay`."""
     console = Console()
     plain = not console.is_terminal or console.is_dumb_terminal or not sys.stdout.isatty()
     return (
@@ -303,7 +304,10 @@ _CLIPS = re.compile(r"(\d+/\d+ clips), (\d+)(?:/\d+)? frames, (\d+) s(?:  [\d:]+
 
 
 def _shorten(stage: str, line: str) -> str:
-    """A line of a stage, without a label that repeats the stage's name and with frames per second instead of seconds."""
+    """Shorten a stage's output line for display.
+
+    Drops a label that repeats the stage's name, and shows frames per second instead of seconds.
+    """
     label, colon, rest = line.partition(": ")
     parts = re.split(r"[@_-]", stage)
     text = rest if colon and set(re.split(r"[ _]", label)) <= set(parts) else line

@@ -1,10 +1,15 @@
-"""Patches `dvc exp run`, for which DVC has no plug-in interface. `vsr_dvc.pth` calls `install` when Python starts for `dvc exp`.
+"""Patches `dvc exp run` so that `--set-param` works on YAML files with anchors and aliases.
 
-DVC applies `--set-param` to the mappings that ruamel.yaml has loaded, in which an alias is the same object as its anchor. It then writes
-all other values back too, so the new value is either lost or reaches every entry that shares it, and all merge keys are written out. Here
-DVC gets a tree without shared objects, and `editing` writes the difference into the text.
+DVC has no plug-in interface for this. `vsr_dvc.pth` calls `install` when Python starts for `dvc
+exp`.
 
-Other DVC projects are not affected. Without these patches, the stage `code` refuses a file that DVC has rewritten (`experiments`).
+DVC applies `--set-param` to mappings loaded by ruamel.yaml, in which an alias is the same object as
+its anchor. It then writes all other values back too, so the new value is either lost or reaches
+every entry that shares it, and all merge keys are expanded. With the patches, DVC gets a tree
+without shared objects, and `yaml_editor` writes the difference into the text.
+
+Other DVC projects are not affected. Without the patches, the stage `code` refuses a file that DVC
+has rewritten (see `experiments.py`).
 """
 
 from __future__ import annotations
@@ -33,7 +38,10 @@ def install() -> None:
     pack, unpack = BaseStashQueue._pack_args, BaseExecutor._repro_args
 
     def pack_args(queue: Any, *arguments: Any, run_env: dict[str, str], **options: Any) -> None:
-        """Runs after all values are set. After an error, DVC restores the files and queues nothing."""
+        """Validate params.yaml and mark the experiment as patched, before DVC queues it.
+
+        This runs after all values are set. On an error, DVC restores the files and queues nothing.
+        """
         if root := checkout.workspace_here():
             from pipelines import params
             from pipelines.runtime.dvc import experiments
@@ -44,7 +52,10 @@ def install() -> None:
         pack(queue, *arguments, run_env=run_env, **options)
 
     def repro_args(repo: Any) -> Any:
-        """Runs in the experiment's folder before any stage. The stage `code` does the same, but DVC may skip it."""
+        """Call `experiments.prepare` in the experiment's folder before any stage runs.
+
+        The stage `code` does the same, but DVC may skip that stage.
+        """
         arguments, options = unpack(repo)
         if root := checkout.workspace_here():
             from pipelines.runtime.dvc import experiments
@@ -60,7 +71,10 @@ def install() -> None:
 
 @contextmanager
 def _modify(path: str, fs: object = None) -> Iterator[dict[str, Any]]:
-    """Yield the content of a file of params, and save the changes made to it."""
+    """Yield a parsed YAML file for DVC to modify, then write the changes back.
+
+    The workspace's params files go through `yaml_editor`, all others through DVC's own writer.
+    """
     from dvc.utils.serialize import modify_yaml
 
     from pipelines.params import yaml_files
@@ -84,7 +98,7 @@ def _modify(path: str, fs: object = None) -> Iterator[dict[str, Any]]:
 
 @contextmanager
 def _as_error_of_dvc(prefix: str = "") -> Iterator[None]:
-    """Let DVC print a `VSRError` as it prints its own errors, and not as an unexpected one."""
+    """Re-raise a `VSRError` as a `DvcException`, so that DVC does not report it as unexpected."""
     from dvc.exceptions import DvcException
 
     try:

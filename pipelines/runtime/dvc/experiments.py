@@ -1,8 +1,9 @@
 """Prepares a workspace for an experiment of `dvc exp run`.
 
-With `--temp` or `--queue`, DVC runs the stages in a copy below `.dvc/tmp/exps`. The copy has only the files that git tracks, and relative
-paths such as `../clips` lead nowhere from there. Links make them lead to the same files as in the original, so params.yaml and the run
-keys stay the same.
+With `--temp` or `--queue`, DVC runs the stages in a copy below `.dvc/tmp/exps`. The copy has only
+the files that git tracks, and relative paths such as `../clips` do not resolve from there. Symlinks
+make them resolve to the same files as in the original, so params.yaml and the run keys stay the
+same.
 """
 
 from __future__ import annotations
@@ -17,32 +18,36 @@ from pipelines import params
 from pipelines.support.errors import VSRError
 
 NAME = "DVC_EXP_NAME"
-"""The variable by which DVC tells a stage the name of its experiment."""
+"""The environment variable in which DVC passes the experiment's name to a stage."""
 
 PATCHED = "DVC_EXP_PATCHED_BY_VSR"
-"""The variable that marks an experiment whose `--set-param` went through `experiment_patches`."""
+"""The environment variable that says that `experiment_patches` handled `--set-param`."""
 
 PARAMS_FILES = (Path("params.yaml"), *params.FILES.values())
 
 _COPIES = Path(".dvc", "tmp", "exps")
 _FOLDERS_OF_DVC = ("cache", "celery", "run", "standalone")
-"""Folders in `_COPIES` that DVC creates when it needs them. It would write through a link of that name."""
+"""Folders that DVC creates in `_COPIES` on demand. It would write through a link of such a name."""
 
 
 def original(root: Path) -> Path:
-    """The workspace of which `root` is DVC's temporary copy; `root` itself if it is no such copy."""
+    """The original workspace if `root` is DVC's temporary copy of one, otherwise `root` itself."""
     return next((folder for folder in root.parents if root.is_relative_to(folder / _COPIES)), root)
 
 
 def prepare(root: Path, environment: Mapping[str, str]) -> None:
-    """Check an experiment's params and, in a temporary copy, link the files that they name. Outside an experiment, do nothing.
+    """Check the params of a DVC experiment, and link the files that they name into its copy.
+
+    Links are made only in DVC's temporary copy of a workspace. Outside an experiment, this does
+    nothing.
 
     Args:
         root: the folder that the stages run in.
-        environment: the variables of the stages.
+        environment: the environment variables of the stages.
 
     Raises:
-        VSRError: params.yaml is invalid, `--set-param` may have been lost, or a path cannot be linked.
+        VSRError: params.yaml is invalid, `--set-param` may have been lost, or a path cannot be
+            linked.
     """
     if NAME not in environment:
         return
@@ -65,7 +70,10 @@ def prepare(root: Path, environment: Mapping[str, str]) -> None:
 
 
 def _check_not_rewritten(root: Path, file: Path) -> None:
-    """Refuse a file with shared mappings that an unpatched DVC has written: it loses a value there, or sets it for all who share it."""
+    """Raise `VSRError` if an unpatched DVC has rewritten a YAML file that has aliased mappings.
+
+    In such a file, DVC either loses the new value or sets it in every entry that shares it.
+    """
     from dvc.utils.serialize import dumps_yaml, parse_yaml_for_update
 
     text = (root / file).read_text(encoding="utf-8")
@@ -75,13 +83,15 @@ def _check_not_rewritten(root: Path, file: Path) -> None:
     mappings = [id(mapping) for mapping in _mappings(tree)]
     if len(set(mappings)) < len(mappings) and dumps_yaml(tree).split() == text.split():
         raise VSRError(
-            f"{file} has aliases, and this DVC cannot set values behind them: restore the file with `git restore {file}`, then edit it "
-            "or run the command `dvc` of the environment that vsr is installed in (after `make setup`, in a checkout)."
+            f"{file} has aliases, and this DVC cannot set values behind them: "
+            f"restore the file with `git restore {file}`, then edit it "
+            "or run the command `dvc` of the environment that vsr is installed in (after "
+            "`make setup`, in a checkout)."
         )
 
 
 def _mappings(value: object) -> Iterator[object]:
-    """The mappings that DVC updates in place, which are those outside lists. Shared ones come repeatedly."""
+    """Yield the nested mappings outside lists, which DVC updates in place; shared ones repeat."""
     if isinstance(value, dict):
         yield value
         for child in value.values():
@@ -89,7 +99,7 @@ def _mappings(value: object) -> Iterator[object]:
 
 
 def _paths(loaded: params.Params) -> Iterator[tuple[str, str]]:
-    """The values of params.yaml that may be paths relative to the workspace, each after its key."""
+    """Yield (dotted key, value) for each value of params.yaml that may be a relative path."""
     for name, corpus in loaded.corpora.items():
         yield f"corpora.{name}.source", corpus.source
     for place in ("priors", "starts", "baselines"):
@@ -113,7 +123,10 @@ def _paths(loaded: params.Params) -> Iterator[tuple[str, str]]:
 
 
 def _link_outside(root: Path, path: Path, key: str) -> None:
-    """Link the first folder of a path that leaves the copy. The link lies among DVC's temporary files and serves later copies too."""
+    """Make a `../` path resolve from the workspace's copy, by linking its first named component.
+
+    The link is placed among DVC's temporary files and also serves later copies.
+    """
     first = Path(*path.parts[: path.parts.count(os.pardir) + 1])
     link = Path(os.path.normpath(root / first))
     target = Path(os.path.normpath(original(root) / first))
@@ -125,13 +138,14 @@ def _link_outside(root: Path, path: Path, key: str) -> None:
             link.symlink_to(os.path.relpath(target, link.parent))
     if link.resolve() != target.resolve():
         raise VSRError(
-            f"params.yaml: {key} has the path {path}, which an experiment's copy of the workspace cannot reach: write the absolute path, "
+            f"params.yaml: {key} has the path {path}, "
+            "which an experiment's copy of the workspace cannot reach: write the absolute path, "
             f"{os.path.normpath(original(root) / path)}."
         )
 
 
 def _link_inside(root: Path, paths: list[Path]) -> None:
-    """Link the files at these paths within the workspace that neither git nor DVC brings into the copy."""
+    """Link into the workspace's copy the files under `paths` that git and DVC do not provide."""
     from dvc.repo import Repo
 
     with Repo(str(root)) as repo:
@@ -143,7 +157,8 @@ def _link_inside(root: Path, paths: list[Path]) -> None:
             if any(link.is_relative_to(out) or out.is_relative_to(link) for out in outs):
                 continue
             link.symlink_to(original(root) / link.relative_to(root))
-            # DVC commits the dependencies that git does not ignore, and `dvc exp apply` would put the link in place of the files.
+            # DVC commits dependencies that git does not ignore, and `dvc exp apply` would then
+            # replace the real files with the link.
             with (top / ".git" / "info" / "exclude").open("a", encoding="utf-8") as excluded:
                 print(
                     "/" + re.sub(r"([][*?\\ ])", r"\\\1", link.relative_to(top).as_posix()),
@@ -152,7 +167,7 @@ def _link_inside(root: Path, paths: list[Path]) -> None:
 
 
 def _missing(copy: Path, source: Path) -> Iterator[Path]:
-    """The topmost files and folders that a copy of a file or folder lacks."""
+    """Yield the topmost paths under `copy` that are missing there but exist under `source`."""
     if not os.path.lexists(copy):
         yield copy
     elif copy.is_dir() and source.is_dir() and not copy.is_symlink():

@@ -1,4 +1,8 @@
-"""Takes a finished training back from DVC's cache when DVC runs its stage again for a key that is no part of the run key."""
+"""Restores a finished training from DVC's cache instead of training it again.
+
+This applies when DVC reruns the stage for a param that is not part of the run key, such as
+`validate_every`.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +18,10 @@ from pipelines.training.saved_network import RECORD
 
 
 def restore(stage: Stage, out: Path) -> bool:
-    """Restore the folder `out` as dvc.lock records it, if other params made it under the same run key; returns whether it did.
+    """Restore the output folder `out` from DVC's cache, and return whether that was done.
 
-    With equal params it does not: the stage was forced, or its output is to be made again.
+    It is restored only if dvc.lock records it with different params but the same run key. Equal
+    params mean that the stage was forced or that its output is meant to be regenerated.
     """
     from dvc.repo import Repo
     from dvc_data.hashfile.hash_info import HashInfo
@@ -24,24 +29,21 @@ def restore(stage: Stage, out: Path) -> bool:
 
     try:
         entry = lockfile.read(stage.root).get(stage.name)
-    except (
-        VSRError,
-        AttributeError,
-        TypeError,
-    ):  # the DVC of a parallel stage is rewriting the file; training gives the same bytes
+    except (VSRError, AttributeError, TypeError):
+        # A parallel stage's DVC is rewriting dvc.lock. Training again gives the same bytes.
         return False
     if entry is None or entry.get("params") == stage.params:
         return False
-    recorded = (
+    recorded_hash = (
         lockfile.by_path(entry, "outs").get(out.relative_to(stage.root).as_posix(), {}).get("md5")
     )
     with Repo(str(stage.root)) as repo:
         cache = repo.cache.local
-    if not recorded or not cache.exists(recorded):
+    if not recorded_hash or not cache.exists(recorded_hash):
         return False
     files = {
         "/".join(key): Path(cache.oid_to_path(digest.value))
-        for key, _, digest in Tree.load(cache, HashInfo("md5", str(recorded)))
+        for key, _, digest in Tree.load(cache, HashInfo("md5", str(recorded_hash)))
     }
     if (
         not all(file.is_file() for file in files.values())

@@ -1,15 +1,18 @@
-"""Identity of a stage: its params and the hashes of its dependencies, as DVC sees them.
+"""The identity of a stage: its params and the hashes of its dependencies, as DVC sees them.
 
-The run key is a hash of the stage's name, its params and the hashes of its dependencies, data and code. It names the work folder, the
-Ray Train run and the MLflow run, so an interrupted stage resumes its own work and never that of another version.
+The run key is a hash of the stage's name, its params and the hashes of its data and code. It names
+the work folder, the Ray Train run and the MLflow run, so an interrupted stage resumes its own work
+and never that of another version.
 
-A stage computes its key when it starts and compares it twice: before it publishes its outputs (`verify`), and as its last step
-(`verify_outputs`, which removes them again). DVC does not compare: it hashes the dependencies after the command has ended and writes
-these hashes to dvc.lock. Two edits stay undetected:
+A stage records its inputs when it starts and checks them twice: before it publishes its outputs
+(`verify`), and as its last step (`verify_outputs`, which deletes them on a mismatch). DVC makes no
+such check: it hashes the dependencies after the command has ended and writes those hashes to
+dvc.lock.
 
-- one between the last comparison and the moment when DVC hashes the file, well under a second later for code and params;
-- one that is undone before the stage ends, although workers may have read the file. Hashes are compared, not modification times, because
-  a file that was only touched should not cost hours of training.
+Two kinds of edit go undetected. One falls between the last check and the moment when DVC hashes the
+file, well under a second later for code and params. The other is undone before the stage ends,
+although workers may have read the file: hashes are compared, not modification times, because merely
+touching a file should not cost hours of training.
 """
 
 from __future__ import annotations
@@ -28,6 +31,7 @@ from typing import TYPE_CHECKING
 
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dependencies.imports import PACKAGES
+from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.shortcuts.dvc_read_cache import cached_params, defined_stage
 from pipelines.support.errors import VSRError
 
@@ -35,7 +39,7 @@ if TYPE_CHECKING:
     from dvc.stage import PipelineStage
 
 VALIDATE_EVERY = "validate_every"
-"""The key of a training recipe that is no part of the run key, unless the recipe chooses its weights by validation."""
+"""A training param that enters the run key only if validation selects weights or stops early."""
 _STAGE_FILE = "stage"
 """File in a work folder with the name of its stage."""
 _MAX_EDITS = 3
@@ -47,9 +51,9 @@ class Stage:
     """A stage of dvc.yaml that is about to run.
 
     Args:
-        name: in DVC, e.g. `degrade@parallax-bi_x4`.
+        name: the stage's name in DVC, e.g. `degrade@parallax-bi_x4`.
         root: the workspace.
-        run_key: see above.
+        run_key: a hash of the name, params and dependency hashes, which identifies this run.
         params: the values that it depends on, by file and key.
         hashes: DVC's hashes of its other dependencies, by path.
         outs: the paths of its outputs.
@@ -66,32 +70,33 @@ class Stage:
 
     @property
     def inputs(self) -> dict[str, str]:
-        """DVC's hashes of its input data, by path."""
+        """DVC's hashes of the stage's input data, without its code, keyed by path."""
         return {path: value for path, value in self.hashes.items() if not _is_code(path)}
 
 
 def stage(name: str, root: Path) -> Stage:
-    """Compute the identity of a stage.
+    """Read a stage's params and dependency hashes through DVC, and compute its run key.
 
     Args:
-        name: in DVC, e.g. `degrade@parallax-bi_x4`.
+        name: the stage's name in DVC, e.g. `degrade@parallax-bi_x4`.
         root: the workspace.
 
     Raises:
-        VSRError: dvc.yaml has no such stage, a dependency is missing, or its code differs from the fingerprints.
+        VSRError: dvc.yaml has no such stage, a dependency is missing, or its code differs from the
+            fingerprints.
     """
-    found = _as_dvc_sees_it(name, root)
-    if edited := _edited_code(found):
+    identity = _as_dvc_sees_it(name, root)
+    if edited := _edited_code(identity):
         raise VSRError(
-            f"{name}: {' and '.join(edited)} changed after the stage `{fingerprints.STAGE}` ran: run `dvc repro` without --single-item, "
-            "or `vsr sources` first."
+            f"{name}: {' and '.join(edited)} changed after the stage `{fingerprints.STAGE}` ran: "
+            "run `dvc repro` without --single-item, or `vsr sources` first."
         )
-    return found
+    return identity
 
 
-def _edited_code(found: Stage) -> list[str]:
+def _edited_code(identity: Stage) -> list[str]:
     return fingerprints.edited(
-        filter(fingerprints.is_fingerprint, map(Path, found.hashes)), found.root
+        filter(fingerprints.is_fingerprint, map(Path, identity.hashes)), identity.root
     )
 
 
@@ -101,14 +106,15 @@ def _as_dvc_sees_it(name: str, root: Path) -> Stage:
     from dvc.stage.exceptions import StageNotFound
 
     try:
-        found = _defined(
+        dvc_stage = _defined(
             name, root, b"".join((root / file).read_bytes() for file in ("dvc.yaml", "params.yaml"))
         )
-        params, hashes, key = _identity(name, found)
-        outs = tuple(Path(str(out.fs_path)) for out in found.outs)
+        params, hashes, key = _identity(name, dvc_stage)
+        outs = tuple(Path(str(out.fs_path)) for out in dvc_stage.outs)
     except FileNotFoundError as error:
         raise VSRError(
-            f"{name}: {error.filename} is missing: run the stage that makes it, e.g. with `dvc repro {name}`."
+            f"{name}: {error.filename} is missing: run the stage that makes it, "
+            f"e.g. with `dvc repro {name}`."
         ) from error
     except StageNotFound as error:
         raise VSRError(
@@ -123,7 +129,9 @@ def _as_dvc_sees_it(name: str, root: Path) -> Stage:
 
 @cached_params()
 def run_keys(root: Path) -> tuple[set[str], set[str]]:
-    """The current run keys of all stages, and the names of the stages without one because a dependency is missing.
+    """Return the current run keys of all stages, and the names of the stages that have none.
+
+    A stage has no run key while one of its dependencies is missing.
 
     Raises:
         VSRError: DVC cannot read the pipeline.
@@ -133,10 +141,10 @@ def run_keys(root: Path) -> tuple[set[str], set[str]]:
 
     keys, unknown = set(), set()
     try:
-        for found in Repo(str(root)).index.stages:
-            name = str(found.name)
+        for dvc_stage in Repo(str(root)).index.stages:
+            name = str(dvc_stage.name)
             try:
-                keys.add(_identity(name, found)[2])
+                keys.add(_identity(name, dvc_stage)[2])
             except (FileNotFoundError, DvcException):
                 unknown.add(name)
     except DvcException as error:
@@ -147,12 +155,12 @@ def run_keys(root: Path) -> tuple[set[str], set[str]]:
 
 
 def _identity(
-    name: str, found: PipelineStage
+    name: str, dvc_stage: PipelineStage
 ) -> tuple[dict[str, dict[str, object]], dict[str, str], str]:
     """The params, hashes and run key of a DVC stage."""
     params: dict[str, dict[str, object]] = {}
     hashes: dict[str, str] = {}
-    for dependency in found.deps:
+    for dependency in dvc_stage.deps:
         path = str(dependency.def_path)
         if hasattr(dependency, "read_params"):
             params[path] = dependency.read_params()
@@ -170,7 +178,10 @@ def run_key(name: str, params: object, hashes: Mapping[str, str]) -> str:
 
 
 def _effective(params: object) -> object:
-    """Params without the `validate_every` of recipes in which the validation decides nothing."""
+    """Drop `validate_every` from nested params wherever validation cannot affect the weights.
+
+    Validation affects them with `keep: best` or with `patience`.
+    """
     if not isinstance(params, Mapping):
         return params
     decides = params.get("keep") == "best" or params.get("patience") is not None
@@ -180,16 +191,18 @@ def _effective(params: object) -> object:
 
 
 def start_work(begun: Stage) -> None:
-    """Create the work folder of a stage, with the name of the stage in it.
+    """Create and lock the work folder of a stage, and record the stage's name in it.
 
-    This process locks the folder until it ends. A stage whose command was killed may still clean up there, so wait for it.
+    The lock is held until this process ends. If an earlier, killed run of the stage is still
+    cleaning up in the folder, this waits for it.
     """
     path = begun.work / _STAGE_FILE
-    if begun.name.startswith(("train@", "start@")) and not path.exists():
+    if StageName(begun.name).trains and not path.exists():
         with suppress(OSError):  # parallel stages remove their folders
             if any(stage_of(other) == begun.name for other in begun.work.parent.iterdir()):
                 print(
-                    f"{begun.name}: its inputs changed since it was interrupted, so it starts at step 0; undo the edit to resume",
+                    f"{begun.name}: its inputs changed since it was interrupted, "
+                    "so it starts at step 0; undo the edit to resume",
                     flush=True,
                 )
     while True:
@@ -220,7 +233,7 @@ def _defined(name: str, root: Path, files: bytes) -> PipelineStage:
 
 
 def verify(begun: Stage) -> None:
-    """Check that the inputs of a stage have not changed since it began; call this before its outputs are published.
+    """Check that a stage's inputs have not changed since it began. Call this before publishing.
 
     Raises:
         VSRError: params, code or data were edited; lists the edits and says how to continue.
@@ -240,16 +253,17 @@ def verify(begun: Stage) -> None:
         else "runs with the old inputs"
     )
     raise VSRError(
-        f"{begun.name} was edited while it ran, so its outputs are discarded ({shown}): undo the edit and "
-        f"`dvc repro {begun.name}` {old}, or keep it and the same command starts with the new inputs."
+        f"{begun.name} was edited while it ran, so its outputs are discarded ({shown}): "
+        f"undo the edit and `dvc repro {begun.name}` {old}, "
+        "or keep it and the same command starts with the new inputs."
     )
 
 
 def verify_outputs(begun: Stage) -> None:
-    """`verify` after the outputs were published: removes them if it fails.
+    """Check a stage's inputs again after publishing, and delete its outputs if they have changed.
 
     Raises:
-        VSRError: as `verify`.
+        VSRError: params, code or data were edited while the stage ran.
     """
     try:
         verify(begun)
@@ -263,13 +277,16 @@ def verify_outputs(begun: Stage) -> None:
 
 
 def edited_since(begun: Stage, moment: float) -> list[str]:
-    """The fingerprints of a stage that changed after `moment`, in seconds since the epoch: it may have imported the code before."""
+    """The paths of a stage's code fingerprints that were modified after the Unix time `moment`.
+
+    A process that started at `moment` may have imported the older code.
+    """
     paths = filter(fingerprints.is_fingerprint, map(Path, begun.hashes))
     return sorted(str(path) for path in paths if (begun.root / path).stat().st_mtime > moment)
 
 
 def _edits(begun: Stage) -> Iterator[str]:
-    """One phrase for each change since the stage began."""
+    """Yield a phrase for each param, dependency or source file changed since the stage began."""
     try:
         now = _as_dvc_sees_it(begun.name, begun.root)
         code = _edited_code(now)
@@ -291,7 +308,7 @@ def _edits(begun: Stage) -> Iterator[str]:
 
 
 def _flat(params: Mapping[str, object], prefix: str = "") -> dict[str, object]:
-    """The leaves of nested params, by `file: key.key`."""
+    """Flatten params, nested by file and key, into a dict with keys like `params.yaml: a.b`."""
     leaves: dict[str, object] = {}
     for key, value in params.items():
         name = f"{prefix}{key}"
@@ -303,6 +320,5 @@ def _flat(params: Mapping[str, object], prefix: str = "") -> dict[str, object]:
 
 
 def _is_code(path: str) -> bool:
-    return (
-        fingerprints.is_fingerprint(Path(path)) or path.partition("/")[0] in PACKAGES
-    )  # the `source` of parallax may be its package
+    # The `source` of the parallax corpus may be its Python package.
+    return fingerprints.is_fingerprint(Path(path)) or path.partition("/")[0] in PACKAGES

@@ -1,4 +1,4 @@
-"""What a reproduction will run and how long it will take, estimated from earlier runs."""
+"""Summarises the stages that `vsr repro` will run, and estimates their time from earlier runs."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from graphlib import TopologicalSorter
 from pathlib import Path
 from types import MappingProxyType
 
+from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.support.atomic import write
 
 Graph = Mapping[str, set[str]]
@@ -21,24 +22,26 @@ MEASURE = "measure"
 
 def kind(stage: str) -> str:
     """The kind of a stage, e.g. `restore` for `restore_baseline@bicubic-parallax-bi_x4`."""
-    return stage.partition("@")[0].removesuffix("_baseline").removesuffix("_external")
+    return StageName(stage).kind
 
 
 def keys(stage: str) -> list[str]:
-    """The names of params.yaml in the name of a stage, e.g. its method, corpus and degradation; [""] if it has none."""
-    return stage.partition("@")[2].split("-")
+    """The parts of a stage's name after `@`, e.g. method, corpus and degradation; [""] if none."""
+    return StageName(stage).keys
 
 
 class Times:
-    """How many seconds each stage took when it last ran, stored in the file `path`.
+    """The seconds that each stage took when it last ran, stored in the JSON file `path`.
 
-    They are used only for estimates, so a missing or unreadable file counts as empty. `work` has the amount of work that some stages
-    have now, in any unit; their times are scaled by it.
+    They are used only for estimates, so a missing or unreadable file counts as empty. `work` gives
+    the current amount of work of some stages, in any unit; their estimates are scaled in proportion
+    to it.
     """
 
     def __init__(self, path: Path, work: Mapping[str, float] = MappingProxyType({})) -> None:
         self._path, self._work = path, work
-        self._seconds, self._done = _numbers(path), _numbers(path.with_suffix(".work.json"))
+        self._seconds = _numbers(path)
+        self._past_work = _numbers(path.with_suffix(".work.json"))
 
     def record(self, stage: str, seconds: float) -> None:
         """Store how long a stage took."""
@@ -46,12 +49,14 @@ class Times:
         self._path.parent.mkdir(exist_ok=True)
         write(self._path, f"{json.dumps(self._seconds, indent=0, sort_keys=True)}\n".encode())
         if stage in self._work:
-            self._done[stage] = self._work[stage]
-            write(self._path.with_suffix(".work.json"), json.dumps(self._done).encode())
+            self._past_work[stage] = self._work[stage]
+            write(self._path.with_suffix(".work.json"), json.dumps(self._past_work).encode())
 
     def expected(self, stages: Iterable[str]) -> dict[str, float]:
-        """The estimated seconds of each stage: its last time, else the median of its kind. Stages of a kind that has never run are left
-        out."""
+        """Estimate each stage's seconds from its last run, else from the median of its kind.
+
+        Stages of a kind that has never run are left out.
+        """
         kinds: dict[str, list[str]] = {}
         for stage in self._seconds:
             kinds.setdefault(kind(stage), []).append(stage)
@@ -72,9 +77,11 @@ class Times:
         return {stage: estimate(stage) for stage in stages if kind(stage) in kinds}
 
     def _scaled(self, earlier: str, stage: str) -> float:
-        """The seconds of an earlier stage, for the work of another."""
-        known = stage in self._work and self._done.get(earlier)
-        return self._seconds[earlier] * (self._work[stage] / self._done[earlier] if known else 1)
+        """The recorded seconds of `earlier`, scaled to the work of `stage` if that is known."""
+        known = stage in self._work and self._past_work.get(earlier)
+        return self._seconds[earlier] * (
+            self._work[stage] / self._past_work[earlier] if known else 1
+        )
 
 
 def _numbers(path: Path) -> dict[str, float]:
@@ -85,10 +92,11 @@ def _numbers(path: Path) -> dict[str, float]:
 
 
 def duration(graph: Graph, seconds: Mapping[str, float], jobs: int) -> float:
-    """Estimated seconds to run the stages, `jobs` at a time.
+    """Estimate the seconds needed to run stages of the given durations, `jobs` at a time.
 
-    This is their total time divided by `jobs`, with the `MEASURE` stages counted one after another, but at least the time of the longest
-    chain of dependencies (Graham, "Bounds on Multiprocessing Timing Anomalies", SIAM J. Appl. Math. 17, 1969).
+    This is their total time divided by `jobs`, with the `MEASURE` stages counted one after another,
+    but at least the time of the longest chain of dependencies (Graham, "Bounds on Multiprocessing
+    Timing Anomalies", SIAM J. Appl. Math. 17, 1969).
     """
     alone = sum(each for stage, each in seconds.items() if stage.startswith(MEASURE))
     chain: dict[str, float] = {}
@@ -112,7 +120,7 @@ def format_duration(seconds: float) -> str:
 
 
 def summary(graph: Graph, todo: set[str], times: Times, jobs: int) -> list[str]:
-    """The lines printed before the stages `todo` run: their number by kind, their methods and the estimated time."""
+    """The lines printed before the `todo` stages run: counts by kind, methods and total time."""
     counts = Counter(map(kind, sorted(todo)))
     order = [kind(stage) for stage in TopologicalSorter(graph).static_order()]
     kinds = [f"{counts[name]} {name}" for name in sorted(counts, key=order.index)]
@@ -129,7 +137,7 @@ def summary(graph: Graph, todo: set[str], times: Times, jobs: int) -> list[str]:
 
 
 def _methods(todo: set[str], kinds: tuple[str, ...]) -> list[str]:
-    """The methods of the stages of these kinds, from their names: `train@NAME`, `restore@NAME-…`."""
+    """The sorted names of the methods that have a stage of one of these kinds in `todo`."""
     return sorted({keys(stage)[0] for stage in todo if kind(stage) in kinds})
 
 

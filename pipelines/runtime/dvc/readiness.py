@@ -1,6 +1,7 @@
-"""Checks the networks and weights of stages before any of them runs, since the stages before them may take days.
+"""Checks up front that stages have their networks and weights, as earlier stages may take days.
 
-`python -m pipelines.runtime.dvc.readiness STAGE …` checks these stages in a process of its own, as it imports torch.
+`python -m pipelines.runtime.dvc.readiness STAGE …` runs the check in a separate process, because it
+imports torch.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ MISSING = "--missing"
 
 
 def all_stages(loaded: Params) -> list[str]:
-    """Stages that together need all that the pipeline needs."""
+    """Stage names that cover everything `check` verifies, with one score stage per test corpus."""
     maps: tuple[Iterable[str], ...] = (
         loaded.masks,
         loaded.flows,
@@ -43,16 +44,21 @@ def all_stages(loaded: Params) -> list[str]:
 
 
 def check(loaded: Params, stages: Iterable[str]) -> None:
-    """Check that stages can create their networks and have their weights. Missing ones are downloaded, except those of metrics.
+    """Check that the given stages can create their networks and find their pretrained weights.
+
+    Missing weights are downloaded, except those of metrics.
 
     Raises:
-        VSRError: some cannot; has a sentence for each cause.
+        VSRError: some stages cannot run; the message has one sentence per cause.
     """
     _raise(_faults(loaded, stages))
 
 
 def missing(loaded: Params, stages: Iterable[str]) -> dict[str, str]:
-    """`check`, but return the stages whose published weights cannot be had, each with the reason, instead of raising for them."""
+    """Like `check`, but return the stages whose published weights are unavailable, with the reason.
+
+    Any other problem still raises `VSRError`.
+    """
     stages = [stage for stage in stages if kind(stage) in KINDS]
     faults = _faults(loaded, stages)
     lacking = {
@@ -67,7 +73,7 @@ def missing(loaded: Params, stages: Iterable[str]) -> dict[str, str]:
 
 
 def _faults(loaded: Params, stages: Iterable[str]) -> dict[tuple[str, str], VSRError]:
-    """The errors by map and name of params.yaml."""
+    """Check the stages, and return the errors keyed by (section, entry name) of params.yaml."""
     faults = {}
     for entry in dict.fromkeys(_entry(loaded, stage) for stage in stages if kind(stage) in KINDS):
         try:
@@ -78,16 +84,16 @@ def _faults(loaded: Params, stages: Iterable[str]) -> dict[tuple[str, str], VSRE
 
 
 def _raise(faults: Mapping[tuple[str, str], VSRError]) -> None:
-    said = [
+    messages = [
         str(error) if group == "experiments" else f"params.yaml: {group}.{name}: {error}"
         for (group, name), error in faults.items()
     ]
-    if said:
-        raise VSRError("\nerror: ".join(said))
+    if messages:
+        raise VSRError("\nerror: ".join(messages))
 
 
 def _entry(loaded: Params, stage: str) -> tuple[str, str]:
-    """The map of params.yaml and the name of the entry that says what a stage needs."""
+    """The (section, entry name) in params.yaml that defines a stage's network or weights."""
     group, (name, *pair) = kind(stage), keys(stage)
     if group in ("masks", "flows"):
         return "priors", {"masks": loaded.masks, "flows": loaded.flows}[group][name].prior
@@ -109,25 +115,27 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
     elif group == "experiments":
         preflight.check(loaded, name)
     elif group == "tests.corpora":
-        split, there = loaded.tests.corpora[name].split, params.splits(loaded.corpora[name])
-        if split not in there:
+        split = loaded.tests.corpora[name].split
+        splits = params.splits(loaded.corpora[name])
+        if split not in splits:
             raise VSRError(
-                f"the corpus has no clips in the split {split!r}: set `split` to {' or '.join(sorted(there))}."
+                f"the corpus has no clips in the split {split!r}: "
+                f"set `split` to {' or '.join(sorted(splits))}."
             )
         score.available(loaded.tests.corpora[name].metrics, None)
     else:
-        given = loaded.starts[name] if group == "starts" else loaded.baselines[name]
+        entry = loaded.starts[name] if group == "starts" else loaded.baselines[name]
         try:
             registry.network_class(
-                given.network if isinstance(given, params.Start) else given.method
+                entry.network if isinstance(entry, params.Start) else entry.method
             )
         except ValueError as error:
             raise VSRError(str(error)) from error
-        if isinstance(given, params.Start) and given.network == PIPELINE:
-            networks.create(PIPELINE, **given.options)
-            pretrained.of_start(given)
-        elif given.weights:
-            weights.checkpoint(given.weights, given.sha256)
+        if isinstance(entry, params.Start) and entry.network == PIPELINE:
+            networks.create(PIPELINE, **entry.options)
+            pretrained.of_start(entry)
+        elif entry.weights:
+            weights.checkpoint(entry.weights, entry.sha256)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 """Runs the stages of `dvc repro` in parallel on one Ray cluster.
 
-Each outdated stage runs as `dvc repro --single-item`; if one fails, only the stages that depend on it are skipped. The resulting dvc.lock
-is the one that `dvc repro` writes.
+Each outdated stage runs as `dvc repro --single-item`. If one fails, only the stages that depend on
+it are skipped. The resulting dvc.lock is the same as after a plain `dvc repro`.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ from pipelines.runtime.dvc import readiness, workspace_lock
 from pipelines.runtime.dvc.display import LineDisplay, display
 from pipelines.runtime.dvc.plan import MEASURE, Graph, Times, keys, kind, summary
 from pipelines.runtime.dvc.stage_graph import StageGraph
+from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.resources import OWN_CLUSTER
 from pipelines.runtime.shortcuts.fork_server import (
     STAGE_MODULES,
@@ -44,13 +45,13 @@ from pipelines.support.errors import VSRError, unknown
 from pipelines.workspace import costs
 
 DVC = "pipelines.runtime.shortcuts.dvc_command"
-"""The module that runs as the command `dvc` where shortcuts are on."""
+"""The module that is run instead of `dvc` when shortcuts are enabled."""
 
 CHECK = "check"
-"""The stage that checks all others."""
+"""The stage that checks up front whether the other stages can run."""
 
 TRAIN = "train@"
-"""How the names of stages that train an experiment begin."""
+"""Prefix of the stages that train an experiment."""
 
 REPORT = "report"
 """The stage that reports all results."""
@@ -74,7 +75,7 @@ _DVC_CHATTER = (
 _running: set[subprocess.Popen[str]] = set()
 """Processes of the running stages."""
 _interrupted = threading.Event()
-"""No stage may run any more."""
+"""Set after an interruption, so that stages which are just starting are stopped too."""
 
 
 def repro(
@@ -87,12 +88,14 @@ def repro(
     pull: bool = False,
     skip_missing: bool = False,
 ) -> bool:
-    """Reproduce outdated stages while holding the lock of the workspace, which `dry` does not need; see `_repro`."""
+    """Run the outdated stages, `jobs` at a time, and return whether all of them succeeded.
+
+    Holds the workspace lock unless `dry` is set. See `_repro` for the arguments.
+    """
     if dry:
         return _repro(root, jobs, targets, suites, dry, pull, skip_missing, -1)
-    server = (
-        nullcontext() if os.environ.get("RAY_ADDRESS") else forked_workers()
-    )  # it gets ready while DVC reads the stages
+    # The fork server starts up while DVC reads the stages.
+    server = nullcontext() if os.environ.get("RAY_ADDRESS") else forked_workers()
     with workspace_lock.hold(root, " ".join(["vsr repro", *targets])) as lock, server:
         preload(STAGE_MODULES)
         return _repro(root, jobs, targets, suites, dry, pull, skip_missing, lock)
@@ -108,29 +111,32 @@ def _repro(
     skip_missing: bool,
     lock: int,
 ) -> bool:
-    """Print what is outdated and how long it will take, then reproduce it.
+    """Print the outdated stages and their estimated time, then run them.
 
     Args:
         root: the workspace.
         jobs: how many stages may run at a time.
-        targets: stages or methods to reproduce with all their dependencies; empty for the whole pipeline. A method stands for the stages
+        targets: stages or methods to reproduce with all their dependencies; empty for the whole
+            pipeline. A method stands for the stages
             that create it and test it on the pairs of its `suites`; the report follows last.
-        suites: tables of the report. A method that is in none of them is tested on every pair.
-        dry: only print.
+        suites: the report's tables. A method that is in none of them is tested on every pair.
+        dry: print the plan and run nothing.
         pull: download results that the DVC remote already has.
-        skip_missing: leave out the stages whose footage or weights cannot be had, and all that depend on them.
+        skip_missing: leave out the stages whose footage or weights are unavailable, and their
+            dependents.
         lock: file descriptor of the workspace's lock.
 
     Returns:
         Whether all stages succeeded; failed and skipped ones are printed.
 
     Raises:
-        VSRError: the pipeline cannot be read or has no such target, or a source file is not valid Python.
+        VSRError: the pipeline cannot be read or has no such target, or a source file is not valid
+            Python.
     """
     fingerprints.write(root)
-    loaded = (
-        params.load(root / "params.yaml") if (root / params.FILES["methods"]).is_file() else None
-    )  # other pipelines run, too
+    # Other DVC pipelines, which have no recipes, can be run too.
+    has_recipes = (root / params.FILES["methods"]).is_file()
+    loaded = params.load(root / "params.yaml") if has_recipes else None
     if loaded:
         _refresh_inputs(root, loaded)
     graph, todo, reported, has_remote, missing = _selected(
@@ -147,18 +153,17 @@ def _repro(
     if not todo and not reported:
         print("Everything is up to date.")
         return True
-    everything, times = (
-        todo | ({REPORT} if reported else set()),
-        Times(root / TIMES, costs.pixels(loaded) if loaded else {}),
-    )
+    everything = todo | ({REPORT} if reported else set())
+    times = Times(root / TIMES, costs.pixels(loaded) if loaded else {})
     print(*summary(graph, everything, times, jobs), sep="\n", flush=True)
-    if again := sorted(
+    if retrained := sorted(
         keys(stage)[0]
         for stage in todo
         if stage.startswith(TRAIN) and (root / "data/trained" / keys(stage)[0]).is_dir()
     ):
         print(
-            f"Trained anew from the first step, if what they depend on has changed: {', '.join(again)}.",
+            "Trained anew from the first step, if what they depend on has changed: "
+            f"{', '.join(retrained)}.",
             flush=True,
         )
     if dry:
@@ -166,13 +171,13 @@ def _repro(
     from pipelines.runtime.ray.cluster import preflight
 
     preflight()
-    if (
-        not pull and not skip_missing and not _are_ready(root, jobs, todo)
-    ):  # results from the remote need no weights
+    # Results from the remote need no weights.
+    if not pull and not skip_missing and not _are_ready(root, jobs, todo):
         return False
     if not pull and has_remote:
         print(
-            "A DVC remote is configured: `vsr repro --pull` downloads the results that it already has."
+            "A DVC remote is configured: "
+            "`vsr repro --pull` downloads the results that it already has."
         )
     with (
         nullcontext() if os.environ.get("RAY_ADDRESS") else _cluster(todo),
@@ -190,37 +195,37 @@ def _repro(
 
 
 def _refresh_inputs(root: Path, loaded: params.Params) -> None:
-    """Link the data sets of this machine, and record what external methods depend on, so that DVC sees both."""
+    """Link this machine's data sets and record the inputs of external methods, for DVC to hash."""
     locations.link_all(root, loaded)
     for name in loaded.externals:
         inputs.record(loaded, name, root)
 
 
 def _missing_weights(root: Path, jobs: int, stages: Iterable[str]) -> dict[str, str]:
-    """Check as `_are_ready`; returns the stages whose weights cannot be had, each with the reason.
+    """Run the readiness check, and return the stages with unavailable weights, with the reason.
 
     Raises:
-        VSRError: something else is wrong.
+        VSRError: the check found any other problem.
     """
     command = _readiness(root, stages, readiness.MISSING)
     if not command:
         return {}
-    done = subprocess.run(
+    process = subprocess.run(
         command, cwd=root, env=_environment(jobs), stdout=subprocess.PIPE, text=True
     )
-    if done.returncode:
+    if process.returncode:
         raise VSRError("nothing was run: correct the errors above.")
-    return dict(json.loads(done.stdout.splitlines()[-1]))
+    return dict(json.loads(process.stdout.splitlines()[-1]))
 
 
 def _are_ready(root: Path, jobs: int, stages: Iterable[str]) -> bool:
-    """Check the networks and weights of stages, and print what is wrong."""
+    """Return whether the stages have their networks and weights; problems are printed."""
     command = _readiness(root, stages)
     return not command or not subprocess.run(command, cwd=root, env=_environment(jobs)).returncode
 
 
 def _readiness(root: Path, stages: Iterable[str], *options: str) -> list[str]:
-    """The command that checks stages; empty if none of them has anything to check."""
+    """Build the `readiness` command line for these stages; empty if none has anything to check."""
     checked = sorted(stage for stage in stages if kind(stage) in readiness.KINDS)
     return (
         [*checkout.python(root).split(), readiness.__name__, *options, *checked] if checked else []
@@ -229,7 +234,7 @@ def _readiness(root: Path, stages: Iterable[str], *options: str) -> list[str]:
 
 @contextmanager
 def _cluster(stages: Iterable[str]) -> Iterator[None]:
-    """A local cluster for all stages."""
+    """Run one local Ray cluster, which all stages share, for the duration of the block."""
     from pipelines.runtime.ray.cluster import connect
 
     if any(stage.startswith(("start@", TRAIN, MEASURE)) for stage in stages):
@@ -239,8 +244,12 @@ def _cluster(stages: Iterable[str]) -> Iterator[None]:
 
 
 class _Selection(NamedTuple):
-    """The graph, the stages to run, whether the report follows them, whether there is a DVC remote, and the stages whose
-    footage is missing, with the reason."""
+    """The stages that a `vsr repro` call has to run.
+
+    `graph` has the dependencies of every stage, `todo` the stages to run, `reported` whether the
+    report runs after them, `has_remote` whether a DVC remote is configured, and `missing` the
+    reason for each stage whose footage is missing.
+    """
 
     graph: Graph
     todo: set[str]
@@ -256,19 +265,22 @@ def _selected(
     pull: bool,
     skip_missing: bool = False,
 ) -> _Selection:
-    """Find the stages to run for the targets. DVC's objects, which take much memory, are released afterwards."""
+    """Find the outdated stages that the targets need.
+
+    DVC's objects, which use a lot of memory, are released before returning.
+    """
     with closing(StageGraph(root)) as stages:
         graph = stages.needs
         methods = _methods(graph, suites)
         wanted = _upstream(graph, methods, targets) if targets else set(graph)
         changed = stages.changed(wanted | ({REPORT} & graph.keys()))
-        # The fingerprints are already refreshed, so the stages that an edit affects are among the changed ones themselves.
+        # The fingerprints are already refreshed, so a stage that a code edit affects shows as
+        # changed itself. The other dependents of the stage `code` need not run.
         todo = wanted & (changed | _outdated(graph, changed - {fingerprints.STAGE}))
         if pull:
             todo.discard(CHECK)
-        if (
-            not pull and not skip_missing
-        ):  # results from the remote do not need the footage that they were made of
+        # Results from the remote do not need their source footage.
+        if not pull and not skip_missing:
             stages.check_inputs(todo)
         # The report depends on all results, so no method depends on it.
         reported = (
@@ -294,16 +306,18 @@ def _outdated(graph: Graph, changed: set[str]) -> set[str]:
 
 
 def _methods(graph: Graph, suites: Sequence[Suite]) -> dict[str, list[str]]:
-    """The stages of each method, from their names: `train…@NAME`, `adopt@NAME`, `restore…@NAME-…` and so on."""
+    """Map each method to the stages that train or adopt it and that test it.
+
+    A method that appears in `suites` gets only the test stages of those suites.
+    """
     listed = {method for suite in suites for method in suite.methods}
     cells = {
         cell
         for suite in suites
         for cell in product(suite.methods, suite.corpora, suite.degradations)
     }
-    wanted = cells | {
-        cell[:2] for cell in cells
-    }  # of a stage of a pair, and of a measurement on a corpus
+    # Measure stages are named by method and corpus only.
+    wanted = cells | {cell[:2] for cell in cells}
     methods: dict[str, list[str]] = {}
     for stage in graph:
         group, (method, *pair) = kind(stage), keys(stage)
@@ -317,21 +331,21 @@ def _methods(graph: Graph, suites: Sequence[Suite]) -> dict[str, list[str]]:
 
 def _upstream(graph: Graph, methods: Mapping[str, list[str]], targets: Iterable[str]) -> set[str]:
     """The stages of the targets with all their dependencies."""
-    found: set[str] = set()
+    needed: set[str] = set()
     queue = [stage for target in targets for stage in _stages_of(graph, methods, target)]
     while queue:
         stage = queue.pop()
-        if stage not in found:
-            found.add(stage)
+        if stage not in needed:
+            needed.add(stage)
             queue.extend(graph[stage])
-    return found
+    return needed
 
 
 def _stages_of(graph: Graph, methods: Mapping[str, list[str]], target: str) -> list[str]:
     """The stages of a target: a method, a stage, or a group such as `train`."""
     if target in methods:
         return methods[target]
-    stages = [stage for stage in graph if stage == target or stage.startswith(target + "@")]
+    stages = [stage for stage in graph if target in (stage, StageName(stage).group)]
     if not stages:
         raise unknown("stage or method", target, [*graph, *methods])
     return stages
@@ -340,7 +354,11 @@ def _stages_of(graph: Graph, methods: Mapping[str, list[str]], target: str) -> l
 def _run(
     graph: Graph, todo: set[str], jobs: int, reproduce: Callable[[str], int], shown: LineDisplay
 ) -> tuple[set[str], set[str]]:
-    """Run the stages `todo` with `reproduce`, which returns the exit status; returns the failed ones and the skipped ones."""
+    """Run the `todo` stages in dependency order, `jobs` at a time; return (failed, skipped).
+
+    `reproduce` runs one stage and returns its exit status. A stage is skipped if one of its
+    dependencies failed.
+    """
     waiting, unfinished = set(todo), set(todo)
     running: dict[Future[int], str] = {}
     failed: set[str] = set()
@@ -373,7 +391,7 @@ def _startable(ready: Sequence[str], running: Sequence[str], jobs: int) -> list[
 
 
 def _order(graph: Graph) -> list[str]:
-    """The stages with the longest chain of dependents first."""
+    """Sort all stages by priority: the one with the longest chain of dependents comes first."""
     chain = dict.fromkeys(graph, 1)
     for stage in reversed([*TopologicalSorter(graph).static_order()]):
         for need in graph[stage]:
@@ -442,8 +460,11 @@ def _reproduce(
 
 
 def _environment(jobs: int) -> dict[str, str]:
-    """The environment of the stages: this interpreter first on PATH, through the fork server if there is one, the address of the running
-    cluster, and the number of parallel stages, which share the cores."""
+    """Build the environment variables for the stages' processes.
+
+    They put this interpreter first on PATH (through the fork server if there is one), and pass the
+    address of the running Ray cluster and the number of parallel stages that share the cores.
+    """
     import ray
 
     environment = {**os.environ, "VSR_PARALLEL_STAGES": str(jobs)}

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from pipelines.datasets.locations import how_to_get
 from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.shortcuts.dvc_read_cache import read_at_once
 from pipelines.support.errors import VSRError
 
@@ -20,10 +21,11 @@ if TYPE_CHECKING:
 
 
 class StageGraph:
-    """The stages of a repository, read once.
+    """The stages of a DVC repository, read once. `needs` maps each to its direct dependencies.
 
     Raises:
-        VSRError: this is not a DVC repository, or its dvc.yaml, params.yaml or dvc.lock cannot be read.
+        VSRError: this is not a DVC repository, or its dvc.yaml, params.yaml or dvc.lock cannot be
+            read.
     """
 
     def __init__(self, root: Path) -> None:
@@ -39,7 +41,7 @@ class StageGraph:
             }
 
     def changed(self, names: Collection[str]) -> set[str]:
-        """The stages whose own dependencies or outputs have changed since their last run.
+        """Those of the named stages whose own dependencies or outputs changed since their last run.
 
         Raises:
             VSRError: DVC cannot compare them.
@@ -51,45 +53,48 @@ class StageGraph:
                 reasons = {
                     name: stage.status().get(stage.addressing, []) for name, stage in stages.items()
                 }
-        # `code`, where the code is installed, and the guides of external methods always count as changed. But `vsr repro` has refreshed
-        # their outputs, which would show.
+        # DVC always reports the guides of external methods as changed, and `code` too if vsr is
+        # installed. `vsr repro` has refreshed their outputs, so a real change adds another reason.
         refreshed = (fingerprints.STAGE, "guide_external")
         return {
             name
-            for name, found in reasons.items()
-            if found and not (found == ["always changed"] and name.partition("@")[0] in refreshed)
+            for name, changes in reasons.items()
+            if changes
+            and not (changes == ["always changed"] and StageName(name).group in refreshed)
         }
 
     def check_inputs(self, names: Collection[str]) -> None:
-        """Check that files which no stage makes exist, such as the footage of a corpus.
+        """Check that the stages' inputs that no stage produces, such as a corpus's footage, exist.
 
         Raises:
-            VSRError: some are missing; has a line for each.
+            VSRError: some are missing; the message has one line for each.
         """
-        said: dict[str, str] = {}
+        messages: dict[str, str] = {}
         for name, path in self._missing(names):
-            said.setdefault(path, f"{name} needs {path}, which does not exist: {how_to_get(path)}.")
-        if said:
-            raise VSRError("\nerror: ".join(said.values()))
+            messages.setdefault(
+                path, f"{name} needs {path}, which does not exist: {how_to_get(path)}."
+            )
+        if messages:
+            raise VSRError("\nerror: ".join(messages.values()))
 
     def missing_inputs(self, names: Collection[str]) -> dict[str, str]:
-        """The stages that `check_inputs` would refuse, each with what it lacks and what to do."""
+        """Map each stage that lacks an input, such as footage, to a message on how to get it."""
         return {
             name: f"{path} does not exist: {how_to_get(path)}"
             for name, path in self._missing(names)
         }
 
     def _missing(self, names: Collection[str]) -> Iterator[tuple[str, str]]:
-        made = {Path(out.fs_path) for stage in self._stages.values() for out in stage.outs}
-        around = {folder for path in made for folder in path.parents}
-        for name in sorted(names, key=lambda name: (not name.startswith("ingest@"), name)):
+        outputs = {Path(out.fs_path) for stage in self._stages.values() for out in stage.outs}
+        output_parents = {folder for path in outputs for folder in path.parents}
+        for name in sorted(names, key=lambda name: (StageName(name).group != "ingest", name)):
             for needed in self._stages[name].deps:
                 path = Path(needed.fs_path)
                 local = needed.protocol == "local"
                 if (
                     local
-                    and path not in around
-                    and made.isdisjoint((path, *path.parents))
+                    and path not in output_parents
+                    and outputs.isdisjoint((path, *path.parents))
                     and not path.exists()
                 ):
                     yield name, str(needed.def_path)
@@ -116,18 +121,19 @@ class StageGraph:
             ) from error
         except (DvcException, OSError) as error:
             home = os.path.expanduser("~")
-            mend = (
+            advice = (
                 ""
                 if os.path.isdir(home)
                 else f"; set HOME, which is {home}, to a folder that you own"
             )
             raise VSRError(
-                f"DVC cannot read the stages of {self._root}: {' '.join(str(error).split())}{mend}."
+                f"DVC cannot read the stages of {self._root}: "
+                f"{' '.join(str(error).split())}{advice}."
             ) from error
 
 
 def _remove_damaged_locks(repo: Repo) -> None:
-    """Remove DVC's list of locked files if DVC was killed while it wrote the list."""
+    """Delete DVC's `rwlock` file if it is invalid JSON, because DVC was killed writing it."""
     locks = Path(repo.tmp_dir, "rwlock")
     try:
         json.loads(locks.read_text())
@@ -138,5 +144,5 @@ def _remove_damaged_locks(repo: Repo) -> None:
 
 
 def _name(stage: PipelineStage) -> str:
-    """The name in dvc.yaml, or DVC's address of a stage from a .dvc file."""
+    """A stage's name in dvc.yaml, or its DVC address if it comes from a .dvc file."""
     return str(getattr(stage, "name", None) or stage.addressing)

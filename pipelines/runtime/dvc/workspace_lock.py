@@ -1,4 +1,7 @@
-"""Lock of a workspace, so that one command at a time changes it. A second command waits and says for which one."""
+"""A lock that lets only one command at a time change a workspace.
+
+A second command waits, and prints which command it is waiting for.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +17,15 @@ _LOCK = Path(".vsr") / "command.lock"
 
 @contextmanager
 def hold(root: Path, command: str) -> Iterator[int]:
-    """Hold the lock during the block, waiting for it if necessary.
+    """Hold the workspace's lock during the block, waiting for it if necessary.
 
     Args:
-        root: of the workspace.
-        command: shown to others that wait for it.
+        root: the workspace.
+        command: the name of this command, shown by commands that wait for the lock.
 
     Yields:
-        The file descriptor of the lock. The system releases the lock when this process and all that inherited the descriptor have ended.
+        The file descriptor of the lock. The system releases the lock once this process and every
+        process that inherited the descriptor have closed it or ended.
     """
     path = root / _LOCK
     path.parent.mkdir(exist_ok=True)

@@ -1,7 +1,8 @@
-"""Brings a workspace of an older release up to date without training again (docs/upgrading.md).
+"""Upgrades a workspace of an older release without retraining (docs/upgrading.md).
 
-`plan.py` decides on the new files, `journal.py` saves the old ones and writes the new, `lock_update.py` converts dvc.lock, and `work.py`
-renames unfinished work. Version 1 is that of commit 8a6e9fb, version 2 that of d887e7c, version 3 that of ec9a12a.
+`plan.py` computes the new files, `journal.py` backs up the old ones and writes the new,
+`lock_update.py` converts dvc.lock, and `work.py` renames the folders of interrupted trainings.
+Versions 1, 2 and 3 are the formats of releases 0.1, 0.2 and 0.3.
 """
 
 from __future__ import annotations
@@ -21,10 +22,11 @@ def migrate(root: Path, say: Callable[[str], None], *, dry: bool = False) -> Non
     Args:
         root: the workspace.
         say: receives a line for every change.
-        dry: change nothing.
+        dry: only report the changes.
 
     Raises:
-        VSRError: one of its files is invalid, in which case nothing has changed; or DVC or MLflow fails, and the next call continues.
+        VSRError: a file of the workspace is invalid, in which case nothing has changed; or DVC or
+            MLflow fails, in which case the next call continues the migration.
     """
     with nullcontext() if dry else workspace_lock.hold(root, "vsr migrate"):
         planned, backup = journal.unfinished(root) or (plan.make(root), None)

@@ -1,4 +1,8 @@
-"""YAML files that are rebuilt with their comments and anchors."""
+"""Restructures YAML documents with ruamel.yaml, preserving their comments and anchors.
+
+`yaml_editor` cannot do this: it sets values and appends entries, but cannot rename or move a key
+together with its comments, or edit a shared mapping once for all of its aliases.
+"""
 
 from __future__ import annotations
 
@@ -15,28 +19,32 @@ from pipelines.workspace import yaml_editor
 
 
 def load(text: str) -> CommentedMap:
-    """The mapping of a valid YAML text."""
+    """Parse a valid YAML text into a mapping that remembers its comments and anchors."""
     document = _yaml().load(text)
     for part in parts(document):
         if isinstance(part, CommentedMap):
-            part._ref.clear()  # or ruamel.yaml 0.19 fails to delete a key of a mapping that another one merges
+            # Otherwise ruamel.yaml 0.19 cannot delete a key of a mapping that another one merges.
+            part._ref.clear()
     return document
 
 
 def dump(document: CommentedMap) -> str:
-    """The text of a mapping."""
+    """Serialise a document from `load` as YAML, with its comments and anchors."""
     stream = io.StringIO()
     _yaml().dump(document, stream)
     return stream.getvalue()
 
 
 def inline(value: object) -> Any:
-    """A plain list or mapping as a part of a document, written on one line."""
+    """Convert a plain list or dict to a document node that is written on one line."""
     return _yaml().load(yaml_editor.flow(value))
 
 
 def parts(node: Any) -> Iterator[Any]:
-    """All mappings and lists of a document, those merged by `<<` included; aliased ones repeatedly."""
+    """Yield every mapping and list in a document, including those merged with `<<`.
+
+    A node with aliases is yielded once per occurrence.
+    """
     if isinstance(node, (CommentedMap, CommentedSeq)):
         yield node
         for child in (
@@ -51,13 +59,17 @@ def own(mapping: CommentedMap) -> list[str]:
 
 
 def has(mapping: CommentedMap, key: str) -> bool:
-    """Whether a mapping has a key. Unlike `in`, this sees keys that were added to a merged mapping after loading."""
+    """Whether a mapping has a key, directly or through `<<`.
+
+    Unlike `in`, this sees keys that were added to a merged mapping after loading.
+    """
     return key in mapping or any(has(merged, key) for merged in mapping.merge)
 
 
 def replace(mapping: CommentedMap, old: str, new: str, value: object) -> None:
-    """Put a key and value in the place of another key, with its comments."""
-    items, comments = list(mapping.non_merged_items()), dict(mapping.ca.items)
+    """Replace the key `old` with `new: value`, keeping the entry's position and comments."""
+    items = list(mapping.non_merged_items())
+    comments = dict(mapping.ca.items)
     for key, _ in items:
         del mapping[key]
     for key, kept in items:
@@ -70,38 +82,43 @@ def replace(mapping: CommentedMap, old: str, new: str, value: object) -> None:
 
 
 def with_shipped(text: str, shipped: str) -> str:
-    """A file of recipes with the shipped degradations, methods and profiles that it lacks. What it has stays as it is."""
+    """Add to a recipe file's text the degradations, methods and profiles that only `shipped` has.
+
+    Existing entries keep their values.
+    """
     ours, theirs = load(text), load(shipped)
     anchors = {part.anchor.value for part in parts(ours)} - {None}
     for part in parts(theirs):
         while part.anchor.value in anchors:
             part.yaml_set_anchor(f"shipped_{part.anchor.value}", always_dump=True)
-    # Methods can share one mapping of profiles, which then must not get the profiles of one of them.
-    before = {name: set(entry) for name, entry in ours.items() if isinstance(entry, CommentedMap)}
-    grown = False
+    # Methods can share a mapping of profiles; adding a profile to one must not affect the others.
+    own_profiles = {
+        name: set(entry) for name, entry in ours.items() if isinstance(entry, CommentedMap)
+    }
+    changed = False
     for name, entry in theirs.items():
         if name not in ours:
             _adopt(ours, theirs, name)
-            grown = True
-        elif name in before and (
-            lacking := [profile for profile in entry if profile not in before[name]]
+            changed = True
+        elif name in own_profiles and (
+            lacking := [profile for profile in entry if profile not in own_profiles[name]]
         ):
             # ruamel.yaml forgets anchors such as `&id001`, which programs write.
             if ours[name].anchor.value or sum(other is ours[name] for other in ours.values()) > 1:
                 ours[name] = _extension(ours[name])
             for profile in lacking:
                 _adopt(ours[name], entry, profile)
-            grown = True
-    return dump(ours) if grown else text
+            changed = True
+    return dump(ours) if changed else text
 
 
 def comments(text: str) -> list[str]:
-    """The comments of a text."""
+    """List the `#` comments in a YAML text."""
     return re.findall(r"(?:^|(?<=\s))#.*\S", text, re.MULTILINE)
 
 
 def _extension(mapping: CommentedMap) -> CommentedMap:
-    """A new mapping with the same entries and comments."""
+    """A shallow copy of a mapping with its comments, which can be extended without its aliases."""
     copy = CommentedMap()
     for key in mapping:
         _adopt(copy, mapping, key)
@@ -115,7 +132,7 @@ def _adopt(mapping: CommentedMap, source: CommentedMap, key: str) -> None:
 
 
 class _Representer(RoundTripRepresenter):
-    """Writes `null` out. It is a class of its own because DVC writes its files with the base class."""
+    """Writes None as `null`. It is a subclass so that DVC, which uses the base, is unaffected."""
 
 
 _Representer.add_representer(

@@ -1,4 +1,7 @@
-"""The backup of a migration. While it also holds the plan, the migration is unfinished and can be continued."""
+"""Backs up and replaces the files of a migration, so that it can resume after an interruption.
+
+The backup folder contains the plan until the migration has finished.
+"""
 
 from __future__ import annotations
 
@@ -18,12 +21,12 @@ _PLAN = "plan.json"
 
 def unfinished(root: Path) -> tuple[Plan, Path] | None:
     """The plan and the backup folder of an interrupted migration, if there is one."""
-    found = next((root / _BACKUPS).glob(f"[0-9]*/{_PLAN}"), None)
-    return (Plan(**json.loads(found.read_text())), found.parent) if found else None
+    plan_file = next((root / _BACKUPS).glob(f"[0-9]*/{_PLAN}"), None)
+    return (Plan(**json.loads(plan_file.read_text())), plan_file.parent) if plan_file else None
 
 
 def begin(root: Path, plan: Plan) -> Path:
-    """Save the plan and all files that it replaces in a new folder, and return that."""
+    """Copy the plan, dvc.lock and the files to be replaced to a new backup folder; return it."""
     backup = next(
         folder for number in count(1) if not (folder := root / _BACKUPS / str(number)).exists()
     )
@@ -36,7 +39,10 @@ def begin(root: Path, plan: Plan) -> Path:
 
 
 def apply(root: Path, plan: Plan, backup: Path) -> None:
-    """Write the files and move the stores, except those that are done. A file that was edited since the backup stays."""
+    """Write the plan's files and move its clip stores, skipping steps that are already done.
+
+    A file that was edited after the backup is left alone.
+    """
     for file, text in plan.files.items():
         path, saved = root / file, backup / file
         if not path.exists() or (saved.exists() and saved.read_bytes() == path.read_bytes()):
@@ -49,5 +55,5 @@ def apply(root: Path, plan: Plan, backup: Path) -> None:
 
 
 def finish(backup: Path) -> None:
-    """Mark the migration as finished."""
+    """Mark the migration as finished by deleting the plan from its backup folder."""
     (backup / _PLAN).unlink()

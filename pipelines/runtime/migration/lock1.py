@@ -1,4 +1,4 @@
-"""Converts the entries of dvc.lock that version 1 wrote, and finds today's places of their outputs."""
+"""Converts version 1 entries of dvc.lock, and finds the current paths of their outputs."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pipelines.clips import store
 from pipelines.params import RENDERED, Params
 from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.migration import lockfile
 from pipelines.runtime.migration.lockfile import Entries, Entry
 
@@ -18,19 +19,19 @@ if TYPE_CHECKING:
     from dvc.stage import PipelineStage
 
 _KEPT = ("ingest", "degrade", "masks", "flows", "start", "join", "adopt", "train")
-"""The stages whose outputs count as today's. The others are cheap, or write more today."""
+"""The stage groups whose outputs stay valid. The others are cheap to rerun or now write more."""
 
 _PLACEHOLDERS = ("data/guides/*/*/*.json", "data/lr/*/in_step", "data/trained/scratch")
-"""Dependencies of trainings that version 1 lacked or that are written anew."""
+"""Dependencies of trainings that version 1 lacked or that the migration regenerates."""
 
 
 def renamed(stage: str) -> str:
-    """Today's name of a stage."""
+    """The current name of a version 1 stage, e.g. `train@x` for `train_guided@x`."""
     return stage.replace("train_guided@", "train@").replace("train_any_scale@", "train@")
 
 
 def entries_of(entries: Entries) -> Entries:
-    """The entries of version 1, except those of stages that ran again under another name."""
+    """The version 1 entries of dvc.lock, except stages that have since rerun under a new name."""
     old = lockfile.of_version(entries, 1)
     return {
         name: entry
@@ -40,22 +41,27 @@ def entries_of(entries: Entries) -> Entries:
 
 
 def unchanged(entries: Entries, tree: Mapping[str, Any]) -> list[str]:
-    """Today's names of the stages that ran with the params in `tree`, the content of a params.yaml of version 1."""
+    """The current names of the version 1 stages whose outputs can be kept.
+
+    Such a stage is in a `_KEPT` group, ran with the values in `tree` (a parsed version 1
+    params.yaml), and read the masks that dvc.lock records as outputs.
+    """
     old = entries_of(entries)
-    masks = {
+    output_hashes = {
         path: out["md5"]
         for entry in old.values()
         for path, out in lockfile.by_path(entry, "outs").items()
     }
 
-    def same(entry: Entry) -> bool:
-        # Today a training depends on its masks through its guide, so that their recorded hash has no place.
-        seen = {
+    def is_unchanged(entry: Entry) -> bool:
+        # A training now depends on its masks only through its guide, so the converted entry cannot
+        # record their hash. Compare it here.
+        masks_read = {
             path: dep["md5"]
             for path, dep in lockfile.by_path(entry, "deps").items()
             if path.startswith("data/masks/")
         }
-        return seen.items() <= masks.items() and all(
+        return masks_read.items() <= output_hashes.items() and all(
             reduce(lambda part, key: part.get(key, {}), keys, tree) == value
             for _, keys, value in lockfile.values(entry)
         )
@@ -63,12 +69,12 @@ def unchanged(entries: Entries, tree: Mapping[str, Any]) -> list[str]:
     return [
         renamed(name)
         for name, entry in old.items()
-        if renamed(name).partition("@")[0] in _KEPT and same(entry)
+        if StageName(renamed(name)).group in _KEPT and is_unchanged(entry)
     ]
 
 
 def moves(loaded: Params, root: Path) -> dict[str, str]:
-    """Today's places of the stores of masks and flows, by their places in version 1."""
+    """Map the version 1 paths of mask and flow stores that have yet to move to their new paths."""
     places = {
         f"data/{kind}/{entry.frames}/{name}": f"data/priors/{entry.prior}/{entry.frames}"
         for kind, entries in (("masks", loaded.masks), ("flows", loaded.flows))
@@ -84,12 +90,14 @@ def moves(loaded: Params, root: Path) -> dict[str, str]:
 def convert(
     entries: Entries, stages: Mapping[str, PipelineStage], kept: Collection[str]
 ) -> Entries:
-    """All entries, with those of version 1 converted or left out. The fingerprints must be up to date.
+    """Return the dvc.lock entries with those of version 1 converted if `kept`, else dropped.
+
+    The fingerprints must be up to date.
 
     Args:
-        entries: of dvc.lock.
-        stages: DVC's stages of today's dvc.yaml, by name.
-        kept: see `unchanged`.
+        entries: all entries of dvc.lock.
+        stages: DVC's stages of the current dvc.yaml, keyed by name.
+        kept: the stages whose outputs stay valid, from `unchanged`.
     """
     old = {renamed(name): entry for name, entry in entries_of(entries).items()}
     others = {name: entry for name, entry in entries.items() if lockfile.version(entry) != 1}
@@ -99,7 +107,10 @@ def convert(
 
 
 def complete(entries: Entries, stages: Mapping[str, PipelineStage], kept: Collection[str]) -> None:
-    """Add the placeholders, which exist by now, to the dependencies in converted entries."""
+    """Add placeholder dependencies (guides, `in_step`, `scratch`) to the `kept` entries in place.
+
+    Call this after the placeholder stages have run, because their outputs are hashed.
+    """
     for name in (name for name in kept if name in entries and name in stages):
         recorded = lockfile.by_path(entries[name], "deps")
         new = [
@@ -107,30 +118,30 @@ def complete(entries: Entries, stages: Mapping[str, PipelineStage], kept: Collec
             for dep in stages[name].deps
             if _is_placeholder(dep.def_path) and dep.def_path not in recorded and dep.exists
         ]
-        entries[name]["deps"] += map(_as_it_is, new)
+        entries[name]["deps"] += map(_current_item, new)
 
 
 def _converted(entry: Entry, stage: PipelineStage) -> Entry:
-    recorded, made = lockfile.by_path(entry, "deps"), lockfile.by_path(entry, "outs")
+    old_deps = lockfile.by_path(entry, "deps")
+    old_outs = lockfile.by_path(entry, "outs")
     deps, values, outs = [], {}, []
     for dep in stage.deps:
         if hasattr(dep, "read_params"):
             values[dep.def_path] = dep.read_params()
         elif fingerprints.is_fingerprint(Path(dep.def_path)):
-            deps += [_as_it_is(dep)] if dep.exists else []
-        elif dep.def_path in recorded and not _is_placeholder(dep.def_path):
-            deps.append(recorded[dep.def_path])
+            deps += [_current_item(dep)] if dep.exists else []
+        elif dep.def_path in old_deps and not _is_placeholder(dep.def_path):
+            deps.append(old_deps[dep.def_path])
     for out in stage.outs:
-        if out.def_path in made:
-            outs.append(made[out.def_path])
-        elif (
-            stage.name.startswith("ingest@") and Path(out.def_path).name == RENDERED
-        ):  # empty, as for any corpus without LR clips
+        if out.def_path in old_outs:
+            outs.append(old_outs[out.def_path])
+        elif StageName(stage.name).group == "ingest" and Path(out.def_path).name == RENDERED:
+            # An empty store, as for any corpus without rendered LR clips.
             if not out.exists:
                 store.assemble(Path(out.fs_path), [], Path(out.fs_path))
-            outs.append(_as_it_is(out))
+            outs.append(_current_item(out))
         else:  # the one store of masks or flow, which has moved
-            outs += [{**moved, "path": out.def_path} for moved in made.values()]
+            outs += [{**moved, "path": out.def_path} for moved in old_outs.values()]
     return {"cmd": stage.cmd, "deps": deps, "params": values, "outs": outs}
 
 
@@ -138,5 +149,5 @@ def _is_placeholder(path: str) -> bool:
     return any(Path(path).match(pattern) for pattern in _PLACEHOLDERS)
 
 
-def _as_it_is(file: Output) -> dict[str, object]:
+def _current_item(file: Output) -> dict[str, object]:
     return lockfile.item(file.def_path, file.get_hash().value)

@@ -9,39 +9,43 @@ import hashlib
 from pathlib import Path
 
 from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.migration import lockfile, params2
 from pipelines.runtime.migration.lockfile import Entries, Entry
 from pipelines.support import checkout
 
 
 def convert(entries: Entries, root: Path) -> Entries:
-    """Return all entries, with those of 0.2 and 0.3 as if the current code had made their outputs.
+    """Return all entries, with those of 0.2 and 0.3 rewritten to depend on the current code.
 
-    The fingerprints in the workspace `root` must be up to date.
+    DVC then treats their outputs as up to date. The fingerprints in the workspace `root` must be
+    current.
     """
     released = lockfile.of_version(entries, 2) | of_third_release(entries, root)
     return entries | {name: _converted(name, entry, root) for name, entry in released.items()}
 
 
 def of_third_release(entries: Entries, root: Path) -> Entries:
-    """The entries that depend on a fingerprint of release 0.3 which has changed since.
+    """The dvc.lock entries that depend on a release 0.3 fingerprint that has since changed.
 
-    The report is left out, because it is quickly made again.
+    The report is left out, because it is cheap to regenerate.
     """
     recorded = {
         name: lockfile.released_code(entry) for name, entry in entries.items() if name != "report"
     }
-    today = {
+    current = {
         path: _md5(fingerprints.content(Path(path), root))
         for path in {path for code in recorded.values() for path in code}
     }
     return {
-        name: entries[name] for name, code in recorded.items() if not code.items() <= today.items()
+        name: entries[name]
+        for name, code in recorded.items()
+        if not code.items() <= current.items()
     }
 
 
 def fingerprint(path: str) -> Path | None:
-    """The fingerprint that replaces a dependency on code; None for data."""
+    """The fingerprint that replaces an old dependency on code, or None if `path` is data."""
     if fingerprints.is_fingerprint(Path(path)):
         return Path(path)
     if links := lockfile.LINKS.fullmatch(path):
@@ -69,20 +73,20 @@ def _converted(name: str, entry: Entry, root: Path) -> Entry:
 
 def _added_since(name: str, entry: Entry) -> list[Path]:
     """The fingerprints that a stage has depended on only since release 0.4."""
-    group, _, key = name.partition("@")
-    if group == "degrade" or group.startswith("score"):
-        return [fingerprints.RECIPES / f"{key.rpartition('-')[2]}.json"]
-    own = [
+    stage = StageName(name)
+    if stage.kind in ("degrade", "score"):
+        return [fingerprints.RECIPES / f"{stage.keys[-1]}.json"]
+    methods = [
         value
         for _, keys, value in lockfile.values(entry)
-        if keys in (["experiments", key], ["baselines", key])
+        if keys in (["experiments", stage.key], ["baselines", stage.key])
     ]
-    if group.startswith("guide"):
-        return [fingerprints.NETWORKS / f"{each['method']}.json" for each in own]
+    if stage.kind == "guide":
+        return [fingerprints.NETWORKS / f"{method['method']}.json" for method in methods]
     return [
-        fingerprints.PROFILES / f"{each['method']}.{each['profile']}.json"
-        for each in own
-        if group == "train"
+        fingerprints.PROFILES / f"{method['method']}.{method['profile']}.json"
+        for method in methods
+        if stage.kind == "train"
     ]
 
 

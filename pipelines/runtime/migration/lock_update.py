@@ -1,4 +1,7 @@
-"""Makes DVC take the outputs of an older release as up to date, once the workspace has today's files."""
+"""Updates dvc.lock so that DVC treats the outputs of an older release as up to date.
+
+This runs after the workspace's other files have been migrated.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines.runtime.dependencies import fingerprints
+from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.migration import lock1, lock2, lockfile
 from pipelines.support.errors import VSRError
 
@@ -20,19 +24,21 @@ if TYPE_CHECKING:
     from networkx import DiGraph
 
 _PLACEHOLDERS = ("scratch", "in_step", "guide")
-"""Stages that take no time but that trainings depend on, each of which can depend on those before it."""
+"""The groups of near-instant stages that trainings depend on, in dependency order."""
 
 
 def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> list[str]:
-    """Convert dvc.lock and write the placeholders that trainings depend on. It can be repeated after an interruption.
+    """Convert dvc.lock and run the placeholder stages that trainings depend on.
+
+    It is safe to call again after an interruption.
 
     Args:
         root: the workspace.
-        kept: see `lock1.unchanged`.
+        kept: the version 1 stages whose outputs stay valid, from `lock1.unchanged`.
         interrupted: the stages of unfinished trainings.
 
     Returns:
-        The trainings that have run and are outdated all the same.
+        The names of the finished training stages that are still outdated afterwards.
 
     Raises:
         VSRError: DVC cannot read the stages, or one fails.
@@ -40,7 +46,8 @@ def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> l
     fingerprints.write(root)
     entries = lock2.convert(lockfile.read(root), root)
     with _repository(root) as repo:
-        stages, needs = _stages(repo), repo.index.graph
+        stages = _stages(repo)
+        graph = repo.index.graph
         entries = lock1.convert(entries, stages, kept)
         lockfile.write(root, entries)
         trainings = [
@@ -48,12 +55,12 @@ def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> l
             for name in (*entries, *interrupted)
             if name in stages and name.startswith(lockfile.TRAININGS)
         ]
-        needed = {name for training in trainings for name in _upstream(needs, training)}
+        needed = {name for training in trainings for name in _upstream(graph, training)}
         placeholders = [
             name
-            for kind in _PLACEHOLDERS
+            for group in _PLACEHOLDERS
             for name in stages
-            if name in needed and name.partition("@")[0] == kind
+            if name in needed and StageName(name).group == group
         ]
         # A guide is left out if its prior is still on a remote.
         runnable = [
@@ -73,9 +80,9 @@ def relock(root: Path, kept: Collection[str], interrupted: Collection[str]) -> l
         stages = _stages(repo)
         changed = {name for name in needed - {fingerprints.STAGE} if stages[name].changed()}
         return sorted(
-            each.name
-            for each in trainings
-            if each.name in entries and changed & _upstream(needs, each)
+            stage.name
+            for stage in trainings
+            if stage.name in entries and changed & _upstream(graph, stage)
         )
 
 
@@ -84,13 +91,16 @@ def _stages(repo: Repo) -> dict[str, PipelineStage]:
 
 
 def _upstream(graph: DiGraph, stage: PipelineStage) -> set[str]:
-    """The names of a stage and of all those in dvc.yaml that it depends on."""
+    """The names of a stage and of all dvc.yaml stages that it depends on, directly or not."""
     own = {stage.name} if getattr(stage, "name", None) else set()
     return own.union(*(_upstream(graph, need) for need in graph.successors(stage)))
 
 
 def _cache_outputs(repo: Repo) -> None:
-    """Put outputs into DVC's cache if they are as recorded and missing there, for which DVC would run their stages again."""
+    """Add outputs that match dvc.lock but are missing from DVC's cache to that cache.
+
+    DVC would otherwise rerun their stages.
+    """
     for out in (out for stage in repo.index.stages for out in stage.outs):
         if (
             out.use_cache
@@ -110,16 +120,17 @@ def _reproduce(root: Path, stages: list[str]) -> None:
         "PATH": os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()]),
     }
     command = [sys.executable, "-P", "-m", "dvc", "repro", "--single-item", *stages]
-    done = subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True)
-    if done.returncode:
+    process = subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True)
+    if process.returncode:
         raise VSRError(
-            f"DVC failed ({' '.join(done.stderr.split())[-400:]}): correct that, and run `vsr migrate` again."
+            f"DVC failed ({' '.join(process.stderr.split())[-400:]}): correct that, "
+            "and run `vsr migrate` again."
         )
 
 
 @contextmanager
 def _repository(root: Path) -> Iterator[Repo]:
-    """DVC's view of the workspace as it is now, locked against its other commands."""
+    """Open the workspace's DVC repository afresh, and lock out other DVC commands."""
     from dvc.exceptions import DvcException
     from dvc.repo import Repo
 
@@ -128,5 +139,6 @@ def _repository(root: Path) -> Iterator[Repo]:
             yield repo
     except DvcException as error:
         raise VSRError(
-            f"DVC cannot read {root} ({' '.join(str(error).split())}): correct that, and run `vsr migrate` again."
+            f"DVC cannot read {root} ({' '.join(str(error).split())}): correct that, "
+            "and run `vsr migrate` again."
         ) from error

@@ -15,7 +15,7 @@ from pipelines.support.errors import VSRError
 LOCK = Path("dvc.lock")
 GRAPH = Path("dvc.yaml")
 LINKS = re.compile(r"(stages|models)/sources/(\w+)")
-"""The folders of links that stages of version 2 depended on."""
+"""Matches the folders of symlinks to source files that version 2 stages depended on."""
 
 TRAININGS = ("start@", "join@", "train@")
 
@@ -24,7 +24,7 @@ Entries = dict[str, Entry]
 
 
 def read(root: Path) -> Entries:
-    """The entries by stage; none if there is no such file.
+    """The entries of the workspace's dvc.lock, keyed by stage name; empty if the file is missing.
 
     Raises:
         VSRError: the file is damaged.
@@ -43,7 +43,7 @@ def read(root: Path) -> Entries:
 
 
 def check_migrated(root: Path) -> None:
-    """Refuse a workspace of an earlier release, whose trainings DVC would all take for outdated.
+    """Refuse an unmigrated workspace, in which DVC would rerun every training.
 
     Raises:
         VSRError: an earlier release wrote dvc.lock or dvc.yaml.
@@ -55,32 +55,36 @@ def check_migrated(root: Path) -> None:
     )
     if third or (b"path: stages/" in text and any(map(version, read(root).values()))):
         raise VSRError(
-            f"{root / LOCK} was written by an earlier release: run `vsr migrate` first, or all networks are trained again."
+            f"{root / LOCK} was written by an earlier release: run `vsr migrate` first, "
+            "or all networks are trained again."
         )
     if has_old_graph(root):
         raise VSRError(f"{root / GRAPH} is that of an earlier release: run `vsr migrate` first.")
 
 
 def has_old_graph(root: Path) -> bool:
-    """Whether dvc.yaml lacks the dependencies on degradation steps, and so would miss their edits."""
+    """Whether dvc.yaml predates recipe fingerprints, and so misses edits to degradation steps."""
     text = (root / GRAPH).read_bytes() if (root / GRAPH).is_file() else b""
     return b"data/code/stages/degrade.json" in text and b"data/code/recipes/" not in text
 
 
 def write(root: Path, entries: Entries) -> None:
-    """Replace the file atomically."""
+    """Atomically replace the workspace's dvc.lock with these entries."""
     from dvc.utils.serialize import dumps_yaml
 
     atomic.write(root / LOCK, dumps_yaml({"schema": "2.0", "stages": entries}).encode())
 
 
 def of_version(entries: Entries, wanted: int) -> Entries:
-    """The entries that were written in version 1 or 2."""
+    """The dvc.lock entries that were written by version `wanted`, which is 1 or 2."""
     return {name: entry for name, entry in entries.items() if version(entry) == wanted}
 
 
 def version(entry: Entry) -> int | None:
-    """1 if the stage depended on its source file, 2 if on links; None for today's stages and the user's own."""
+    """The version that wrote a dvc.lock entry: 1, 2, or None for later and user-defined stages.
+
+    A version 1 stage depended on its source file, a version 2 stage on a folder of symlinks.
+    """
     if module := re.match(r"python -m stages\.(\w+)", str(entry["cmd"])):
         paths = by_path(entry, "deps")
         return (
@@ -95,12 +99,12 @@ def version(entry: Entry) -> int | None:
 
 @cache
 def released() -> dict[str, str]:
-    """DVC's hashes of released code by path: the link folders of 0.2, the fingerprints of 0.3."""
+    """The DVC hashes of released code, keyed by path: 0.2's symlink folders, 0.3's fingerprints."""
     return dict(json.loads(Path(__file__).with_name("released_code.json").read_text()))
 
 
 def released_code(entry: Entry) -> dict[str, str]:
-    """The fingerprints of an entry that are those of ec9a12a, with their hashes."""
+    """The fingerprints that a dvc.lock entry records with their release 0.3 hash, as path: hash."""
     hashes = {
         path: str(item.get("md5"))
         for path, item in by_path(entry, "deps").items()
@@ -110,20 +114,20 @@ def released_code(entry: Entry) -> dict[str, str]:
 
 
 def by_path(entry: Entry, kind: str) -> dict[str, dict[str, object]]:
-    """The `deps` or `outs` of an entry."""
+    """The `deps` or `outs` (`kind`) of a dvc.lock entry, keyed by path."""
     return {item["path"]: item for item in entry.get(kind, [])}
 
 
 def values(entry: Entry) -> Iterator[tuple[str, list[str], Any]]:
-    """The params of an entry, each as its file, its keys and its value."""
+    """Yield each param that a dvc.lock entry records, as (file, path of keys, value)."""
     recorded: Mapping[str, Mapping[str, object]] = entry.get("params", {})
     return (
         (file, key.split("."), value)
-        for file, found in recorded.items()
-        for key, value in found.items()
+        for file, of_file in recorded.items()
+        for key, value in of_file.items()
     )
 
 
 def item(path: str, md5: str) -> dict[str, object]:
-    """A dependency or output as dvc.lock lists it."""
+    """Build the record that dvc.lock holds for one dependency or output."""
     return {"path": path, "hash": "md5", "md5": md5}

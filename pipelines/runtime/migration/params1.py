@@ -1,4 +1,4 @@
-"""Converts a params.yaml of version 1, which held recipes and methods too, to the files of version 2."""
+"""Converts a version 1 params.yaml, which also held recipes and methods, to version 2's files."""
 
 from __future__ import annotations
 
@@ -34,25 +34,28 @@ MAPS = (
 
 _METRICS = ["psnr", "ssim"]
 _FIXED = {"optimiser": {"kind": "adam", "betas": [0.9, 0.99], "decay": 0}, "precision": "float32"}
-"""What version 1 had no key for."""
+"""Training settings that were hard-coded in version 1."""
 
 
 def is_version_1(tree: Mapping[str, object]) -> bool:
-    """Whether this content of a params.yaml is of version 1."""
+    """Whether a parsed params.yaml has the format of version 1."""
     return "version" not in tree and "guided" in tree
 
 
 def convert(text: str, taken: Collection[str] = ()) -> dict[Path, str]:
-    """The texts of params.yaml and of the files of recipes, which together have every comment.
+    """Convert a version 1 params.yaml to the texts of params.yaml and the recipe files, by path.
+
+    Every comment is preserved in one of them.
 
     Args:
-        text: of params.yaml.
-        taken: names that no prior may get.
+        text: the old params.yaml.
+        taken: names in use, which the new `priors` entries must avoid.
 
     Raises:
-        VSRError: version 1 would not have read the text either.
+        VSRError: the text is not valid in version 1.
     """
-    # ruamel.yaml ties a comment to the line above it, so one above a section would move with the section before.
+    # ruamel.yaml attaches a comment to the line above it, so a section's heading would move with
+    # the previous section.
     headings = {
         key: lines for lines, key in re.findall(r"^((?:#.*\n|\n)+)(?=(\w+):)", text, re.MULTILINE)
     }
@@ -65,7 +68,8 @@ def convert(text: str, taken: Collection[str] = ()) -> dict[Path, str]:
         _experiments(document)
     except (KeyError, TypeError, AttributeError) as error:
         raise VSRError(
-            f"params.yaml is not valid in version 1 ({error!r}): correct that, and run `vsr migrate` again."
+            f"params.yaml is not valid in version 1 ({error!r}): correct that, "
+            "and run `vsr migrate` again."
         ) from error
     texts = {
         file: headings.get(key, "").lstrip() + documents.dump(document.pop(key)).lstrip()
@@ -116,9 +120,14 @@ def _trainings(document: CommentedMap) -> None:
 
 
 def _options(methods: CommentedMap) -> None:
-    chosen = [profile.get("options") for method in methods.values() for profile in method.values()]
+    all_options = [
+        profile.get("options") for method in methods.values() for profile in method.values()
+    ]
     for options in (
-        part for each in chosen for part in documents.parts(each) if isinstance(part, CommentedMap)
+        part
+        for each in all_options
+        for part in documents.parts(each)
+        if isinstance(part, CommentedMap)
     ):
         if "tbfm" in documents.own(options):
             replace(options, "tbfm", "range_filter", "similarity" if options["tbfm"] else "none")
@@ -140,8 +149,13 @@ def _options(methods: CommentedMap) -> None:
 
 
 def _priors(document: CommentedMap, taken: Collection[str]) -> None:
-    """Name every model. Entries with the same model get one prior, since a network was tested with all masks by its model."""
-    priors, computed = CommentedMap(), set()
+    """Move the models of `masks` and `flows` entries into a new `priors` section, under new names.
+
+    Entries with the same model share one prior, because version 1 tested a network with all masks
+    from the model that it was trained with.
+    """
+    priors = CommentedMap()
+    computed = set()
     entries = [
         (entry, entry["model"])
         for entry in (*document["masks"].values(), *document["flows"].values())
@@ -182,13 +196,13 @@ def _tests(document: CommentedMap) -> None:
     for each in (*tests["corpora"].values(), *document["suites"].values()):
         _write_out(each, {"metrics": _METRICS})
     # Baselines were tested under all degradations in use.
-    under = [
+    degradations = [
         *tests["degradations"],
         *tests.pop("guided"),
         *tests.pop("any_scale"),
         *document["degradations"],
     ]
-    tests["degradations"] = inline(list(dict.fromkeys(map(str, under))))
+    tests["degradations"] = inline(list(dict.fromkeys(map(str, degradations))))
 
 
 def _experiments(document: CommentedMap) -> None:
@@ -210,7 +224,7 @@ def _experiments(document: CommentedMap) -> None:
 def _write_out(mapping: CommentedMap, defaults: Mapping[str, object]) -> None:
     for key, value in defaults.items():
         if not documents.has(mapping, key):
-            # Not at the end, where it would stand below the comment on the next entry.
+            # Moved to the front: at the end it would follow the comment on the next entry.
             mapping[key] = inline(value) if isinstance(value, (list, dict)) else value
             if not mapping.fa.flow_style():
                 mapping.move_to_end(key, last=False)

@@ -1,4 +1,4 @@
-"""Converts a params.yaml of version 2 to version 3, as text, so that nothing else in it changes."""
+"""Converts a version 2 params.yaml to version 3 by text substitution, preserving its layout."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ PARALLAX = "pipelines/clips/parallax"
 
 
 def convert(text: str) -> str:
-    """The text with its version as the first key, and with the fingerprint as the source of the embedded corpus."""
+    """Insert `version: 3`, and point the embedded corpus's `source` at its code fingerprint."""
     text = re.sub(
         rf"""(\bsource:\s+(?:&\S+\s+)?["']?){PARALLAX}/?(?![\w/])""",
         rf"\g<1>{fingerprints.PARALLAX}",
@@ -22,7 +22,10 @@ def convert(text: str) -> str:
 
 
 def convert_values(value: Any) -> Any:
-    """The same for params that dvc.lock has recorded."""
+    """Point the embedded corpus's `source` at its code fingerprint in parsed params.
+
+    Returns a copy. This is `convert` for the values that dvc.lock has recorded.
+    """
     if not isinstance(value, dict):
         return value
     embedded = str(value.get("source")).rstrip("/") == PARALLAX

@@ -32,14 +32,14 @@ _GONE = re.compile(r"train_(guided|any_scale)|evaluate(_guided|_any_scale|_basel
 
 @dataclass(frozen=True)
 class Plan:
-    """A migration, in values that JSON can hold.
+    """The changes that a migration will make, in JSON-serialisable form.
 
     Args:
-        files: the new texts, by path.
-        moves: the new paths of stores, by their old ones.
-        kept: see `lock1.unchanged`.
-        edited: the trainings of version 1 that are not among them.
-        changes: all of it in words.
+        files: the text of each file to write, keyed by path.
+        moves: the new path of each clip store to move, keyed by its old path.
+        kept: the version 1 stages whose outputs stay valid, from `lock1.unchanged`.
+        edited: the version 1 trainings that are not kept, because their inputs have changed.
+        changes: one line per change, to show to the user.
     """
 
     files: dict[str, str]
@@ -50,23 +50,26 @@ class Plan:
 
 
 def make(root: Path) -> Plan | None:
-    """The plan for a workspace; None if it is up to date.
+    """Plan the migration of a workspace; return None if it is up to date.
 
     Raises:
-        VSRError: params.yaml, a file of recipes or dvc.lock is invalid or of a newer version.
+        VSRError: params.yaml, a recipe file or dvc.lock is invalid or of a newer version.
     """
     text, tree = _read(root / PARAMS)
     entries = lockfile.read(root)
-    first, second = lock1.entries_of(entries), lockfile.of_version(entries, 2)
-    if "version" in tree and not first and not second:
+    v1_entries = lock1.entries_of(entries)
+    v2_entries = lockfile.of_version(entries, 2)
+    if "version" in tree and not v1_entries and not v2_entries:
         params.load(root / PARAMS)
         return _additions(root, len(lock2.of_third_release(entries, root)))
     shipped = templates.files(root)
-    changes, old_tree = [], tree
+    changes = []
+    old_tree = tree
     if params1.is_version_1(tree):
         texts = params1.convert(text)
         changes.append(
-            "params.yaml: `recipes` and `methods` move to recipes/, `guided` and `any_scale` to `experiments`, models to `priors`"
+            "params.yaml: `recipes` and `methods` move to recipes/, "
+            "`guided` and `any_scale` to `experiments`, models to `priors`"
         )
     else:
         texts = {PARAMS: text} | {
@@ -77,17 +80,22 @@ def make(root: Path) -> Plan | None:
         texts[file] = documents.with_shipped(texts[file], shipped[file])
     if "version" in tree:
         yaml_editor.check(root, texts)
-        texts, lines = recorded.add_back(texts, recorded.made(second), second, override=False)
+        texts, lines = recorded.add_back(
+            texts, recorded.made(v2_entries), v2_entries, override=False
+        )
         changes += lines
     else:
         texts[PARAMS] = params2.convert(texts[PARAMS])
         changes.append(
             "params.yaml: gets `version: 3`, and the embedded corpus its fingerprint as `source`"
         )
-    if first and not params1.is_version_1(tree):
-        old_tree = recorded.made(first)
+    if v1_entries and not params1.is_version_1(tree):
+        old_tree = recorded.made(v1_entries)
         texts, lines = recorded.add_back(
-            texts, recorded.of_version_1(first, recorded.tree_of(texts)), first, override=True
+            texts,
+            recorded.of_version_1(v1_entries, recorded.tree_of(texts)),
+            v1_entries,
+            override=True,
         )
         changes += lines
     moves = lock1.moves(yaml_editor.check(root, texts), root)
@@ -100,15 +108,18 @@ def make(root: Path) -> Plan | None:
     kept = lock1.unchanged(entries, old_tree)
     changes += [f"{file}: {'rewritten' if (root / file).exists() else 'new'}" for file in files]
     changes += [f"{old}: moves to {new}" for old, new in moves.items()]
-    if second or kept:
-        changes.append(f"dvc.lock: {len(second) + len(kept)} stages count as made by today's code")
-    if len(first) > len(kept):
+    if v2_entries or kept:
         changes.append(
-            f"dvc.lock: {len(first) - len(kept)} stages of version 1 are left out and will run again"
+            f"dvc.lock: {len(v2_entries) + len(kept)} stages count as made by today's code"
+        )
+    if len(v1_entries) > len(kept):
+        changes.append(
+            f"dvc.lock: {len(v1_entries) - len(kept)} stages of version 1 are left out and will "
+            "run again"
         )
     edited = [
         name
-        for name in map(lock1.renamed, first)
+        for name in map(lock1.renamed, v1_entries)
         if name.startswith(lockfile.TRAININGS) and name not in kept
     ]
     return Plan(files, moves, kept, edited, changes)
@@ -141,14 +152,18 @@ def _additions(root: Path, released: int) -> Plan | None:
 
 
 def _other_files(root: Path, shipped: dict[Path, str]) -> dict[Path, str]:
-    """The new texts of dvc.yaml, the ignore files and missing files, with the user's additions."""
+    """The new texts of dvc.yaml, the ignore files and any missing shipped file, keyed by path.
+
+    Stages and ignore patterns that the user added are preserved.
+    """
     texts = {file: text for file, text in shipped.items() if not (root / file).exists()}
     for file in (file for file in _IGNORES if file not in texts):
         lines = _text(root / file).splitlines()
         if lacking := [line for line in shipped[file].splitlines() if line not in lines]:
             texts[file] = "\n".join([*lines, *lacking, ""])
     if GRAPH not in texts:
-        graph, (old, tree) = shipped[GRAPH], _read(root / GRAPH)
+        graph = shipped[GRAPH]
+        old, tree = _read(root / GRAPH)
         known = yaml.load(graph, yaml.CSafeLoader)["stages"]
         for name in (
             name
@@ -163,7 +178,10 @@ def _other_files(root: Path, shipped: dict[Path, str]) -> dict[Path, str]:
 
 
 def _own_networks(root: Path) -> dict[Path, str]:
-    """The networks that the user added to `models` of a clone whose code no longer runs, at their new paths."""
+    """The source of each network that the user added to an old clone's `models/`, by its new path.
+
+    They are copied to `networks/`, because the clone's own code no longer runs.
+    """
     texts = {}
     for file in sorted((root / "models").glob("*.py")):
         new = checkout.NETWORKS / file.name
@@ -177,7 +195,7 @@ def _own_networks(root: Path) -> dict[Path, str]:
 
 
 def _read(path: Path) -> tuple[str, dict[str, Any]]:
-    """The text and the content of a YAML file, read as DVC reads it."""
+    """Read a YAML file with DVC's parser, and return its text and its parsed content."""
     from dvc.exceptions import DvcException
     from dvc.utils.serialize import parse_yaml
 

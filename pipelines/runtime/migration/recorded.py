@@ -1,4 +1,7 @@
-"""Adds back to params.yaml and the recipes what dvc.lock shows was made, after `git pull` has replaced them by the shipped ones."""
+"""Recovers the user's entries of params.yaml and the recipe files from dvc.lock.
+
+They are lost when `git pull` replaces these files with the shipped ones.
+"""
 
 from __future__ import annotations
 
@@ -11,27 +14,28 @@ from typing import Any
 import yaml
 
 from pipelines import params
+from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.migration import documents, lockfile, params1, params2
 from pipelines.runtime.migration.lockfile import Entries
 from pipelines.runtime.migration.params1 import PARAMS
 from pipelines.workspace import studies, yaml_editor
 
 Tree = dict[str, Any]
-"""The content of params.yaml with that of the recipes, as in `params.Params`."""
+"""Parsed params.yaml plus the parsed recipe files, laid out like `params.Params`."""
 
 _NETWORKS = ("starts", "joins", "experiments", "baselines")
 _TESTS = ("evaluate", "restore", "score")
 
 
 def tree_of(texts: Mapping[Path, str]) -> Tree:
-    """The content of these files."""
+    """Parse the texts of params.yaml and the recipe files, keyed by path, into one `Tree`."""
     return yaml.load(texts[PARAMS], yaml.CSafeLoader) | {
         key: yaml.load(texts[file], yaml.CSafeLoader) for key, file in params.FILES.items()
     }
 
 
 def made(entries: Entries) -> Tree:
-    """The params of all that these entries made, in the form of their version."""
+    """Rebuild the params that these dvc.lock entries ran with, in the format of their version."""
     tree: Tree = {name: {} for name in params1.MAPS}
     tree |= {
         "degradations": [],
@@ -39,9 +43,8 @@ def made(entries: Entries) -> Tree:
     }
     sections = {str(file): [key] for key, file in params.FILES.items()}
     for name, entry in entries.items():
-        if name == "report" or name.startswith(
-            "guide"
-        ):  # these record whole maps, with entries that never ran
+        # These stages record whole sections, including entries that never ran.
+        if name == "report" or name.startswith("guide"):
             continue
         for file, keys, value in lockfile.values(entry):
             *above, last = *sections.get(file, []), *keys
@@ -60,7 +63,11 @@ def made(entries: Entries) -> Tree:
 
 
 def of_version_1(entries: Entries, today: Tree) -> Tree:
-    """`made` in today's form. A profile that has other values `today` gets the suffix `_v1`, as other experiments use today's."""
+    """Rebuild the params of version 1 dvc.lock entries, converted to the current format.
+
+    A profile whose values differ from those in `today`, the workspace's current params, gets the
+    suffix `_v1`, because other experiments use the current values.
+    """
     tree = tree_of(
         params1.convert(
             yaml.safe_dump(made(entries), sort_keys=False), taken=today.get("priors", ())
@@ -77,29 +84,34 @@ def of_version_1(entries: Entries, today: Tree) -> Tree:
 def add_back(
     texts: Mapping[Path, str], old: Tree, entries: Entries, *, override: bool
 ) -> tuple[dict[Path, str], list[str]]:
-    """The texts with what they lack of `old`, and a line for every kind of change.
+    """Add the entries of `old` that the params files lack.
+
+    Returns the new texts, and one line for the user per kind of change.
 
     Args:
-        texts: of params.yaml and the recipes.
-        old: see `made`.
-        entries: those of dvc.lock that it is from.
-        override: whether `old` also replaces entries of the same name. Version 1 shipped other definitions under today's names.
+        texts: the texts of params.yaml and the recipe files, keyed by path.
+        old: the params recovered from dvc.lock, see `made`.
+        entries: the dvc.lock entries that `old` was recovered from.
+        override: whether `old` also replaces entries of the same name. Version 1 shipped different
+            definitions under names that are still in use.
 
     Raises:
-        VSRError: see `editing`.
+        VSRError: `yaml_editor` cannot extend one of the texts.
     """
-    texts, today, old = dict(texts), tree_of(texts), params2.convert_values(old)
+    texts = dict(texts)
+    current = tree_of(texts)
+    old = params2.convert_values(old)
     added, replaced = [], []
-    networks = {name: section for section in _NETWORKS for name in today[section]}
-    for keys, value in [*_entries(old, today), *_suites(old, today, _cells(entries))]:
-        there = reduce(lambda part, key: part[key], keys[:-1], today).get(keys[-1])
+    networks = {name: section for section in _NETWORKS for name in current[section]}
+    for keys, value in [*_entries(old, current), *_suites(old, current, _cells(entries))]:
+        existing = reduce(lambda part, key: part[key], keys[:-1], current).get(keys[-1])
         file, place = (
             (params.FILES[keys[0]], keys[1:]) if keys[0] in params.FILES else (PARAMS, keys)
         )
-        if there is None and (keys[0] not in _NETWORKS or keys[1] not in networks):
+        if existing is None and (keys[0] not in _NETWORKS or keys[1] not in networks):
             texts[file] = _with_entry(texts[file], place, value)
             added.append(".".join(keys))
-        elif override and there not in (None, value) and keys[0] not in ("methods", "suites"):
+        elif override and existing not in (None, value) and keys[0] not in ("methods", "suites"):
             texts[file] = _with_value(texts[file], place, value)
             replaced.append(".".join(keys))
     for keys, names in (
@@ -109,7 +121,7 @@ def add_back(
         added += [
             ".".join([*keys, name])
             for name in names
-            if name not in reduce(lambda part, key: part[key], keys, today)
+            if name not in reduce(lambda part, key: part[key], keys, current)
         ]
         texts[PARAMS] = yaml_editor.with_items(texts[PARAMS], keys, names)
     texts[PARAMS], removed = _without_rendered(texts[PARAMS])
@@ -137,7 +149,11 @@ def _entries(old: Tree, today: Tree) -> Iterator[tuple[list[str], object]]:
 def _suites(
     old: Tree, today: Tree, cells: list[tuple[str, ...]]
 ) -> Iterator[tuple[list[str], Any]]:
-    """The suites of the last report that have a result which no suite shows today, cut down to what was tested."""
+    """Yield the keys and definition of each old suite with a result that no current suite shows.
+
+    The old suites are those of the last report. Each is cut down to the methods, corpora and
+    degradations that were tested.
+    """
     axes = ("methods", "corpora", "degradations")
     shown = {
         cell
@@ -167,14 +183,13 @@ def _suites(
 
 
 def _cells(stages: Iterable[str]) -> list[tuple[str, ...]]:
-    """The method, corpus and degradation of every test."""
-    return [tuple(name.partition("@")[2].split("-")) for name in stages if name.startswith(_TESTS)]
+    """The (method, corpus, degradation) of every evaluate, restore or score stage in `stages`."""
+    return [tuple(StageName(name).keys) for name in stages if name.startswith(_TESTS)]
 
 
 def _with_entry(text: str, keys: list[str], value: object) -> str:
-    if len(keys) == 2 and keys[0] not in params1.MAPS + (
-        "priors",
-    ):  # a profile, of a method that may share its mapping
+    if len(keys) == 2 and keys[0] not in params1.MAPS + ("priors",):
+        # A profile. Its method may share its mapping of profiles with other methods.
         return documents.with_shipped(text, f"{keys[0]}:\n  {keys[1]}: {yaml_editor.flow(value)}\n")
     line = f"{keys[-1]}: {yaml_editor.flow(value)}"
     return (
@@ -189,20 +204,26 @@ def _with_value(text: str, keys: list[str], value: object) -> str:
 
 
 def _without_rendered(text: str) -> tuple[str, list[str]]:
-    """Remove the experiments on rendered clips of a corpus that has its values of version 1 again, which rendered none."""
+    """Remove the experiments that train on rendered LR clips of a corpus that renders none.
+
+    A corpus that was reset to its version 1 values is such a corpus. Returns the new text of
+    params.yaml and the keys of the removed experiments.
+    """
     document = documents.load(text)
-    plain = [
+    unrendered = [
         name
         for name, corpus in document["corpora"].items()
         if corpus["kind"] == "parallax" and not corpus.get("rendered")
     ]
-    gone = [
+    removed = [
         name
         for name, each in document["experiments"].items()
-        if each["corpus"] in plain and each["degradation"] == params.RENDERED
+        if each["corpus"] in unrendered and each["degradation"] == params.RENDERED
     ]
-    for name in gone:
+    for name in removed:
         del document["experiments"][name]
         for suite in (suite for suite in document["suites"].values() if name in suite["methods"]):
             suite["methods"].remove(name)
-    return documents.dump(document) if gone else text, [f"experiments.{name}" for name in gone]
+    return documents.dump(document) if removed else text, [
+        f"experiments.{name}" for name in removed
+    ]

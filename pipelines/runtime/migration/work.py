@@ -1,4 +1,4 @@
-"""Carries the work folders of interrupted trainings of versions 2 and 3 over to their new run keys."""
+"""Renames the work folders of interrupted version 2 and 3 trainings to their new run keys."""
 
 from __future__ import annotations
 
@@ -9,24 +9,26 @@ from pathlib import Path
 from pipelines.runtime import tracking
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import lineage
+from pipelines.runtime.dvc.stage_name import StageName
 from pipelines.runtime.migration import lock2, lockfile
 from pipelines.runtime.migration.lockfile import Entries
 from pipelines.support.errors import VSRError
 
 
 def interrupted(root: Path) -> dict[Path, str]:
-    """The stages of unfinished trainings, by their work folders."""
+    """Map the work folder of each unfinished training to the name of its stage."""
     stages = {
         folder: lineage.stage_of(folder) or ""
         for folder in sorted((root / ".vsr" / "work").glob("*"))
     }
-    return {
-        folder: stage for folder, stage in stages.items() if stage.startswith(("train@", "start@"))
-    }
+    return {folder: stage for folder, stage in stages.items() if StageName(stage).trains}
 
 
 def carry_over(root: Path, before: Entries) -> Iterator[str]:
-    """Rename the work folders whose params and data are unchanged, and yield a line for every folder.
+    """Give interrupted trainings their new run keys, so that they resume after the migration.
+
+    The work folder is renamed and the MLflow run retagged only if params and data are unchanged.
+    Yields one line per training that says whether it will resume.
 
     Args:
         root: the workspace.
@@ -52,7 +54,8 @@ def carry_over(root: Path, before: Entries) -> Iterator[str]:
                 run.tag({tracking.RUN_KEY: stage.run_key})
             folder.rename(stage.work)
         resumes = folder == stage.work or not folder.exists()
-        yield f"{name}: the interrupted training {'will resume' if resumes else 'had other params, data or code, and will start anew'}"
+        fate = "will resume" if resumes else "had other params, data or code, and will start anew"
+        yield f"{name}: the interrupted training {fate}"
 
 
 def _old_keys(stage: lineage.Stage, before: Entries) -> Iterator[str]:

@@ -1,8 +1,8 @@
-"""MLflow: one run per piece of work.
+"""Experiment tracking with MLflow: one run per training, evaluation, measurement or report.
 
-A run is found by its run key, so repeated or resumed work continues its run, and what the run already has is not logged twice. Without
-`MLFLOW_TRACKING_URI`, runs are stored in `mlflow.db` beside params.yaml and their artifacts in `mlruns`. No result depends on MLflow: the
-pipeline only writes to it.
+A run is found by its run key, so repeated or resumed work continues the same run and logs nothing
+twice. Without `MLFLOW_TRACKING_URI`, runs are stored in `mlflow.db` beside params.yaml and their
+artifacts in `mlruns`. No result depends on MLflow: the pipeline only writes to it.
 """
 
 from pipelines.runtime.tracking.connection import preflight, uri

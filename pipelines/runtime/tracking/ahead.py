@@ -1,4 +1,4 @@
-"""Imports MLflow in another process while a stage works. The import takes longer than the work of a small stage."""
+"""Imports MLflow in a background process, as the import takes longer than a small stage's work."""
 
 from __future__ import annotations
 
@@ -20,16 +20,17 @@ _MODULE = "mlflow.store.tracking.sqlalchemy_store"
 
 
 class Call(Protocol):
-    """Calls a function that logs, with picklable arguments, and raises its errors."""
+    """Runs a function that logs to MLflow, with picklable arguments, and re-raises its errors."""
 
     def __call__(self, function: Callable[..., None], *arguments: object) -> None: ...
 
 
 @contextmanager
 def importing_ahead() -> Iterator[Call]:
-    """Gives a `Call`, for one use. Enter the block before any thread starts, as it forks.
+    """Fork a process that imports MLflow, and yield a single-use `Call` that runs a function in it.
 
-    The call runs in this process if MLflow is imported already, and on systems other than Linux, where forking is not safe.
+    Enter the block before any thread starts, because it forks. The function runs in this process
+    instead if MLflow is already imported, or on systems other than Linux, where forking is unsafe.
     """
     if "mlflow" in sys.modules or sys.platform != "linux":
         yield lambda function, *arguments: function(*arguments)
@@ -46,7 +47,8 @@ def importing_ahead() -> Iterator[Call]:
             error = ours.recv()
         except (EOFError, ConnectionError) as lost:
             raise VSRError(
-                "the process that logs to MLflow has ended early: run the command again; finished work is kept."
+                "the process that logs to MLflow has ended early: run the command again; "
+                "finished work is kept."
             ) from lost
         if error is not None:
             raise error
@@ -61,29 +63,22 @@ def importing_ahead() -> Iterator[Call]:
 
 def _serve(connection: Connection, other_end: Connection) -> None:
     other_end.close()  # so that the connection ends with the stage, even if that is killed
-    for number in (
-        signal.SIGINT,
-        signal.SIGTERM,
-        signal.SIGHUP,
-    ):  # the stage reports them, and ends this process
+    # The stage handles these signals and then kills this process.
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
     gc.disable()
     importlib.import_module(_MODULE)
-    with warnings.catch_warnings(
-        action="ignore", category=DeprecationWarning
-    ):  # they concern MLflow
-        importlib.import_module("sqlalchemy.orm").configure_mappers()  # or the first query would
+    # Done now to speed up the first query. The deprecation warnings are about MLflow's own code.
+    with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+        importlib.import_module("sqlalchemy.orm").configure_mappers()
     try:
         function, arguments = connection.recv()
     except EOFError:
         os._exit(0)
     try:
         function(*arguments)
-    except (
-        VSRError,
-        OSError,
-        MemoryError,
-    ) as error:  # others are mistakes in the code, whose traceback is printed here
+    except (VSRError, OSError, MemoryError) as error:
+        # Any other exception is a bug, and this process prints its traceback.
         connection.send(error)
     else:
         sys.stdout.flush()

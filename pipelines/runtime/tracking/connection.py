@@ -1,4 +1,4 @@
-"""The connection to MLflow: the address of its store, the client, and errors as one sentence."""
+"""Connects to MLflow: the address of its store, its client, and one-sentence error messages."""
 
 from __future__ import annotations
 
@@ -20,27 +20,27 @@ from pipelines.support.errors import VSRError
 if TYPE_CHECKING:  # importing mlflow takes seconds
     from mlflow import MlflowClient
 
-# By default, MLflow retries an unreachable server for many minutes and sends usage data to its developers.
+# By default, MLflow retries an unreachable server for many minutes, and sends telemetry.
 os.environ.setdefault("MLFLOW_HTTP_REQUEST_MAX_RETRIES", "3")
 os.environ.setdefault("MLFLOW_HTTP_REQUEST_BACKOFF_FACTOR", "1")
 os.environ.setdefault("MLFLOW_HTTP_REQUEST_TIMEOUT", "30")
 os.environ.setdefault("MLFLOW_DISABLE_TELEMETRY", "true")
-# Of `vsr ui`: no run here is a job of the server, which would start eight processes for them.
+# For `vsr ui`: the server would start eight processes for server-side jobs, which vsr never uses.
 os.environ.setdefault("MLFLOW_SERVER_ENABLE_JOB_EXECUTION", "false")
 
 _PREFLIGHT_SECONDS = "5"
 _EXPERIMENT_TAGS = {"mlflow.experimentKind": "custom_model_development"}
-"""Makes MLflow open the experiment on its runs and charts instead of the pages for language models."""
+"""Makes MLflow open an experiment on its runs and charts, not on the pages for language models."""
 
 
 def uri() -> str:
-    """Address of the MLflow store: `MLFLOW_TRACKING_URI`, else the SQLite file beside params.yaml.
+    """The URI of the MLflow store: `MLFLOW_TRACKING_URI`, else the SQLite file beside params.yaml.
 
-    The address does not depend on the working directory, so workers can use it too. A temporary copy of the workspace made by DVC uses
-    the store of the original.
+    It does not depend on the working directory, so workers can use it too. DVC's temporary copy of
+    a workspace uses the store of the original.
 
     Raises:
-        VSRError: the path of the workspace contains characters that are special in an address.
+        VSRError: the path of the workspace contains characters that are special in a URI.
     """
     configured = os.environ.get("MLFLOW_TRACKING_URI")
     if configured:
@@ -49,18 +49,19 @@ def uri() -> str:
     path = (experiments.original(params.workspace()) / "mlflow.db").resolve()
     if special := re.search(r"\?|%[0-9A-Fa-f]{2}", str(path)):
         raise VSRError(
-            f"MLflow cannot store runs in {path}, because {special[0]!r} has a special meaning in an address: rename the folder, or set "
+            f"MLflow cannot store runs in {path}, because {special[0]!r} has a special meaning in "
+            "an address: rename the folder, or set "
             "MLFLOW_TRACKING_URI to another file, e.g. sqlite:////home/me/mlflow.db."
         )
     return f"sqlite:///{path}"
 
 
 def preflight() -> None:
-    """Check that runs can be stored before any work starts, and create the SQLite file if it is missing.
+    """Check before any work starts that MLflow can store runs; create its SQLite file if missing.
 
     Raises:
-        VSRError: the server of `MLFLOW_TRACKING_URI` does not answer within seconds or rejects the request, or the
-            database cannot be used.
+        VSRError: the server of `MLFLOW_TRACKING_URI` does not answer within seconds or rejects
+            the request, or the database cannot be used.
     """
     store = uri()
     defaults = {
@@ -78,10 +79,10 @@ def preflight() -> None:
 
 
 def connect(store: str, *, create: bool = False) -> MlflowClient:
-    """A client of the store at that address.
+    """Return an MLflow client for a store.
 
     Args:
-        store: see `uri`.
+        store: the store's URI, see `uri`.
         create: create the SQLite file if it is missing; call this inside `exclusive`.
 
     Raises:
@@ -90,8 +91,8 @@ def connect(store: str, *, create: bool = False) -> MlflowClient:
     path = sqlite_file(store)
     if path and not create and not path.exists():
         raise VSRError(
-            f"the MLflow database {path} is not on this machine: to work on several machines, start a server (`mlflow server`) "
-            "and set MLFLOW_TRACKING_URI to its address."
+            f"the MLflow database {path} is not on this machine: to work on several machines, "
+            "start a server (`mlflow server`) and set MLFLOW_TRACKING_URI to its address."
         )
     from mlflow import MlflowClient
 
@@ -106,7 +107,7 @@ def connect(store: str, *, create: bool = False) -> MlflowClient:
 
 
 def experiment_id(client: MlflowClient, store: str, name: str) -> str:
-    """The id of an experiment, which is created if it is missing; call this inside `exclusive`.
+    """Return the id of an MLflow experiment, creating it if missing. Call this inside `exclusive`.
 
     Raises:
         VSRError: the experiment is deleted.
@@ -125,14 +126,18 @@ def experiment_id(client: MlflowClient, store: str, name: str) -> str:
                 raise
     if experiment.lifecycle_stage == "deleted":
         raise VSRError(
-            f"the MLflow experiment {name!r} is deleted: restore it with `mlflow experiments restore -x {experiment.experiment_id}`."
+            f"the MLflow experiment {name!r} is deleted: "
+            f"restore it with `mlflow experiments restore -x {experiment.experiment_id}`."
         )
     return str(experiment.experiment_id)
 
 
 @contextmanager
 def exclusive(store: str) -> Iterator[None]:
-    """Lock the SQLite file while tables, experiments or runs are created: MLflow has race conditions there."""
+    """Lock a SQLite store against other processes during the block; do nothing for a server.
+
+    MLflow has race conditions when it creates tables, experiments or runs.
+    """
     path = sqlite_file(store)
     if path is None:
         yield
@@ -157,21 +162,25 @@ def translate_errors(store: str) -> Iterator[None]:
         unreachable = "Max retries exceeded" in reason or isinstance(error, RequestException)
         if unreachable and sqlite_file(store) is None:
             raise VSRError(
-                f"no MLflow server answers at MLFLOW_TRACKING_URI={redact(store)}: start it, or unset MLFLOW_TRACKING_URI to store "
-                "runs in a local file, then run the command again; finished work is kept."
+                f"no MLflow server answers at MLFLOW_TRACKING_URI={redact(store)}: start it, "
+                "or unset MLFLOW_TRACKING_URI to store runs in a local file, "
+                "then run the command again; finished work is kept."
             ) from error
         raise VSRError(f"MLflow at {redact(store)} reports an error: {reason[:300]}") from error
 
 
 def sqlite_file(store: str) -> Path | None:
-    """The file of a SQLite address, None for a server."""
+    """The absolute path in a `sqlite:///` URI, or None for any other store."""
     return (
         Path(store.removeprefix("sqlite:///")).resolve() if store.startswith("sqlite:///") else None
     )
 
 
 def _create_database(path: Path) -> None:
-    """Create the SQLite file under a temporary name, then rename it: MLflow never accepts a partly created one."""
+    """Create MLflow's SQLite file under a temporary name, then rename it.
+
+    MLflow cannot open a database whose creation was interrupted.
+    """
     from mlflow import MlflowClient
 
     partial = path.with_name(f".{path.name}.partial")
@@ -183,18 +192,13 @@ def _create_database(path: Path) -> None:
 
 def _relocate_artifacts(path: Path) -> None:
     """Update the artifact locations in the database if the workspace was moved."""
-    with (
-        closing(sqlite3.connect(path, timeout=20)) as database,
-        suppress(sqlite3.Error),
-        database,
-    ):  # MLflow reports a damaged file
+    # SQLite errors are ignored here, because MLflow reports a damaged file itself.
+    with closing(sqlite3.connect(path, timeout=20)) as database, suppress(sqlite3.Error), database:
         for name, location in database.execute(
             "SELECT name, artifact_location FROM experiments"
         ).fetchall():
-            current, ending = (
-                _artifacts(path, name),
-                _artifacts(Path("/mlflow.db"), name).removeprefix("file://"),
-            )
+            current = _artifacts(path, name)
+            ending = _artifacts(Path("/mlflow.db"), name).removeprefix("file://")
             if location == current or not (
                 location.startswith("file:") and location.endswith(ending)
             ):
@@ -205,11 +209,12 @@ def _relocate_artifacts(path: Path) -> None:
                 ("logged_models", "artifact_location"),
             ):
                 database.execute(
-                    f"UPDATE {table} SET {column} = ? || substr({column}, ?) WHERE substr({column}, 1, ?) = ?",
+                    f"UPDATE {table} SET {column} = ? || substr({column}, ?) "
+                    f"WHERE substr({column}, 1, ?) = ?",
                     (current, len(location) + 1, len(location), location),
                 )
 
 
 def _artifacts(path: Path, experiment: str) -> str:
-    """The address of an experiment's artifacts, beside the SQLite file."""
+    """The `file:` URI of an experiment's artifact folder, in `mlruns` beside the SQLite file."""
     return (path.parent / "mlruns" / experiment).as_uri()

@@ -10,17 +10,17 @@ MAX_PSNR = 100.0
 
 
 def valid_key(name: str) -> str:
-    """A name of a metric, param or tag, with the characters that MLflow rejects replaced by `_`."""
+    """Replace the characters that MLflow rejects in a metric, param or tag name with `_`."""
     return re.sub(r"[^A-Za-z0-9_\-. :/]", "_", name)
 
 
 def image_key(name: str) -> str:
-    """A name of an image, with the characters that MLflow rejects replaced by `_`."""
+    """Replace the characters that MLflow rejects in an image name with `_`."""
     return valid_key(name).replace(":", "_")
 
 
 def finite(name: str, value: float) -> float:
-    """A metric's value, with an infinite PSNR as `MAX_PSNR` and any other infinity as NaN, so that charts can be drawn."""
+    """Make a metric's value chartable: a PSNR of +inf becomes `MAX_PSNR`, other infinities NaN."""
     value = float(value)
     if not math.isinf(value):
         return value
@@ -28,7 +28,7 @@ def finite(name: str, value: float) -> float:
 
 
 def redact(text: str) -> str:
-    """The text without the passwords and signatures in its addresses."""
+    """Remove credentials from the URLs in a text: user and password, signatures and tokens."""
     text = re.sub(r"(\w://)[^/\s]+@", r"\1", str(text))
     return re.sub(
         r"([?&](?:X-Amz-[A-Za-z-]+|AWSAccessKeyId|Signature|sig|token|access_token)=)[^&\s]+",

@@ -18,14 +18,17 @@ if TYPE_CHECKING:  # importing mlflow takes seconds
 def register_model(
     run: Run, name: str, path: str, sha256: str, *, registered: str | None = None
 ) -> None:
-    """Log the network that a run trained, once, by the path and SHA-256 of its file.
+    """Log a trained network as an MLflow model that refers to its file by path and SHA-256.
+
+    Does nothing if the run already has a model with that SHA-256.
 
     Args:
-        run: the training.
+        run: the training's run.
         name: name of the logged model.
-        path: of the file, relative to the repository, or an address.
-        sha256: of the file.
-        registered: the registered model that gets a new version, see `set_alias`; None for no version.
+        path: the network's file, relative to the repository, or its URL.
+        sha256: the file's hash.
+        registered: the registered model that gets a new version, see `set_alias`; None for no
+            version.
 
     Raises:
         VSRError: MLflow does not answer or reports an error.
@@ -39,25 +42,25 @@ def register_model(
     }
     with translate_errors(run.uri), exclusive(run.uri):
         client = connect(run.uri)
-        known = client.get_run(run.id)
-        if known.data.tags.get("vsr.model.sha256") == sha256:
+        stored_run = client.get_run(run.id)
+        if stored_run.data.tags.get("vsr.model.sha256") == sha256:
             return
-        model = client.create_logged_model(known.info.experiment_id, name, run.id, tags=tags)
+        model = client.create_logged_model(stored_run.info.experiment_id, name, run.id, tags=tags)
         client.finalize_logged_model(model.model_id, LoggedModelStatus.READY)
         if registered:
             _create_registered_model(client, registered)
             source = f"models:/{model.model_id}"
-            named = {**tags, "vsr.model.name": name}
+            version_tags = {**tags, "vsr.model.name": name}
             with _as_default_store(run.uri):
                 client.create_model_version(
-                    registered, source, run.id, tags=named, model_id=model.model_id
+                    registered, source, run.id, tags=version_tags, model_id=model.model_id
                 )
         # These tags mark the steps above as done, so they come last.
         log_texts(client, run.id, {}, {**tags, "vsr.model.id": model.model_id})
 
 
 def set_alias(registered: str, alias: str, run: Run) -> bool:
-    """Point an alias of a registered model at the newest version that `register_model` logged for a training.
+    """Point an alias of a registered model at the newest version that `run` has logged.
 
     Returns:
         Whether there is such a version; otherwise the alias stays as it is.
@@ -76,7 +79,11 @@ def set_alias(registered: str, alias: str, run: Run) -> bool:
 
 @contextmanager
 def _as_default_store(store: str) -> Iterator[None]:
-    """MLflow's registry looks a logged model up in the default store, `mlflow.db` of the working directory, and not in its client's."""
+    """Set `MLFLOW_TRACKING_URI` to `store` during the block.
+
+    MLflow's registry looks up a logged model in the default store (`mlflow.db` in the working
+    directory), not in its client's store.
+    """
     previous = os.environ.get("MLFLOW_TRACKING_URI")
     os.environ["MLFLOW_TRACKING_URI"] = store
     try:

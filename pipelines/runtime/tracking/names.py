@@ -1,4 +1,4 @@
-"""Names of runs, short enough for the narrow name column of MLflow's run table, and of the tags that all kinds of runs share."""
+"""Run names that fit the narrow name column of MLflow's run table, and tags that all runs share."""
 
 from __future__ import annotations
 
@@ -6,13 +6,13 @@ from collections.abc import Collection
 
 
 def run_name(subject: str, corpus: str, degradation: str | None, corpora: Collection[str]) -> str:
-    """`basicvsr_bi crf25_x4`, followed by the corpus if there are several.
+    """Build an MLflow run name like `basicvsr_bi crf25_x4`, plus the corpus if there are several.
 
     Args:
         subject: a method or a prior.
-        corpus: the one that the run is about.
-        degradation: None if the run is not about one.
-        corpora: all those that runs of the experiment can be about.
+        corpus: the run's corpus.
+        degradation: the run's degradation, or None.
+        corpora: all corpora that runs of this MLflow experiment can have.
     """
     return " ".join(
         part for part in (subject, degradation, corpus if len(corpora) > 1 else None) if part
@@ -20,5 +20,5 @@ def run_name(subject: str, corpus: str, degradation: str | None, corpora: Collec
 
 
 def device_tags(**devices: str | None) -> dict[str, str]:
-    """The tags that say where a run worked, e.g. `vsr.device` for `device="cuda"`, without those that are unknown."""
+    """Build MLflow tags for a run's devices, e.g. `vsr.device` from `device="cuda"`; skip None."""
     return {f"vsr.{name}": device for name, device in devices.items() if device}

@@ -17,11 +17,15 @@ from pipelines.runtime.ray import devices_used
 from pipelines.training import saved_network
 
 EXPERIMENT = "vsr/priors"
-"""An MLflow experiment of its own, because the runs of methods are compared with each other."""
+"""The MLflow experiment of priors, separate so that they do not clutter comparisons of methods."""
 
 
 def learnt_with(name: str, store: Path, params: Params) -> saved_network.PriorRecord:
-    """The entry for a prior in the record of a network trained with it: its `name`, `kind` and the `model` that computed it."""
+    """Describe the prior that a network was trained with, for the network's record.
+
+    The result has the prior's `name`, its `kind`, and the `model` that computed the clip store at
+    `store`.
+    """
     kind = RENDERED if name == RENDERED else computed.kind_of(params.priors[name])
     return {"kind": kind, "name": name, "model": kinds.provenance(Store(store))}
 
@@ -34,7 +38,9 @@ def tracked(
     provenance: Mapping[str, Any],
     corpora: Collection[str],
 ) -> Iterator[tracking.Run]:
-    """Context with the MLflow run of a prior, which is found by its run key or created.
+    """Yield the MLflow run of a stage that computes a prior, and end the run after the block.
+
+    The run is found by its run key, or created.
 
     Args:
         stage: the stage that computes the prior.

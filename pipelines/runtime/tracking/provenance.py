@@ -18,11 +18,11 @@ if TYPE_CHECKING:  # importing mlflow takes seconds
 
 _PACKAGES = ("vsr", "torch", "torchvision", "ray", "dvc", "mlflow")
 _MAX_DIGEST = 36
-"""Characters of a dataset's digest that MLflow accepts, the length of DVC's."""
+"""The longest dataset digest that MLflow accepts, which is also the length of DVC's digests."""
 
 
 def provenance_tags() -> dict[str, str]:
-    """Tags for the package versions, the DVC stage and experiment, the commit and whether the working tree differs from it."""
+    """MLflow tags for package versions, DVC stage and experiment, git commit and dirty flag."""
     tags = {f"version.{name}": version for name in _PACKAGES if (version := _version(name))}
     if stage := os.environ.get("DVC_STAGE"):
         tags |= {"dvc.stage": stage, "mlflow.source.name": stage}
@@ -41,7 +41,9 @@ def provenance_tags() -> dict[str, str]:
 
 
 def dataset_inputs(inputs: Sequence[tuple[str, str, str]]) -> list[DatasetInput]:
-    """MLflow's dataset inputs for (name, digest, context) triples, one per dataset: a run cannot have the same dataset twice.
+    """Convert (name, digest, context) triples to MLflow dataset inputs.
+
+    The contexts of one dataset are joined, because a run cannot have the same dataset twice.
 
     Raises:
         ValueError: a digest is too long for MLflow.
@@ -52,7 +54,8 @@ def dataset_inputs(inputs: Sequence[tuple[str, str, str]]) -> list[DatasetInput]
     for name, digest, context in inputs:
         if len(digest) > _MAX_DIGEST:
             raise ValueError(
-                f"the digest of the dataset {name!r} has {len(digest)} characters; MLflow accepts {_MAX_DIGEST}."
+                f"the digest of the dataset {name!r} has {len(digest)} characters; "
+                f"MLflow accepts {_MAX_DIGEST}."
             )
         contexts.setdefault((name, digest), []).append(context)
     return [
@@ -75,9 +78,9 @@ def _version(package: str) -> str | None:
 def _git(root: Path, *arguments: str) -> str | None:
     """The output of a git command, None if git, the repository or the commit is missing."""
     try:
-        done = subprocess.run(
+        process = subprocess.run(
             ["git", "-C", str(root), *arguments], capture_output=True, text=True, timeout=30
         )
     except (OSError, subprocess.TimeoutExpired):
         return None
-    return done.stdout.strip() if done.returncode == 0 else None
+    return process.stdout.strip() if process.returncode == 0 else None

@@ -1,4 +1,4 @@
-"""MLflow runs: found by their run key or created, and what is logged to them."""
+"""Finds or creates MLflow runs by their run key, and logs metrics, images and files to them."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ Status = Literal["FINISHED", "FAILED", "KILLED"]
 
 @dataclass(frozen=True)
 class Run:
-    """An MLflow run. It is small and can be pickled, so workers can log to it too."""
+    """A handle to an MLflow run. It is small and picklable, so workers can log to it too."""
 
     uri: str = field(repr=False)  # may contain a password
     id: str
@@ -48,12 +48,12 @@ class Run:
         inputs: Sequence[tuple[str, str, str]],
         experiment: str = "vsr/methods",
     ) -> Run:
-        """The run with that run key, set to running again, or a new one.
+        """Reopen the MLflow run with this run key, or create one if there is none.
 
         Args:
-            name: shown by MLflow.
+            name: the run's display name.
             run_key: identifies the run within its experiment, see `lineage`.
-            params: flat; a resumed run keeps the values that it started with.
+            params: a flat mapping; a resumed run keeps the values that it started with.
             tags: in addition to those of `provenance_tags`.
             inputs: the data as (name, DVC digest, context such as `training`).
             experiment: the MLflow experiment.
@@ -70,23 +70,23 @@ class Run:
         with translate_errors(store), exclusive(store):
             client = connect(store, create=True)
             identifier = experiment_id(client, store, experiment)
-            found = client.search_runs(
+            matches = client.search_runs(
                 [identifier],
                 f"tags.`{RUN_KEY}` = '{run_key}'",
                 max_results=1,
                 order_by=["attributes.start_time"],
             )
-            if found:
-                run = found[0]
+            if matches:
+                run = matches[0]
                 client.update_run(run.info.run_id, status="RUNNING", name=name)
             else:
                 run = client.create_run(identifier, tags=all_tags, run_name=name)
-            new = {
+            new_params = {
                 valid_key(key): redact(str(value))
                 for key, value in params.items()
                 if valid_key(key) not in run.data.params
             }
-            log_texts(client, run.info.run_id, new, all_tags)
+            log_texts(client, run.info.run_id, new_params, all_tags)
             if inputs:
                 client.log_inputs(run.info.run_id, datasets=dataset_inputs(inputs))
         return cls(store, run.info.run_id)
@@ -96,7 +96,7 @@ class Run:
         self.curves({step: values})
 
     def curves(self, points: Mapping[int, Mapping[str, float]]) -> None:
-        """Log the values of metrics by step and name, except at steps that a metric has reached already.
+        """Log metrics given as {step: {name: value}}, except at steps a metric has already reached.
 
         An infinite PSNR is logged as 100 dB, any other infinity as NaN.
 
@@ -120,7 +120,9 @@ class Run:
                 client.log_batch(self.id, metrics=new[first : first + 1000])
 
     def update(self, values: Mapping[str, float]) -> None:
-        """Log metrics that have no steps, such as a cost. If one has changed, they are logged again at the next step.
+        """Log metrics that are not curves, such as costs, unless the run already has these values.
+
+        If any value has changed, all are logged again at the next step.
 
         Raises:
             VSRError: MLflow does not answer or reports an error.
@@ -135,7 +137,7 @@ class Run:
             self.metrics(max((point.step for point in last.values()), default=-1) + 1, values)
 
     def images(self, step: int, images: Mapping[str, np.ndarray]) -> None:
-        """Log images by name, (H, W, 3) uint8 RGB, except those that the run already has at that step.
+        """Log named (H, W, 3) uint8 RGB images, except those that the run already has at `step`.
 
         MLflow shows all steps of one name together.
 
@@ -157,7 +159,7 @@ class Run:
                 )
 
     def artifact(self, path: Path) -> None:
-        """Log a file or folder under its own name, replacing an earlier one.
+        """Upload a file or folder as an artifact under its own name, replacing an earlier one.
 
         Raises:
             VSRError: MLflow does not answer or reports an error.
@@ -212,28 +214,28 @@ class Run:
 
 
 def find_runs(experiment: str, where: str = "") -> dict[Run, dict[str, str]]:
-    """The runs of an experiment with their tags, newest first; empty if the experiment does not exist.
+    """Map the runs of an MLflow experiment to their tags, newest first; empty if it does not exist.
 
     Args:
-        experiment: its name.
+        experiment: the experiment's name.
         where: a filter in MLflow's search syntax, e.g. "tags.`vsr.method` = 'basicvsr'".
 
     Raises:
         VSRError: MLflow does not answer or reports an error.
     """
     store = uri()
-    found: dict[Run, dict[str, str]] = {}
+    runs: dict[Run, dict[str, str]] = {}
     with translate_errors(store):
         client = connect(store)
-        known = client.get_experiment_by_name(experiment)
+        stored_experiment = client.get_experiment_by_name(experiment)
         token: str | None = None
-        while known and token != "":
+        while stored_experiment and token != "":
             page = client.search_runs(
-                [known.experiment_id], where, max_results=1000, page_token=token
+                [stored_experiment.experiment_id], where, max_results=1000, page_token=token
             )
-            found |= {Run(store, run.info.run_id): dict(run.data.tags) for run in page}
+            runs |= {Run(store, run.info.run_id): dict(run.data.tags) for run in page}
             token = page.token or ""
-    return found
+    return runs
 
 
 def log_texts(

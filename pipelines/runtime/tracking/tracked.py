@@ -1,9 +1,9 @@
-"""Logs the stages to MLflow: one run per training, evaluation, measurement and report, with names and tags for comparison.
+"""Logs the stages to MLflow: one run per training, evaluation, measurement and report.
 
 | experiment | a run is | its metrics |
 |---|---|---|
 | `vsr/methods` | the training of a network | curves by step |
-| `vsr/evaluations` | a method on a test pair | the same few names for every method, so that runs form a table |
+| `vsr/evaluations` | a method on a test pair | the same few for all methods, forming a table |
 | `vsr/measurements` | a method on the frame size of a corpus | time, memory and operations |
 | `vsr/reports` | a state of all results | none; the report is its artifact |
 """
@@ -34,19 +34,22 @@ EVALUATIONS = "vsr/evaluations"
 MEASUREMENTS = "vsr/measurements"
 REPORTS = "vsr/reports"
 MODEL = "vsr"
-"""The registered model. Each trained network is a version of it, and the best one of a suite has the alias `best-<suite>`."""
+"""The name of the registered model.
+
+Each trained network is a version of it, and a suite's best one has the alias `best-<suite>`.
+"""
 
 MAX_METRICS = 40
-"""Runs have fewer metrics than this, because more make MLflow's tables and charts slow and unreadable."""
+"""A run has fewer metrics than this; more make MLflow's tables and charts slow and unreadable."""
 
 _COSTS = 8
-"""How many of them are needed for the cost, see `_costs`."""
+"""The number of metrics reserved for a method's cost, see `_costs`."""
 
 _SAMPLES = ("lr", "restored", "truth")
 
 
 def training(record: Record, inputs: Mapping[str, str], params: Params) -> tracking.Run:
-    """The run of a training, which is found by its run key or created.
+    """Find the MLflow run of a training by its run key, or create it.
 
     Args:
         record: the network's record, see `saved_network`; its `params` become those of the run.
@@ -68,7 +71,11 @@ def training(record: Record, inputs: Mapping[str, str], params: Params) -> track
 
 
 def outcome_tags(record: Record, iterations: int) -> dict[str, str]:
-    """The tags of a finished training of `iterations` steps: the step whose weights were kept, and the model card's notes as its description."""
+    """The MLflow tags of a finished training: the step whose weights were kept, and a description.
+
+    The step is `iterations` unless the record names another. The description lists the model card's
+    notes.
+    """
     step = record["kept"]["step"] if "kept" in record else iterations
     return {
         "vsr.kept_step": str(step),
@@ -77,7 +84,9 @@ def outcome_tags(record: Record, iterations: int) -> dict[str, str]:
 
 
 def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
-    """Log an evaluation: mean scores, frames of the first clip and the table of all clips. Calling it again changes nothing.
+    """Log an evaluation to MLflow: mean scores, frames of the first clip and a per-clip table.
+
+    Calling it again changes nothing.
 
     Args:
         stage: the stage that scored the result.
@@ -121,9 +130,8 @@ def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
     )
     run.metrics(0, _values(result))
     for clip in list(results.samples(folder).values())[:1]:  # the report has the others
-        files = [
-            file for name in _SAMPLES if (file := clip / f"{name}.png").exists()
-        ]  # footage may have no truth
+        # Footage may have no ground truth.
+        files = [file for name in _SAMPLES if (file := clip / f"{name}.png").exists()]
         run.images(0, {f"{corpus}/{clip.name}/{file.stem}": read_picture(file) for file in files})
     table = stage.work / "clips.csv"
     _clips(result).to_csv(table, index=False)
@@ -134,7 +142,7 @@ def scores(stage: Stage, result: Result, folder: Path, params: Params) -> None:
 def measurement(
     stage: Stage, record: Record, corpus: str, cost: Cost | None, timing: Timing, params: Params
 ) -> None:
-    """Log the cost of a method. Calling it again with the same cost changes nothing.
+    """Log a method's size, speed and memory to MLflow. Repeating the same values changes nothing.
 
     Args:
         stage: the stage that measured it.
@@ -147,14 +155,14 @@ def measurement(
         VSRError: MLflow does not answer, or rejects the run.
     """
     tags = _tags(record, corpus=corpus, degradation=None)
-    where = timing.model_dump(
+    conditions = timing.model_dump(
         include={"device", "hardware", "threads", "precision", "window", "frames", "fps"}
     )
     run = tracking.Run.find_or_create(
         name=tracking.run_name(record["name"], corpus, None, params.tests.corpora),
         run_key=stage.run_key,
         params={name.removeprefix("vsr."): value for name, value in tags.items()}
-        | {"lr": f"{timing.lr[1]}x{timing.lr[0]}", **where},
+        | {"lr": f"{timing.lr[1]}x{timing.lr[0]}", **conditions},
         tags=tags | tracking.device_tags(device=timing.device),
         inputs=[(path, digest, "measurement") for path, digest in stage.inputs.items()],
         experiment=MEASUREMENTS,
@@ -164,9 +172,11 @@ def measurement(
 
 
 def report(folder: Path, cells: list[Cell], params: Params) -> None:
-    """Log the report, and update the suites of all runs, their saved views and the aliases of the best networks from params.yaml.
+    """Log the report to MLflow, and bring the other runs up to date with it.
 
-    Reports whose results differ only in timing share one run.
+    This updates the suite tags of trainings and evaluations, the costs and verdicts of evaluations,
+    each suite's saved view, and the alias of each suite's best network. Reports whose results
+    differ only in timing share one run.
 
     Args:
         folder: folder of the report.
@@ -222,16 +232,16 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
             if cost and tags.get("vsr.measured") != digest:  # for charts of quality against cost
                 other.update(cost)
                 other.tag({"vsr.measured": digest})
-    temporary = (
-        experiments.original(workspace()) != workspace()
-    )  # its networks are not at the path that an alias gives
+    # The networks of DVC's temporary copy are not at the path that an alias would point to.
+    temporary = experiments.original(workspace()) != workspace()
     for key, suite in params.suites.items():
         _view(key, suite, cells, params)
         if not temporary and (leader := best(suite, cells, params)):
             training = trainings.get(networks[leader])
             if not (training and tracking.set_alias(MODEL, f"best-{key}", training)):
                 print(
-                    f"MLflow has no model of {leader}, the best of {key}: it was trained with another MLflow server."
+                    f"MLflow has no model of {leader}, the best of {key}: "
+                    "it was trained with another MLflow server."
                 )
     run.finish("FINISHED")
 
@@ -239,33 +249,43 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
 def _verdicts(
     report: tracking.Run, cells: list[Cell], params: Params
 ) -> dict[tuple[str, str, str], dict[str, str]]:
-    """Tag the report with the count of verdicts on published figures; returns the tags of evaluations by network and pair."""
+    """Compare the results with published figures, and tag the report's run with the verdict counts.
+
+    Returns the verdict tags for each evaluation, keyed by (network's run key, corpus, degradation).
+    """
     from pipelines.report.papers import verdicts  # only this stage needs the published figures
 
-    found = verdicts.of_results(params, cells)
-    if found:
+    all_verdicts = verdicts.of_results(params, cells)
+    if all_verdicts:
         report.tag(
-            {"vsr.verdicts": verdicts.count(found), "mlflow.note.content": verdicts.count(found)}
+            {
+                "vsr.verdicts": verdicts.count(all_verdicts),
+                "mlflow.note.content": verdicts.count(all_verdicts),
+            }
         )
     tags: dict[tuple[str, str, str], dict[str, str]] = {}
-    for one in reversed(found):  # those of the lead protocol last
-        of_run = tags.setdefault((str(one.cell.run_key), one.cell.corpus, one.cell.degradation), {})
+    for verdict in reversed(all_verdicts):  # those of the lead protocol last
+        of_run = tags.setdefault(
+            (str(verdict.cell.run_key), verdict.cell.corpus, verdict.cell.degradation), {}
+        )
         of_run |= {
-            f"vsr.verdict.{one.metric}": str(one),
-            f"vsr.published.{one.metric}": f"{one.figure.text} ({one.figure.where})",
+            f"vsr.verdict.{verdict.metric}": str(verdict),
+            f"vsr.published.{verdict.metric}": f"{verdict.figure.text} ({verdict.figure.where})",
         }
     return tags
 
 
 def of_suite(key: str) -> str:
-    """The filter for the runs of a suite, see `tracking.find_runs`."""
+    """The MLflow search filter that selects the runs of the suite `key`, for `find_runs`."""
     return f"tags.`vsr.suite` LIKE '%|{key}|%'"
 
 
 def best(suite: Suite, cells: list[Cell], params: Params) -> str | None:
-    """The best trained experiment of a suite, by the mean over its pairs of its first metric under each corpus's lead protocol.
+    """The name of a suite's best trained experiment, or None if no experiment qualifies.
 
-    Only experiments with that metric on every pair are compared, and the first wins a tie. None if there is no such experiment.
+    Experiments are ranked by the suite's first metric under each corpus's lead protocol, averaged
+    over the suite's (corpus, degradation) pairs. Only those with a value on every pair qualify, and
+    the first wins a tie.
     """
     pairs = {
         (corpus, degradation) for corpus in suite.corpora for degradation in suite.degradations
@@ -291,16 +311,22 @@ def best(suite: Suite, cells: list[Cell], params: Params) -> str | None:
 
 
 def _is_trained(method: str, params: Params) -> bool:
-    """Whether the method was trained here: it is not in closed form, published, or adopted from its start."""
-    chosen = params.experiments.get(method)
-    return chosen is not None and params.methods[chosen.method][chosen.profile].training is not None
+    """Whether a method is an experiment with a training schedule.
+
+    Baselines and experiments that use their initial checkpoint unchanged are not.
+    """
+    experiment = params.experiments.get(method)
+    return (
+        experiment is not None
+        and params.methods[experiment.method][experiment.profile].training is not None
+    )
 
 
 def _view(key: str, suite: Suite, cells: list[Cell], params: Params) -> None:
-    """Save a view of the evaluations for a suite: its runs, its metrics as columns and a clip of each corpus."""
+    """Save an MLflow view of a suite's evaluations, with its metrics and one clip per corpus."""
     leads = dict.fromkeys(params.tests.corpora[corpus].protocols[0] for corpus in suite.corpora)
     shown = dict.fromkeys(_metric(lead, name) for name in suite.metrics for lead in leads)
-    found = {cell.corpus: list(cell.samples().values()) for cell in cells if cell.applicable}
+    samples = {cell.corpus: list(cell.samples().values()) for cell in cells if cell.applicable}
     tracking.save_view(
         EVALUATIONS,
         key,
@@ -312,18 +338,18 @@ def _view(key: str, suite: Suite, cells: list[Cell], params: Params) -> None:
         images=[
             f"{corpus}/{clips[0].name}/restored"
             for corpus in suite.corpora
-            if (clips := found.get(corpus))
+            if (clips := samples.get(corpus))
         ],
     )
 
 
 def _metric(protocol: str, name: str) -> str:
-    """The name of a metric in a run, prefixed with the protocol if its value depends on it."""
+    """A metric's name in MLflow: `protocol/name` if it depends on the protocol, else `name`."""
     return f"{protocol}/{name}" if metrics.get(name).channel == "protocol" else name
 
 
 def _tags(record: Record, *, corpus: str | None, degradation: str | None) -> dict[str, str]:
-    """The tags for finding and grouping runs, without those that do not apply."""
+    """The `vsr.*` tags for finding and grouping a network's runs, omitting those that are None."""
     tags = {
         "name": record["name"],
         "method": record["method"],
@@ -339,7 +365,10 @@ def _tags(record: Record, *, corpus: str | None, degradation: str | None) -> dic
 def _suites(
     params: Params, name: str, corpus: str | None = None, degradation: str | None = None
 ) -> str:
-    """The suites with a method and, if given, a pair. The names are enclosed in bars, so that a search matches whole names."""
+    """The `vsr.suite` tag: the suites with this method and, if given, corpus and degradation.
+
+    The value is like `|a|b|`, so that a search matches whole names, or `none`.
+    """
     names = [
         key
         for key, suite in params.suites.items()
@@ -351,20 +380,24 @@ def _suites(
 
 
 def _values(result: Result) -> dict[str, float]:
-    """The scores to log: all of the lead protocol, and all of every other protocol that still leaves room for the cost below `MAX_METRICS`."""
+    """The mean scores to log, keyed by MLflow metric name.
+
+    The lead protocol is always included. Another protocol is included only if all its scores, plus
+    the cost metrics, stay below `MAX_METRICS`.
+    """
     lead = result.lead_protocol
     # MLflow shows metrics in the order of logging.
     values: dict[str, float] = {}
-    for protocol, found in sorted(result.protocols.items(), key=lambda item: item[0] != lead):
-        added = {_metric(protocol, name): float(value) for name, value in found.metrics.items()}
-        added[f"{protocol}/lossless_frames"] = float(found.lossless)
+    for protocol, means in sorted(result.protocols.items(), key=lambda item: item[0] != lead):
+        added = {_metric(protocol, name): float(value) for name, value in means.metrics.items()}
+        added[f"{protocol}/lossless_frames"] = float(means.lossless)
         if protocol == lead or len(values | added) + _COSTS < MAX_METRICS:
             values |= added
     return values
 
 
 def _costs(cost: Cost | None, timing: Timing) -> dict[str, float]:
-    """The cost of a method. Values that depend on the machine are prefixed with the device."""
+    """A method's `cost/*` metrics. The names of machine-dependent ones start with the device."""
     timed = timing.model_dump(
         include={
             "seconds_per_frame",
@@ -386,17 +419,17 @@ def _costs(cost: Cost | None, timing: Timing) -> dict[str, float]:
 
 
 def _clips(result: Result) -> pd.DataFrame:
-    """A table with one row per clip and protocol."""
+    """A table of a result's scores, with one row per clip and protocol."""
     import pandas as pd
 
     return pd.DataFrame(
         {
             "clip": as_text(clip),
             "protocol": protocol,
-            **one.metrics,
-            "frames": one.frames,
-            "lossless": one.lossless,
+            **clip_scores.metrics,
+            "frames": clip_scores.frames,
+            "lossless": clip_scores.lossless,
         }
         for protocol, means in result.protocols.items()
-        for clip, one in means.clips.items()
+        for clip, clip_scores in means.clips.items()
     )

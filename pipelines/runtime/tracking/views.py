@@ -1,6 +1,7 @@
 """Saved views of MLflow's run table and charts.
 
-MLflow's page stores a view as a tag of the experiment, in a format without a public interface (as of MLflow 3.17).
+MLflow's web UI stores a view as a tag of the experiment, in a format without a public interface (as
+of MLflow 3.17).
 """
 
 from __future__ import annotations
@@ -39,18 +40,18 @@ def save_view(
     against: str,
     images: Sequence[str],
 ) -> None:
-    """Save a view of an experiment's runs, which MLflow lists under *Views*, or replace the view of that name.
+    """Save or replace a view of an experiment's runs, which MLflow's UI lists under *Views*.
 
-    The table has a column per metric and param and is sorted by the last param. The charts are bars of each metric, the first metric
-    against another one, and images.
+    The table has a column per metric and param, and is sorted by the last param. The charts are a
+    bar chart per metric, a scatter plot of the first metric over `against`, and the images.
 
     Args:
-        experiment: its name.
-        name: of the view, also the `viewStateShareKey` in its address.
+        experiment: the name of the MLflow experiment.
+        name: the name of the view, also the `viewStateShareKey` in its URL.
         title: heading of the charts.
         where: filter for the runs, see `find_runs`.
-        params, metrics: their names.
-        against: metric on the horizontal axis.
+        params, metrics: the names of those to show.
+        against: the metric on the scatter plot's horizontal axis.
         images: names of images that were logged by `Run.images`.
 
     Raises:
@@ -113,7 +114,7 @@ def save_view(
 
 
 def view_addresses() -> dict[str, str]:
-    """The address of every saved view by its name, from `#` on.
+    """The URL fragment (`#/experiments/…`) of every saved view in MLflow's UI, keyed by view name.
 
     Raises:
         VSRError: MLflow does not answer or reports an error.

@@ -1,7 +1,8 @@
 """One thin module per DVC stage.
 
-The commands of the stages call `python`, whichever the shell finds. If that one lacks the project's packages, it hands over to the environment of
-`make setup`, so that `.venv/bin/dvc repro` works in any shell.
+Stage commands run whichever `python` the shell finds. If that interpreter lacks the project's
+packages, importing this package restarts the command in the `.venv` of `make setup`, so that
+`.venv/bin/dvc repro` works in any shell.
 """
 
 from __future__ import annotations
@@ -14,22 +15,24 @@ import time
 from pathlib import Path
 
 STARTED = time.time()
-"""The time in seconds since the epoch before any other module of the project was imported."""
+"""The Unix time at which the stage started, before it imported any other project module."""
 
 if importlib.util.find_spec("cv2") is None:
     _python = Path(__file__).resolve().parent.parent / ".venv" / "bin" / "python"
     if not _python.exists() or Path(sys.executable) == _python:
         sys.exit(
-            "error: this Python lacks the project's packages: run `make setup`, then `source .venv/bin/activate`."
+            "error: this Python lacks the project's packages: run `make setup`, then `source "
+            ".venv/bin/activate`."
         )
     os.execv(_python, [str(_python), *sys.orig_argv[1:]])
 
-if (
-    sys.argv[0] == "-m"
-):  # Python is about to import the stage: report errors of its imports as a stage does
+# Python is about to import a stage: report import errors like any other error of a stage.
+if sys.argv[0] == "-m":
     from pipelines.support.exits import set_hooks
 
     set_hooks()
-    gc.disable()  # until `common.main`: imports leave little garbage, and looking for it takes a fifth of their time
+    # Disabled until `common.main`: imports leave little garbage, and collecting it takes a fifth of
+    # their time.
+    gc.disable()
 
 import pipelines  # noqa: E402, F401 - its `moved.py` finds the former names of stages

@@ -1,4 +1,4 @@
-"""Adopt: takes a baseline as it is, in closed form or with pretrained weights."""
+"""Stage `adopt`: saves a closed-form or pretrained baseline as a network, without training."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from stages.common import begin, data, end, main
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/trained/<baseline>`."""
+    """Write the baseline's network and record to `data/trained/<baseline>`."""
     name = arguments.baseline
     stage, loaded = begin(f"adopt@{name}")
     baseline = params.entry("baseline", loaded.baselines, name)
@@ -21,15 +21,14 @@ def run(arguments: Namespace) -> None:
     if baseline.weights:
         path = weights.checkpoint(baseline.weights, baseline.sha256)
         network = networks.load_as(path, baseline.method, profile.options)
-        note, origin = (
-            weights.describe(baseline.weights, path),
-            {**weights.record(baseline.weights, path)},
-        )
+        note = weights.describe(baseline.weights, path)
+        origin = {**weights.record(baseline.weights, path)}
     else:
         network = networks.create(baseline.method, **profile.options)
         if network.needs_weights:
             raise VSRError(
-                f"params.yaml: baselines.{name} has no parameters: set its `weights`, or make it an experiment."
+                f"params.yaml: baselines.{name} has no parameters: set its `weights`, or make it "
+                "an experiment."
             )
         note = "closed form, nothing trained"
     record: saved_network.Record = {
@@ -48,4 +47,4 @@ def run(arguments: Namespace) -> None:
 
 
 if __name__ == "__main__":
-    main(run, "baseline", about="Adopt a baseline as it is.")
+    main(run, "baseline", about="Save a baseline without training it.")

@@ -1,4 +1,4 @@
-"""The start and end of every stage: command line, errors, run key and outputs."""
+"""Code that all stages share: command line, error handling, run key and data paths."""
 
 from __future__ import annotations
 
@@ -21,29 +21,36 @@ ROOT = params.ROOT
 def main(work: Callable[[argparse.Namespace], None], *arguments: str, about: str) -> None:
     """Run a stage from the command line: `python -m stages.<stage> --<argument> NAME …`.
 
-    If the user can fix an error, prints one sentence and exits with status 1, see `translate_errors`.
+    An error that the user can fix is printed as one sentence, with exit status 1
+    (see `translate_errors`).
+
+    Args:
+        work: the stage's function; receives the parsed arguments.
+        arguments: names of the required options.
+        about: the description for `--help`.
     """
-    gc.freeze()  # what is imported stays, so collections need not look at it
+    gc.freeze()  # imported objects are permanent, so the garbage collector can skip them
     gc.enable()
     parser = argparse.ArgumentParser(description=about)
     for argument in arguments:
         parser.add_argument(f"--{argument}", required=True, metavar="NAME")
     with translate_errors():
-        given = parser.parse_args()
+        parsed = parser.parse_args()
         checkout.use_networks(params.workspace() / checkout.NETWORKS)
-        work(given)
-    gc.freeze()  # nor need the last one, which takes up to a second with torch
+        work(parsed)
+    gc.freeze()  # shortens the collection at exit, which takes up to a second with torch
 
 
 def begin(name: str) -> tuple[lineage.Stage, params.Params]:
     """Start a stage: compute its run key, load params.yaml and create its work folder.
 
     Raises:
-        VSRError: params.yaml is invalid, DVC does not know the stage, or its code was edited during the import.
+        VSRError: params.yaml is invalid, DVC does not know the stage, or its code was edited during
+            the import.
     """
-    params.load()  # explains errors in it better than DVC
+    params.load()  # reports errors in params.yaml more clearly than DVC does
     stage = lineage.stage(name, ROOT)
-    loaded = params.load()  # again after the key, so that `end` notices an edit in between
+    loaded = params.load()  # reload after the run key, so that `end` notices an edit in between
     edited = lineage.edited_since(stage, STARTED)
     if edited:
         raise VSRError(
@@ -54,7 +61,9 @@ def begin(name: str) -> tuple[lineage.Stage, params.Params]:
 
 
 def end(stage: lineage.Stage) -> None:
-    """End a stage whose outputs are in place: check that its inputs did not change, and delete its work folder.
+    """Finish a stage: check that its inputs did not change, and delete its work folder.
+
+    Call it once the outputs are in place.
 
     Raises:
         VSRError: an input changed; the outputs are removed.
@@ -64,10 +73,13 @@ def end(stage: lineage.Stage) -> None:
 
 
 def data(*parts: str) -> Path:
-    """A path in the data folder."""
+    """Return the path of `parts` under the workspace's `data/` folder."""
     return ROOT.joinpath("data", *parts)
 
 
 def prior_store(prior: str, frames: str) -> Path:
-    """The store of a prior of `frames`, which are `lr/<corpus>/<degradation>` or `hr/<corpus>`."""
+    """Return the path of the store that holds a prior (masks, flow, …) for a set of frames.
+
+    `frames` is `lr/<corpus>/<degradation>` or `hr/<corpus>`.
+    """
     return data("priors", prior, frames)

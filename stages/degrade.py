@@ -1,4 +1,4 @@
-"""Degrade: makes the LR clips of a corpus from its HR clips."""
+"""Stage `degrade`: makes the LR clips of a corpus from its HR clips."""
 
 from __future__ import annotations
 
@@ -15,8 +15,9 @@ from stages.common import begin, data, end, main
 
 
 def degrade(arguments: Namespace) -> None:
-    """Make `data/lr/<corpus>/<degradation>`."""
-    corpus, degradation = arguments.corpus, arguments.degradation
+    """Degrade the corpus's HR clips and write them to `data/lr/<corpus>/<degradation>`."""
+    corpus = arguments.corpus
+    degradation = arguments.degradation
     stage, loaded = begin(f"degrade@{corpus}-{degradation}")
     recipe = params.entry("recipe", loaded.recipes, degradation)
     recipes.check(recipe)

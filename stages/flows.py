@@ -1,4 +1,7 @@
-"""Flows: estimates forward and backward optical flow with occlusion, between the HR or LR frames of a corpus."""
+"""Stage `flows`: estimates optical flow between the HR or LR frames of a corpus.
+
+It stores forward and backward flow, each with its occlusion mask.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +21,15 @@ COLUMNS = {"flow_forward", "flow_backward", "occlusion_forward", "occlusion_back
 
 
 def estimate(arguments: Namespace) -> None:
-    """Make `data/priors/<prior>/<frames>`."""
+    """Estimate the flow of every clip, write it to `data/priors/<prior>/<frames>` and log it."""
     name = arguments.flows
     stage, loaded = begin(f"flows@{name}")
     entry = params.entry("flows", loaded.flows, name)
     model = loaded.priors[entry.prior]
     assert isinstance(model, params.FlowModel)  # `params.load` has checked it
     provenance = weights.provenance(model)  # fails here if the weights are missing
-    frames, out = Store(data(entry.frames)), prior_store(entry.prior, entry.frames)
+    frames = Store(data(entry.frames))
+    out = prior_store(entry.prior, entry.frames)
     label = f"flows {name} ({model.backend})"
     network = isinstance(model, params.Raft)
     seconds = None if network else placement.PIXEL * placement.pixels(frames) * model.enlarge**2
@@ -47,24 +51,27 @@ def estimate(arguments: Namespace) -> None:
                 verify=partial(verify, stage),
             )
         estimated = Store(out)
-        found = {**flows.summary(estimated), **errors(estimated, entry.corpus)}
-        run.metrics(0, found)
+        summary = {**flows.summary(estimated), **errors(estimated, entry.corpus)}
+        run.metrics(0, summary)
         run.images(0, picture.flow_pictures(frames, estimated))
-    print(f"{label}: " + ", ".join(f"{key} {value:.3g}" for key, value in found.items()))
+    print(f"{label}: " + ", ".join(f"{key} {value:.3g}" for key, value in summary.items()))
     end(stage)
 
 
 def errors(estimated: Store, corpus: str) -> dict[str, float]:
-    """The endpoint errors in pixels against the corpus's exact flow, over all pixels and over those visible in both frames. Empty if the corpus
-    has no exact flow, or none that can be compared with these frames."""
+    """Return the endpoint errors of the estimated flow against the corpus's exact flow.
+
+    The errors are in pixels, over all pixels and over those visible in both frames. The result is
+    empty if the corpus has no exact flow that can be compared with these frames.
+    """
     path = data("truth", corpus)
     if not (path / MANIFEST).exists():
         return {}
     truth = Store(path)
-    both = [clip for name, clip in truth.clips.items() if name in estimated.clips]
-    if not both or not all(set(truth.columns(clip.name)) >= COLUMNS for clip in both):
+    shared = [clip for name, clip in truth.clips.items() if name in estimated.clips]
+    if not shared or not all(set(truth.columns(clip.name)) >= COLUMNS for clip in shared):
         return {}
-    scale = both[0].attributes.height // estimated.clips[both[0].name].attributes.height
+    scale = shared[0].attributes.height // estimated.clips[shared[0].name].attributes.height
     if flows.why_incomparable(estimated, truth, scale) is not None:
         return {}
     return {

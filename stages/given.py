@@ -1,4 +1,4 @@
-"""Given: reads the LR clips that come with a corpus of pairs or of unpaired footage."""
+"""Stage `given`: reads the LR clips that come with a corpus of pairs or unpaired footage."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from stages.common import ROOT, begin, data, end, main
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/lr/<corpus>/given`, which is empty for a corpus of another kind."""
+    """Write the corpus's own LR clips to `data/lr/<corpus>/given`; empty if it has none."""
     name = arguments.corpus
     stage, loaded = begin(f"given@{name}")
     corpus = params.entry("corpus", loaded.corpora, name)

@@ -1,4 +1,4 @@
-"""Guide: records which prior and which prompt a method gets on each pair that it is trained or tested on."""
+"""Stage `guide`: records a method's prior and prompt on each pair it is trained or tested on."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ MANIFEST = "manifest.parquet"
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/guides/<method>`: one JSON file per pair, with the prior and the prompt.
+    """Write `data/guides/<method>`: one JSON file per pair, with the prior and the prompt.
 
-    Dependencies in DVC cannot be conditional. A stage that restores a pair therefore depends on this
-    file, which changes only with the prior of that pair. The files cover all corpora, tested or not,
-    so that editing a test does not make them stale. A file has a `prompt` only if its corpus has one
-    and the network takes it.
+    Dependencies in DVC cannot be conditional. A stage that restores a pair therefore depends on
+    this file, which changes only with the prior of that pair. The files cover all corpora, tested
+    or not, so that editing a test does not make them stale. A file has a `prompt` only if its
+    corpus has one and the network takes it.
     """
     method = arguments.method
     stage, loaded = begin(params.load().stage("guide", method))
@@ -29,27 +29,27 @@ def run(arguments: Namespace) -> None:
         **loaded.baselines,
         **loaded.experiments,
     }
-    chosen = params.entry("method", networks, method)
+    entry = params.entry("method", networks, method)
     pairs = {
         (corpus, degradation)
         for corpus in loaded.corpora
         for degradation in loaded.tests.degradations
     }
-    if isinstance(chosen, params.Experiment):
-        pairs.add((chosen.corpus, chosen.degradation))
+    if isinstance(entry, params.Experiment):
+        pairs.add((entry.corpus, entry.degradation))
     with atomic_folder(data("guides", method)) as building:
         for corpus, degradation in sorted(pairs):
             path = building / corpus / f"{degradation}.json"
             path.parent.mkdir(parents=True, exist_ok=True)
-            content = guide(chosen.prior, corpus, degradation)
-            if (prompt := loaded.corpora[corpus].prompt) and takes_prompt(chosen.method):
+            content = guide(entry.prior, corpus, degradation)
+            if (prompt := loaded.corpora[corpus].prompt) and takes_prompt(entry.method):
                 content["prompt"] = prompt
             path.write_text(json.dumps(content, indent=2) + "\n")
     end(stage)
 
 
 def takes_prompt(network: str) -> bool:
-    """Whether a network is guided by text. This imports torch, which takes seconds."""
+    """Return whether the named network takes a text prompt. Imports torch, which takes seconds."""
     from models.common.registry import network_class
     from models.diffusion.prompted import Prompted
 
@@ -57,9 +57,10 @@ def takes_prompt(network: str) -> bool:
 
 
 def guide(prior: str, corpus: str, degradation: str) -> dict[str, str | None]:
-    """The folder of a pair's `prior`, relative to the workspace, and the `sha256` of its manifest.
+    """Return the guide entries that locate a pair's prior and identify its content.
 
-    Both are None if the method takes no prior, or none was computed.
+    `prior` is the folder, relative to the workspace, and `sha256` the hash of its manifest. Both
+    are None if the method takes no prior, or none was computed.
     """
     folder = prior_store(prior, f"lr/{corpus}/{degradation}")
     manifest: Path = folder / MANIFEST

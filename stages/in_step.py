@@ -1,4 +1,4 @@
-"""In step: a placeholder for the LR clips of trainings that degrade HR crops in every step."""
+"""Stage `in_step`: a placeholder for the LR clips of trainings that degrade crops on the fly."""
 
 from __future__ import annotations
 
@@ -10,7 +10,10 @@ from stages.common import begin, data, end, main
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/lr/<corpus>/in_step`, which has no clips: every training depends on LR clips."""
+    """Write the placeholder `data/lr/<corpus>/in_step`, which holds no clips.
+
+    It exists because every `train` stage must depend on a folder of LR clips.
+    """
     stage, _ = begin(f"in_step@{arguments.corpus}")
     with atomic_folder(data("lr", arguments.corpus, IN_STEP)) as building:
         (building / "placeholder").touch()

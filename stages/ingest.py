@@ -1,4 +1,8 @@
-"""Ingest: reads the HR clips of a corpus, its exact flow and G-buffers, and its LR clips with their buffers, if it has them."""
+"""Stage `ingest`: reads a corpus into clip stores.
+
+It stores the HR clips and, if the corpus has them, exact flow, G-buffers, and rendered LR clips
+with their buffers.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +21,16 @@ from stages.common import ROOT, begin, data, end, main, prior_store
 
 
 def ingest(arguments: Namespace) -> None:
-    """Make `data/hr/<corpus>` and `data/truth/<corpus>`, and `data/lr/<corpus>/rendered` with its prior `rendered`. The latter two are empty if
-    the corpus has no LR clips."""
+    """Write a corpus to `data/hr/<corpus>`, and its flow and buffers to `data/truth/<corpus>`.
+
+    Also writes `data/lr/<corpus>/rendered` and its prior `rendered`. These two stores are empty if
+    the corpus has no rendered LR clips.
+    """
     name = arguments.corpus
     stage, loaded = begin(f"ingest@{name}")
     corpus = params.entry("corpus", loaded.corpora, name)
-    hr_clips, lr_clips = readers.list_clips(corpus, ROOT), readers.list_rendered(corpus, ROOT)
+    hr_clips = readers.list_clips(corpus, ROOT)
+    lr_clips = readers.list_rendered(corpus, ROOT)
     outputs: dict[str, store_builder.Output] = {
         "hr": (data("hr", name), ["rgb"]),
         "truth": (data("truth", name), None),

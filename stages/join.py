@@ -1,4 +1,4 @@
-"""Join: puts two trained networks into one folder, for a network that starts from both."""
+"""Stage `join`: puts two trained networks in one folder, to initialise a network from both."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ from stages.common import begin, data, end, main
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/trained/<join>`: the weights of both, and a record with their records as `parts`, each with its `file`."""
+    """Write the weights of both networks and a combined record to `data/trained/<join>`.
+
+    The record lists the two original records under `parts`, each with the `file` of its weights.
+    """
     name = arguments.join
     stage, loaded = begin(f"join@{name}")
     join = params.entry("join", loaded.joins, name)

@@ -1,4 +1,7 @@
-"""Latents: samples the latents of all training clips with a trained denoiser, for the training of its decoder."""
+"""Stage `latents`: samples the latents of all training clips with a trained denoiser.
+
+The decoder is then trained on these latents.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +22,15 @@ from stages.common import begin, data, end, main, prior_store
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/trained/<latents>`: the network of its start, and the store of its latents in a subfolder."""
+    """Copy the trained network to `data/trained/<latents>`, with its latents in a subfolder."""
     name = arguments.latents
     stage, loaded = begin(f"latents@{name}")
     entry = params.entry("latents", loaded.latents, name)
-    start, frames = data("trained", entry.start), f"lr/{entry.corpus}/{entry.degradation}"
+    start = data("trained", entry.start)
+    frames = f"lr/{entry.corpus}/{entry.degradation}"
     two_stages(networks.load(start / saved_network.WEIGHTS))
-    lr, prior = Store(data(frames)), prior_store(loaded.experiments[entry.start].prior, frames)
+    lr = Store(data(frames))
+    prior = prior_store(loaded.experiments[entry.start].prior, frames)
     store = stage.work / "store"
     with placement.placed(None, stage.work, network=True) as place:
         store_builder.build(

@@ -1,4 +1,4 @@
-"""Masks: segments the HR or LR frames of a corpus."""
+"""Stage `masks`: segments the HR or LR frames of a corpus."""
 
 from __future__ import annotations
 
@@ -16,14 +16,15 @@ from stages.common import begin, data, end, main, prior_store
 
 
 def segment(arguments: Namespace) -> None:
-    """Make `data/priors/<prior>/<frames>`."""
+    """Segment every clip, write the masks to `data/priors/<prior>/<frames>` and log a summary."""
     name = arguments.masks
     stage, loaded = begin(f"masks@{name}")
     entry = params.entry("masks", loaded.masks, name)
     model = loaded.priors[entry.prior]
     assert isinstance(model, params.MaskModel)  # `params.load` has checked it
     provenance = weights.provenance(model)  # fails here if the weights are missing
-    frames, out = Store(data(entry.frames)), prior_store(entry.prior, entry.frames)
+    frames = Store(data(entry.frames))
+    out = prior_store(entry.prior, entry.frames)
     label = f"masks {name} ({model.backend})"
     network = isinstance(model, params.Sam)
     seconds = None if network else placement.PIXEL * placement.pixels(frames)
@@ -43,10 +44,13 @@ def segment(arguments: Namespace) -> None:
                 verify=partial(verify, stage),
             )
         segmented = Store(out)
-        found = masks.summary(segmented)
-        run.metrics(0, found)
+        summary = masks.summary(segmented)
+        run.metrics(0, summary)
         run.images(0, picture.mask_pictures(frames, segmented))
-    print(f"{label}: {found['masks_mean']:.1f} masks per frame cover {found['coverage']:.0%} of it")
+    print(
+        f"{label}: {summary['masks_mean']:.1f} masks per frame cover {summary['coverage']:.0%} of "
+        "it"
+    )
     end(stage)
 
 

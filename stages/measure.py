@@ -1,4 +1,7 @@
-"""Measure: the time, memory and operations of a method on frames of a corpus's size. Nothing else may run on the machine."""
+"""Stage `measure`: measures a method's time, memory and operations at a corpus's frame size.
+
+Nothing else should run on the machine meanwhile.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ from stages.common import ROOT, begin, data, end, main
 
 
 def run(arguments: Namespace) -> None:
-    """Make `results/<method>/<corpus>/_measured`."""
+    """Measure the method, write `results/<method>/<corpus>/_measured` and log it to MLflow."""
     prepare_process()
     name, corpus = arguments.method, arguments.corpus
     stage, loaded = begin(params.load().stage("measure", name, corpus))
@@ -30,8 +33,9 @@ def run(arguments: Namespace) -> None:
     verify(stage)
     results.write_measured(ROOT / "results" / name / corpus / MEASURED, counted, timing)
     print(
-        f"measure {name} {corpus}: {timing.seconds_per_frame:.3g} s per frame, {timing.throughput:.3g} frames per second from disk "
-        f"to disk, {timing.delay:.3g} s delay ({timing.place})"
+        f"measure {name} {corpus}: {timing.seconds_per_frame:.3g} s per frame, "
+        f"{timing.throughput:.3g} frames per second from disk to disk, {timing.delay:.3g} s delay "
+        f"({timing.place})"
     )
     from pipelines.runtime.tracking import tracked  # MLflow takes seconds to import
 
@@ -42,11 +46,13 @@ def run(arguments: Namespace) -> None:
 def measured(
     trained: Path, record: saved_network.Record, hr: Path, test: params.Test
 ) -> tuple[Cost, Timing]:
-    """The cost of a network on LR frames of a corpus's size, on the device of `device_here`.
+    """Count a network's operations and time it, on LR frames of a corpus's size.
+
+    The network runs on the device that `device_here` returns.
 
     Args:
         trained: the folder of the network.
-        record: its record.
+        record: the network's saved record.
         hr: the store of the corpus.
         test: the clips and passes to measure with.
     """
@@ -59,10 +65,14 @@ def measured(
     from pipelines.restoring.measure import FRAMES, measure, of_corpus
 
     store = Store(hr)
-    first = store.split(test.split)[0]
+    first_clip = store.split(test.split)[0]
     device = device_here()
     clip = of_corpus(
-        store, first, record["scale"], first.attributes.fps / record["time_scale"], FRAMES[device]
+        store,
+        first_clip,
+        record["scale"],
+        first_clip.attributes.fps / record["time_scale"],
+        FRAMES[device],
     )
     weights = trained / saved_network.WEIGHTS
     timing = measure(weights, clip, test.passes, device, saved_network.adaptation(record))

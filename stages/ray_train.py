@@ -33,20 +33,19 @@ def train(
     """Train a network, or resume its training, and write it to `out`.
 
     Raises:
-        VSRError: the recipe does not fit the clips, MLflow does not answer before or after the training, the training fails, or an input changed
-            meanwhile.
+        VSRError: the recipe does not fit the clips, MLflow does not answer before or after the
+            training, the training fails, or an input changed meanwhile.
     """
     if finished.restore(stage, out):
         return print(
             "only `validate_every` has changed, which changes no weight: kept the trained network"
         )
-    unused = getattr(
-        build(), "notes", []
-    )  # building reports errors in the recipe here instead of in a worker later
-    for note in unused:
+    # Build the task once here, so that errors in the recipe surface before any worker starts.
+    task_notes = getattr(build(), "notes", [])
+    for note in task_notes:
         print(f"warning: {note}." if note.startswith("left out") else f"{note}.", flush=True)
     tracking.preflight()
-    recorded = {
+    recorded_params = {
         key: value
         for key, value in record["params"].items()
         if key != f"training.{lineage.VALIDATE_EVERY}"
@@ -54,8 +53,8 @@ def train(
     record = {
         **record,
         "run_key": stage.run_key,
-        "params": recorded,
-        "notes": [*record["notes"], *unused],
+        "params": recorded_params,
+        "notes": [*record["notes"], *task_notes],
     }
     with connect():
         run = tracked.training(record, stage.inputs, loaded)
@@ -74,10 +73,10 @@ def train(
                 else []
             )
             if notes:
-                first = record["notes"][0].replace(
+                first_note = record["notes"][0].replace(
                     f" {schedule.iterations} steps", f" {outcome['steps']} steps"
                 )
-                record |= {"kept": outcome, "notes": [first, *notes, *record["notes"][1:]]}
+                record |= {"kept": outcome, "notes": [first_note, *notes, *record["notes"][1:]]}
             record = saved_network.write(
                 out, network, {**record, "device": devices_used.of(stage.work)}
             )
@@ -86,7 +85,8 @@ def train(
                 tracking.device_tags(device=record["device"])
                 | tracked.outcome_tags(record, schedule.iterations)
             )
-            # Only networks that restore clips are registered as models, not the flow networks inside them.
+            # Only networks that restore clips are registered as models, not the flow networks
+            # inside them.
             registered = tracked.MODEL if network.restores else None
             tracking.register_model(
                 run,

@@ -1,4 +1,4 @@
-"""Report: compares all results on one page, in Markdown and in CSV."""
+"""Stage `report`: compares all results on one page, in Markdown and in CSV."""
 
 from __future__ import annotations
 
@@ -14,25 +14,25 @@ from stages.common import ROOT, begin, end, main
 
 
 def report(arguments: Namespace) -> None:
-    """Make `report/` from all existing results, and log it to MLflow."""
+    """Write `report/` from all existing results, log it to MLflow and print its conclusion."""
     stage, loaded = begin("report")
     tracking.preflight()
     cells = page.publish(loaded, ROOT)
     verify_outputs(stage)
     tracked.report(ROOT / "report", cells, loaded)
-    found = next(iter(answer.by_metric(loaded, cells)), [])
-    judged = verdicts.of_results(loaded, cells)
-    said = (
+    answers = next(iter(answer.by_metric(loaded, cells)), [])
+    paper_verdicts = verdicts.of_results(loaded, cells)
+    sentences = (
         [
-            answer.caveat(found),
-            answer.sentence(found),
-            verdicts.count(judged) if judged else "",
+            answer.caveat(answers),
+            answer.sentence(answers),
+            verdicts.count(paper_verdicts) if paper_verdicts else "",
             "`vsr report` prints the tables.",
         ]
-        if found
+        if answers
         else []
     )
-    print("report:", *filter(None, said or ["there is nothing to compare yet."]))
+    print("report:", *filter(None, sentences or ["there is nothing to compare yet."]))
     end(stage)
 
 

@@ -1,4 +1,4 @@
-"""Restore: restores the test clips of a pair with a trained method or a baseline."""
+"""Stage `restore`: restores the test clips of a pair with a trained method or a baseline."""
 
 from __future__ import annotations
 
@@ -18,12 +18,15 @@ from stages.common import ROOT, begin, data, end, main
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/restored/<method>/<corpus>/<degradation>`: the restored frames, or the reason why the method cannot restore the pair."""
+    """Write a method's restored frames to `data/restored/<method>/<corpus>/<degradation>`.
+
+    If the method does not apply to the pair, the store is empty and records the reason.
+    """
     cell = name, corpus, degradation = arguments.method, arguments.corpus, arguments.degradation
     loaded = params.load()
     out = data("restored", *cell)
-    # Half of all pairs end here. They have no work to resume, so they skip the run key, for
-    # which DVC takes a second.
+    # Half of all pairs end here. They have no work to resume, so they skip the run key, which takes
+    # DVC a second to compute.
     if not (about := _about(loaded, *cell)).applicable:
         assemble(out, [], out, about.model_dump(mode="json"))
         print(f"{name} on {corpus} {degradation}: not applicable, {about.reason}")
@@ -33,11 +36,10 @@ def run(arguments: Namespace) -> None:
         raise VSRError(
             f"{stage.name}: the params changed while the stage was starting: run it again."
         )
-    record, lr = saved_network.read(data("trained", name)), Store(data("lr", corpus, degradation))
-    clips, passes = (
-        [clip.name for clip in lr.split(about.split)],
-        loaded.tests.corpora[corpus].passes,
-    )
+    record = saved_network.read(data("trained", name))
+    lr = Store(data("lr", corpus, degradation))
+    clips = [clip.name for clip in lr.split(about.split)]
+    passes = loaded.tests.corpora[corpus].passes
     if record.get("pretrained"):
         _announce(name, passes, lr, clips)
     _restore(
@@ -54,7 +56,7 @@ def run(arguments: Namespace) -> None:
 
 
 def _about(loaded: params.Params, name: str, corpus: str, degradation: str) -> Restored:
-    """Describe a method on a pair, and say whether it applies there; `inputs` is left empty."""
+    """Describe a method's result on a pair, including whether it applies; `inputs` stays empty."""
     params.entry("method", loaded.tested, name)
     test = params.entry("tested corpus", loaded.tests.corpora, corpus)
     record = saved_network.read(data("trained", name))
@@ -63,7 +65,10 @@ def _about(loaded: params.Params, name: str, corpus: str, degradation: str) -> R
     prior = _prior(name, corpus, degradation)
     reason = fit.untestable(hr, lr, degradation) or _misfit(record, hr, lr, clips)
     if reason is None and record["priors"] and prior is None:
-        reason = f"the network sees {' and '.join(record['priors'])}, and none were computed of lr/{corpus}/{degradation}"
+        reason = (
+            f"the network sees {' and '.join(record['priors'])}, and none were computed of "
+            f"lr/{corpus}/{degradation}"
+        )
     return Restored(
         method=name,
         network=record["network"],
@@ -88,7 +93,10 @@ def _about(loaded: params.Params, name: str, corpus: str, degradation: str) -> R
 
 
 def _announce(method: str, passes: params.Passes, lr: Store, clips: list[str]) -> None:
-    """Say what a method with frozen parts needs, and how long one worker would take for all clips."""
+    """Print the downloads, memory and time that a method with frozen pretrained parts needs.
+
+    The time is an estimate for one worker restoring all clips.
+    """
     from models.common.threads import limit_threads
     from pipelines.restoring import forecast
     from pipelines.runtime.ray.cluster import on_gpu
@@ -117,7 +125,7 @@ def _restore(
     clips: list[str],
     prior: Path | None,
 ) -> None:
-    """Restore the clips in parallel."""
+    """Restore the clips in parallel and write them to the store `out`."""
     from pipelines.restoring.clips import Restore
     from pipelines.runtime import placement
     from pipelines.runtime.ray import devices_used, store_builder
@@ -157,7 +165,11 @@ def _restore(
 
 
 def _seconds(record: saved_network.Record, checkpoint: Path, pixels: int) -> float | None:
-    """The estimated work for so many LR pixels; None for a network that adapts to each clip, or whose file lacks its frozen parts."""
+    """Estimate the seconds of work to restore `pixels` LR pixels.
+
+    Returns None for a network that adapts to each clip, or whose frozen pretrained parts are not in
+    its checkpoint.
+    """
     from pipelines.runtime import placement
 
     if record.get("adaptation") or record.get("pretrained"):
@@ -171,34 +183,35 @@ def _seconds(record: saved_network.Record, checkpoint: Path, pixels: int) -> flo
 
 
 def _misfit(record: saved_network.Record, hr: Store, lr: Store, clips: list[str]) -> str | None:
-    """The reason why a method's restored frames would not match the pair's HR frames, in size or in time; None if they do."""
+    """Return why the restored frames would not match the HR frames in size or time, or None."""
     scale = None if record["any_scale"] else record["scale"]
     if not fit.has_truth(first := lr.clip(clips[0])):
-        wanted = first.attributes.parameters["crop"][0] / first.attributes.height
-        fits = scale in (None, wanted) and record["time_scale"] == 1
+        corpus_scale = first.attributes.parameters["crop"][0] / first.attributes.height
+        fits = scale in (None, corpus_scale) and record["time_scale"] == 1
         return (
             None
             if fits
-            else f"the corpus is restored at a scale of {wanted:g} and its own frame rate, and the network has others"
+            else f"the corpus is restored at a scale of {corpus_scale:g} and its own frame rate, "
+            "and the network has others"
         )
     return next(
         (
-            why
+            reason
             for clip in clips
-            if (why := fit.misfit(hr.clip(clip), lr.clip(clip), scale, record["time_scale"]))
+            if (reason := fit.misfit(hr.clip(clip), lr.clip(clip), scale, record["time_scale"]))
         ),
         None,
     )
 
 
 def _prior(method: str, corpus: str, degradation: str) -> Path | None:
-    """The store of the prior that a method gets on a pair; None if it takes none or none was computed."""
+    """Return the store of a method's prior on a pair; None if it takes none or none exists."""
     prior = _guide(method, corpus, degradation)["prior"]
     return ROOT / prior if prior else None
 
 
 def _guide(method: str, corpus: str, degradation: str) -> dict[str, str | None]:
-    """What the stage `guide` wrote for a method and a pair."""
+    """Read the prior and prompt that the stage `guide` recorded for a method on a pair."""
     return dict(json.loads(data("guides", method, corpus, f"{degradation}.json").read_text()))
 
 

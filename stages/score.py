@@ -1,4 +1,4 @@
-"""Score: compares the restored frames of a test pair with the HR frames."""
+"""Stage `score`: compares the restored frames of a test pair with the HR frames."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from stages.common import ROOT, data, main
 
 
 def run(arguments: Namespace) -> None:
-    """Make `results/<method>/<corpus>/<degradation>`."""
+    """Write a method's scores on a pair to `results/<method>/<corpus>/<degradation>`."""
     cell = arguments.method, arguments.corpus, arguments.degradation
     about = results.Restored.model_validate(Store(data("restored", *cell)).about)
-    if not about.applicable:  # no work to resume or log, so no run key and no metrics are loaded
+    if not about.applicable:  # nothing to resume or log: skip the run key and the slow imports
         results.write(ROOT.joinpath("results", *cell), results.Result(**about.model_dump()), [], {})
         print(f"score {' '.join(cell)}: not applicable, {about.reason}")
         return

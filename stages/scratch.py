@@ -1,4 +1,7 @@
-"""Scratch: empty placeholders for experiments without a start or without a prior, because every experiment depends on both."""
+"""Stage `scratch`: placeholders for experiments without an initial checkpoint or a prior.
+
+They exist because every `train` stage must depend on both.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ from stages.common import begin, data, end, main
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/trained/scratch`, the record of a network without weights, and `data/priors/none`."""
+    """Write the placeholders `data/trained/scratch` (a record only) and `data/priors/none`."""
     stage, _ = begin("scratch")
     records = {
         data("trained", SCRATCH) / "model.json": {"name": SCRATCH, "notes": [], "parts": []},
@@ -19,10 +22,11 @@ def run(arguments: Namespace) -> None:
     }
     for path, record in records.items():
         with atomic_folder(path.parent) as building:
-            # "model.json" is `saved_network.RECORD`. Importing that would make this stage depend on more code.
+            # "model.json" is `saved_network.RECORD`. Importing that would make this stage depend on
+            # more code.
             (building / path.name).write_text(json.dumps(record, indent=2, sort_keys=True) + "\n")
     end(stage)
 
 
 if __name__ == "__main__":
-    main(run, about="Make the placeholders for no start and no prior.")
+    main(run, about="Make the placeholders for no initial checkpoint and no prior.")

@@ -1,5 +1,8 @@
-"""Start: makes a network that methods start from, a flow network trained on exact flow or published, an autoencoder trained on HR clips,
-or a pretrained diffusion pipeline."""
+"""Stage `start`: makes an initial checkpoint for experiments.
+
+It is a flow network (published, or trained on exact flow), an autoencoder trained on HR clips, or a
+pretrained diffusion pipeline.
+"""
 
 from __future__ import annotations
 
@@ -22,20 +25,21 @@ from stages.ray_train import train
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/trained/<start>`."""
+    """Train or load the initial checkpoint, and write it to `data/trained/<start>`."""
     name = arguments.start
     stage, loaded = begin(f"start@{name}")
     start = params.entry("start", loaded.starts, name)
     if (start.training is None) == (start.weights is None):
         raise VSRError(
-            f"params.yaml: starts.{name} needs either `training` or `weights`: set exactly one of them."
+            f"params.yaml: starts.{name} needs either `training` or `weights`: set exactly one of "
+            "them."
         )
-    chosen = start.model_dump(exclude={"sha256"})
+    settings = start.model_dump(exclude={"sha256"})
     record: saved_network.Record = {
         "name": name,
         "method": start.network,
         "trained_on": None,
-        "params": saved_network.flat(chosen),
+        "params": saved_network.flat(settings),
     }
     out = data("trained", name)
     if start.training and start.network != PIPELINE:
@@ -66,14 +70,16 @@ def run(arguments: Namespace) -> None:
             "run_key": stage.run_key,
             "notes": [f"{start.network} with {weights.describe(start.weights)}"],
         }
-        record |= {"params": saved_network.flat({**chosen, **weights.record(start.weights, path)})}
+        record |= {
+            "params": saved_network.flat({**settings, **weights.record(start.weights, path)})
+        }
         verify(stage)
         saved_network.write(out, network, record)
     end(stage)
 
 
 def task_builder(start: params.Start) -> Callable[[], Task]:
-    """A function that builds the training task, for every worker anew."""
+    """Return a function that each worker calls to build the flow or autoencoder training task."""
     assert start.training
     hr = data("hr", start.corpus)
     if start.network == AUTOENCODER:
@@ -84,4 +90,4 @@ def task_builder(start: params.Start) -> Callable[[], Task]:
 
 
 if __name__ == "__main__":
-    main(run, "start", about="Make a network that experiments start from.")
+    main(run, "start", about="Make an initial checkpoint for experiments.")

@@ -1,4 +1,4 @@
-"""Train: trains an experiment, a method on a pair or on HR clips that are degraded in the step."""
+"""Stage `train`: trains an experiment on stored LR clips, or on HR crops degraded on the fly."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ from stages.common import begin, data, end, main, prior_store
 from stages.ray_train import train
 
 OF_TRAINING = ("corpus", "degradation", "trained_on", "precision", "device", "frozen")
-"""What a network that is taken as it is keeps of the record of its start."""
+"""Record fields that an untrained experiment copies from its initial checkpoint."""
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/trained/<experiment>`."""
+    """Train the experiment and write its network and record to `data/trained/<experiment>`."""
     name = arguments.experiment
     stage, loaded = begin(f"train@{name}")
     experiment = params.entry("experiment", loaded.experiments, name)
@@ -44,13 +44,14 @@ def run(arguments: Namespace) -> None:
     check_discriminator(network, training)
     frozen = objective.backbones(training.losses)  # fails here if their weights are missing
     start = data("trained", experiment.start)
-    build, facts = task_builder(loaded, experiment, profile, training, start)
+    build, data_fields = task_builder(loaded, experiment, profile, training, start)
     guide = data("guides", name, experiment.corpus, f"{experiment.degradation}.json")
     if isinstance(network, Prompted) and (prompt := json.loads(guide.read_text()).get("prompt")):
-        build, facts = partial(prompted, build, prompt), {**facts, "prompt": prompt}
-    notes = [f"trained for {training.iterations} steps on {facts['trained_on']}"]
-    beginning = begin_with(network, start)
-    notes += [beginning.note] if beginning.note else []
+        build = partial(prompted, build, prompt)
+        data_fields = {**data_fields, "prompt": prompt}
+    notes = [f"trained for {training.iterations} steps on {data_fields['trained_on']}"]
+    initialisation = begin_with(network, start)
+    notes += [initialisation.note] if initialisation.note else []
     notes += [
         *adaptation_note(profile),
         *profile_note(loaded.methods[experiment.method], experiment),
@@ -62,9 +63,9 @@ def run(arguments: Namespace) -> None:
         "name": name,
         "method": experiment.method,
         "corpus": experiment.corpus,
-        **facts,
+        **data_fields,
         **adaptation(profile),
-        "random": list(beginning.random),
+        "random": list(initialisation.random),
         "precision": training.precision,
         "frozen": frozen,
         "notes": notes,
@@ -77,7 +78,7 @@ def run(arguments: Namespace) -> None:
 
 
 def prompted(build: Callable[[], Restoration], prompt: str) -> Restoration:
-    """Build a restoration task whose network is told what the clips of the corpus show."""
+    """Build a restoration task and give its network the corpus's text prompt."""
     task = build()
     tell(task.network, prompt, "the `prompt` of the corpus")
     return task
@@ -86,13 +87,15 @@ def prompted(build: Callable[[], Restoration], prompt: str) -> Restoration:
 def _adopt_start(
     stage: Stage, name: str, experiment: Experiment, profile: Profile, network: Network
 ) -> None:
-    """Make the network of an experiment without training from the parameters of its start, which then run in another profile or as a part of
-    another network."""
+    """Save an experiment that has no training, with the weights of its initial checkpoint.
+
+    The weights then run under another profile, or as a part of another network.
+    """
     start = data("trained", experiment.start)
     if missing := begin_with(network, start).missing:
         raise VSRError(
-            f"params.yaml: experiments.{name} is not trained, and its start {experiment.start} has no {missing[0]}: choose another start, or a "
-            "profile with a `training`."
+            f"params.yaml: experiments.{name} is not trained, and its start {experiment.start} has "
+            f"no {missing[0]}: choose another start, or a profile with a `training`."
         )
     source = saved_network.read(start)
     inherited = {
@@ -126,54 +129,60 @@ def _adopt_start(
 
 
 def described(profile: Profile) -> dict[str, object]:
-    """The settings of a profile for the record, without those that are null."""
+    """Return a profile's settings for the network's record, omitting those that are null."""
     return {key: value for key, value in profile.model_dump().items() if value is not None}
 
 
 def adaptation(profile: Profile) -> saved_network.Record:
-    """The record's entry `adaptation`, for networks that adapt to every clip."""
+    """Return the record's `adaptation` entry; empty unless the network adapts to each clip."""
     return {"adaptation": profile.adaptation.model_dump()} if profile.adaptation else {}
 
 
 def adaptation_note(profile: Profile) -> list[str]:
-    """The same in words, as a note of the record."""
-    how = profile.adaptation
-    if how is None:
+    """Return a note that describes the profile's per-clip adaptation; empty if it has none."""
+    settings = profile.adaptation
+    if settings is None:
         return []
-    steps = f"{how.steps} step{'' if how.steps == 1 else 's'}"
+    steps = f"{settings.steps} step{'' if settings.steps == 1 else 's'}"
     return [
-        f"learns from every clip before it restores it: {steps} of {how.optimiser} at {how.rate:g}, kernel {how.kernel}"
+        f"learns from every clip before it restores it: {steps} of {settings.optimiser} at "
+        f"{settings.rate:g}, kernel {settings.kernel}"
     ]
 
 
 def profile_note(profiles: Container[str], experiment: Experiment) -> list[str]:
-    """A note for the record if the experiment has another profile than the published one of its method."""
+    """Return a note for the record if the experiment does not use the published profile."""
     published = published_profile(profiles, experiment.corpus)
     if published not in profiles or experiment.profile == published:
         return []
     return [
-        f"profile `{experiment.profile}` and not `{published}`, the published network and recipe: not comparable to published figures"
+        f"profile `{experiment.profile}` and not `{published}`, the published network and recipe: "
+        "not comparable to published figures"
     ]
 
 
 def task_builder(
     loaded: params.Params, experiment: Experiment, profile: Profile, training: Training, start: Path
 ) -> tuple[Callable[[], Restoration], saved_network.Record]:
-    """A function that builds the training task in a worker, and the entries of the network's record about its data.
+    """Return a function that builds the training task, and record fields on the training data.
+
+    Each worker calls the function.
 
     Args:
         loaded: params.yaml.
         experiment, profile, training: what to train, from params.yaml.
-        start: folder of the network to start from.
+        start: folder of the initial checkpoint.
     """
-    method, options, hr = experiment.method, profile.options, data("hr", experiment.corpus)
+    method = experiment.method
+    options = profile.options
+    hr = data("hr", experiment.corpus)
     if experiment.degradation == IN_STEP:
         scales = training.scales
         degradation = f"any scale ({scales.low:g} to {scales.high:g})" if scales else IN_STEP
         build = partial(restoration_task, method, options, training, hr, None, start)
         return build, {"trained_on": f"{experiment.corpus}/{degradation}"}
     lr = data("lr", experiment.corpus, experiment.degradation)
-    facts: saved_network.Record = {
+    data_fields: saved_network.Record = {
         "degradation": experiment.degradation,
         "trained_on": f"{experiment.corpus}/{experiment.degradation}",
     }
@@ -181,8 +190,8 @@ def task_builder(
     if experiment.prior != NO_PRIOR:
         store = prior_store(experiment.prior, f"lr/{experiment.corpus}/{experiment.degradation}")
         priors = {name: store for name in networks.create(method, **options).priors}
-        facts["prior"] = learnt_with(experiment.prior, store, loaded)
-    return partial(restoration_task, method, options, training, hr, lr, start, priors), facts
+        data_fields["prior"] = learnt_with(experiment.prior, store, loaded)
+    return partial(restoration_task, method, options, training, hr, lr, start, priors), data_fields
 
 
 if __name__ == "__main__":

@@ -1,12 +1,16 @@
-"""Reports the progress of a training. No stage depends on this code: of its results only PSNR can decide on weights, and that has one value."""
+"""Reports the progress of a training.
+
+No stage's fingerprint includes this code. Of its results, only the PSNR can affect which weights
+are kept, and PSNR has only one correct value.
+"""
 
 import numpy as np
 
 COLLAPSE = 1.0
-"""A fall of the validation's PSNR below its highest value that is reported as a collapse, in dB."""
+"""A validation PSNR more than this many dB below its best value is reported as a collapse."""
 
 Metrics = dict[str, float]
 Images = dict[str, np.ndarray]
 """Images to log by name, (H, W, 3) uint8 RGB."""
 Points = dict[int, Metrics]
-"""Points of curves, by step."""
+"""Points of the training curves: the metrics, keyed by step."""

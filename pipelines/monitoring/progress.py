@@ -1,4 +1,4 @@
-"""Progress of a training: lines on the terminal, and curves for a tracker."""
+"""Reports a training's progress: lines on the terminal, and curves for a tracker."""
 
 from __future__ import annotations
 
@@ -11,18 +11,21 @@ import numpy as np
 from pipelines.monitoring import COLLAPSE, Images, Metrics, Points
 
 _INTERVAL = 5.0
-"""Seconds between lines."""
+"""Seconds between progress lines."""
 _POINTS = 200
 """Points per curve."""
 _MAX_OFFSET = 50.0
-"""Mean offset of a deformable convolution that causes a warning, in pixels; the same as in BasicSR."""
+"""The mean offset of a deformable convolution, in pixels, above which to warn, as in BasicSR."""
 
 
 class Tracker(Protocol):
-    """Stores the curves and images of a run. Must be picklable, because it is sent to the worker that calls it."""
+    """Stores the curves and images of a run.
+
+    It must be picklable, because it is sent to the worker that calls it.
+    """
 
     def curves(self, points: Points) -> None:
-        """Log points of curves."""
+        """Log the metrics of several steps."""
         ...
 
     def images(self, step: int, images: dict[str, np.ndarray]) -> None:
@@ -31,9 +34,11 @@ class Tracker(Protocol):
 
 
 class TrainingLog:
-    """Callbacks for `fit` that print a line every few seconds and log about 200 points of each curve. Points of losses are means over the
-    steps since the last point, those of `waiting` over their time. They are sent with every line and validation, so before each checkpoint:
-    a request can take as long as a step.
+    """Callbacks for `fit` that print a line every few seconds and log about 200 points per curve.
+
+    A point of a loss is the mean over the steps since the previous point; `waiting` is averaged
+    over their time. A request to the tracker can take as long as a step, so points are buffered and
+    sent with each line and validation, and thus before each checkpoint.
 
     Args:
         iterations: steps of the whole run.
@@ -49,7 +54,10 @@ class TrainingLog:
         tracker: Tracker | None = None,
         batch: int | None = None,
     ) -> None:
-        self._iterations, self._say, self._tracker, self._batch = iterations, say, tracker, batch
+        self._iterations = iterations
+        self._say = say
+        self._tracker = tracker
+        self._batch = batch
         self._interval = max(1, iterations // _POINTS)
         self._losses: dict[str, list[float]] = {}
         self._unsent: Points = {}
@@ -62,7 +70,7 @@ class TrainingLog:
         self._last_step = self._last_line = time.monotonic()
 
     def log(self, step: int, metrics: Metrics) -> None:
-        """The callback `on_log` for rank 0."""
+        """Record one step's metrics, and print or log them when due; `fit`'s `on_log` on rank 0."""
         now = time.monotonic()
         seconds = now - self._last_step
         self._seconds += seconds
@@ -77,8 +85,9 @@ class TrainingLog:
         if metrics.get("offset", 0.0) > _MAX_OFFSET and not self._warned:
             self._warned = True
             self._say(
-                f"warning: the offsets of a deformable convolution reached {metrics['offset']:.0f} pixels on average at step {step}, and the "
-                "training may diverge: lower `rate` or set `clip_gradients`."
+                f"warning: the offsets of a deformable convolution reached {metrics['offset']:.0f} "
+                f"pixels on average at step {step}, and the training may diverge: lower `rate` or "
+                "set `clip_gradients`."
             )
         if step % self._interval == 0 or step == self._iterations:
             means = {name: sum(values) / len(values) for name, values in self._losses.items()}
@@ -97,15 +106,19 @@ class TrainingLog:
             self._say(self._line(step, metrics))
 
     def validated(self, step: int, metrics: Metrics, images: Images) -> None:
-        """The callback `on_validate`. Excludes the time of the validation from the steps per second."""
+        """Log a validation's metrics and images, and warn of a collapse; `fit`'s `on_validate`.
+
+        The time that the validation took is excluded from the steps per second.
+        """
         self._validated = metrics
         if "psnr" in metrics:
             self._highest = max(self._highest, metrics["psnr"])
             if self._highest - metrics["psnr"] > COLLAPSE and not self._collapsed:
                 self._collapsed = True
                 self._say(
-                    f"warning: the validation fell from {self._highest:.2f} to {metrics['psnr']:.2f} dB at step {step}, and the training may "
-                    "have diverged: lower `rate`."
+                    f"warning: the validation fell from {self._highest:.2f} to "
+                    f"{metrics['psnr']:.2f} dB at step {step}, and the training may have diverged: "
+                    "lower `rate`."
                 )
         self._unsent.setdefault(step, {}).update(
             {f"validation/{name}": value for name, value in metrics.items()}
@@ -127,5 +140,9 @@ class TrainingLog:
         pace = f"{speed:.1f} steps/s"
         if "gpu_memory" in metrics:
             samples = "" if self._batch is None else f"  {self._batch * speed:.1f} samples/s"
-            pace += f"{samples}  {self._all_waited / self._seconds:.0%} waiting  {metrics['gpu_memory']:.1f} GB"
-        return f"step {step}/{self._iterations}  loss {metrics['loss']:.5f}  {values}  {pace}  {left // 60}:{left % 60:02d} left"
+            waiting = self._all_waited / self._seconds
+            pace += f"{samples}  {waiting:.0%} waiting  {metrics['gpu_memory']:.1f} GB"
+        return (
+            f"step {step}/{self._iterations}  loss {metrics['loss']:.5f}  {values}  {pace}  "
+            f"{left // 60}:{left % 60:02d} left"
+        )

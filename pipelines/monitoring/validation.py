@@ -1,4 +1,4 @@
-"""Validation of a network in training: PSNR on Y compared with bicubic interpolation, and restored frames to look at."""
+"""Validates a network during training: PSNR on Y against bicubic, and frames to look at."""
 
 from __future__ import annotations
 
@@ -21,25 +21,33 @@ SHOWN = 2
 """Number of clips whose frames are logged."""
 
 TEST_CLIPS = 8
-"""Number of test clips to validate on if a corpus has no validation split. All 7,824 of Vimeo-90K would take hours per validation."""
+"""The number of test clips to validate on if a corpus has no validation split.
+
+All 7,824 of Vimeo-90K would take hours per validation.
+"""
 
 
 def clips(store: Store) -> list[Clip]:
-    """The clips to validate on: the validation split or, if there is none, the first `TEST_CLIPS` clips of the test split in the order of
-    the store's manifest.
+    """Return the clips to validate on.
+
+    These are the validation split or, if there is none, the first `TEST_CLIPS` clips of the test
+    split, in the order of the store's manifest.
 
     Raises:
-        VSRError: there are none.
+        VSRError: the store has neither validation nor test clips.
     """
-    # REDS4 and Vimeo-90K have no validation split. Test clips only draw a curve: a recipe that chooses by its validation holds out
-    # training clips instead.
+    # REDS4 and Vimeo-90K have no validation split. Test clips are only used to plot a curve: a
+    # recipe that selects weights by validation holds out training clips instead.
     splits = {clip.attributes.split for clip in store.clips.values()}
     return store.split("validation") if "validation" in splits else store.split("test")[:TEST_CLIPS]
 
 
 @dataclass(frozen=True)
 class Compared:
-    """The mean PSNR on Y of a restored clip and of bicubic interpolation, in dB, and the middle frames if they are logged."""
+    """One clip's validation result: the mean PSNR on Y, in dB, of the network and of bicubic.
+
+    `frames` holds the middle frames if they are to be logged.
+    """
 
     clip: str
     restored: float
@@ -48,7 +56,7 @@ class Compared:
 
 
 def compare(clip: str, lr: Tensor, restored: Tensor, truth: Tensor, shown: bool = True) -> Compared:
-    """Compare restored frames and bicubic interpolation with the truth.
+    """Compare restored frames and bicubic interpolation with the ground truth.
 
     Args:
         clip: name of the clip.
@@ -70,24 +78,28 @@ def compare(clip: str, lr: Tensor, restored: Tensor, truth: Tensor, shown: bool 
 
 
 def metrics(compared: Iterable[Compared]) -> Metrics:
-    """`psnr`, the mean over clips, and `gain`, its difference from bicubic interpolation."""
-    found = list(compared)
-    mean = float(np.mean([one.restored for one in found]))
-    return {"psnr": mean, "gain": mean - float(np.mean([one.bicubic for one in found]))}
+    """Return `psnr`, the mean over clips, and `gain`, its advantage over bicubic, in dB."""
+    results = list(compared)
+    mean = float(np.mean([result.restored for result in results]))
+    return {"psnr": mean, "gain": mean - float(np.mean([result.bicubic for result in results]))}
 
 
 def images(compared: Iterable[Compared], step: int) -> Images:
-    """The middle frames of the first clips: `<clip>/restored`, and before the first step also `lr`, `bicubic` and `truth`."""
+    """Return the images to log: the middle frames of the first `SHOWN` clips.
+
+    The keys are `<clip>/restored` and, at step 0, also `<clip>/lr`, `<clip>/bicubic` and
+    `<clip>/truth`.
+    """
     return {
-        f"{one.clip}/{name}": frame
-        for one in list(compared)[:SHOWN]
-        for name, frame in one.frames.items()
+        f"{result.clip}/{name}": frame
+        for result in list(compared)[:SHOWN]
+        for name, frame in result.frames.items()
         if name == "restored" or not step
     }
 
 
 def luma_psnr(restored: list[np.ndarray], truth: list[np.ndarray]) -> float:
-    """The mean PSNR on Y over frames (H, W, 3) uint8, in dB."""
+    """Return the mean PSNR on Y, in dB, between two lists of frames (H, W, 3) uint8."""
     return float(
         np.mean(
             [psnr(luma(ours), luma(theirs)) for ours, theirs in zip(restored, truth, strict=True)]

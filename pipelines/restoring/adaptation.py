@@ -1,7 +1,8 @@
 """Internal learning: adapts a network to an LR clip before restoring it.
 
-The LR clip is degraded once more, in size by its own kernel and in time by dropping frames. A copy of the network is trained for a few steps to
-restore the LR clip from that (Gupta et al., "Ada-VSR", ACM MM 2021, Sec. 3.2, Algorithm 2 and Eq. 10), and then restores this clip only.
+The LR clip is degraded once more: downscaled with its own kernel, and subsampled in time. A copy of
+the network is trained for a few steps to restore the LR clip from this smaller version (Gupta et
+al., "Ada-VSR", ACM MM 2021, Sec. 3.2, Algorithm 2 and Eq. 10), and then restores this clip only.
 """
 
 from __future__ import annotations
@@ -33,32 +34,36 @@ def adapted(
     device: torch.device | str = "cpu",
     drawn: Mapping[str, object] | None = None,
 ) -> Network:
-    """A copy of a network that is adapted to a clip. The network itself does not change.
+    """Return a copy of a network, fine-tuned on one LR clip. The original does not change.
 
     Args:
         network: must have an integer scale and no priors.
         frames: the LR clip or a part of it, (h, w, 3) uint8 RGB.
         adaptation: kernel, optimiser, learning rate and number of steps.
         device: where to train.
-        drawn: the degradation that made the LR clip, as drawn; needed for the kernel `oracle`.
+        drawn: the sampled parameters of the degradation that made the LR clip; needed for the
+            kernel `oracle`.
 
     Returns:
         The copy, on the device.
 
     Raises:
-        VSRError: the network cannot be adapted, the clip is too short or too small, its degradation is unknown, or the loss is not finite.
+        VSRError: the network cannot be adapted, the clip is too short or too small, its degradation
+            is unknown, or the loss is not finite.
     """
     student = copy.deepcopy(network).to(device).eval().requires_grad_(True)
-    reduced, target = pair(student, to_tensor(list(frames)), adaptation, drawn)
-    reduced, target = reduced.to(device), target.to(device)
+    degraded, target = pair(student, to_tensor(list(frames)), adaptation, drawn)
+    degraded = degraded.to(device)
+    target = target.to(device)
     optimiser = OPTIMISERS[adaptation.optimiser](student.parameters(), lr=adaptation.rate)
     with torch.enable_grad(), without_tf32():
         for step in range(adaptation.steps):
             optimiser.zero_grad()
-            loss = F.l1_loss(student(reduced), target)
+            loss = F.l1_loss(student(degraded), target)
             if not torch.isfinite(loss):
                 raise VSRError(
-                    f"internal learning diverged at step {step}: lower the `rate` of the `adaptation` from {adaptation.rate:g}."
+                    f"internal learning diverged at step {step}: lower the `rate` of the "
+                    f"`adaptation` from {adaptation.rate:g}."
                 )
             loss.backward()
             optimiser.step()
@@ -66,7 +71,10 @@ def adapted(
 
 
 def adaptation_range(frames: int, limit: int) -> range:
-    """The frames of a clip to adapt to: at most `limit` from its middle, so that memory does not grow with the clip."""
+    """Return the indices of the frames to adapt on: at most `limit`, from the clip's middle.
+
+    The limit keeps memory from growing with the clip's length, `frames`.
+    """
     first = max(0, (frames - limit) // 2)
     return range(first, min(frames, first + limit))
 
@@ -74,7 +82,10 @@ def adaptation_range(frames: int, limit: int) -> range:
 def pair(
     network: Network, clip: Tensor, adaptation: Adaptation, drawn: Mapping[str, object] | None
 ) -> tuple[Tensor, Tensor]:
-    """The training pair for a clip: the clip degraded once more, (1, t, 3, h/s, w/s), and the clip itself as the target, (1, T, 3, h, w).
+    """Return the (input, target) pair on which a network is adapted to an LR clip.
+
+    The input is the clip degraded once more, (1, t, 3, h/s, w/s). The target is the clip itself,
+    (1, T, 3, h, w).
 
     Args:
         clip: (T, 3, h, w) RGB in [0, 1].
@@ -83,42 +94,52 @@ def pair(
     Raises:
         VSRError: as `adapted`.
     """
-    scale, needed = network.scale, network.output_frames(network.min_frames)
+    scale = network.scale
+    min_frames = network.output_frames(network.min_frames)
     if scale != round(scale) or network.priors or network.window or network.any_scale:
         raise VSRError(
-            f"{network.name} cannot adapt to a clip: choose a network with one integer scale that restores whole clips without priors."
+            f"{network.name} cannot adapt to a clip: choose a network with one integer scale that "
+            "restores whole clips without priors."
         )
-    if len(clip) < needed:
+    if len(clip) < min_frames:
         raise VSRError(
-            f"the clip has {len(clip)} frames and {network.name} needs at least {needed} to adapt: give a longer clip, or restore it without "
-            "adaptation."
+            f"the clip has {len(clip)} frames and {network.name} needs at least {min_frames} to "
+            "adapt: give a longer clip, or restore it without adaptation."
         )
     height, width = clip.shape[-2:]
     if min(height, width) < 4 * scale:
         raise VSRError(
-            f"the clip's frames are {width}x{height}, and adaptation downscales them by {scale:g}: give frames of at least "
-            f"{4 * scale:g}x{4 * scale:g}, or restore them without adaptation."
+            f"the clip's frames are {width}x{height}, and adaptation downscales them by {scale:g}: "
+            f"give frames of at least {4 * scale:g}x{4 * scale:g}, or restore them without "
+            "adaptation."
         )
-    reduction = recipes.spatial_steps(
+    downscaling = recipes.spatial_steps(
         _reduction(adaptation, clip, round(scale), drawn), (height, width)
     )
-    reduced = (recipes.apply(reduction, 255 * clip.double()) / 255).float()[:: network.time_scale]
-    height, width = reduction["crop"]
-    return reduced[None], clip[None, : network.output_frames(len(reduced)), :, :height, :width]
+    degraded = (recipes.apply(downscaling, 255 * clip.double()) / 255).float()[
+        :: network.time_scale
+    ]
+    height, width = downscaling["crop"]
+    return degraded[None], clip[None, : network.output_frames(len(degraded)), :, :height, :width]
 
 
 def _reduction(
     adaptation: Adaptation, clip: Tensor, scale: int, drawn: Mapping[str, Any] | None
 ) -> dict[str, Any]:
-    """The degradation that reduces a clip once more, as drawn."""
+    """Return the parameters of the degradation that downscales the LR clip once more.
+
+    Depending on `adaptation.kernel`, it is the clip's true degradation, bicubic, or an estimate.
+    """
     if adaptation.kernel == "oracle":
         if drawn is None or "steps" not in drawn:
             raise VSRError(
-                "the kernel that downscaled the clip is not known: set the `kernel` of the `adaptation` to estimated or bicubic."
+                "the kernel that downscaled the clip is not known: set the `kernel` of the "
+                "`adaptation` to estimated or bicubic."
             )
         if list(drawn["scale"]) != [scale, scale]:
             raise VSRError(
-                f"the clip was downscaled by {drawn['scale']} and the network has the scale {scale}: choose a network of the clip's scale."
+                f"the clip was downscaled by {drawn['scale']} and the network has the scale "
+                f"{scale}: choose a network of the clip's scale."
             )
         return dict(drawn)
     if adaptation.kernel == "bicubic":

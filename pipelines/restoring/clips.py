@@ -22,11 +22,11 @@ class Restore:
     Args:
         checkpoint: file of the network, for `models.load`.
         lr: path of the store of LR clips.
-        passes: how to restore the clips.
+        passes: the window length, overlap and mirroring of the passes.
         device: `cpu` or `cuda`.
         prior: path of the store of the LR clips' prior, for networks that take one.
         adaptation: how to adapt the network to every clip first; None for no adaptation.
-        prompt: what the clips show, for networks that take text.
+        prompt: a description of the clips, for networks that take text.
 
     Raises:
         VSRError: the checkpoint or a store cannot be read, or the prior is missing.
@@ -42,30 +42,30 @@ class Restore:
         adaptation: Adaptation | None = None,
         prompt: str | None = None,
     ) -> None:
-        from pipelines import (
-            networks,  # here and not in the driver, because importing torch takes seconds
-        )
+        # Imported in the worker and not in the driver, because importing torch takes seconds.
+        from pipelines import networks
         from pipelines.restoring.prompts import tell
 
         self._network = networks.load(checkpoint)
         tell(self._network, prompt, "the `prompt` of the corpus")
-        self._lr, self._passes, self._device, self._adaptation = (
-            Store(lr),
-            passes,
-            device,
-            adaptation,
-        )
+        self._lr = Store(lr)
+        self._passes = passes
+        self._device = device
+        self._adaptation = adaptation
         self._priors = (
             {name: Store(prior) for name in self._network.priors} if prior is not None else {}
         )
         if len(self._priors) < len(self._network.priors):
             raise VSRError(
-                f"{self._network.name} is guided by {' and '.join(self._network.priors)} of the LR frames, and there are none for "
-                f"{self._lr.path}: compute them first."
+                f"{self._network.name} is guided by {' and '.join(self._network.priors)} of the LR "
+                f"frames, and there are none for {self._lr.path}: compute them first."
             )
 
     def __call__(self, clip: str) -> Iterator[Sequence[Frame] | ClipAttributes]:
-        """Restore a clip by name; yields its frames, then its attributes, see `store_builder.build`."""
+        """Restore the named clip; yield batches of frames, then the clip's attributes.
+
+        This is the protocol of `store_builder.build`.
+        """
         from pipelines.priors import kinds
         from pipelines.restoring.pass_progress import reported
         from pipelines.restoring.restore import can_mirror, restore
@@ -105,7 +105,7 @@ class Restore:
         )
 
     def _network_for(self, clip: str) -> Network:
-        """The network as loaded, or a copy adapted to the clip."""
+        """Return the loaded network, or a copy adapted to the clip if adaptation is on."""
         if self._adaptation is None:
             return self._network
         from pipelines.restoring.adaptation import adaptation_range, adapted
@@ -116,11 +116,12 @@ class Restore:
         return adapted(self._network, list(frames), self._adaptation, self._device, drawn)
 
     def _size(self, clip: str) -> tuple[int, int]:
-        """(H, W) of the HR frames that belong to an LR clip."""
+        """Return the (H, W) of the HR frames that an LR clip covers."""
         crop = self._lr.clips[clip].attributes.parameters.get("crop")
         if crop is None:
             raise VSRError(
-                f"{self._lr.path} does not say which part of the HR frames its clip {clip!r} covers: degrade the corpus again."
+                f"{self._lr.path} does not say which part of the HR frames its clip {clip!r} "
+                "covers: degrade the corpus again."
             )
         height, width = crop
         return height, width

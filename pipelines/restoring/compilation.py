@@ -1,4 +1,4 @@
-"""Compilation of networks by PyTorch. It changes results only by rounding."""
+"""Compiles networks with `torch.compile`, which changes results only by rounding."""
 
 from __future__ import annotations
 
@@ -12,12 +12,16 @@ from models.backbones.any_scale import Head
 from pipelines.support.errors import VSRError
 
 RECOMPILE_LIMIT = 64
-"""Number of input shapes that a module is compiled for before it falls back to eager execution."""
+"""How many input shapes a module is compiled for before it falls back to eager execution."""
 
 
 def compile_parts(network: nn.Module) -> None:
-    """Compile the larger parts of a network separately, in place, because a recurrent network as a whole would be unrolled over all frames of the
-    clip. Parts that are compiled already stay so. Call the network within `compiler_errors`."""
+    """Compile the larger submodules of a network separately, in place.
+
+    Compiled as a whole, a recurrent network would be unrolled over all frames of the clip.
+    Submodules that are already compiled are left as they are. Call the network within
+    `compiler_errors`.
+    """
     for module in _parts(network):
         if module._compiled_call_impl is None:
             # All frames have the same size, and code for fixed shapes is faster.
@@ -26,7 +30,9 @@ def compile_parts(network: nn.Module) -> None:
 
 @contextmanager
 def compiler_errors() -> Iterator[None]:
-    """Context in which to call a network that may be compiled. Its first call compiles it.
+    """Turn errors of `torch.compile` within the block into a `VSRError`.
+
+    Wrap the calls of a network in it, since compilation happens at the first call.
 
     Raises:
         VSRError: this machine cannot compile the network.
@@ -45,15 +51,17 @@ def compiler_errors() -> Iterator[None]:
 
 
 def _is_compiler_error(error: Exception) -> bool:
-    compiler = sys.modules.get(
-        "torch._dynamo.exc"
-    )  # its import takes longer than that of PyTorch, and compiling has done it
+    # Importing this module takes longer than importing PyTorch; compiling has already loaded it.
+    compiler = sys.modules.get("torch._dynamo.exc")
     return compiler is not None and isinstance(error, compiler.TorchDynamoException)
 
 
 def _parts(module: nn.Module) -> Iterator[nn.Module]:
-    """The largest callable submodules with more than one layer. Heads are left out: their loops over parts of a frame would be unrolled and take
-    minutes to compile."""
+    """Yield the largest callable submodules that contain further layers.
+
+    Any-scale heads are skipped: their loops over parts of a frame would be unrolled and take
+    minutes to compile.
+    """
     for child in module.children():
         if isinstance(child, Head):
             continue

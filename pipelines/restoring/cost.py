@@ -22,7 +22,7 @@ from pipelines.support.errors import VSRError
 aten = torch.ops.aten
 
 SHORT = 4
-"""Clip length from which every further frame costs the same: more frames than any network looks back."""
+"""The clip length beyond which each extra frame costs the same; no network looks back as far."""
 
 
 def cost(
@@ -32,29 +32,32 @@ def cost(
     frames: int = 100,
     size: tuple[int, int] | None = None,
 ) -> dict[str, float]:
-    """Count parameters and operations without computing anything.
+    """Count a network's parameters and operations per frame, from tensor shapes alone.
 
-    This follows the convention of published tables. Convolutions and matrix products count; interpolation, warping and element-wise operations
-    do not. The operations of a clip of `frames` frames are divided evenly among the restored frames. BasicVSR's two flows between neighbours
-    therefore count 2 (T-1)/T times per frame, and EDVR, which restores every frame from its own window, counts one window per frame.
+    This follows the convention of published tables. Convolutions and matrix products count;
+    interpolation, warping and element-wise operations do not. The operations of a clip of `frames`
+    frames are divided evenly among the restored frames. BasicVSR's two flows between neighbours
+    therefore count 2 (T-1)/T times per frame, and EDVR, which restores every frame from its own
+    window, counts one window per frame.
 
     Args:
         network: a registered network.
-        height, width: of an LR frame, in pixels.
+        height, width: size of an LR frame, in pixels.
         frames: length of the clip.
         size: (H, W) of the restored frames, for networks that restore at any scale.
 
     Returns:
-        `parameters`; `gmacs`, 10^9 multiply-accumulates per restored frame; `gmacs_without_deform`, the same without deformable
-        convolutions but with their offset convolutions, as some tables report it.
+        `parameters`; `gmacs`, 10^9 multiply-accumulates per restored frame; `gmacs_without_deform`,
+        the same without deformable convolutions but with their offset convolutions, as some tables
+        report it.
 
     Raises:
         VSRError: the clip is too short for the network, or its frames are too small.
     """
     if frames < network.min_frames or min(height, width) < 1:
         raise VSRError(
-            f"{network.name} cannot restore {frames} frames of {width}x{height}, so they have no cost: "
-            f"give at least {network.min_frames} frames of at least 1x1."
+            f"{network.name} cannot restore {frames} frames of {width}x{height}, so they have no "
+            f"cost: give at least {network.min_frames} frames of at least 1x1."
         )
     shapes_only = copy.deepcopy(network).to("meta").eval()
     total, deform = _clip_flops(shapes_only, frames, height, width, size)
@@ -68,10 +71,11 @@ def cost(
 def _clip_flops(
     network: Network, frames: int, height: int, width: int, size: tuple[int, int] | None
 ) -> tuple[int, int]:
-    """The operations of a clip, and those in deformable convolutions. A multiply-add counts as two.
+    """Return the FLOPs for a whole clip: the total, and the part in deformable convolutions.
 
-    A network that restores the middle of a window repeats the same work for every frame. In other networks every further `period` of frames
-    costs the same, so the cost of long clips is extrapolated.
+    A multiply-add counts as two. A network that restores the middle frame of a window repeats the
+    same work for every frame. In other networks every further `period` of frames costs the same, so
+    the cost of long clips is extrapolated.
     """
     if network.window:
         total, deform = _count(network, network.window, height, width, size)
@@ -93,7 +97,7 @@ def _clip_flops(
 def _count(
     network: Network, frames: int, height: int, width: int, size: tuple[int, int] | None = None
 ) -> tuple[int, int]:
-    """`_clip_flops` by running the network on tensors without data."""
+    """Count the total and deformable-convolution FLOPs by running the network on meta tensors."""
     deform = _deform_operator(network)
     counter = FlopCounterMode(
         display=False, custom_mapping={deform: _deform_flops} if deform else {}
@@ -120,19 +124,21 @@ def _count(
 def _repeated(
     rounds: list[int], formula: Callable[..., int], *args: object, **kwargs: object
 ) -> int:
-    """The count of an operation, times the rounds of the loops that it stands for."""
+    """Return an operation's FLOPs, multiplied by the iterations of the abridged loops around it."""
     return int(math.prod(rounds) * formula(*args, **kwargs))
 
 
 class ShapesOnly(TorchDispatchMode):
-    """Skips operations that do not count. Without data, PyTorch needs up to 35 ms for each, as it runs their definitions in Python."""
+    """A dispatch mode that replaces uncounted operations on meta tensors by empty results.
+
+    PyTorch needs up to 35 ms for each such operation, because it runs their definitions in Python.
+    """
 
     def __torch_dispatch__(
         self, operation: Any, types: Any, args: tuple[Any, ...] = (), kwargs: Any = None
     ) -> Any:
-        if not (
-            args and isinstance(args[0], torch.Tensor) and args[0].is_meta
-        ):  # has data, which a network may cache
+        # A tensor with data needs the real result, because a network may cache it.
+        if not (args and isinstance(args[0], torch.Tensor) and args[0].is_meta):
             return operation(*args, **(kwargs or {}))
         match operation:
             case aten.upsample_bilinear2d.default | aten.upsample_bicubic2d.default:
@@ -149,7 +155,10 @@ class ShapesOnly(TorchDispatchMode):
 
 
 def _deform_operator(network: Network) -> object:
-    """torchvision's operator, or None if the network does not use it, because importing it takes longer than most counts."""
+    """Return torchvision's deformable convolution operator, or None if the network lacks it.
+
+    torchvision is imported only when needed, because that takes longer than most counts.
+    """
     if not any(isinstance(module, ModulatedDeformConv) for module in network.modules()):
         return None
     import torchvision.ops  # noqa: F401 - registers the operator
@@ -164,5 +173,5 @@ def _empty_clip(channels: int, frames: int, height: int, width: int) -> Tensor:
 def _deform_flops(
     x: torch.Size, weight: torch.Size, *rest: object, out_shape: torch.Size, **options: object
 ) -> int:
-    """Twice the multiplications of the convolution. Sampling is interpolation and does not count."""
+    """Return a deformable convolution's FLOPs: two per multiplication, none for the sampling."""
     return 2 * math.prod(out_shape) * math.prod(weight[1:])

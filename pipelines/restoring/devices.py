@@ -1,4 +1,4 @@
-"""The devices that restore footage: the CPU, a CUDA GPU, and Apple's GPU, which PyTorch calls `mps`."""
+"""Selects the device for restoring: the CPU, a CUDA GPU, or Apple's GPU (`mps` in PyTorch)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ DEVICES = ("cpu", "cuda", "mps")
 
 
 def choose(name: str | None) -> str:
-    """The device of this name; for None the GPU, if PyTorch can use it.
+    """Check and return the named device; for None, return a usable GPU, or else the CPU.
 
     Raises:
         VSRError: there is no such device, or this machine lacks it.
@@ -34,21 +34,24 @@ def choose(name: str | None) -> str:
 
 @contextmanager
 def apple_errors() -> Iterator[None]:
-    """Context in which to call a network that may be on Apple's GPU. PyTorch tells its errors apart only by their words.
+    """Translate errors of Apple's GPU (MPS) within the block.
+
+    PyTorch has no exception types for them, so they are recognised by their messages.
 
     Raises:
-        torch.OutOfMemoryError: its memory ran out.
-        VSRError: it lacks an operator or a type that the network uses, as one of spandrel or of the user may.
+        torch.OutOfMemoryError: the GPU ran out of memory.
+        VSRError: the GPU lacks an operator or dtype that the network uses, which can happen with a
+            network from spandrel or from the user.
     """
     try:
         yield
     except (RuntimeError, TypeError) as error:
-        said = " ".join(str(error).split())
-        if "MPS backend out of memory" in said:
-            raise torch.OutOfMemoryError(said) from error
-        if "MPS" not in said:
+        message = " ".join(str(error).split())
+        if "MPS backend out of memory" in message:
+            raise torch.OutOfMemoryError(message) from error
+        if "MPS" not in message:
             raise
-        reason = said.partition(". ")[0].rstrip(".")
+        reason = message.partition(". ")[0].rstrip(".")
         raise VSRError(
             f"Apple's GPU cannot run this network ({reason}): restore with --device cpu."
         ) from error

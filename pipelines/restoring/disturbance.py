@@ -1,4 +1,4 @@
-"""Tells whether other programs took processor time that a measurement could have used."""
+"""Detects whether other programs took CPU time that a measurement could have used."""
 
 from __future__ import annotations
 
@@ -8,14 +8,17 @@ import time
 import psutil
 
 _SHARE, _SECONDS = 0.3, 0.05
-"""The processor time that others may take: as a share of the wall time, and at least the resolution of the system's counters."""
+"""The CPU time allowed to other programs: a share of the wall time, but at least `_SECONDS`.
+
+`_SECONDS` allows for the resolution of the system's counters.
+"""
 
 
 class Watch:
-    """Watches the cores of this process from its creation on.
+    """Tracks how much other programs use this process's cores, from its creation onwards.
 
     Args:
-        threads: the cores that the measurement needs. Other programs may have the rest.
+        threads: the number of cores that the measurement needs. Other programs may have the rest.
     """
 
     def __init__(self, threads: int) -> None:
@@ -25,19 +28,23 @@ class Watch:
             else range(os.cpu_count() or 1)
         )
         self._spare = max(0, len(self._cores) - threads)
-        self._began, self._others = time.monotonic(), self._of_others()
+        self._began = time.monotonic()
+        self._others = self._of_others()
 
     def disturbed(self) -> bool:
-        """Whether other programs, or other virtual machines, have used more than the spare cores."""
+        """Return whether other programs or virtual machines used more than the spare cores."""
         wall = time.monotonic() - self._began
         return self._of_others() - self._others - self._spare * wall > max(_SHARE * wall, _SECONDS)
 
     def _of_others(self) -> float:
-        """Seconds that the cores have been busy with anything but this process, since an arbitrary time."""
+        """Return the CPU seconds that others have used on our cores, from an arbitrary origin."""
         times = [
-            each for core, each in enumerate(psutil.cpu_times(percpu=True)) if core in self._cores
+            usage for core, usage in enumerate(psutil.cpu_times(percpu=True)) if core in self._cores
         ]
         return (
-            sum(each.user + each.nice + each.system + getattr(each, "steal", 0.0) for each in times)
+            sum(
+                usage.user + usage.nice + usage.system + getattr(usage, "steal", 0.0)
+                for usage in times
+            )
             - time.process_time()
         )

@@ -1,4 +1,7 @@
-"""Says what a network with frozen parts needs and how long it will take, before gigabytes are downloaded and hours are spent."""
+"""Forecasts the downloads, memory and time of a network with frozen pretrained parts.
+
+The user sees the forecast before gigabytes are downloaded and hours are spent.
+"""
 
 from __future__ import annotations
 
@@ -30,12 +33,16 @@ from pipelines.support.errors import VSRError
 from pipelines.weights import pretrained
 
 TRIAL_SECONDS = 0.3
-"""For which the trial convolution is repeated."""
+"""How long the trial convolution is repeated to measure the device's speed."""
 
 
 @dataclass(frozen=True)
 class Job:
-    """The frames and (h, w) of every LR clip, and how they are restored, see `restore`. Without a `window`, a clip is one pass."""
+    """The restoration work to forecast: the clips, and the options of `restore`.
+
+    `clips` has the frame count and (h, w) of every LR clip. Without a `window`, each clip is
+    restored in one pass.
+    """
 
     clips: list[tuple[int, Size]]
     window: int | None
@@ -46,21 +53,27 @@ class Job:
 
 
 def of_network(network: Network, job: Job, device: str, speed: Speed = PLAIN) -> list[str]:
-    """The sentences for a network that is loaded on the CPU; none if it has no frozen parts.
+    """Return sentences that forecast the downloads, memory and time of a job.
+
+    The network must be loaded on the CPU. The list is empty if the network has no frozen parts or
+    the job has no clips.
 
     Raises:
-        VSRError: the network cannot do the job, or the configuration of a part cannot be had.
+        VSRError: the network cannot do the job, or the configuration of a frozen part is not
+            available.
     """
     if not network.frozen or not job.clips:
         return []
-    twin = _without_weights(
+    meta_network = _without_weights(
         network.name, network.options, {name: part.source for name, part in network.frozen.items()}
     )
-    return _sentences(twin, job, device, speed, loaded=_bytes(network) if device == "cpu" else 0)
+    return _sentences(
+        meta_network, job, device, speed, loaded=_bytes(network) if device == "cpu" else 0
+    )
 
 
 def of_file(checkpoint: Path, job: Job, device: str) -> list[str]:
-    """`of_network` for a file of this project, whose parameters are not read."""
+    """Return the forecast of `of_network` for a checkpoint file, reading only its metadata."""
     with safe_open(files.local(checkpoint), framework="numpy") as file:
         stored = json.loads(file.metadata()[METADATA])
     sources = {name: Source(**source) for name, source in stored.get("frozen", {}).items()}
@@ -74,10 +87,10 @@ def of_file(checkpoint: Path, job: Job, device: str) -> list[str]:
 
 
 def fetch(network: Network) -> None:
-    """Download and verify all frozen parts, so that none turns out to be missing after an hour of work.
+    """Download and verify all frozen parts, so that none is found missing after an hour of work.
 
     Raises:
-        VSRError: one cannot be had.
+        VSRError: a part cannot be downloaded or verified.
     """
     try:
         for part in network.frozen.values():
@@ -97,15 +110,19 @@ def _without_weights(
 
 
 def _sentences(network: Network, job: Job, device: str, speed: Speed, loaded: int) -> list[str]:
-    """`loaded` are the bytes of the network's weights that are in the device's memory already."""
+    """Return the three sentences of a forecast: downloads, memory and time.
+
+    `loaded` is the number of bytes of the network's weights that are already in the device's
+    memory.
+    """
     operations, memory = _totals(network, job)
-    nothing = torch.empty(0, device="meta")
-    parts = {
-        name: _bytes(part.module(nothing))
+    meta_tensor = torch.empty(0, device="meta")
+    part_bytes = {
+        name: _bytes(part.module(meta_tensor))
         for name, part in network.frozen.items()
         if LAYOUTS[name].classes
     }
-    weights = _bytes(network) + sum(parts.values())
+    weights = _bytes(network) + sum(part_bytes.values())
     free = (torch.cuda.mem_get_info()[0] if device == "cuda" else free_memory()) + loaded
     advice = ": expect tiles or a failure, or restore fewer frames at a time" * (
         weights + memory > free
@@ -113,34 +130,35 @@ def _sentences(network: Network, job: Job, device: str, speed: Speed, loaded: in
     rate = _rate(device, speed)
     frames = sum(count for count, _ in job.clips)
     return [
-        _downloads(network, parts),
-        f"{network.name} needs {_size(weights)} for weights and {_size(memory)} for frames, counted in float32; "
-        f"{device} has {_size(free)} free{advice}.",
-        f"{network.name} takes {_duration(operations / rate)} or more for {frames} frames: {operations / 1e9:,.0f} GMAC are counted, and "
-        f"a trial convolution on {device} did {rate / 1e9:,.0f} per second.",
+        _downloads(network, part_bytes),
+        f"{network.name} needs {_size(weights)} for weights and {_size(memory)} for frames, "
+        f"counted in float32; {device} has {_size(free)} free{advice}.",
+        f"{network.name} takes {_duration(operations / rate)} or more for {frames} frames: "
+        f"{operations / 1e9:,.0f} GMAC are counted, and a trial convolution on {device} did "
+        f"{rate / 1e9:,.0f} per second.",
     ]
 
 
 def _totals(network: Network, job: Job) -> tuple[float, int]:
-    """The operations of a job, and the bytes of its largest pass.
+    """Return a job's total multiply-accumulates, and the peak bytes of its largest pass.
 
-    One chunk is counted for every frame size, and the frames of all chunks cost as its frames do.
+    Only one chunk is counted per frame size; its cost per frame is applied to all other chunks.
     """
     overlap = (network.chunk - network.period) // 2
     passes: dict[Size, list[int]] = defaultdict(list)
     for count, size in job.clips:
         if job.window:
             check_passes(network, job.window, job.overlap)
-        found = (
+        clip_passes = (
             windows(range(count), job.window, job.overlap)
             if job.window
             else [([0] * count, 0, count)]
         )
-        passes[size] += [len(frames) * (2 if job.mirrored else 1) for frames, _, _ in found]
+        passes[size] += [len(frames) * (2 if job.mirrored else 1) for frames, _, _ in clip_passes]
     operations, memory = 0.0, 0
     for (height, width), lengths in passes.items():
         restored = round(network.scale * height), round(network.scale * width)
-        pieces = (
+        tile_count = (
             len(list(tiles((height, width), restored, job.tile, job.tile_overlap)))
             if job.tile
             else 1
@@ -148,12 +166,12 @@ def _totals(network: Network, job: Job) -> tuple[float, int]:
         height, width = (min(side, job.tile or side) for side in (height, width))
         longest = max(1, *lengths)
         counted = work(network, chunk := min(longest, network.chunk), height, width)
-        seen = sum(
+        processed_frames = sum(
             part.stop - part.start
             for length in lengths
             for part, _ in chunks.chunks(length, network.chunk, overlap)
         )
-        operations += pieces * counted.operations * seen / chunk
+        operations += tile_count * counted.operations * processed_frames / chunk
         memory = max(
             memory,
             counted.memory + round((longest - chunk) * 3 * 4 * height * width * network.scale**2),
@@ -168,15 +186,19 @@ def _downloads(network: Network, sizes: Mapping[str, int]) -> str:
     }
     if not missing:
         return f"{network.name} downloads nothing: its {_listed(sources)} can be read from disk."
-    named = (
+    locations = (
         f"{source.location} (licence {source.licence or 'not stated'})"
         for source in missing.values()
     )
-    return f"{network.name} downloads about {_size(sum(sizes.get(name, 0) for name in missing))} from huggingface.co: {_listed(named)}."
+    size = _size(sum(sizes.get(name, 0) for name in missing))
+    return f"{network.name} downloads about {size} from huggingface.co: {_listed(locations)}."
 
 
 def _rate(device: str, speed: Speed) -> float:
-    """Multiply-accumulates per second in a convolution like those of a denoiser. Most other layers are slower."""
+    """Measure the device's multiply-accumulates per second in a denoiser-like convolution.
+
+    Most other layers are slower.
+    """
     channels = 320
     x = torch.ones(
         (1, channels, 32, 32) if device == "cpu" else (8, channels, 90, 160), device=device
@@ -185,15 +207,15 @@ def _rate(device: str, speed: Speed) -> float:
 
     def seconds() -> float:
         began = time.perf_counter()
-        F.conv2d(x, kernel, padding=1)[0, 0, 0, 0].item()  # which waits for the device
+        F.conv2d(x, kernel, padding=1)[0, 0, 0, 0].item()  # `item` waits for the device
         return time.perf_counter() - began
 
     with torch.inference_mode(), running(speed, device):
-        seconds()  # libraries choose their kernels
-        found = [seconds()]
-        while sum(found) < TRIAL_SECONDS:
-            found.append(seconds())
-    return x.numel() * channels * 9 * len(found) / sum(found)
+        seconds()  # warm-up: libraries choose their kernels
+        durations = [seconds()]
+        while sum(durations) < TRIAL_SECONDS:
+            durations.append(seconds())
+    return x.numel() * channels * 9 * len(durations) / sum(durations)
 
 
 def _bytes(module: nn.Module) -> int:

@@ -1,11 +1,13 @@
 """Estimates the blur kernel of an LR clip from the clip alone, as an anisotropic Gaussian.
 
-The power spectrum of natural images falls as a power of the frequency (Field, "Relations between the Statistics of Natural Images and the Response
-Properties of Cortical Cells", JOSA A 1987). Gaussian blur adds a quadratic term to its logarithm:
+The power spectrum of natural images falls as a power of the frequency (Field, "Relations between
+the Statistics of Natural Images and the Response Properties of Cortical Cells", JOSA A 1987).
+Gaussian blur adds a quadratic term to its logarithm:
 
     log P(f) = c - a log |f| - 4 pi^2 f' S f
 
-with the kernel's covariance S. This is linear in the unknowns c, a and S, which are fitted by least squares.
+with the kernel's covariance S. This is linear in the unknowns c, a and S, which are fitted by least
+squares.
 """
 
 from __future__ import annotations
@@ -19,26 +21,33 @@ from pipelines.degradations import filtering
 from pipelines.degradations.noise import LUMA
 
 BAND = (0.04, 0.4)
-"""Range of frequencies to fit, in cycles per LR pixel. There are few below it, and aliasing dominates above it."""
+"""The range of frequencies to fit, in cycles per LR pixel.
+
+Few frequencies lie below it, and aliasing dominates above it.
+"""
 
 ALIASING = 0.07
-"""Variance by which aliasing makes a kernel look narrower, in squared LR pixels. Measured with Gaussians of 1.6 to 3.5 HR pixels on four clips of
-parallax and two of Vid4."""
+"""The variance by which aliasing makes a kernel look narrower, in squared LR pixels.
+
+Measured with Gaussians of 1.6 to 3.5 HR pixels on four clips of the parallax corpus and two of
+Vid4.
+"""
 
 SIDE = 21
 SIGMAS = (0.2, 5.0)
-"""Side of the kernel and the range of its standard deviations, in HR pixels at a scale of 4."""
+"""The kernel's side and the range of its standard deviations, in HR pixels at a scale of 4."""
 
 
 def estimated(clip: Tensor, scale: int) -> dict[str, object]:
-    """The estimated degradation of an LR clip, in the form of `pipelines.degradations.draw.draw`.
+    """Estimate an LR clip's degradation, in the format of `pipelines.degradations.draw.draw`.
 
     Args:
         clip: (T, 3, h, w) RGB in [0, 1].
-        scale: the factor by which it was reduced.
+        scale: the factor by which the clip was downscaled.
 
     Returns:
-        `scale` and `steps`, one anisotropic Gaussian with its `sigma_x` and `sigma_y` in HR pixels, `theta` and `kernel`.
+        `scale` and `steps`, one anisotropic Gaussian with its `sigma_x` and `sigma_y` in HR pixels,
+        `theta` and `kernel`.
     """
     variances, axes = torch.linalg.eigh(
         scale**2 * (covariance(clip) + ALIASING * torch.eye(2, dtype=torch.float64))
@@ -62,14 +71,17 @@ def estimated(clip: Tensor, scale: int) -> dict[str, object]:
 
 
 def covariance(clip: Tensor) -> Tensor:
-    """The covariance S in this module's formula, (2, 2) float64 in squared LR pixels, x before y, of a clip (T, 3, h, w) RGB in [0, 1]."""
-    luma = 255 * (clip.double().cpu() * torch.tensor(LUMA, dtype=torch.float64).view(3, 1, 1)).sum(
-        -3
-    )
+    """Fit the covariance of a clip's Gaussian blur kernel to the clip's power spectrum.
+
+    `clip` is (T, 3, h, w) RGB in [0, 1]. The result is S of this module's formula: (2, 2) float64
+    in squared LR pixels, x before y. It is zero for a clip without detail.
+    """
+    luma_weights = torch.tensor(LUMA, dtype=torch.float64).view(3, 1, 1)
+    luma = 255 * (clip.double().cpu() * luma_weights).sum(-3)
     height, width = luma.shape[-2:]
-    window = torch.hann_window(height, periodic=False, dtype=torch.float64)[
-        :, None
-    ] * torch.hann_window(width, periodic=False, dtype=torch.float64)
+    vertical = torch.hann_window(height, periodic=False, dtype=torch.float64)
+    horizontal = torch.hann_window(width, periodic=False, dtype=torch.float64)
+    window = vertical[:, None] * horizontal
     power = (
         torch.fft.fft2((luma - luma.mean((-2, -1), keepdim=True)) * window).abs().square().mean(0)
     )

@@ -1,4 +1,7 @@
-"""Runs operators on the meta device, where tensors have shapes and no values, and remembers the layouts of their results."""
+"""Runs operators on the meta device and caches the layouts of their results.
+
+Meta tensors have shapes and no values. A layout is a shape, strides and a dtype.
+"""
 
 from __future__ import annotations
 
@@ -10,20 +13,23 @@ from torch._ops import OpOverload
 
 _Layout = tuple[tuple[int, ...], tuple[int, ...], torch.dtype]
 _known: dict[Hashable, list[_Layout | int | None]] = {}
-"""The results of earlier calls, each as a layout or as the place of the argument that it is. PyTorch derives them in Python, in up to 35 ms
-per call, and a recurrent network repeats the same calls for every frame."""
+"""Cached results of earlier calls: each a layout, or the index of the argument it returned.
+
+PyTorch derives layouts in Python, in up to 35 ms per call, and a recurrent network repeats the same
+calls for every frame.
+"""
 
 
 def result_of(
     operator: OpOverload, args: tuple[object, ...], kwargs: Mapping[str, object]
 ) -> object:
-    """The result of an operator, from `_known` if it is there."""
+    """Call an operator; on meta tensors, rebuild the result from cached layouts if possible."""
     if operator.is_view or not (args and _is_meta(args[0])):
         return operator(*args, **kwargs)
     key = operator, _key(args), _key(list(kwargs.items()))
     if key in _known:
-        made = [_remake(part, args) for part in _known[key]]
-        return made[0] if len(operator._schema.returns) <= 1 else tuple(made)
+        rebuilt = [_remake(part, args) for part in _known[key]]
+        return rebuilt[0] if len(operator._schema.returns) <= 1 else tuple(rebuilt)
     result = operator(*args, **kwargs)
     parts = result if isinstance(result, tuple) else (result,)
     if torch.Tag.inplace_view not in operator.tags and all(
@@ -48,12 +54,15 @@ def _key(value: object) -> Hashable:
 
 
 def _can_remake(part: object, args: tuple[object, ...], kwargs: Mapping[str, object]) -> bool:
-    """Whether a result is nothing, an argument, or a new tensor. Some operators return views without being marked as such."""
+    """Return whether a result can be rebuilt from the cache: None, an argument or a new tensor.
+
+    Views cannot, and some operators return views without being marked as view operators.
+    """
     if not isinstance(part, Tensor) or not part.is_meta:
         return part is None
-    given = [value for value in (*args, *kwargs.values()) if isinstance(value, Tensor)]
+    inputs = [value for value in (*args, *kwargs.values()) if isinstance(value, Tensor)]
     return any(part is arg for arg in args) or all(
-        part.untyped_storage() is not value.untyped_storage() for value in given
+        part.untyped_storage() is not value.untyped_storage() for value in inputs
     )
 
 

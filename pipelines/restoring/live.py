@@ -1,4 +1,7 @@
-"""Restore a stream in constant memory. Each frame is restored as soon as the frames that it depends on have arrived."""
+"""Restores a stream in constant memory.
+
+Each frame is restored as soon as the frames that it depends on have arrived.
+"""
 
 from __future__ import annotations
 
@@ -25,34 +28,36 @@ from pipelines.support.errors import VSRError
 
 @dataclass(frozen=True)
 class Lookahead:
-    """Passes over a stream: `window` frames each, of which `overlap` are dropped at each inner edge."""
+    """The passes over a stream: `window` frames each, dropping `overlap` at each inner edge."""
 
     window: int
     overlap: int
 
     @property
     def first(self) -> int:
-        """Number of frames that must arrive after the first one before it is restored."""
+        """How many more frames must arrive before the stream's first frame is restored."""
         return self.window - 1
 
     @property
     def delay(self) -> int:
-        """Maximum number of frames that must arrive after any later frame before it is restored."""
+        """The most frames that any later frame has to wait for before it is restored."""
         return self.window - 1 - self.overlap
 
 
 def lookahead(network: Network, window: int, overlap: int) -> Lookahead:
-    """The passes in which a network restores a stream.
+    """Choose the window and overlap with which a network restores a stream.
 
-    `window` and `overlap` apply to networks that look ahead to the end of a clip. Others get the shortest passes that they can use.
+    The given `window` and `overlap` apply to networks that look ahead to the end of a clip. Other
+    networks get the shortest passes that they can use.
 
     Raises:
-        VSRError: the window is too short for the overlap or the network, or the network needs priors, which a stream does not carry.
+        VSRError: the window is too short for the overlap or the network, or the network needs
+            priors, which a stream does not carry.
     """
     if network.priors:
         raise VSRError(
-            f"{network.name} needs {' and '.join(network.priors)} for every frame, which a pipe does not carry: "
-            "restore a file or a folder of frames."
+            f"{network.name} needs {' and '.join(network.priors)} for every frame, which a pipe "
+            "does not carry: restore a file or a folder of frames."
         )
     if network.lookahead is None:
         overlap = inner_overlap(network, overlap)
@@ -72,8 +77,8 @@ def live(
 ) -> Iterator[np.ndarray]:
     """Super-resolve a stream.
 
-    The result equals that of `restore` on the whole clip with the same passes. An online network carries its state from frame to
-    frame, so its result equals that of a single pass.
+    The result equals that of `restore` on the whole clip with the same passes. An online network
+    carries its state from frame to frame, so its result equals that of a single pass.
 
     Args:
         network: see `restore`; it must not need priors.
@@ -84,7 +89,8 @@ def live(
         speed: precision and compilation.
 
     Yields:
-        The restored frames, (s*h, s*w, 3) uint8 RGB: one per LR frame, or `network.output_frames(T)` for T frames if the network interpolates.
+        The restored frames, (s*h, s*w, 3) uint8 RGB: one per LR frame, or
+        `network.output_frames(T)` for T frames if the network interpolates.
 
     Raises:
         VSRError: as `restore`.

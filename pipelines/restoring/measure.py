@@ -1,4 +1,7 @@
-"""Measure a network's latency, throughput, memory and delay. Nothing else should run on the machine."""
+"""Measures a network's latency, throughput, memory and delay.
+
+Nothing else should run on the machine meanwhile.
+"""
 
 from __future__ import annotations
 
@@ -41,31 +44,37 @@ from pipelines.restoring.speed import PLAIN, accelerate, load_native
 from pipelines.results import Timing
 
 WARM_UP = {"cpu": 1, "cuda": 10}
-"""Untimed passes at the start, in which libraries choose their kernels and clocks rise. `throughput` adds one before frames are timed."""
+"""The number of warm-up passes by device, in which libraries choose kernels and clocks rise.
+
+`throughput` adds one more pass before frames are timed.
+"""
 
 FRAMES = {"cpu": 30, "cuda": 100}
 """Minimum number of timed frames."""
 
 PASSES, SECONDS = 3, 20.0
-"""The clip is restored `PASSES` times, and more often for the samples of a percentile; no round begins after `SECONDS`. A clip that
-would take longer than that is shortened."""
+"""The number of timed rounds over the clip, and the time limit in seconds.
+
+More rounds are run if a percentile needs more samples, but no round begins after `SECONDS`. A clip
+that would take longer than that is shortened.
+"""
 
 SAMPLES = {95: 20, 99: 100}
-"""The timed calls that a percentile needs. The frames of a pass share one call."""
+"""The number of timed calls that each percentile needs. All frames of a pass are one call."""
 
 ATTEMPTS = 2
-"""How often a network is timed while other programs take its cores, before the result is marked as disturbed."""
+"""How often timing is tried while other programs use the cores, before it is marked disturbed."""
 
 TRIAL = 64
-"""Side in pixels of the frames that show how much memory a network needs."""
+"""The side in pixels of the trial frames on which `memory_per_pixel` measures a network."""
 
 Calls = Callable[[], Iterator[tuple[int, Callable[[], Tensor]]]]
-"""Yields the calls that restore a clip once, each with the number of frames that it restores."""
+"""A function that yields the calls that restore a clip once, each with its number of frames."""
 
 
 @dataclass(frozen=True)
 class Footage:
-    """LR frames, (h, w, 3) uint8, their frame rate, and the size (H, W) that they are restored to."""
+    """A clip to time: LR frames (h, w, 3) uint8, their frame rate, and the output size (H, W)."""
 
     frames: Sequence[np.ndarray]
     fps: float
@@ -73,13 +82,16 @@ class Footage:
 
     @property
     def lr(self) -> tuple[int, int]:
-        """(h, w)."""
+        """The (h, w) of the LR frames."""
         height, width = self.frames[0].shape[:2]
         return height, width
 
 
 def footage(hr: Sequence[np.ndarray], scale: float, fps: float, count: int) -> Footage:
-    """`count` LR frames: HR frames reduced by `scale`, played forwards and backwards until there are enough."""
+    """Make a clip of `count` LR frames by downscaling HR frames bicubically by `scale`.
+
+    If there are too few HR frames, they are played forwards and backwards.
+    """
     height, width = (int(side / scale) for side in hr[0].shape[:2])
     lr = [to_frame(imresize_to(to_tensor(frame), (height, width))) for frame in hr[:count]]
     there_and_back = lr + lr[-2:0:-1]
@@ -88,7 +100,10 @@ def footage(hr: Sequence[np.ndarray], scale: float, fps: float, count: int) -> F
 
 
 def of_corpus(store: Store, clip: Clip, scale: float, fps: float, count: int) -> Footage:
-    """`footage` of a clip of a corpus. One without ground truth already is the LR clip."""
+    """Make `count` LR frames to time from a clip of a corpus, see `footage`.
+
+    A clip without ground truth is already LR, so it is not downscaled.
+    """
     frames = list(islice(store.frames(clip.name), count))
     if fit.has_truth(clip):
         return footage(frames, scale, fps, count)
@@ -105,14 +120,18 @@ def measure(
     device: str,
     adaptation: Adaptation | None = None,
 ) -> Timing:
-    """Measure a network. The process must not have restored anything before, or the peak memory is too low.
+    """Measure a network's time per frame, throughput, delay and peak memory on a clip.
+
+    The process must not have restored anything before, or the peak memory comes out too low.
 
     Args:
         checkpoint: the network's file.
-        clip: at least `FRAMES` frames. Of a slow network fewer are timed, and `window` and `peak_memory` are those of the shorter pass.
+        clip: at least `FRAMES` frames. A slow network is timed on fewer, and the result's `window`
+            and `peak_memory` then refer to the shorter pass.
         passes: the passes in which the clip is restored; a shorter clip is one pass.
         device: `cpu` or `cuda`.
-        adaptation: how the network learns from the clip before restoring it. This time is divided among the frames.
+        adaptation: how the network adapts to the clip before restoring it. The time for adapting is
+            divided among the frames.
 
     Raises:
         VSRError: the network cannot be loaded, or cannot restore such frames.
@@ -120,42 +139,39 @@ def measure(
     gc.collect()
     memory = _Memory(device)
     network = networks.load(checkpoint)
-    whole_pass, adapted_frames = (
-        _window(network, clip, passes),
-        network.output_frames(len(clip.frames)),
-    )
+    whole_pass = _window(network, clip, passes)
+    adapted_frames = network.output_frames(len(clip.frames))
     clip = _shortened(network, clip, passes, device)
     window = _window(network, clip, passes)
     calls = prepare(network, clip, passes, device)
     memory.reset()
     watch = Watch(torch.get_num_threads())
-    first = call_times(calls, device, 1)
+    first_pass = call_times(calls, device, 1)
     peak = memory.peak()  # the first pass only: later ones reuse memory that the allocator has kept
     frame_times(calls, device, WARM_UP[device] - 1)
-    slow = (
-        device == "cpu" and sum(seconds for _, seconds in first) > SECONDS / 2
-    )  # beside so much, warming up does not count
-    rounds = PASSES if len(first) == 1 else math.ceil(max(SAMPLES.values()) / len(first))
+    # For a network this slow, warm-up is negligible, so the first pass serves as the timing.
+    slow = device == "cpu" and sum(seconds for _, seconds in first_pass) > SECONDS / 2
+    rounds = PASSES if len(first_pass) == 1 else math.ceil(max(SAMPLES.values()) / len(first_pass))
     for attempt in range(ATTEMPTS):
         from_disk = throughput(network, clip, passes, device, adaptation)
-        timed = first if slow and not attempt else call_times(calls, device, rounds, SECONDS)
+        timed = first_pass if slow and not attempt else call_times(calls, device, rounds, SECONDS)
         disturbed = watch.disturbed() if device == "cpu" else None
         if not disturbed:
             break
         watch = Watch(torch.get_num_threads())
-    learning = (
+    adaptation_seconds = (
         _adaptation_time(network, clip.frames[:window], adaptation, device) / adapted_frames
         if adaptation
         else 0.0
     )
-    times = [seconds / frames + learning for frames, seconds in timed]
-    # The network's time is a part of that from disk to disk, so calls that took longer were disturbed.
+    times = [seconds / frames + adaptation_seconds for frames, seconds in timed]
+    # The disk-to-disk time includes the network's time, so any slower calls were disturbed.
     per_frame = min(float(np.median(times)), 1 / from_disk)
     p95, p99 = (
-        float(np.percentile(times, rank)) if len(times) >= least else None
-        for rank, least in SAMPLES.items()
+        float(np.percentile(times, rank)) if len(times) >= min_samples else None
+        for rank, min_samples in SAMPLES.items()
     )
-    waited = delay_frames(network, whole_pass)
+    frames_waited = delay_frames(network, whole_pass)
     return Timing(
         seconds_per_frame=per_frame,
         seconds_p95=p95,
@@ -163,9 +179,9 @@ def measure(
         seconds_max=max(times),
         frames=sum(frames for frames, _ in timed),
         throughput=from_disk,
-        delay=waited / clip.fps
+        delay=frames_waited / clip.fps
         + per_frame * (network.output_frames(whole_pass) if network.lookahead is None else 1),
-        delay_frames=waited,
+        delay_frames=frames_waited,
         fps=clip.fps,
         peak_memory=peak,
         device=device,
@@ -179,23 +195,30 @@ def measure(
 
 
 def _shortened(network: Network, clip: Footage, passes: Passes, device: str) -> Footage:
-    """As much of the clip as the network restores in `SECONDS`, judged by the shortest clip that it takes."""
-    least = max(2, network.min_frames, network.window or 1)
-    probe = prepare(network, replace(clip, frames=clip.frames[:least]), passes, device)
+    """Cut the clip to as many frames as the network restores in `SECONDS`.
+
+    The speed is estimated on the shortest clip that the network accepts.
+    """
+    min_frames = max(2, network.min_frames, network.window or 1)
+    probe = prepare(network, replace(clip, frames=clip.frames[:min_frames]), passes, device)
     for _ in range(2):  # the first call may load code and weights
         seconds = sum(seconds for _, seconds in call_times(probe, device, 1))
-        if seconds > SECONDS or seconds / least * len(clip.frames) <= SECONDS:
+        if seconds > SECONDS or seconds / min_frames * len(clip.frames) <= SECONDS:
             break
     return replace(
         clip,
-        frames=clip.frames[: max(least, int(min(len(clip.frames), SECONDS / seconds * least)))],
+        frames=clip.frames[
+            : max(min_frames, int(min(len(clip.frames), SECONDS / seconds * min_frames)))
+        ],
     )
 
 
 def memory_per_pixel(network: Network, frames: int, scale: float, device: str) -> float:
-    """Bytes that a pass of `frames` frames takes for every LR pixel, measured on `TRIAL` x `TRIAL` pixels; 0 if the system does not tell.
+    """Measure the bytes per LR pixel that a pass of `frames` frames needs.
 
-    On larger frames it takes less, down to two thirds. The process must not have restored anything before.
+    It is measured on `TRIAL` x `TRIAL` pixels; larger frames need less per pixel, down to two
+    thirds. Returns 0 if the system does not report memory. The process must not have restored
+    anything before.
     """
     # A network that needs no later frame restores each in a pass of its own.
     frames = 1 if network.lookahead == 0 else max(frames, network.min_frames, network.window or 1)
@@ -210,26 +233,34 @@ def memory_per_pixel(network: Network, frames: int, scale: float, device: str) -
 
 
 def delay_frames(network: Network, window: int) -> int:
-    """Number of later frames that must arrive before a frame can be restored. For a network that looks ahead to the end of the
-    clip, this is the rest of a pass of `window` frames after the first one."""
+    """Return how many later frames must arrive before a frame can be restored.
+
+    For a network that looks ahead to the end of the clip, this is the rest of a pass: `window` - 1.
+    """
     return window - 1 if network.lookahead is None else network.lookahead
 
 
 def _adaptation_time(
     network: Network, frames: Sequence[np.ndarray], adaptation: Adaptation, device: str
 ) -> float:
-    """Seconds of internal learning; the fastest of `PASSES` runs, or of as many as begin within `SECONDS`."""
-    found: list[float] = []
-    while len(found) < PASSES and sum(found) < SECONDS:
+    """Return the seconds that adapting the network to the frames takes.
+
+    This is the fastest of `PASSES` runs, or of as many as begin within `SECONDS`.
+    """
+    durations: list[float] = []
+    while len(durations) < PASSES and sum(durations) < SECONDS:
         began = time.perf_counter()
         adapted(network, frames, adaptation, device, _degradation(adaptation, network))
         _synchronise(device)
-        found.append(time.perf_counter() - began)
-    return min(found)
+        durations.append(time.perf_counter() - began)
+    return min(durations)
 
 
 def _degradation(adaptation: Adaptation, network: Network) -> dict[str, object] | None:
-    """The clip's degradation, for networks that are told it (`kernel: oracle`): `footage` reduces bicubically."""
+    """Return the timed clip's true degradation for `kernel: oracle`, and otherwise None.
+
+    The degradation is bicubic, because `footage` downscales that way.
+    """
     scale = [network.scale, network.scale]
     return (
         {"scale": scale, "steps": [{"op": "bicubic", "scale": scale}]}
@@ -245,7 +276,7 @@ def throughput(
     device: str,
     adaptation: Adaptation | None = None,
 ) -> float:
-    """Restored frames per second, from LR frames on disk to restored frames on disk, in the stages' format."""
+    """Measure restored frames per second, including reading and writing clip stores on disk."""
     height, width = clip.size
     attributes = ClipAttributes("test", clip.fps, *clip.lr)
     with tempfile.TemporaryDirectory(prefix="vsr-measure-") as name:
@@ -284,22 +315,25 @@ def throughput(
 
 
 def hardware(device: str) -> str:
-    """Model name of the GPU or processor."""
+    """Return the model name of the GPU or processor."""
     if torch.device(device).type == "cuda":
         return torch.cuda.get_device_name()
     cpu = Path("/proc/cpuinfo")
-    found = re.search(r"model name\s*: (.+)", cpu.read_text()) if cpu.is_file() else None
-    return found[1].strip() if found else platform.machine()
+    match = re.search(r"model name\s*: (.+)", cpu.read_text()) if cpu.is_file() else None
+    return match[1].strip() if match else platform.machine()
 
 
 def prepare(network: Network, clip: Footage, passes: Passes, device: str) -> Calls:
-    """Move a network and the clip to the device, and return the calls that restore the clip from memory.
+    """Move a network and a clip to the device; return the calls that restore the clip there.
 
-    They are the calls of `restore`. Of a network that restores whole passes, only the first is restored.
+    They are the calls that `restore` makes. For a network that restores whole passes, only the
+    first pass is included.
     """
     mirrored = passes.mirrored and can_mirror(network)
-    kind = Runner if mirrored else runner(network)
-    run = kind(accelerate(network.eval().to(device), PLAIN), torch.device(device), PLAIN, mirrored)
+    runner_type = Runner if mirrored else runner(network)
+    run = runner_type(
+        accelerate(network.eval().to(device), PLAIN), torch.device(device), PLAIN, mirrored
+    )
     size = clip.size if network.any_scale else None
     lr = to_tensor(clip.frames)[None].to(device)
     priors = {
@@ -313,7 +347,7 @@ def prepare(network: Network, clip: Footage, passes: Passes, device: str) -> Cal
         )
 
     def calls() -> Iterator[tuple[int, Callable[[], Tensor]]]:
-        if kind is OnlineRunner or not (uses_other_frames(network) or network.window):
+        if runner_type is OnlineRunner or not (uses_other_frames(network) or network.window):
             yield from ((1, partial(restored, slice(t, t + 1))) for t in range(len(clip.frames)))
             return
         if network.window is None:
@@ -333,14 +367,14 @@ def frame_times(
     limit: float = float("inf"),
     clock: Callable[[], float] = time.perf_counter,
 ) -> list[float]:
-    """Seconds per frame, one value for each restored frame.
+    """Time the calls and return the seconds per frame, one value for each restored frame.
 
     Args:
         calls: from `prepare`.
         device: `cpu` or `cuda`.
         rounds: how often the clip is restored.
         limit: seconds after which no further round begins.
-        clock: `time.process_time` on a shared processor.
+        clock: the timer; pass `time.process_time` on a shared processor.
     """
     return [
         seconds / frames
@@ -356,7 +390,7 @@ def call_times(
     limit: float = float("inf"),
     clock: Callable[[], float] = time.perf_counter,
 ) -> list[tuple[int, float]]:
-    """The number of frames and the seconds of each call; arguments as `frame_times`."""
+    """Time the calls and return (frames, seconds) for each; arguments as in `frame_times`."""
     times: list[tuple[int, float]] = []
     start = time.perf_counter()
     for done in range(rounds):
@@ -372,7 +406,7 @@ def call_times(
 
 
 def _window(network: Network, clip: Footage, passes: Passes) -> int:
-    """Frames per pass."""
+    """Return the number of frames per pass, limited by the clip and the network's minimum."""
     return max(min(passes.window, len(clip.frames)), network.min_frames)
 
 
@@ -382,18 +416,19 @@ def _synchronise(device: str) -> None:
 
 
 def _planes(name: str, clip: Footage) -> Iterator[np.ndarray]:
-    """Random planes (C, h, w) per frame in place of a prior: its values do not affect the speed."""
-    kind, draw = kinds.get(name), np.random.default_rng(0)
+    """Yield a random stand-in (C, h, w) for each frame's prior; values do not affect the speed."""
+    kind = kinds.get(name)
+    rng = np.random.default_rng(0)
     for _ in clip.frames:
-        yield draw.integers(0, 2, (kind.channels, *clip.lr)).astype(kind.dtype)
+        yield rng.integers(0, 2, (kind.channels, *clip.lr)).astype(kind.dtype)
 
 
 class _Memory:
-    """Peak memory above the current use: of tensors on a GPU, else of this process."""
+    """Tracks peak memory above the use at creation: of tensors on a GPU, else of the process."""
 
     def __init__(self, device: str) -> None:
         if device == "cpu":
-            load_native()  # its compiler is no part of a network's memory
+            load_native()  # now, so that its compiler does not count as the network's memory
         self._device = device
         self._before = self._now()
         self._highest = 0
@@ -409,7 +444,11 @@ class _Memory:
             self._highest = _status("VmHWM") or 0
 
     def peak(self) -> int | None:
-        """Peak in bytes since `reset`; None if the system does not report it, or if this process has given memory back since."""
+        """Return the peak in bytes since `reset`, above the use at creation.
+
+        Returns None if the system does not report it, or if the process has released so much memory
+        that the peak is no higher.
+        """
         if self._device == "cuda":
             return torch.cuda.max_memory_allocated() - self._before
         highest = _status("VmHWM")
@@ -425,11 +464,11 @@ class _Memory:
 
 
 def _status(key: str) -> int | None:
-    """A value of Linux's /proc/self/status, in bytes."""
+    """Return a memory field of Linux's /proc/self/status in bytes, or None if unavailable."""
     path = Path("/proc/self/status")
-    found = (
+    match = (
         re.search(rf"^{key}:\s+(\d+) kB", path.read_text(), re.MULTILINE)
         if path.is_file()
         else None
     )
-    return 1024 * int(found[1]) if found else None
+    return 1024 * int(match[1]) if match else None

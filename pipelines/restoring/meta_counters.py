@@ -36,7 +36,7 @@ class Work(NamedTuple):
 
 
 def work(network: Network, frames: int, height: int, width: int) -> Work:
-    """The work of a network on the meta device for a clip of this size, in LR pixels.
+    """Count the operations and peak memory of a meta-device network on a clip of this LR size.
 
     Raises:
         VSRError: the network cannot restore such a clip, or a frozen part does not fit it.
@@ -57,7 +57,7 @@ def work(network: Network, frames: int, height: int, width: int) -> Work:
 class Allocations(TorchDispatchMode):
     """Records, within the block, when each tensor of the meta device is allocated and freed.
 
-    Values that the code reads from such a tensor are 0.
+    Any value that the code reads from a meta tensor is 0.
     """
 
     def __init__(self) -> None:
@@ -72,7 +72,7 @@ class Allocations(TorchDispatchMode):
         return sum(size for _, size in self._live.values())
 
     def reset_peak(self) -> None:
-        """Let `peak` count only tensors that are allocated from now on."""
+        """Restart the peak counters, so that they cover only tensors allocated from now on."""
         self._changes.clear()
 
     @property
@@ -110,8 +110,7 @@ class Allocations(TorchDispatchMode):
         return result
 
     def _note(self, storage: torch.UntypedStorage) -> None:
-        # The object of a storage lives as long as any tensor uses it, also one that only autograd
-        # holds.
+        # A storage object lives as long as any tensor uses it, even one that only autograd holds.
         if id(storage) not in self._live:
             self._live[id(storage)] = change = next(self._numbers), storage.nbytes()
             self._changes.append(change)
@@ -123,7 +122,10 @@ class Allocations(TorchDispatchMode):
 
 
 class _Tally(Allocations):
-    """Also adds up operations, each multiplied by the `rounds` of the loops that it stands for."""
+    """Tracks allocations and also sums multiply-accumulates.
+
+    Each operation is multiplied by `rounds`, the iteration counts of the abridged loops around it.
+    """
 
     def __init__(self, rounds: Sequence[int]) -> None:
         super().__init__()
@@ -139,14 +141,15 @@ class _Tally(Allocations):
         result = result_of(operation, args, kwargs or {})
         if formula := flop_registry.get(operation.overloadpacket):
             self.add(formula(*args, **(kwargs or {}), out_val=result) // 2)
-        # Modules are built without weights on every use, so tensors without inputs do not count.
-        made_from = [leaf for leaf in trees.tree_leaves(args) if isinstance(leaf, Tensor)]
-        if made_from:
-            old = {id(tensor.untyped_storage()) for tensor in made_from}
+        # Tensors created from no input do not count: they include the weights of modules that are
+        # rebuilt on every use.
+        inputs = [leaf for leaf in trees.tree_leaves(args) if isinstance(leaf, Tensor)]
+        if inputs:
+            input_storages = {id(tensor.untyped_storage()) for tensor in inputs}
             for tensor in trees.tree_leaves(result):
                 if (
                     isinstance(tensor, Tensor)
-                    and id(storage := tensor.untyped_storage()) not in old
+                    and id(storage := tensor.untyped_storage()) not in input_storages
                 ):
                     self._note(storage)
         return result

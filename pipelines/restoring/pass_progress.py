@@ -13,10 +13,10 @@ from pipelines.support import progress
 def reported(
     network: Network, frames: Iterator[np.ndarray], mirrored: bool
 ) -> Iterator[np.ndarray]:
-    """Yield the restored frames, and call `progress.made` whenever the network has upsampled one.
+    """Yield the restored frames, and call `progress.made` whenever the network upsamples one.
 
-    Only networks that call `Network.on_frame` report. With a head for any scale, the count includes
-    the frames that a pass drops at its start, and so runs ahead until the pass ends.
+    Only networks that call `Network.on_frame` report progress. With an any-scale head, the count
+    includes the frames that a pass drops at its start, and so runs ahead until the pass ends.
 
     Args:
         network: the network that makes `frames`. Its output does not change.

@@ -1,4 +1,4 @@
-"""Tells a network what its clips show."""
+"""Gives a network a text prompt that describes its clips."""
 
 from __future__ import annotations
 
@@ -8,16 +8,19 @@ from pipelines.support.errors import VSRError
 
 
 def tell(network: Network, prompt: str | None, where: str = "--prompt") -> None:
-    """Give a network a prompt, unless that is None. `where` is the place that the user wrote it in.
+    """Set a network's text prompt; do nothing if `prompt` is None.
+
+    `where` names the option or key that the prompt came from, for error messages.
 
     Raises:
-        VSRError: the network takes none, or the prompt is not text.
+        VSRError: the network takes no prompt, or the prompt is not valid UTF-8.
     """
     if prompt is None:
         return
     if not isinstance(network, Prompted):
         raise VSRError(
-            f"{network.name} takes no text: omit {where}, or choose a network that does, such as star."
+            f"{network.name} takes no text: omit {where}, or choose a network that does, such as "
+            "star."
         )
     try:
         prompt.encode()

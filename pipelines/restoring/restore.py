@@ -1,17 +1,21 @@
-"""Restores a clip with a network: in one pass if it fits, else in overlapping passes over time and in tiles of its frames.
+"""Restores a clip with a network, in overlapping temporal passes and spatial tiles if needed.
 
-A clip of at most `window` frames is restored in one pass, as recurrent networks are evaluated in the literature. A longer one is restored in
-passes of `window` frames. At each inner edge a pass drops `overlap` frames, which its neighbour restores with more context. Memory does not
-grow with the clip. The flow of frames that two passes share is estimated once.
+A clip of at most `window` frames is restored in one pass, as recurrent networks are evaluated in
+the literature. A longer one is restored in passes of `window` frames. At each inner edge a pass
+drops `overlap` frames, which its neighbour restores with more context. Memory does not grow with
+the clip. The flow of frames that two passes share is estimated once.
 
-- A network that restores the middle frame of a window gets the window around each frame (`neighbours`) within its pass.
-- A network that interpolates frames restores each frame with the ones that follow it, so passes drop at least one frame at inner edges.
-- An online network restores frame by frame and carries its state through the whole clip, except in tiles.
+- A network that restores the middle frame of a window gets the window around each frame
+  (`neighbours`) within its pass.
+- A network that interpolates frames restores each frame with the ones that follow it, so passes
+  drop at least one frame at inner edges.
+- An online network restores frame by frame and carries its state through the whole clip, except in
+  tiles.
 - A network whose frames are independent restores frame by frame.
 
-With `tile`, each pass is restored tile by tile, every tile through all frames of the pass. Tiles overlap as passes do. Memory then does not
-grow with the frame size, except for the restored pass in 8 bits. Results change slightly for networks with a receptive field larger than
-`tile_overlap`.
+With `tile`, each pass is restored tile by tile, every tile through all frames of the pass. Tiles
+overlap as passes do. Memory then does not grow with the frame size, except for the restored pass in
+8 bits. Results change slightly for networks with a receptive field larger than `tile_overlap`.
 """
 
 from __future__ import annotations
@@ -38,7 +42,8 @@ from pipelines.support.errors import VSRError
 TILE_OVERLAP = 16
 
 OUT_OF_MEMORY = re.compile(
-    r"can't allocate memory|bad[_ ]alloc|could not (create a memory|(create|execute) a primitive(?! descriptor))"
+    r"can't allocate memory|bad[_ ]alloc|"
+    r"could not (create a memory|(create|execute) a primitive(?! descriptor))"
 )
 """Error messages of torch and its libraries when a CPU runs out of memory."""
 
@@ -67,33 +72,37 @@ def restore(
     begin: int = 0,
     short_end: bool = False,
 ) -> Iterator[np.ndarray]:
-    """Restore a clip frame by frame, in passes and tiles as described in this module.
+    """Yield a clip's restored frames, computed in the passes and tiles this module describes.
 
     Args:
-        network: maps (1, T, 3, H, W) in [0, 1] to (1, T, 3, sH, sW), or to (1, 3, sH, sW) if it has a `window`. It is moved to `device`
-            and prepared by `speed.accelerate`.
+        network: maps (1, T, 3, H, W) in [0, 1] to (1, T, 3, sH, sW), or to (1, 3, sH, sW) if it has
+            a `window`. It is moved to `device` and prepared by `speed.accelerate`.
         frames: LR frames, (h, w, 3) RGB, uint8, or uint16 at full scale.
         window: frames per pass.
         overlap: frames that a pass drops at each edge with a neighbour.
         device: where the network runs.
-        priors: those in `network.priors` by name, (C, h, w) for every frame, see `kinds.planes`.
+        priors: the priors that `network.priors` lists, by name; (C, h, w) for every frame, see
+            `kinds.planes`.
         size: (H, W) of the restored frames, for networks that restore at any scale.
-        mirrored: restore every pass followed by its reverse, as one pass of twice the length, and average the two results for each frame
-            (BasicVSR, CVPR 2021, on the seven frames of Vimeo-90K). Online networks and those that restore the middle of a window ignore it.
+        mirrored: restore every pass followed by its reverse, as one pass of twice the length, and
+            average the two results for each frame (BasicVSR, CVPR 2021, on the seven frames of
+            Vimeo-90K). Online networks and those that restore the middle of a window ignore it.
         tile: side of a tile in LR pixels, a multiple of 4; None for whole frames.
         tile_overlap: LR pixels that a tile drops at each edge with a neighbour.
-        speed: how to run the network.
-        begin: index of the first restored frame to yield. Passes without any later frame are skipped, unless the network carries a state
-            through the clip.
+        speed: precision and compilation.
+        begin: index of the first restored frame to yield. Passes that end before it are skipped,
+            unless the network carries a state through the clip.
         short_end: the last pass has only the frames that it needs, instead of `window`.
 
     Yields:
-        As many frames as came in, or `network.output_frames` of that number, less the first `begin`: (s*h, s*w, 3) RGB, of the input's type.
+        As many frames as came in, or `network.output_frames` of that number, less the first
+        `begin`: (s*h, s*w, 3) RGB, of the input's type.
 
     Raises:
         TooLarge: a pass does not fit into memory.
-        VSRError: the windows or tiles do not fit together; the clip is too short for the network; its frames differ in size or are too small;
-            priors or a size are missing or not supported by the network; the network cannot be compiled, or its output is not finite.
+        VSRError: the windows or tiles do not fit together; the clip is too short for the network;
+            its frames differ in size or are too small; priors or a size are missing or not
+            supported by the network; the network cannot be compiled, or its output is not finite.
     """
     overlap = inner_overlap(network, overlap)
     check_passes(network, window, overlap)
@@ -102,10 +111,12 @@ def restore(
     priors = priors or {}
     check_inputs(network, priors, size)
     mirrored = mirrored and can_mirror(network)
-    kind = Runner if mirrored or tile is not None else runner(network)
-    if kind is OnlineRunner or not uses_other_frames(network):
+    runner_type = Runner if mirrored or tile is not None else runner(network)
+    if runner_type is OnlineRunner or not uses_other_frames(network):
         window, overlap = 1, 0
-    run = kind(accelerate(network.eval().to(device), speed), torch.device(device), speed, mirrored)
+    run = runner_type(
+        accelerate(network.eval().to(device), speed), torch.device(device), speed, mirrored
+    )
     passes = windows(
         checked(frames, priors), window, overlap, shortest=network.min_frames if short_end else None
     )
@@ -120,12 +131,16 @@ def restore_passes(
     tile_overlap: int = TILE_OVERLAP,
     begin: int = 0,
 ) -> Iterator[np.ndarray]:
-    """Restore the passes that `windows` gives; arguments, frames and errors as `restore`."""
+    """Yield the restored frames of the passes from `windows`.
+
+    Arguments, frames and errors are as in `restore`.
+    """
     done = 0
     for inputs, first, last in passes:
         if len(inputs) * (2 if run.mirrored else 1) < run.network.min_frames:
             raise VSRError(
-                f"the clip has {len(inputs)} frames but {run.network.name} needs {run.network.min_frames}: give a longer clip."
+                f"the clip has {len(inputs)} frames but {run.network.name} needs "
+                f"{run.network.min_frames}: give a longer clip."
             )
         count = len(run.outputs(inputs, first, last))
         skipped = min(max(begin - done, 0), count)
@@ -133,9 +148,9 @@ def restore_passes(
             names = [f"restored frame {done + index}" for index in range(count)]
             restored: Iterator[np.ndarray]
             if tile is None:
-                deep = inputs[0][0].dtype == np.uint16
+                is_16_bit = inputs[0][0].dtype == np.uint16
                 restored = (
-                    _to_image(frame, name, deep)
+                    _to_image(frame, name, is_16_bit)
                     for frame, name in zip(
                         run.restored(inputs, first, last, size), names, strict=True
                     )
@@ -164,23 +179,28 @@ def windows(
     at_once: bool = False,
     shortest: int | None = None,
 ) -> Iterator[tuple[list[Item], int, int]]:
-    """Cut a clip into passes: yields the frames of each, and the range (first, last excluded) of those that it restores.
+    """Cut a clip into overlapping passes; yield (frames, first, last) for each.
 
-    All passes of a clip longer than `window` have exactly `window` frames; the last one starts as early as that takes. A pass is yielded one
-    frame after its own last one, when it is known not to be the last pass. With `at_once` it is yielded with its last frame; if the clip
-    ends there, the same frames are yielded again to restore the remaining ones. With `shortest`, the last pass starts `overlap` frames
-    before the first one that it restores, or as early as it takes to have that many.
+    The pass is responsible for restoring `frames[first:last]`; its other frames are context.
+
+    All passes of a clip longer than `window` have exactly `window` frames, so the last one starts
+    as early as needed. A pass is yielded one frame after its end, once it is known not to be the
+    last. With `at_once` it is yielded as soon as it is complete; if the clip ends there, the same
+    frames are yielded again to restore the remaining ones. With `shortest`, the last pass starts
+    `overlap` frames before the first frame that it restores, or earlier if needed to have
+    `shortest` frames.
     """
     buffer: list[Item] = []
-    base = start = done = (
-        0  # index of the first frame in `buffer`, of the next pass, and of the next frame to restore
-    )
+    # Clip indices of the first frame in `buffer`, of the next pass, and of the next frame to
+    # restore.
+    base = start = done = 0
     for frame in frames:
         buffer.append(frame)
         if base + len(buffer) == start + window + (not at_once):
             yield buffer[start - base : start - base + window], done - start, window - overlap
             done = start + window - overlap
-            # The last pass can start at any frame after the start of this one, or with `at_once` at the same frame.
+            # The last pass can start at any frame after the start of this one, or with `at_once` at
+            # the same frame.
             after = start + (not at_once)
             del buffer[: after - base]
             base, start = after, start + window - 2 * overlap
@@ -198,17 +218,18 @@ def _to_image(frame: Tensor, name: str, deep: bool = False) -> np.ndarray:
     """
     if not frame.sum().isfinite() and not frame.isfinite().all():  # the sum is much faster
         raise VSRError(
-            f"{name} has values that are not finite numbers, so the network's parameters are damaged or its training diverged: "
-            "train it again or use other parameters."
+            f"{name} has values that are not finite numbers, so the network's parameters are "
+            "damaged or its training diverged: train it again or use other parameters."
         )
     return to_frame(frame, deep)
 
 
 def neighbours(centre: int, window: int, frames: int) -> list[int]:
-    """The indices of the frames in the window around a frame.
+    """Return the indices of the frames in the window around a frame.
 
-    Indices before the first and after the last frame are replaced by frames beyond the other end of the window, at the same distance
-    ("reflection_circle", as in EDVR's evaluation): of 100 frames, 0 and 1 get 4 3 0 1 2 and 4 0 1 2 3.
+    Indices before the first and after the last frame are replaced by frames beyond the other end of
+    the window, at the same distance ("reflection_circle", as in EDVR's evaluation): of 100 frames,
+    0 and 1 get 4 3 0 1 2 and 4 0 1 2 3.
 
     Args:
         centre: index of the frame.
@@ -236,15 +257,17 @@ class Runner:
     shared_flow: SharedFlow = field(default_factory=SharedFlow)
 
     def outputs(self, inputs: Sequence[Input], first: int, last: int) -> range:
-        """The indices, among the restored frames of a pass, of those for its LR frames `first` to `last` (excluded). They include the
-        interpolated frames after each."""
+        """Return the output indices in a pass that belong to its LR frames `first:last`.
+
+        They include the interpolated frames that follow each of these frames.
+        """
         scale = self.network.time_scale
         return range(scale * first, min(scale * last, self.network.output_frames(len(inputs))))
 
     def restored(
         self, inputs: Sequence[Input], first: int, last: int, size: Size | None
     ) -> Iterator[Tensor]:
-        """Restore the frames `outputs` of a pass, each (3, H, W)."""
+        """Run one pass and yield the restored frames that `outputs` selects, each (3, H, W)."""
         clip = to_tensor([frame for frame, _ in inputs])[None].to(self.device)
         priors = {
             name: torch.from_numpy(np.stack([planes[name] for _, planes in inputs]))[None]
@@ -265,7 +288,7 @@ class Runner:
                 )[0]
 
     def default_size(self, inputs: Sequence[Input]) -> Size:
-        """(H, W) of the restored frames at the network's own scale."""
+        """Return the (H, W) of the restored frames at the network's own scale."""
         height, width = inputs[0][0].shape[:2]
         return round(self.network.scale * height), round(self.network.scale * width)
 
@@ -283,20 +306,22 @@ class Runner:
         size: Size | None,
         kept: range | None = None,
     ) -> Tensor:
-        """The network's output in single precision, see `models.Network`.
+        """Run the network on a clip and return its output in float32, see `models.Network`.
 
         Args:
             clip: (1, T, 3, h, w) in [0, 1], on the device.
             priors: (1, T, C, h, w) each, by their kinds.
             size: see `restore`.
-            kept: indices of the restored frames to return; None for all. Only networks without a window take it.
+            kept: indices of the restored frames to return; None for all. Only networks without a
+                window take it.
 
         Raises:
             TooLarge: the frames do not fit into memory.
-            VSRError: they are too few or too small for the network, or the network cannot be compiled.
+            VSRError: the frames are too few or too small for the network, or the network cannot be
+                compiled.
         """
         inputs: dict[str, Any] = {name: prior.float() for name, prior in priors.items()}
-        made = self.network.output_frames(clip.shape[1])
+        output_frames = self.network.output_frames(clip.shape[1])
         if self.mirrored:
             clip = torch.cat([clip, clip.flip(1)], dim=1)
             inputs = {name: kinds.mirror_in_time(name, prior) for name, prior in inputs.items()}
@@ -316,16 +341,20 @@ class Runner:
                 raise
             height, width = clip.shape[-2:]
             raise TooLarge(
-                f"{clip.shape[1]} frames of {width}x{height} at once do not fit into memory: use a smaller window or tile."
+                f"{clip.shape[1]} frames of {width}x{height} at once do not fit into memory: use a "
+                "smaller window or tile."
             ) from error
         if self.mirrored:
-            restored = (restored[:, :made] + restored[:, -made:].flip(1)) / 2
+            restored = (restored[:, :output_frames] + restored[:, -output_frames:].flip(1)) / 2
         return restored if kept is None else restored[:, kept.start : kept.stop]
 
 
 @dataclass(frozen=True)
 class OnlineRunner(Runner):
-    """Runs an online network, carrying its state from pass to pass. `state` is empty before the first pass."""
+    """Runs an online network, carrying its state from pass to pass.
+
+    `state` is empty before the first pass.
+    """
 
     state: list[State] = field(default_factory=list)
 
@@ -337,7 +366,7 @@ class OnlineRunner(Runner):
 
 
 def runner(network: Network) -> type[Runner]:
-    """The runner for a network."""
+    """Return the runner class for a network: `OnlineRunner` if it is online, else `Runner`."""
     return OnlineRunner if isinstance(network, OnlineNetwork) else Runner
 
 
@@ -351,7 +380,10 @@ def _tiled(
     overlap: int,
     names: Sequence[str],
 ) -> Iterator[np.ndarray]:
-    """Restore a pass tile by tile; yields the frames `run.outputs`, (H, W, 3) of the input's type."""
+    """Restore a pass tile by tile; yield the frames that `run.outputs` selects.
+
+    Each frame is (H, W, 3), with the input's dtype.
+    """
     dtype = inputs[0][0].dtype
     images = np.empty((len(names), *size, 3), dtype)
     for tile in tiles(inputs[0][0].shape[:2], size, side, overlap):
@@ -367,8 +399,8 @@ def _tiled(
         for image, frame, name in zip(images, restored, names, strict=True):
             if frame.shape[1:] != tile.size:
                 raise VSRError(
-                    f"{run.network.name} restores tiles to {frame.shape[2]}x{frame.shape[1]} instead of {tile.size[1]}x{tile.size[0]}: "
-                    "restore whole frames."
+                    f"{run.network.name} restores tiles to {frame.shape[2]}x{frame.shape[1]} "
+                    f"instead of {tile.size[1]}x{tile.size[0]}: restore whole frames."
                 )
             image[rows.place, columns.place] = _to_image(
                 frame[:, rows.kept, columns.kept], name, dtype == np.uint16
@@ -382,12 +414,18 @@ def uses_other_frames(network: Network) -> bool:
 
 
 def can_mirror(network: Network) -> bool:
-    """Whether a network restores mirrored clips. An online network would see the frames that follow."""
+    """Return whether a network can restore a clip followed by its reverse.
+
+    A sliding-window network cannot, and a causal network must not: it would see future frames.
+    """
     return network.window is None and not network.causal
 
 
 def inner_overlap(network: Network, overlap: int) -> int:
-    """Number of frames that a pass drops at each inner edge; at least one if the network interpolates frames."""
+    """Return how many frames a pass drops at each inner edge.
+
+    This is `overlap`, but at least one if the network interpolates frames.
+    """
     return max(overlap, 1) if network.time_scale > 1 else overlap
 
 
@@ -399,8 +437,9 @@ def check_passes(network: Network, window: int, overlap: int) -> None:
     """
     if overlap < 0 or window <= 2 * overlap or window < network.min_frames:
         raise VSRError(
-            f"a window of {window} frames with an overlap of {overlap} is not possible: "
-            f"use a window of at least {max(2 * overlap + 1, network.min_frames)} and an overlap of at least 0."
+            f"a window of {window} frames with an overlap of {overlap} is not possible: use a "
+            f"window of at least {max(2 * overlap + 1, network.min_frames)} and an overlap of at "
+            "least 0."
         )
 
 
@@ -410,7 +449,7 @@ def check_inputs(
     """Check that the network takes these priors and this size.
 
     Raises:
-        VSRError: it does not.
+        VSRError: the priors differ from those it needs, or a fixed-scale network is given a size.
     """
     if set(priors) != set(network.priors):
         needed, given = (" and ".join(names) or "no priors" for names in (network.priors, priors))
@@ -419,7 +458,8 @@ def check_inputs(
         )
     if size is not None and not network.any_scale:
         raise VSRError(
-            f"{network.name} restores only at scale {network.scale:g}: leave out the size, or choose a network for any scale."
+            f"{network.name} restores only at scale {network.scale:g}: leave out the size, or "
+            "choose a network for any scale."
         )
 
 
@@ -438,17 +478,19 @@ def checked(
                 ("the clip ends", "its priors") if frame is None else ("the priors end", "the clip")
             )
             raise VSRError(
-                f"{shorter} after {index} frames, before {longer}: compute the priors of this clip again."
+                f"{shorter} after {index} frames, before {longer}: compute the priors of this clip "
+                "again."
             )
         if frame.dtype not in (np.uint8, np.uint16) or frame.ndim != 3 or frame.shape[2] != 3:
             raise VSRError(
-                f"LR frame {index} is {frame.dtype} of shape {frame.shape}: give (H, W, 3) RGB, uint8 or uint16."
+                f"LR frame {index} is {frame.dtype} of shape {frame.shape}: give (H, W, 3) RGB, "
+                "uint8 or uint16."
             )
         size = size or frame.shape
         if frame.shape != size:
             raise VSRError(
-                f"LR frame {index} is {frame.shape[1]}x{frame.shape[0]} but the ones before are {size[1]}x{size[0]}: "
-                "all frames must have the same size."
+                f"LR frame {index} is {frame.shape[1]}x{frame.shape[0]} but the ones before are "
+                f"{size[1]}x{size[0]}: all frames must have the same size."
             )
         for prior in planes:
             if (
@@ -457,7 +499,7 @@ def checked(
                 or prior.dtype not in (np.bool_, np.uint8, np.float32)
             ):
                 raise VSRError(
-                    f"LR frame {index} is {frame.shape[1]}x{frame.shape[0]} but its prior is {prior.dtype} of shape {prior.shape}: "
-                    "compute the priors of this clip again."
+                    f"LR frame {index} is {frame.shape[1]}x{frame.shape[0]} but its prior is "
+                    f"{prior.dtype} of shape {prior.shape}: compute the priors of this clip again."
                 )
         yield frame, dict(zip(priors, planes, strict=True))

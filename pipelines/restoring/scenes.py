@@ -1,7 +1,8 @@
-"""Scene cuts. Each scene is restored as a separate clip, so no state crosses a cut.
+"""Detects scene cuts and restores each scene as a separate clip, so no state crosses a cut.
 
-A cut is a change between two frames that is much larger than the changes around it and that lasts, unlike a flash. Frames are compared by
-the means of a grid of cells, which motion hardly changes. Dissolves and fades do not count as cuts. Accuracy: docs/footage.md.
+A cut is a change between two frames that is much larger than the changes around it and that lasts,
+unlike a flash. Frames are compared by the means of a grid of cells, which motion hardly changes.
+Dissolves and fades do not count as cuts. Accuracy: docs/footage.md.
 """
 
 from __future__ import annotations
@@ -24,37 +25,43 @@ CELLS = 16
 MIN_CHANGE = 12.0
 """Minimum mean difference between the cells of two scenes, in 8-bit levels."""
 MIN_RATIO = 3.0
-"""Minimum ratio of this difference to the median difference between the frames around the cut."""
+"""Minimum ratio of a cut's difference to the median difference between the frames around it."""
 CONTEXT = 3
 """Number of differences that are compared on each side of a cut."""
 
 
 def signature(frame: np.ndarray) -> np.ndarray:
-    """The cell means (CELLS, CELLS, 3) of a frame (H, W, 3) uint8 or uint16, in 8-bit levels."""
+    """Return the mean colours of a grid of cells over a frame, in 8-bit levels.
+
+    The frame is (H, W, 3) uint8 or uint16, and the result (CELLS, CELLS, 3).
+    """
     cells = cv2.resize(frame, (CELLS, CELLS), interpolation=cv2.INTER_AREA).astype(np.float32)
     return cells / 257 if frame.dtype == np.uint16 else cells
 
 
 def cuts(frames: Iterable[np.ndarray]) -> list[int]:
-    """The cuts in a clip of frames (H, W, 3) RGB: the index of the first frame of every scene but the first."""
+    """Return the index of the first frame after each scene cut, for frames (H, W, 3) RGB."""
     finder = Cuts()
     deque(finder.watch(frames), maxlen=0)
     return finder.found
 
 
 def cuts_of(signatures: Sequence[np.ndarray]) -> list[int]:
-    """`cuts` from the signatures of the frames."""
+    """Return the index of the first frame after each scene cut, given each frame's `signature`."""
     return [index for index in range(1, len(signatures)) if _begins_scene(signatures, index)]
 
 
 class Cuts:
-    """Finds the cuts of a clip while it is read. `found` has those up to the furthest frame that `watch` has yielded."""
+    """Finds the scene cuts of a clip while it is being read.
+
+    `found` lists the cuts up to the furthest frame that `watch` has yielded.
+    """
 
     def __init__(self) -> None:
         self.found: list[int] = []
 
     def watch(self, frames: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
-        """Yield the frames of the clip, reading `CONTEXT` frames ahead."""
+        """Yield the frames unchanged and add cuts to `found`, reading `CONTEXT` frames ahead."""
         waiting: deque[np.ndarray] = deque()
         near: deque[np.ndarray] = deque(maxlen=2 * CONTEXT + 2)
         frames = iter(frames)
@@ -71,24 +78,27 @@ class Cuts:
             yield waiting.popleft()
 
     def find_before(self, frames: Callable[[], Iterable[np.ndarray]], end: int) -> None:
-        """Find the cuts up to the frame `end`; `frames` reads the clip."""
+        """Add the cuts up to frame `end` to `found`; `frames()` reads the clip from its start."""
         if end:
             deque(islice(self.watch(frames()), end + 1), maxlen=0)
 
 
 def _begins_scene(cells: Sequence[np.ndarray], index: int) -> bool:
-    """Whether there is a cut before a frame, from the signatures of `CONTEXT` + 1 frames on each side, or as many as the clip has."""
+    """Return whether there is a scene cut just before the frame `index`.
+
+    `cells` holds the signatures of `CONTEXT` + 1 frames on each side, or as many as the clip has.
+    """
 
     def change(one: int, other: int) -> float:
         return float(np.abs(cells[min(other, len(cells) - 1)] - cells[max(one, 0)]).mean())
 
-    here = change(index - 1, index)
-    if here <= MIN_CHANGE:
+    difference = change(index - 1, index)
+    if difference <= MIN_CHANGE:
         return False
     others = range(max(1, index - CONTEXT), min(index + CONTEXT + 1, len(cells)))
     around = [change(other - 1, other) for other in others if other != index]
     lasting = min(change(index - 1, index + 1), change(index - 2, index))
-    return lasting > here / 2 and here > MIN_RATIO * (median(around) if around else 0)
+    return lasting > difference / 2 and difference > MIN_RATIO * (median(around) if around else 0)
 
 
 def restore_scenes(
@@ -102,45 +112,46 @@ def restore_scenes(
 ) -> Iterator[np.ndarray]:
     """Restore a clip scene by scene.
 
-    A scene with fewer frames than the network needs is extended by playing it backwards and forwards. For networks that interpolate frames,
-    the last frame of a scene is repeated up to the next scene.
+    A scene with fewer frames than the network needs is extended by playing it backwards and
+    forwards. For networks that interpolate frames, the last frame of a scene is repeated up to the
+    next scene.
 
     Args:
         network, frames, priors, begin, how: see `restore`.
-        starts: the first frame of every scene but the first. It may grow while the frames are read, as `Cuts.found` does.
+        starts: the first frame of every scene but the first. It may grow while the frames are read,
+            as `Cuts.found` does.
     """
-    scale, needed = network.time_scale, network.min_frames
-    clip, clip_priors = (
-        _Scenes(frames, starts),
-        {name: _Scenes(prior, starts) for name, prior in priors.items()},
-    )
+    time_scale = network.time_scale
+    min_frames = network.min_frames
+    clip = _Scenes(frames, starts)
+    clip_priors = {name: _Scenes(prior, starts) for name, prior in priors.items()}
     for number in count():
         scene: Iterable[np.ndarray] = clip.scene(number)
         scene_priors: dict[str, Iterable[np.ndarray]] = {
             name: prior.scene(number) for name, prior in clip_priors.items()
         }
-        if number < len(starts) and scale * starts[number] <= begin:
+        if number < len(starts) and time_scale * starts[number] <= begin:
             for part in (scene, *scene_priors.values()):
                 deque(part, maxlen=0)  # skip it
             continue
-        head = list(islice(scene, needed))
-        heads = {name: list(islice(prior, needed)) for name, prior in scene_priors.items()}
-        extended = len(head) < needed and bool(starts)  # a whole clip that is too short is an error
+        head = list(islice(scene, min_frames))
+        heads = {name: list(islice(prior, min_frames)) for name, prior in scene_priors.items()}
+        extended = len(head) < min_frames and bool(
+            starts
+        )  # a whole clip that is too short is an error
         if extended:
-            scene, scene_priors = (
-                _extended(head, needed),
-                {name: _extended(prior, needed) for name, prior in heads.items()},
-            )
+            scene = _extended(head, min_frames)
+            scene_priors = {name: _extended(prior, min_frames) for name, prior in heads.items()}
         else:
             scene = chain(head, scene)
             scene_priors = {name: chain(heads[name], prior) for name, prior in scene_priors.items()}
-        offset = max(0, begin - scale * starts[number - 1]) if number else begin
+        offset = max(0, begin - time_scale * starts[number - 1]) if number else begin
         # The last frame of a scene may have to be repeated, so it is not skipped.
-        skipped = offset if scale == 1 else max(0, offset - scale)
+        skipped = offset if time_scale == 1 else max(0, offset - time_scale)
         restored = restore(network, scene, priors=scene_priors, begin=skipped, **how)
         if extended:
             restored = islice(restored, max(0, network.output_frames(len(head)) - skipped))
-        yield from islice(_hold_last(restored, scale - 1, clip), offset - skipped, None)
+        yield from islice(_hold_last(restored, time_scale - 1, clip), offset - skipped, None)
         if clip.ended:
             return
 
@@ -154,7 +165,7 @@ class _Scenes:
         self.ended = False
 
     def scene(self, number: int) -> Iterator[np.ndarray]:
-        """Yield the frames of a scene. Those before it must have been read."""
+        """Yield the frames of scene `number`. All earlier scenes must have been read."""
         while current := self._next or next(self._frames, None):
             index, frame = self._next = current
             if bisect_right(self._starts, index) > number:
@@ -165,7 +176,7 @@ class _Scenes:
 
 
 def _hold_last(frames: Iterable[np.ndarray], times: int, clip: _Scenes) -> Iterator[np.ndarray]:
-    """Yield the frames of a scene, then the last one `times` more unless the clip has ended."""
+    """Yield a scene's frames, then repeat the last one `times` times unless the clip has ended."""
     last: np.ndarray | None = None
     for last in frames:
         yield last
@@ -174,5 +185,8 @@ def _hold_last(frames: Iterable[np.ndarray], times: int, clip: _Scenes) -> Itera
 
 
 def _extended(frames: list[np.ndarray], length: int) -> list[np.ndarray]:
-    """Extend a scene to `length` frames by playing it forwards and backwards. An empty one stays empty."""
+    """Extend a scene to `length` frames by playing it forwards and backwards.
+
+    An empty scene stays empty.
+    """
     return list(islice(cycle([*frames, *frames[-2:0:-1]]), length))

@@ -1,4 +1,7 @@
-"""The size that a user wants, from any network: one with a fixed scale restores at that scale, and its frames are then resized."""
+"""Produces the output size that the user asks for, with any network.
+
+A fixed-scale network restores at its own scale, and its frames are then resized.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +22,10 @@ from pipelines.support.errors import VSRError
 
 @dataclass(frozen=True)
 class Sizes:
-    """The (height, width) of the frames that a network makes and of those that are written.
+    """The frame sizes of one restoration, each as (height, width).
 
-    `asked` is the size to ask a network for any scale for; None for its own scale. `notes` are for the user.
+    `made` is the size of the network's output, and `written` the final size. `asked` is the size to
+    request from an any-scale network, or None for its own scale. `notes` are messages for the user.
     """
 
     made: Size
@@ -30,22 +34,27 @@ class Sizes:
     notes: tuple[str, ...]
 
     def resized(self, frames: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
-        """Frames (H, W, C), uint8 or uint16, at the size to write: by MATLAB's bicubic, which is antialiased when it downscales."""
+        """Yield the frames, (H, W, C) uint8 or uint16, resized to `written` if they differ.
+
+        Uses MATLAB's bicubic, which is antialiased when it downscales.
+        """
         for frame in frames:
-            same = self.made == self.written
+            same_size = self.made == self.written
             yield (
                 frame
-                if same
+                if same_size
                 else to_frame(imresize_to(to_tensor(frame), self.written), frame.dtype == np.uint16)
             )
 
 
 @dataclass(frozen=True)
 class Wanted:
-    """The options --scale, --size, --height and --width. Without any, a network's own scale is wanted.
+    """The output size requested by --scale, --size, --height and --width.
+
+    If none is set, the network's own scale applies.
 
     Raises:
-        VSRError: they contradict each other, or one is no size.
+        VSRError: the options contradict each other, or one is not a valid size.
     """
 
     scale: float | None = None
@@ -54,26 +63,29 @@ class Wanted:
     width: int | None = None
 
     def __post_init__(self) -> None:
-        given = [f"--{name}" for name, value in vars(self).items() if value is not None]
-        if len(given) > 1 and given != ["--height", "--width"]:
-            raise VSRError(f"{given[0]} and {given[1]} exclude each other: choose one.")
+        flags = [f"--{name}" for name, value in vars(self).items() if value is not None]
+        if len(flags) > 1 and flags != ["--height", "--width"]:
+            raise VSRError(f"{flags[0]} and {flags[1]} exclude each other: choose one.")
         if self.scale is not None and not 0 < self.scale < math.inf:
             raise VSRError(f"--scale is {self.scale}: choose a finite number above 0.")
         self._exact()
 
     def of(self, network: Network, lr: Size, multiples: Size = (1, 1)) -> Sizes:
-        """The sizes for LR frames of a (height, width). Sides that the user has left open become multiples of these numbers.
+        """Work out the network's output size and the final size for LR frames of size `lr`.
+
+        `lr` is (height, width). A side that is derived from the options, and not given exactly, is
+        rounded to a multiple of its entry in `multiples`.
 
         Raises:
             VSRError: frames would be larger than `limits.OUTPUT_PIXELS`.
         """
-        own = (round(network.scale * lr[0]), round(network.scale * lr[1]))
+        native = (round(network.scale * lr[0]), round(network.scale * lr[1]))
         exact = self._exact()
-        written = exact or self._scaled(lr, multiples) or own
+        written = exact or self._scaled(lr, multiples) or native
         direct = (
             network.any_scale and self != Wanted() and (exact is not None or written[0] >= lr[0])
         )
-        made = written if direct else own
+        made = written if direct else native
         for size in (written, made):
             limits.OUTPUT_PIXELS.check(
                 size[0] * size[1], f"frames of {_text(lr)} would become {_text(size)}"
@@ -81,15 +93,18 @@ class Wanted:
         notes = []
         if made != written:
             notes.append(
-                f"{network.name} restores {_text(lr)} to {_text(made)}, which is then resized to {_text(written)}"
+                f"{network.name} restores {_text(lr)} to {_text(made)}, which is then resized to "
+                f"{_text(written)}"
             )
-        if not exact and (free := self._scaled(lr, (1, 1))) and free != written:
+        if not exact and (unrounded := self._scaled(lr, (1, 1))) and unrounded != written:
             notes.append(
-                f"frames of {_text(free)} become {_text(written)}, as the codec needs even sides"
+                f"frames of {_text(unrounded)} become {_text(written)}, as the codec needs even "
+                "sides"
             )
         if exact and abs(exact[0] * lr[1] / (exact[1] * lr[0]) - 1) > 0.02:
             notes.append(
-                f"the aspect ratio changes, from {lr[1]} wide and {lr[0]} high to {exact[1]} wide and {exact[0]} high"
+                f"the aspect ratio changes, from {lr[1]} wide and {lr[0]} high to {exact[1]} wide "
+                f"and {exact[0]} high"
             )
             if self.size and (exact[0] - exact[1]) * (lr[0] - lr[1]) < 0:
                 notes[-1] += (
@@ -100,12 +115,13 @@ class Wanted:
     def _exact(self) -> Size | None:
         if self.size is None:
             return (self.height, self.width) if self.height and self.width else None
-        found = re.fullmatch(r"0*([1-9]\d{0,8})[xX×]0*([1-9]\d{0,8})", self.size, re.ASCII)
-        if not found:
+        match = re.fullmatch(r"0*([1-9]\d{0,8})[xX×]0*([1-9]\d{0,8})", self.size, re.ASCII)
+        if not match:
             raise VSRError(
-                f"--size is {self.size!r}: give height x width in pixels, e.g. 1080x1920, or only --height."
+                f"--size is {self.size!r}: give height x width in pixels, e.g. 1080x1920, or only "
+                "--height."
             )
-        return int(found[1]), int(found[2])
+        return int(match[1]), int(match[2])
 
     def _scaled(self, lr: Size, multiples: Size) -> Size | None:
         factor = (

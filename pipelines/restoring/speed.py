@@ -1,4 +1,4 @@
-"""Compilation and reduced precision. They change results only by rounding."""
+"""Speeds networks up by compilation and reduced precision; results change only by rounding."""
 
 from __future__ import annotations
 
@@ -29,11 +29,13 @@ class Speed:
     """How to run a network; by default in eager mode and single precision.
 
     Args:
-        compile: compile the network for every new frame size, which takes a minute and needs a C++ compiler.
-        precision: of convolutions and matrix products. "bfloat16" has 8 significant bits; flow and sampling positions stay in
-            single precision. "tf32" rounds their inputs to 11 bits and keeps all tensors in single precision; see `check_precision`.
-        channels_last: keep the channels of a pixel together in memory also on Apple's GPU, and on others in float32; everywhere else
-            they always are.
+        compile: compile the network for every new frame size, which takes a minute and needs a C++
+            compiler.
+        precision: that of convolutions and matrix products. "bfloat16" has 8 significant bits; flow
+            and sampling positions stay in single precision. "tf32" rounds their inputs to 11 bits
+            and keeps all tensors in single precision; see `check_precision`.
+        channels_last: use the channels-last memory layout also on Apple's GPU, and on CUDA in
+            float32. All other cases always use it.
 
     Raises:
         VSRError: there is no such precision.
@@ -52,9 +54,11 @@ PLAIN = Speed()
 
 
 def accelerate(network: Network, speed: Speed) -> Network:
-    """Prepare a network on its device, in place. A compiled network stays compiled.
+    """Prepare a network for fast inference on its current device, in place, and return it.
 
-    Compiles its larger parts. On a GPU, the step of an online network is compiled as a whole and replayed as a CUDA graph.
+    Sets the memory layout, and enables native code on a CPU unless compiling. With `speed.compile`,
+    the larger submodules are compiled; on CUDA, the step of an online network is instead compiled
+    as a whole and replayed as a CUDA graph. A compiled network stays compiled.
     """
     on_gpu = any(parameter.is_cuda for parameter in network.parameters())
     on_apple = any(parameter.is_mps for parameter in network.parameters())
@@ -73,7 +77,10 @@ def accelerate(network: Network, speed: Speed) -> Network:
 
 @cache
 def load_native() -> None:
-    """Load all native code for restoring. LLVM ends the process if memory runs out, so it should not run in the midst of a pass."""
+    """Load all native CPU routines that restoring uses, ahead of time.
+
+    LLVM ends the process if memory runs out, so it should not run in the middle of a pass.
+    """
     if routine.supported():
         x = torch.zeros(1, sampling.LANES, 1, 1)
         for size in winograd.TILE:
@@ -88,18 +95,23 @@ def load_native() -> None:
 
 
 def is_emulated(speed: Speed, device: str) -> bool:
-    """Whether the device is known to lack instructions for the precision, which then takes longer than float32."""
+    """Return whether the device is known to emulate the precision, which is slower than float32."""
     return speed.precision == "bfloat16" and device != "mps" and not _has_bfloat16(device)
 
 
 def fastest_precision(device: str) -> tuple[Precision, str]:
-    """The precision that should be fastest on a device, and the reason. It is not timed, so a machine always gives the same frames."""
+    """Return the precision that should be fastest on a device, and the reason.
+
+    The choice follows from the hardware's features and not from timing, so a machine always gives
+    the same frames.
+    """
     if device == "mps":
         return "float32", "bfloat16 is not known to be faster on Apple's GPU"
     name = "this GPU" if device == "cuda" else "this processor"
     if not _has_bfloat16(device):
         return "float32", f"{name} has no instructions for bfloat16"
-    # AVX-512 multiplies at most twice as fast in bfloat16. Native convolutions gain that much in float32.
+    # AVX-512 multiplies at most twice as fast in bfloat16. Native convolutions gain that much in
+    # float32.
     if device == "cpu" and routine.supported() and not torch.cpu.get_capabilities().get("amx_bf16"):
         return "float32", f"{name} has no matrix unit (AMX) for bfloat16"
     return "bfloat16", f"{name} has instructions for it"
@@ -108,15 +120,18 @@ def fastest_precision(device: str) -> tuple[Precision, str]:
 def _has_bfloat16(device: str) -> bool:
     if device == "cuda":
         return bool(torch.cuda.is_bf16_supported(including_emulation=False))
-    # oneDNN would claim it for every processor with AVX-512.
+    # oneDNN would report bfloat16 support for every processor with AVX-512.
     return any(map(torch.cpu.get_capabilities().get, ("avx512_bf16", "amx_bf16", "bf16")))
 
 
 def check_precision(precision: str, device: torch.device | str) -> None:
-    """Check that a device has a precision. PyTorch would compute in float32 instead of TF32 without a word.
+    """Check that a device supports a precision.
+
+    Without this check, PyTorch would silently compute in float32 instead of TF32.
 
     Raises:
-        VSRError: it is "tf32", and the device is no CUDA GPU of compute capability 8.0 or higher.
+        VSRError: the precision is "tf32", and the device is not a CUDA GPU of compute capability
+            8.0 or higher.
     """
     place = torch.device(device)
     if (
@@ -127,15 +142,17 @@ def check_precision(precision: str, device: torch.device | str) -> None:
         return
     name = torch.cuda.get_device_name(place) if place.type == "cuda" else place.type
     raise VSRError(
-        f"the precision tf32 needs an NVIDIA GPU from Ampere (A100, RTX 30) on, and the device is {name}: choose float32."
+        "the precision tf32 needs an NVIDIA GPU from Ampere (A100, RTX 30) on, and the device is "
+        f"{name}: choose float32."
     )
 
 
 @contextmanager
 def tensor_float(precision: str, device: torch.device | str) -> Iterator[None]:
-    """Context in which the convolutions and matrix products of the whole process use TF32, if that is the precision.
+    """Enable TF32 within the block if `precision` is "tf32".
 
-    In "float32", convolutions do not use it.
+    The setting applies to the convolutions and matrix products of the whole process. With
+    "float32", TF32 is disabled for convolutions.
 
     Raises:
         VSRError: as `check_precision`.
@@ -146,20 +163,23 @@ def tensor_float(precision: str, device: torch.device | str) -> Iterator[None]:
         return
     check_precision(precision, device)
     convolutions, products = torch.backends.cudnn, torch.backends.cuda.matmul
-    before = convolutions.allow_tf32, products.allow_tf32
+    previous = convolutions.allow_tf32, products.allow_tf32
     convolutions.allow_tf32 = products.allow_tf32 = True
     try:
         yield
     finally:
-        convolutions.allow_tf32, products.allow_tf32 = before
+        convolutions.allow_tf32, products.allow_tf32 = previous
 
 
 @contextmanager
 def running(speed: Speed, device: torch.device | str) -> Iterator[None]:
-    """Context in which to call a network that `accelerate` has prepared.
+    """Apply the precision and translate backend errors while a network runs in the block.
+
+    The network must have been prepared by `accelerate`.
 
     Raises:
-        VSRError: this machine cannot compile the network, or the device lacks the precision or an operator.
+        VSRError: this machine cannot compile the network, or the device lacks the precision or an
+            operator.
     """
     autocast = torch.autocast(
         torch.device(device).type, torch.bfloat16, enabled=speed.precision == "bfloat16"
@@ -175,10 +195,9 @@ def running(speed: Speed, device: torch.device | str) -> Iterator[None]:
 
 
 def replayed(step: Step) -> Step:
-    """Compile a step for CUDA graphs, which launch all of its kernels at once instead of one by one."""
-    options: dict[str, Any] = {
-        "recompile_limit": RECOMPILE_LIMIT
-    }  # missing in the types of torch.compile
+    """Compile an online network's step as a CUDA graph, which launches all its kernels at once."""
+    # The type hints of torch.compile lack this option.
+    options: dict[str, Any] = {"recompile_limit": RECOMPILE_LIMIT}
     compiled = torch.compile(step, mode="reduce-overhead", dynamic=False, **options)
 
     def run(*inputs: Tensor | State | None, **priors: Tensor) -> tuple[Tensor, State]:

@@ -17,8 +17,11 @@ MULTIPLE = 4
 
 @dataclass(frozen=True)
 class Extent:
-    """One axis of a tile. The LR pixels `lr` are restored to `length` pixels, of which the slice `kept` goes to the slice `place` of the
-    restored frame."""
+    """The position of a tile along one axis.
+
+    The LR pixels `lr` are restored to `length` pixels. Of these, the slice `kept` is copied to the
+    slice `place` of the restored frame.
+    """
 
     lr: slice
     length: int
@@ -40,7 +43,7 @@ class Tile:
 
 
 def tiles(lr: Size, restored: Size, side: int, overlap: int) -> Iterator[Tile]:
-    """The tiles of a frame, row by row.
+    """Return the overlapping tiles that cover a frame, row by row.
 
     Args:
         lr: (h, w) of the frame.
@@ -49,14 +52,18 @@ def tiles(lr: Size, restored: Size, side: int, overlap: int) -> Iterator[Tile]:
         overlap: LR pixels that a tile drops at each edge with a neighbour.
 
     Raises:
-        VSRError: tiles of this side cannot cover the frame, or their borders would lie inside restored pixels.
+        VSRError: tiles of this side cannot cover the frame, or their borders would lie inside
+            restored pixels.
     """
     rows, columns = (extents(*axis, side, overlap) for axis in zip(lr, restored, strict=True))
     return (Tile(row, column) for row in rows for column in columns)
 
 
 def extents(length: int, restored: int, side: int, overlap: int) -> list[Extent]:
-    """The extents of the tiles along one axis. All have `side` pixels; the last one starts as early as that takes.
+    """Return the positions of the tiles along one axis.
+
+    Every tile has `side` pixels, so the last one starts as early as needed. A shorter axis is one
+    tile.
 
     Args:
         length: length of the axis in LR pixels.
@@ -68,7 +75,8 @@ def extents(length: int, restored: int, side: int, overlap: int) -> list[Extent]
     """
     if side < MULTIPLE or side % MULTIPLE or overlap < 0:
         raise VSRError(
-            f"tiles of {side} pixels with an overlap of {overlap} are not possible: use a multiple of {MULTIPLE}, and an overlap of at least 0."
+            f"tiles of {side} pixels with an overlap of {overlap} are not possible: use a multiple "
+            f"of {MULTIPLE}, and an overlap of at least 0."
         )
     if length <= side:
         return [Extent(slice(0, length), restored, slice(0, restored), slice(0, restored))]
@@ -81,14 +89,14 @@ def extents(length: int, restored: int, side: int, overlap: int) -> list[Extent]
             else "restore whole frames, or choose an integer scale"
         )
         raise VSRError(
-            f"{length} pixels restored to {restored} cannot be cut into tiles of {side}, whose borders would lie inside restored pixels: "
-            f"{advice}."
+            f"{length} pixels restored to {restored} cannot be cut into tiles of {side}, whose "
+            f"borders would lie inside restored pixels: {advice}."
         )
     stride = (side - 2 * overlap) // step * step
     if stride < step:
         raise VSRError(
-            f"tiles of {side} pixels are too small for an overlap of {overlap}: use tiles of at least "
-            f"{-(-(2 * overlap + step) // step) * step}, or a smaller overlap."
+            f"tiles of {side} pixels are too small for an overlap of {overlap}: use tiles of at "
+            f"least {-(-(2 * overlap + step) // step) * step}, or a smaller overlap."
         )
     starts = [*range(0, length - side, stride), length - side]
     places = [(start * restored // length, (start + side) * restored // length) for start in starts]

@@ -1,3 +1,3 @@
-"""The former module of `Allocations`."""
+"""Keeps the former import path of `Allocations` working."""
 
 from pipelines.restoring.meta_counters import Allocations as Allocations

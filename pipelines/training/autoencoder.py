@@ -1,7 +1,8 @@
 """Trains the autoencoder of latent diffusion on the HR clips of a corpus.
 
-Source: Rombach et al., "High-Resolution Image Synthesis with Latent Diffusion Models", CVPR 2022, Sec. 3.1. Its perceptual and adversarial
-losses need further networks; here the absolute difference of Fourier coefficients preserves fine detail instead.
+Source: Rombach et al., "High-Resolution Image Synthesis with Latent Diffusion Models", CVPR 2022,
+Sec. 3.1. Its perceptual and adversarial losses need further networks; here the absolute difference
+of Fourier coefficients preserves fine detail instead.
 """
 
 from __future__ import annotations
@@ -32,15 +33,15 @@ AUTOENCODER = "autoencoder"
 """The registered name of the network."""
 
 FFT_WEIGHT = 0.05
-"""Weight of the difference of Fourier coefficients."""
+"""The loss weight of the difference between Fourier coefficients."""
 
 DIVERGENCE_WEIGHT = 1e-6
-"""Weight of the divergence of the latents from a standard normal distribution."""
+"""The loss weight of the latents' divergence from a standard normal distribution."""
 
 
 @dataclass(frozen=True)
 class Decoded:
-    """The middle frame of a validation clip after encoding and decoding, with its PSNR on Y in dB."""
+    """A validation clip's middle frame before and after the autoencoder, with PSNR on Y in dB."""
 
     clip: str
     psnr: float
@@ -57,13 +58,15 @@ class AutoencodingTask:
         hr: store with clips in the splits `train` and either `validation` or `test`.
 
     Raises:
-        VSRError: the clips do not fit the schedule, or `crop` is not a multiple of the latents' pixel size.
+        VSRError: the clips do not fit the schedule, or `crop` is not a multiple of the latents'
+            pixel size.
     """
 
     def __init__(self, network: Autoencoder, schedule: Schedule, hr: Store) -> None:
         if schedule.crop % network.reduction:
             raise VSRError(
-                f"`crop` is {schedule.crop} and a latent covers {network.reduction} pixels: set `crop` to a multiple of that."
+                f"`crop` is {schedule.crop} and a latent covers {network.reduction} pixels: set "
+                "`crop` to a multiple of that."
             )
         self.network, self._hr = network, hr
         self.learners = [Learner("autoencoder", network, schedule)]
@@ -85,12 +88,12 @@ class AutoencodingTask:
 
     def loss(self, learner: str, batch: Batch) -> dict[str, Tensor]:
         truth = batch["hr"]
-        found = self.network.train_on(truth)
-        frames = found["frames"].float()
+        outputs = self.network.train_on(truth)
+        frames = outputs["frames"].float()
         return {
             "l1": F.l1_loss(frames, truth),
             "fft": FFT_WEIGHT * fft(frames, truth),
-            "divergence": DIVERGENCE_WEIGHT * found["divergence"].float(),
+            "divergence": DIVERGENCE_WEIGHT * outputs["divergence"].float(),
         }
 
     def validate(self, network: nn.Module, view: Clip, device: torch.device) -> Decoded:
@@ -103,17 +106,17 @@ class AutoencodingTask:
         return Decoded(view.name, validation.luma_psnr([decoded], [truth]), truth, decoded)
 
     def summary(self, found: list[Decoded], step: int) -> tuple[Metrics, Images]:
-        """`psnr`, the mean over clips, and the frames of the first clips."""
-        images = {f"{one.clip}/decoded": one.decoded for one in found[: validation.SHOWN]}
+        """Return `psnr`, the mean over clips, and the decoded frames of the first clips to log."""
+        images = {f"{result.clip}/decoded": result.decoded for result in found[: validation.SHOWN]}
         if not step:
-            images |= {f"{one.clip}/truth": one.truth for one in found[: validation.SHOWN]}
-        return {"psnr": float(np.mean([one.psnr for one in found]))}, images
+            images |= {f"{result.clip}/truth": result.truth for result in found[: validation.SHOWN]}
+        return {"psnr": float(np.mean([result.psnr for result in found]))}, images
 
 
 def autoencoding_task(
     options: Mapping[str, object], schedule: Schedule, hr: Path
 ) -> AutoencodingTask:
-    """Build the task from params.yaml. The schedule's seed determines the initial weights.
+    """Build the autoencoder's training task; the schedule's seed sets the initial weights.
 
     Raises:
         VSRError: as `AutoencodingTask`, or diffusers is not installed.

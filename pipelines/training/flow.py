@@ -1,7 +1,8 @@
 """Pretrains a flow network on exact flow.
 
-Flow networks inside VSR methods start from weights trained on rendered scenes (SPyNet: Ranjan and Black, CVPR 2017, on Flying Chairs and
-Sintel). Here the scenes are those of a corpus with exact flow.
+Flow networks inside VSR methods start from weights trained on rendered scenes (SPyNet: Ranjan and
+Black, CVPR 2017, on Flying Chairs and Sintel). Here the scenes are those of a corpus with exact
+flow.
 """
 
 from __future__ import annotations
@@ -37,11 +38,13 @@ from pipelines.training.loop import mean_over_ranks
 from pipelines.training.losses import endpoint_error
 
 HIDDEN_WEIGHT = 0.1
-"""Weight of pixels that are occluded in the other frame. They cannot be matched, but the network should learn to continue the motion around
-them."""
+"""The loss weight of pixels that are occluded in the other frame.
+
+They cannot be matched, but the network should learn to continue the motion around them.
+"""
 
 _VALIDATION_PAIRS = 3
-"""Pairs of frames per clip."""
+"""The number of frame pairs that are validated per clip."""
 
 
 class FlowTask:
@@ -59,21 +62,25 @@ class FlowTask:
     def __init__(self, network: nn.Module, schedule: Schedule, hr: Store, truth: Store) -> None:
         if schedule.clip_length != 2:
             raise VSRError(
-                f"flow is between 2 frames: set `clip_length` to 2 instead of {schedule.clip_length}."
+                "flow is between 2 frames: set `clip_length` to 2 instead of "
+                f"{schedule.clip_length}."
             )
         self.network = network
         self.learners = [Learner("flow", network, schedule)]
         self.frozen: dict[str, str] = {}
         self._crops = FlowCrops(hr, truth, split="train", crop=schedule.crop, seed=schedule.seed)
         self._hr, self._truth, self._samples = hr, truth, schedule.batch
-        self._mean_weight = lru_cache(maxsize=8)(
-            self._mean_weight_of
-        )  # the same for all micro-batches of a step
+        # Cached, because it is the same for all micro-batches of a step.
+        self._mean_weight = lru_cache(maxsize=8)(self._mean_weight_of)
         self.notes = self._crops.clip_set.notes
         self.views = flow_clips(hr, truth, "validation")
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
-        """The samples of `FlowCrops`. A part of the global batch also has `mean_weight`, that of all pixels of the whole."""
+        """Return the samples `indices` of a step, from `FlowCrops`.
+
+        If they are only a part of the global batch, `mean_weight` is added: the mean loss weight of
+        all pixels in the global batch.
+        """
         indices = list(indices)
         batch = self._crops.batch(step, indices)
         if len(indices) < self._samples:
@@ -86,14 +93,20 @@ class FlowTask:
     def loss(self, learner: str, batch: Batch) -> dict[str, Tensor]:
         ref, supp, flow, visible = (batch[name] for name in ("ref", "supp", "flow", "visible"))
         weight = _weights(visible)
-        # The parts of a batch differ in weight. This factor makes the mean over them the weighted mean over the global batch.
-        own = weight.mean()
-        factor = own / (batch["mean_weight"] if "mean_weight" in batch else mean_over_ranks(own))
+        # The parts of a batch differ in weight. This factor makes the mean over them the weighted
+        # mean over the global batch.
+        part_weight = weight.mean()
+        factor = part_weight / (
+            batch["mean_weight"] if "mean_weight" in batch else mean_over_ranks(part_weight)
+        )
         return {"epe": endpoint_error(self.network(ref, supp).float(), flow, weight) * factor}
 
     def validate(self, network: nn.Module, view: Clip, device: torch.device) -> Metrics:
-        """`epe`, the mean endpoint error of visible pixels over some pairs of frames, in pixels of frames reduced by `FLOW_SCALE`, and
-        `epe_zero`, that of zero flow."""
+        """Return a clip's endpoint error, `epe`, and that of zero flow, `epe_zero`.
+
+        Both are means over the visible pixels of a few frame pairs, in pixels of frames downscaled
+        by `FLOW_SCALE`.
+        """
         firsts = np.linspace(0, view.frames - 2, min(_VALIDATION_PAIRS, view.frames - 1)).astype(
             int
         )
@@ -111,8 +124,8 @@ class FlowTask:
         }
 
     def summary(self, found: list[Metrics], step: int) -> tuple[Metrics, Images]:
-        """The means over clips."""
-        return {name: float(np.mean([each[name] for each in found])) for name in found[0]}, {}
+        """Return the mean of each metric over the clips, and no images."""
+        return {name: float(np.mean([metrics[name] for metrics in found])) for name in found[0]}, {}
 
     def _reduced_pair(self, clip: str, first: int, forward: bool) -> list[Tensor]:
         pair = flow_pair(self._hr, self._truth, clip, first, forward)
@@ -121,14 +134,14 @@ class FlowTask:
 
 
 def _weights(visible: Tensor) -> Tensor:
-    """The weight of every pixel in the loss."""
+    """Return each pixel's loss weight: 1 if it is visible, `HIDDEN_WEIGHT` if it is occluded."""
     return HIDDEN_WEIGHT + (1 - HIDDEN_WEIGHT) * visible
 
 
 def flow_task(
     network: str, options: Mapping[str, object], schedule: Schedule, hr: Path, truth: Path
 ) -> FlowTask:
-    """Build the task from params.yaml. The schedule's seed determines the initial weights.
+    """Build a flow network's training task; the schedule's seed sets the initial weights.
 
     Raises:
         VSRError: as `FlowTask`, or `network` is not a flow network.

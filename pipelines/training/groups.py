@@ -10,11 +10,14 @@ from pipelines.training.learners import Group
 
 
 def groups(network: nn.Module, training: Training) -> list[Group]:
-    """The parameters of a network in the groups of its recipe (`pipelines.params.Training.groups`). A parameter belongs to the group with the
-    longest matching prefix, or to a default group. Those that the network itself created without a gradient are in none.
+    """Sort a network's parameters into the recipe's groups (`pipelines.params.Training.groups`).
+
+    A parameter belongs to the group with the longest matching prefix, or else to a default group.
+    Parameters that the network created without `requires_grad` are in no group.
 
     Raises:
-        VSRError: a prefix matches no parameter or occurs twice, or all parameters are frozen at the first step.
+        VSRError: a prefix matches no parameter or occurs twice, or all parameters are frozen at the
+            first step.
     """
     members: dict[str | None, list[nn.Parameter]] = {
         None: [],
@@ -24,37 +27,39 @@ def groups(network: nn.Module, training: Training) -> list[Group]:
         prefixes = [group.prefix for group in training.groups]
         twice = next(prefix for prefix in prefixes if prefixes.count(prefix) > 1)
         raise VSRError(f"`groups` has the prefix {twice!r} twice: remove one of them.")
-    learning = {
+    trainable = {
         name: parameter for name, parameter in network.named_parameters() if parameter.requires_grad
     }
     for group in training.groups:
-        if not any(name.startswith(group.prefix) for name in learning):
+        if not any(name.startswith(group.prefix) for name in trainable):
             raise unknown(
-                "prefix of parameters", group.prefix, {_top_level(name) for name in learning}
+                "prefix of parameters", group.prefix, {_top_level(name) for name in trainable}
             )
-    for name, parameter in learning.items():
+    for name, parameter in trainable.items():
         matching = [group.prefix for group in training.groups if name.startswith(group.prefix)]
         members[max(matching, key=len, default=None)].append(parameter)
-    found = [Group(members[None])]
+    parameter_groups = [Group(members[None])]
     for group in training.groups:
-        # A group with a rate of 0 is frozen for good, which saves the time and memory of its gradients.
-        found.append(
+        # A group with a learning rate of 0 stays frozen throughout, which saves the time and memory
+        # of its gradients.
+        parameter_groups.append(
             Group(
                 members[group.prefix],
                 group.rate,
                 group.frozen if group.rate else training.iterations,
             )
         )
-    found = [group for group in found if group.parameters]
-    frozen = min(group.frozen for group in found)
+    parameter_groups = [group for group in parameter_groups if group.parameters]
+    frozen = min(group.frozen for group in parameter_groups)
     if frozen:
         raise VSRError(
-            f"all parameters are frozen for the first {frozen} steps: set `frozen` to 0 in one of the `groups`."
+            f"all parameters are frozen for the first {frozen} steps: set `frozen` to 0 in one of "
+            "the `groups`."
         )
-    return found
+    return parameter_groups
 
 
 def _top_level(name: str) -> str:
-    """The prefix of all parameters in the same top-level module."""
+    """Return the prefix of a parameter name's top-level module, including the dot."""
     module, dot, _ = name.partition(".")
     return module + dot

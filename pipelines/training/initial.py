@@ -44,16 +44,16 @@ def initialise_near_base(network: Network) -> None:
     last = network.last_layer
     if not isinstance(last, nn.Conv2d | nn.Conv3d | nn.Linear):
         raise VSRError(
-            f"`initial: near_base` needs the last convolution or linear layer of {network.name} as its attribute `last`: add that to its class, "
-            "or set `initial` to default."
+            f"`initial: near_base` needs the last convolution or linear layer of {network.name} as "
+            "its attribute `last`: add that to its class, or set `initial` to default."
         )
     blocks = [block for block in network.modules() if isinstance(block, OwnInitialisation)]
-    kept = {id(layer) for block in blocks if block.keeps_layers for layer in block.modules()}
+    skipped = {id(layer) for block in blocks if block.keeps_layers for layer in block.modules()}
     for layer in network.modules():
         if (
             isinstance(layer, nn.Conv2d | nn.Conv3d)
             and layer is not last
-            and id(layer) not in kept
+            and id(layer) not in skipped
             and _learns(layer)
         ):
             _he(layer, LEAK)

@@ -22,7 +22,10 @@ from pipelines.training.schedules import rate
 
 @dataclass(frozen=True)
 class Group:
-    """Parameters with `factor` times the learning rate. They are frozen for the first `frozen` steps."""
+    """A group of parameters that is trained at `factor` times the learning rate.
+
+    It is frozen for the first `frozen` steps.
+    """
 
     parameters: list[nn.Parameter]
     factor: float = 1.0
@@ -34,13 +37,14 @@ def _total(terms: dict[str, Tensor]) -> Tensor:
 
 
 class Learner:
-    """One network of a training.
+    """One network in a training, with its optimiser and the moving average of its weights.
 
     Args:
         name: its name in states and curves.
         network: the network to train.
         learning: optimiser, learning rate, gradient clipping and moving average.
-        groups: its parameters, each in one group; by default all in one. Parameters in no group are never updated.
+        groups: its parameters, each in one group; by default all in one. Parameters in no group are
+            never updated.
     """
 
     def __init__(
@@ -57,7 +61,8 @@ class Learner:
         """Create the optimiser and the moving average, with the network on `device`.
 
         Args:
-            sharded: each rank keeps the optimiser's state of a part of the parameters (Rajbhandari et al., "ZeRO", SC 2020, stage 1).
+            sharded: each rank keeps the optimiser's state of a part of the parameters (Rajbhandari
+                et al., "ZeRO", SC 2020, stage 1).
         """
         self.network.to(device)
         if device.type == "cpu":
@@ -65,19 +70,19 @@ class Learner:
             use_native(self.network)
         self._optimiser: Any
         optimiser = self.learning.optimiser
-        kind = {"adam": torch.optim.Adam, "adamw": torch.optim.AdamW, "muon": Muon}[optimiser.kind]
-        how: dict[str, Any] = {"betas": optimiser.betas, "weight_decay": optimiser.decay}
-        if kind is not Muon:
-            how["fused"] = True
+        optimiser_type = {"adam": torch.optim.Adam, "adamw": torch.optim.AdamW, "muon": Muon}[
+            optimiser.kind
+        ]
+        options: dict[str, Any] = {"betas": optimiser.betas, "weight_decay": optimiser.decay}
+        if optimiser_type is not Muon:
+            options["fused"] = True
         groups = [{"params": group.parameters} for group in self.groups]
         if sharded:
-            from torch.distributed.optim import (
-                ZeroRedundancyOptimizer,  # imported here because it takes a second
-            )
+            from torch.distributed.optim import ZeroRedundancyOptimizer  # takes a second
 
-            self._optimiser = ZeroRedundancyOptimizer(groups, kind, **how)
+            self._optimiser = ZeroRedundancyOptimizer(groups, optimiser_type, **options)
         else:
-            self._optimiser = kind(groups, **how)
+            self._optimiser = optimiser_type(groups, **options)
         self._sharded = sharded
         self._scaler = torch.amp.GradScaler(device.type, enabled=schedule.precision == "float16")
         self._average = (
@@ -88,15 +93,15 @@ class Learner:
 
     @property
     def final(self) -> nn.Module:
-        """The network to validate and save: the moving average if there is one, else the network itself."""
+        """The network to validate and save: the moving average, if any, else the network itself."""
         return self.network if self._average is None else self._average
 
     def unfreezes(self, step: int) -> bool:
-        """Whether a group of parameters is updated from this step on."""
+        """Return whether a group of parameters starts being trained at this step."""
         return any(group.frozen == step for group in self.groups)
 
     def enable_gradients(self, step: int) -> None:
-        """Prepare the update of a step: training mode, and gradients for the parameters that are not frozen."""
+        """Set training mode, and enable gradients for the parameters not frozen at `step`."""
         for group in self.groups:
             for parameter in group.parameters:
                 parameter.requires_grad_(step >= group.frozen)
@@ -107,18 +112,25 @@ class Learner:
         self.network.requires_grad_(False)
 
     def accumulate(self, terms: dict[str, Tensor], weight: float) -> None:
-        """Add the gradient of the sum of a micro-batch's loss terms, times `weight`, to that of the next `update`."""
+        """Backpropagate one micro-batch, adding to the gradients of the next `update`.
+
+        The loss is the sum of `terms`, times `weight`.
+        """
         if not self._accumulated:
             self._optimiser.zero_grad()
         self._scaler.scale(_total(terms) * weight).backward()
         self._accumulated.append((weight, {name: term.detach() for name, term in terms.items()}))
 
     def update(self, terms: dict[str, Tensor], step: int, weight: float = 1.0) -> Metrics:
-        """Take one optimiser step on the sum of the loss terms, times `weight`, and on what was accumulated since the last one.
+        """Backpropagate a step's last micro-batch, then take one optimiser step.
+
+        The loss is the sum of `terms`, times `weight`. Its gradient is added to those accumulated
+        since the previous update.
 
         Returns:
-            The `loss` and its terms if there are several, as weighted means over the micro-batches, the learning `rate` and the norm of the
-            `gradient`. For networks with deformable convolutions of unbounded offsets also `offset`, the largest mean offset of one of them
+            The `loss` and its terms if there are several, as weighted means over the micro-batches,
+            the learning `rate` and the norm of the `gradient`. For networks with deformable
+            convolutions of unbounded offsets also `offset`, the largest mean offset of one of them
             in pixels.
 
         Raises:
@@ -126,9 +138,9 @@ class Learner:
         """
         self.accumulate(terms, weight)
         parts, self._accumulated = self._accumulated, []
-        whole = sum(share for share, _ in parts)
+        total_weight = sum(share for share, _ in parts)
         terms = {
-            name: torch.stack([part[name] * (share / whole) for share, part in parts]).sum()
+            name: torch.stack([part[name] * (share / total_weight) for share, part in parts]).sum()
             for name in terms
         }
         loss = _total(terms)
@@ -153,9 +165,10 @@ class Learner:
         return metrics | ({"offset": torch.stack(offsets).max().item()} if offsets else {})
 
     def state(self) -> dict[str, Any]:
-        """The state dicts of `network`, `average`, `optimiser` and `scaler`; None for those not in use.
+        """Return the state dicts `network`, `average`, `optimiser` and `scaler`; None if unused.
 
-        All ranks must call it at the same step. If the optimiser is sharded, only rank 0 gets its state.
+        All ranks must call it at the same step. If the optimiser is sharded, only rank 0 gets its
+        state.
         """
         if self._sharded:
             self._optimiser.consolidate_state_dict()
@@ -168,18 +181,19 @@ class Learner:
         }
 
     def restore(self, state: dict[str, Any]) -> None:
-        """Load a state.
+        """Load the network, optimiser, moving average and scaler from a saved `state`.
 
         Raises:
-            VSRError: it belongs to another network or recipe.
+            VSRError: the state belongs to another network or recipe.
         """
-        for key, expected, found in (
+        for key, expected, stored in (
             ("ema", self._average is not None, state["average"] is not None),
             ("precision", self._scaler.is_enabled(), state["scaler"] is not None),
         ):
-            if expected != found:
+            if expected != stored:
                 raise VSRError(
-                    f"the training state and the recipe disagree on `{key}`: remove the state to start over."
+                    f"the training state and the recipe disagree on `{key}`: remove the state to "
+                    "start over."
                 )
         try:
             self.network.load_state_dict(state["network"])
@@ -195,15 +209,19 @@ class Learner:
         if self._scaler.is_enabled():
             self._scaler.load_state_dict(state["scaler"])
         if self._sharded:
-            # ZeRO loads the counts of steps onto the CPU, but fused Adam reads them on the device (pytorch/pytorch#124133). It also keeps
-            # a second copy of the moments on the device, which no step uses.
-            for parameter, own in self._optimiser.optim.state.items():
-                own["step"] = own["step"].to(parameter.device)
+            # ZeRO loads the step counts onto the CPU, but fused Adam reads them on the device
+            # (pytorch/pytorch#124133). It also keeps a second copy of the moments on the device,
+            # which no step uses.
+            for parameter, parameter_state in self._optimiser.optim.state.items():
+                parameter_state["step"] = parameter_state["step"].to(parameter.device)
             self._optimiser.state.clear()
 
     def _laid_out(self, moments: dict[int, dict[str, Tensor]]) -> dict[int, dict[str, Tensor]]:
-        """The optimiser's state of every parameter in the memory layout of that parameter, which the fused optimiser takes for granted. A state
-        from a GPU has another layout than one from a CPU."""
+        """Copy each parameter's optimiser state into the memory layout of that parameter.
+
+        The fused optimiser assumes that they match, and a state saved on a GPU has a different
+        layout from one saved on a CPU.
+        """
 
         def like(parameter: Tensor, value: Tensor) -> Tensor:
             return (
@@ -213,19 +231,21 @@ class Learner:
             )
 
         return {
-            index: {name: like(self._parameters[index], value) for name, value in own.items()}
-            for index, own in moments.items()
+            index: {name: like(self._parameters[index], value) for name, value in tensors.items()}
+            for index, tensors in moments.items()
         }
 
     def _check(self, loss: Tensor, norm: Tensor, step: int) -> None:
-        # The gradient norm is the same on every rank, so all ranks stop together. If only one rank has an infinite loss, Ray stops the
-        # others. The loss needs a check of its own: differences whose squares overflow give an infinite loss with a gradient of 0.
-        # With loss scaling an overflow is normal: the scaler skips the step and halves the scale.
+        # The gradient norm is the same on every rank, so all ranks stop together. If only one rank
+        # has an infinite loss, Ray stops the others. The loss needs a check of its own: differences
+        # whose squares overflow give an infinite loss with a gradient of 0. With loss scaling an
+        # overflow is normal: the scaler skips the step and halves the scale.
         if torch.isfinite(norm) and torch.isfinite(loss) or self._scaler.get_scale() > 1:
             return
         raise VSRError(
-            f"the loss is {loss.item():g} and its gradient {norm.item():g} at step {step} with the rate "
-            f"{rate(self.learning, self._iterations, step):g}: lower `rate` or set `clip_gradients`."
+            f"the loss is {loss.item():g} and its gradient {norm.item():g} at step {step} with the "
+            f"rate {rate(self.learning, self._iterations, step):g}: lower `rate` or set "
+            "`clip_gradients`."
         )
 
     @torch.no_grad()

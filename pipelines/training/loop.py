@@ -1,8 +1,9 @@
 """The training loop: plain PyTorch, in one process or as one rank of several.
 
-A `Task` says what is trained, a `Schedule` how long and how fast. The loop knows nothing of files, trackers or clusters: it passes
-metrics, images and states to callbacks. On a CPU, a run that resumes from a state ends with the same weights as an uninterrupted one.
-On a GPU no two runs do, because CUDA sums some gradients in no fixed order.
+A `Task` says what is trained, a `Schedule` how long and how fast. The loop knows nothing of files,
+trackers or clusters: it passes metrics, images and states to callbacks. On a CPU, a run that
+resumes from a state ends with the same weights as an uninterrupted one. On a GPU no two runs do,
+because CUDA sums some gradients in no fixed order.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ from pipelines.training.optimisation.selection import Selection
 from pipelines.training.state import State
 
 AUTOCAST: dict[Precision, torch.dtype] = {"bfloat16": torch.bfloat16, "float16": torch.float16}
-"""The types of the precisions that run under autocast."""
+"""The dtype of each precision that runs under autocast."""
 _VALIDATION_TIMEOUT = timedelta(days=7)
 """How long a rank waits for the others at the end of a validation."""
 
@@ -47,13 +48,15 @@ class Task(Protocol[View, Validated]):
 
     @property
     def learners(self) -> Sequence[Learner]:
-        """The networks to train. Every step updates them in this order. The first is the result of the training: it is validated
-        and its weights are saved."""
+        """The networks to train, in the order in which every step updates them.
+
+        The first is the result of the training: it is validated and its weights are saved.
+        """
         ...
 
     @property
     def frozen(self) -> Mapping[str, str]:
-        """The sha256 of every file of pretrained parameters that the training uses but does not change, by name."""
+        """The sha256 of each pretrained file that the training uses unchanged, by name."""
         ...
 
     @property
@@ -62,29 +65,39 @@ class Task(Protocol[View, Validated]):
         ...
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device) -> Batch:
-        """The samples `indices` of the global batch of `step`, stacked along the first axis, on `device`.
+        """Return the samples `indices` of the global batch of `step`, stacked, on `device`.
 
-        A sample may depend only on the seed, the step and its index, so that neither the number of workers nor an interruption
-        changes it. The loop prepares the batches of the next steps in other threads during the current one, on a stream of
-        their own; `prefetch.send` copies them without waiting.
+        A sample may depend only on the seed, the step and its index, so that neither the number of
+        workers nor an interruption changes it. The loop prepares the batches of the next steps in
+        other threads during the current one, on a stream of their own; `prefetch.send` copies them
+        without waiting.
         """
         ...
 
     def loss(self, learner: str, batch: Batch) -> dict[str, Tensor]:
-        """The loss terms of a learner by name, float32 scalars. Their mean over all parts of the global batch, weighted by the numbers
-        of samples, must be the loss of the whole.
+        """Return a learner's loss terms on a batch, by name, as float32 scalars.
 
-        The networks of the other learners have no gradients during the call. A learner may add tensors to the batch for the ones
-        after it: a generator leaves its restored frames for the discriminator.
+        Their mean over all parts of the global batch, weighted by the numbers of samples, must be
+        the loss of the whole batch.
+
+        The networks of the other learners have no gradients during the call. A learner may add
+        tensors to the batch for the ones after it: a generator leaves its restored frames for the
+        discriminator.
         """
         ...
 
     def validate(self, network: nn.Module, view: View, device: torch.device) -> Validated:
-        """Validate on one of `views` and return a picklable result. `network` is that of the first learner, or its moving average."""
+        """Validate on one of `views` and return a picklable result.
+
+        `network` is that of the first learner, or its moving average.
+        """
         ...
 
     def summary(self, found: list[Validated], step: int) -> tuple[Metrics, Images]:
-        """Metrics and images after `step` steps, from the results of `validate` in the order of `views`."""
+        """Combine the results of `validate` into the metrics and images to log at `step`.
+
+        `found` has one result per view, in the order of `views`.
+        """
         ...
 
 
@@ -104,38 +117,45 @@ def fit(
     on_checkpoint: Callable[[int, State], None] | None = None,
     checkpoint_at: float | None = None,
 ) -> State:
-    """Train the learners of `task` along `schedule`.
+    """Train the learners of `task` according to `schedule`.
 
-    A `Training` with `keep: best` or `patience` is validated even without `on_validate`, see `pipelines.training.optimisation.selection`.
+    A `Training` with `keep: best` or `patience` is validated even without `on_validate`, see
+    `pipelines.training.optimisation.selection`.
 
-    Each of the `world` ranks processes a share of the `schedule.batch` samples of a step. With `world` > 1 the default
-    process group must be initialised. Random numbers that networks draw in a step depend on the seed, the step, the rank and the
-    size of the micro-batches.
+    Each of the `world` ranks processes a share of the `schedule.batch` samples of a step. With
+    `world` > 1 the default process group must be initialised. Random numbers that networks draw in
+    a step depend on the seed, the step, the rank and the size of the micro-batches.
 
     Args:
-        sharded: the ranks share the states of the optimisers, which saves memory and changes no result.
-        microbatch: the most samples in one pass of the networks; by default the rank's whole share. The gradients of all passes are
-            summed, so it changes results only by rounding, unless a network draws random numbers or normalises over its batch.
+        sharded: the ranks share the states of the optimisers, which saves memory and changes no
+            result.
+        microbatch: the most samples in one pass of the networks; by default the rank's whole share.
+            The gradients of all passes are summed, so it changes results only by rounding, unless a
+            network draws random numbers or normalises over its batch.
         resume: the state of an earlier call with the same task and schedule.
-        on_log: called on every rank after each step with the metrics of `Learner.update`. Those of all but the first learner are
-            prefixed with its name and `/`. `waiting` is the share of the step's time, from 0 to 1, that the loop waited for its batch.
-            On a GPU, `gpu_memory` is the peak memory of the tensors of this rank, in GB.
-        on_validate: called on rank 0 before the first step and every `schedule.validate_every` steps. Pass it on all ranks or on
-            none, because they share the work.
-        on_checkpoint: called on every rank at the same steps as `on_validate`, except before the first. The state holds
-            references to live tensors: write it before returning.
-        checkpoint_at: a time in seconds since 1970, the same on all ranks. The first step that ends after it has a checkpoint too.
+        on_log: called on every rank after each step with the metrics of `Learner.update`. Those of
+            all but the first learner are prefixed with its name and `/`. `waiting` is the share of
+            the step's time, from 0 to 1, that the loop waited for its batch. On a GPU, `gpu_memory`
+            is the peak memory of the tensors of this rank, in GB.
+        on_validate: called on rank 0 before the first step and every `schedule.validate_every`
+            steps. Pass it on all ranks or on none, because they share the work.
+        on_checkpoint: called on every rank at the same steps as `on_validate`, except before the
+            first. The state holds references to live tensors: write it before returning.
+        checkpoint_at: a Unix time, the same on all ranks. The first step that ends after it has a
+            checkpoint too.
 
     Returns:
-        The final state, equal to that of the last checkpoint; see `pipelines.training.state`. With `sharded`, only that of rank 0 is
-        complete.
+        The final state, equal to that of the last checkpoint; see `pipelines.training.state`. With
+        `sharded`, only that of rank 0 is complete.
 
     Raises:
-        VSRError: there are more ranks than samples, the state belongs to another run, a loss or gradient is not finite, the device lacks
-            the precision, or this machine cannot compile a network.
+        VSRError: there are more ranks than samples, the state belongs to another run, a loss or
+            gradient is not finite, the device lacks the precision, or this machine cannot compile a
+            network.
         TooLarge: a micro-batch does not fit into the memory of the GPU.
     """
-    device, parts = torch.device(device), divide(schedule.batch, rank, world, microbatch)
+    device = torch.device(device)
+    parts = divide(schedule.batch, rank, world, microbatch)
     for learner in task.learners:
         learner.begin(schedule, device, sharded)
     recipe = schedule if isinstance(schedule, Training) and schedule.selects else None
@@ -151,7 +171,7 @@ def fit(
 
     def summary(step: int) -> tuple[Metrics, Images]:
         results = _validate(task, rank, world, device, validation_group)
-        # The other ranks need it only to take the same decisions.
+        # The other ranks need the summary only to select weights and stop as rank 0 does.
         return task.summary(results, step) if rank == 0 or recipe else ({}, {})
 
     def validate(step: int) -> None:
@@ -174,12 +194,8 @@ def fit(
             Feeder(lambda step, part: task.batch(step, part, device), steps, parts, device)
         )
         for step in steps:
-            _seed(
-                int(
-                    np.random.SeedSequence([schedule.seed % 2**64, step, rank]).generate_state(1)[0]
-                ),
-                device,
-            )
+            seeds = np.random.SeedSequence([schedule.seed % 2**64, step, rank])
+            _seed(int(seeds.generate_state(1)[0]), device)
             began = time.monotonic()
             metrics = updates.run(step, feeder.next_step())
             if on_log is not None:
@@ -207,8 +223,11 @@ def fit(
 
 
 class _Loss(nn.Module):
-    """The loss of a learner as a module. `DistributedDataParallel` wraps it instead of the network, because a loss may call the
-    network several times or with other parameters."""
+    """A learner's loss as a module, for `DistributedDataParallel` to wrap.
+
+    The network itself is not wrapped, because a loss may call it several times or with other
+    parameters.
+    """
 
     def __init__(self, task: Task, learner: Learner) -> None:
         super().__init__()
@@ -229,15 +248,18 @@ class _Updates:
     def __init__(
         self, task: Task, schedule: Schedule, device: torch.device, world: int, sizes: Sequence[int]
     ) -> None:
-        self._task, self._world, self._largest = task, world, max(sizes)
-        # Losses are means over a micro-batch, and DistributedDataParallel averages the gradients of the ranks.
+        self._task = task
+        self._world = world
+        self._largest = max(sizes)
+        # Losses are means over a micro-batch, and DistributedDataParallel averages the gradients of
+        # the ranks.
         self._weights = [size * world / schedule.batch for size in sizes]
         self._losses: dict[str, nn.Module] = {}
         dtype = AUTOCAST.get(schedule.precision)
         self._autocast = partial(torch.autocast, device.type, dtype, enabled=dtype is not None)
 
     def run(self, step: int, batches: Iterable[Batch]) -> Metrics:
-        """Update every learner once on the micro-batches of a step; returns the metrics that `fit` logs.
+        """Update every learner once on a step's micro-batches; return the metrics to log.
 
         Raises:
             TooLarge: the GPU ran out of memory.
@@ -245,7 +267,7 @@ class _Updates:
         learners = self._task.learners
         metrics: Metrics = {}
         try:
-            # Later learners need the micro-batches again, with what earlier ones have added to them.
+            # Later learners need the micro-batches again, with the tensors that earlier ones added.
             batches = list(batches) if len(learners) > 1 else batches
             for learner in learners:
                 prefix = "" if learner is learners[0] else f"{learner.name}/"
@@ -268,7 +290,8 @@ class _Updates:
         loss = self._losses[learner.name]
         *earlier, last = self._weights
         for weight in earlier:
-            # Ranks exchange gradients once, after their last micro-batch, so they may have different numbers of them.
+            # Ranks exchange gradients once, after their last micro-batch, so they may have
+            # different numbers of them.
             with (
                 loss.no_sync() if isinstance(loss, DistributedDataParallel) else nullcontext(),
                 self._same_buffers(),
@@ -282,19 +305,23 @@ class _Updates:
 
     @contextmanager
     def _same_buffers(self) -> Iterator[None]:
-        """Undo what the block does to buffers. A spectral norm refines its estimate in every pass, and each micro-batch has to see the
-        one that the whole batch would."""
-        before = [
+        """Restore the buffers of all networks after the block.
+
+        A spectral norm refines its estimate in every pass, and each micro-batch must see the same
+        estimate as the whole batch would.
+        """
+        saved = [
             (buffer, buffer.clone())
             for learner in self._task.learners
             for buffer in learner.network.buffers()
         ]
         yield
-        for buffer, value in before:
+        for buffer, value in saved:
             buffer.copy_(value)
 
     def _loss(self, learner: Learner) -> nn.Module:
-        # DistributedDataParallel exchanges the gradients of those parameters that require them when it is created.
+        # DistributedDataParallel exchanges the gradients of those parameters that require them when
+        # it is created.
         loss = _Loss(self._task, learner)
         return DistributedDataParallel(loss, broadcast_buffers=False) if self._world > 1 else loss
 
@@ -305,7 +332,7 @@ def _memory(device: torch.device) -> Metrics:
 
 
 def _has_passed(moment: float, group: distributed.ProcessGroup | None) -> bool:
-    """Whether a time has passed on the clock of any rank, so that all decide alike."""
+    """Return whether the Unix time `moment` has passed on any rank, so that all ranks agree."""
     passed = torch.tensor([int(time.time() >= moment)])
     if group is not None:
         distributed.all_reduce(passed, group=group)
@@ -313,7 +340,11 @@ def _has_passed(moment: float, group: distributed.ProcessGroup | None) -> bool:
 
 
 def _seed(seed: int, device: torch.device) -> None:
-    """`torch.manual_seed`, which formats a traceback for every kind of device that is not in use, in two milliseconds."""
+    """Seed the CPU's generator, and CUDA's if it is in use, faster than `torch.manual_seed`.
+
+    That function takes two milliseconds, because it formats a traceback for every kind of device
+    that is not in use.
+    """
     torch.default_generator.manual_seed(seed)
     if device.type == "cuda":
         torch.cuda.manual_seed_all(seed)
@@ -323,20 +354,21 @@ def _seed(seed: int, device: torch.device) -> None:
 def _validate(
     task: Task, rank: int, world: int, device: torch.device, group: distributed.ProcessGroup | None
 ) -> list[object]:
-    """The results of `validate` for all views, which the ranks share."""
+    """Validate on all views, divided among the ranks; return all results in the views' order."""
     network = task.learners[0].final
     network.eval()
-    found = [task.validate(network, view, device) for view in task.views[rank::world]]
+    results = [task.validate(network, view, device) for view in task.views[rank::world]]
     if group is None:
-        return found
-    # Ranks wait here for the slowest one. The group has its own timeout, so that all other collectives keep a short one.
-    of_ranks: list[Any] = [None] * world
-    distributed.all_gather_object(of_ranks, found, group=group)
-    return [of_ranks[index % world][index // world] for index in range(len(task.views))]
+        return results
+    # Ranks wait here for the slowest one. The group has its own timeout, so that all other
+    # collectives keep a short one.
+    results_by_rank: list[Any] = [None] * world
+    distributed.all_gather_object(results_by_rank, results, group=group)
+    return [results_by_rank[index % world][index // world] for index in range(len(task.views))]
 
 
 def mean_over_ranks(value: Tensor) -> Tensor:
-    """The mean of a scalar over all ranks, without a gradient."""
+    """Return the mean of a scalar over all ranks, without a gradient."""
     mean = value.detach().clone()
     if distributed.is_available() and distributed.is_initialized():
         distributed.all_reduce(mean)
@@ -353,21 +385,21 @@ def _state(task: Task, selection: Selection, step: int) -> State:
         "selection": selection.state(),
     }
     network = task.learners[0].network
-    if isinstance(network, Network) and hasattr(
-        network, "options"
-    ):  # those that `models.create` made
+    # Only networks made by `models.create` have `options`.
+    if isinstance(network, Network) and hasattr(network, "options"):
         state[checkpoints.METADATA] = checkpoints.identify(network)
     return state
 
 
 def _restore(task: Task, selection: Selection, state: State) -> int:
-    """Load a state into the learners; returns the number of steps done."""
+    """Load a saved state into the learners and the selection; return the number of steps done."""
     for name, sha256 in task.frozen.items():
-        before = state["frozen"].get(name)
-        if before is not None and before != sha256:
+        saved_sha256 = state["frozen"].get(name)
+        if saved_sha256 is not None and saved_sha256 != sha256:
             raise VSRError(
-                f"the file of {name} changed since the training began: its sha256 starts with {sha256[:12]} instead of {before[:12]}; "
-                "put the old file back, or remove the training state to start over."
+                f"the file of {name} changed since the training began: its sha256 starts with "
+                f"{sha256[:12]} instead of {saved_sha256[:12]}; put the old file back, or remove "
+                "the training state to start over."
             )
     names = {learner.name for learner in task.learners}
     if set(state["learners"]) != names or set(state["frozen"]) != set(task.frozen):

@@ -18,19 +18,23 @@ Form = Literal["vanilla", "lsgan", "hinge"]
 def charbonnier(
     restored: Tensor, truth: Tensor, reduction: Literal["mean", "sum"] = "mean", eps: float = 1e-12
 ) -> Tensor:
-    """Charbonnier loss: mean or sum of sqrt(difference² + eps), a smooth absolute difference. Both tensors have the same shape.
+    """Return the Charbonnier loss, the mean or sum of sqrt(difference² + eps).
 
-    Lai et al., "Deep Laplacian Pyramid Networks", CVPR 2017, with BasicVSR's eps (CVPR 2021, Sec. 4). EDVR uses the sum.
+    It is a smooth absolute difference between two tensors of the same shape.
+
+    Lai et al., "Deep Laplacian Pyramid Networks", CVPR 2017, with BasicVSR's eps
+    (CVPR 2021, Sec. 4). EDVR uses the sum.
     """
     distance = torch.sqrt((restored - truth).square() + eps)
     return distance.sum() if reduction == "sum" else distance.mean()
 
 
 def psnr(restored: Tensor, truth: Tensor, floor: float = 1.5 / 255) -> Tensor:
-    """Minus the mean PSNR in dB of a batch of clips (N, T, 3, H, W) or frames (N, 3, H, W).
+    """Return minus the mean PSNR in dB of clips (N, T, 3, H, W) or frames (N, 3, H, W).
 
-    Y, Cb and Cr have the weights 6, 1 and 1 (Ohm et al., "Comparison of the Coding Efficiency of Video Coding Standards", TCSVT 2012).
-    `floor` is a root mean squared error that is added to that of every sample, so that flat crops do not dominate the gradient.
+    Y, Cb and Cr have the weights 6, 1 and 1 (Ohm et al., "Comparison of the Coding Efficiency of
+    Video Coding Standards", TCSVT 2012). `floor` is a root mean squared error that is added to that
+    of every sample, so that flat crops do not dominate the gradient.
     """
     red, green, blue = (restored - truth).unbind(-3)
     luma = 0.299 * red + 0.587 * green + 0.114 * blue
@@ -40,7 +44,9 @@ def psnr(restored: Tensor, truth: Tensor, floor: float = 1.5 / 255) -> Tensor:
 
 
 def fft(restored: Tensor, truth: Tensor) -> Tensor:
-    """Mean absolute difference between the Fourier coefficients of frames (..., H, W), over their real and imaginary parts.
+    """Return the mean absolute difference between the Fourier coefficients of frames (..., H, W).
+
+    The mean is over the real and imaginary parts.
 
     Cho et al., "Rethinking Coarse-to-Fine Approach in Single Image Deblurring", ICCV 2021, Eq. 9.
     """
@@ -51,10 +57,12 @@ def fft(restored: Tensor, truth: Tensor) -> Tensor:
 
 
 def frame_difference(restored: Tensor, truth: Tensor, squared: bool = False) -> Tensor:
-    """Mean absolute, or mean squared, difference between the temporal differences of two clips (N, T, C, H, W), T at least 2.
+    """Return the L1 or, if `squared`, the MSE loss between two clips' frame-to-frame differences.
 
-    Yang et al., "Motion-Guided Latent Diffusion for Temporally Consistent Real-world Video Super-resolution", ECCV 2024, Sec. 3.4.
-    RDG (CVPR 2025) uses the squared form.
+    The clips are (N, T, C, H, W), with T at least 2.
+
+    Yang et al., "Motion-Guided Latent Diffusion for Temporally Consistent Real-world Video
+    Super-resolution", ECCV 2024, Sec. 3.4. RDG (CVPR 2025) uses the squared form.
     """
     return (F.mse_loss if squared else F.l1_loss)(restored.diff(dim=1), truth.diff(dim=1))
 
@@ -79,16 +87,19 @@ def endpoint_error(
 
 
 class Perceptual:
-    """Perceptual loss: the weighted sum over layers of the mean absolute difference between VGG features before activation, of frames
-    (..., 3, H, W).
+    """Perceptual loss: the L1 distance between VGG features, as a weighted sum over layers.
 
-    Johnson et al., "Perceptual Losses for Real-Time Style Transfer and Super-Resolution", ECCV 2016, Eq. 2, with the
-    absolute difference and the features before activation of Wang et al., "ESRGAN", ECCVW 2018, Sec. 3.3.
+    It takes frames (..., 3, H, W), and compares the features before activation.
+
+    Johnson et al., "Perceptual Losses for Real-Time Style Transfer and Super-Resolution", ECCV
+    2016, Eq. 2, with the absolute difference and the features before activation of Wang et al.,
+    "ESRGAN", ECCVW 2018, Sec. 3.3.
 
     Args:
         network: torchvision's `vgg16` or `vgg19`.
         file: its pretrained weights; None for a loss of tensors on the meta device.
-        layers: loss weights by layer name; `conv3_4` is the fourth convolution after the second pooling.
+        layers: loss weights by layer name; `conv3_4` is the fourth convolution after the second
+            pooling.
 
     Raises:
         VSRError: there is no such layer, or the file belongs to another network.
@@ -121,16 +132,16 @@ class Perceptual:
         ).sum()
 
     def _features(self, frames: Tensor) -> list[Tensor]:
-        """The features (N, C, h, w) of each chosen layer."""
+        """Return the VGG features (N, C, h, w) of the frames at each layer that the loss uses."""
         mean, deviation = self._mean.to(frames.device), self._deviation.to(frames.device)
         x = ((frames - mean) / deviation).flatten(0, -4)
-        found = {}
+        features = {}
         for index, layer in enumerate(self._layers.to(frames.device)):
             # VGG's own ReLU layers work in place and would overwrite the collected features.
             x = F.relu(x) if isinstance(layer, torch.nn.ReLU) else layer(x)
             if index in self._weights:
-                found[index] = x
-        return [found[index] for index in self._weights]
+                features[index] = x
+        return [features[index] for index in self._weights]
 
 
 def _load(features: torch.nn.Sequential, network: str, file: Path) -> None:
@@ -151,7 +162,7 @@ def _load(features: torch.nn.Sequential, network: str, file: Path) -> None:
 
 
 def convolutions(features: torch.nn.Sequential) -> dict[str, int]:
-    """The index of each convolution of a VGG by its name in the paper, `conv<block>_<number>`."""
+    """Map the name of each VGG convolution in the paper, `conv<block>_<number>`, to its index."""
     indices, block, number = {}, 1, 0
     for index, layer in enumerate(features):
         if isinstance(layer, torch.nn.MaxPool2d):
@@ -163,7 +174,9 @@ def convolutions(features: torch.nn.Sequential) -> dict[str, int]:
 
 
 def deceive(form: Form, restored: Tensor) -> Tensor:
-    """The adversarial loss of the generator: low if the discriminator takes restored frames for real ones. See `discriminate`.
+    """Return the generator's adversarial loss; see `discriminate` for the forms.
+
+    It is low if the discriminator takes restored frames for real ones.
 
     Args:
         form: `vanilla` is the non-saturating form of Goodfellow et al.
@@ -175,10 +188,11 @@ def deceive(form: Form, restored: Tensor) -> Tensor:
 
 
 def discriminate(form: Form, restored: Tensor, truth: Tensor) -> dict[str, Tensor]:
-    """The loss of the discriminator on real frames (`real`) and on restored ones (`restored`).
+    """Return the discriminator's losses on real frames (`real`) and restored ones (`restored`).
 
-    Goodfellow et al., "Generative Adversarial Nets", NeurIPS 2014, Eq. 1 (`vanilla`); Mao et al., "Least Squares Generative
-    Adversarial Networks", ICCV 2017, Eq. 9 with labels 0 and 1 (`lsgan`); Lim and Ye, "Geometric GAN", 2017 (`hinge`).
+    Goodfellow et al., "Generative Adversarial Nets", NeurIPS 2014, Eq. 1 (`vanilla`); Mao et al.,
+    "Least Squares Generative Adversarial Networks", ICCV 2017, Eq. 9 with labels 0 and 1 (`lsgan`);
+    Lim and Ye, "Geometric GAN", 2017 (`hinge`).
 
     Args:
         restored, truth: logits, of any shapes.

@@ -1,7 +1,8 @@
-"""Estimates the memory that a step of a recipe takes on a GPU, without data, weights or a GPU.
+"""Estimates the GPU memory of a training step, without data, weights or a GPU.
 
-The losses of the training run forwards and backwards on one sample without values, see `allocations`. That counts every tensor, in
-float32. It does not count CUDA itself, the workspaces of kernels, the gaps between tensors and the batches that wait; `RESERVE` is for these.
+The training's losses run forwards and backwards on one sample on the meta device, see
+`Allocations`. That counts every tensor, in float32. It does not count CUDA itself, the workspaces
+of kernels, the gaps between tensors or prefetched batches; `RESERVE` allows for these.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from pipelines.training.meta import MetaTransfer
 from pipelines.training.restoration import Restoration
 
 RESERVE = 3e9
-"""Bytes of a GPU that are left for what is not counted. It is an allowance, not a measurement."""
+"""Bytes of GPU memory set aside for overhead that is not counted; an allowance, not measured."""
 
 META = torch.device("meta")
 
@@ -42,7 +43,8 @@ class Memory:
     """The memory of a step, in bytes.
 
     Attributes:
-        networks: all weights, also frozen ones and those of losses, with their gradients, moving averages and Adam's moments.
+        networks: all weights, also frozen ones and those of losses, with their gradients, moving
+            averages and Adam's moments.
         sample: the peak of everything else, for one sample.
     """
 
@@ -50,12 +52,12 @@ class Memory:
     sample: int
 
     def samples(self, gigabytes: float) -> int:
-        """How many samples fit at a time into a GPU of this size."""
+        """Return how many samples fit at a time into a GPU with this much memory."""
         return max(0, math.floor((gigabytes * 1e9 - RESERVE - self.networks) / self.sample))
 
 
 def estimate(method: str, options: Mapping[str, object], training: Training) -> Memory:
-    """The memory of a step in which all groups of parameters learn, at the largest scale of the recipe.
+    """Estimate a training step's memory, with all groups unfrozen, at the recipe's largest scale.
 
     Args:
         method, options: for `models.create`.
@@ -82,7 +84,10 @@ def estimate(method: str, options: Mapping[str, object], training: Training) -> 
 
 
 def _step(task: Restoration) -> None:
-    """The passes of `loop.fit`. Their gradients stay, as they do from one micro-batch to the next."""
+    """Run the forward and backward passes of one `loop.fit` step, on one sample.
+
+    The gradients stay allocated, as they do from one micro-batch to the next.
+    """
     batch = task.batch(0, range(1), META)
     for learner in task.learners:
         for other in task.learners:
@@ -92,16 +97,19 @@ def _step(task: Restoration) -> None:
 
 
 def _optimiser_and_average(learner: Learner) -> int:
-    """Bytes of Adam's two moments and of the moving average."""
+    """Return the bytes of a learner's two Adam moments and of its moving average."""
     parameters = list(learner.network.parameters())
     averaged = [] if learner.learning.ema is None else [*parameters, *learner.network.buffers()]
-    return sum(2 * each.nbytes for each in parameters if each.grad is not None) + sum(
-        each.nbytes for each in averaged
+    return sum(2 * tensor.nbytes for tensor in parameters if tensor.grad is not None) + sum(
+        tensor.nbytes for tensor in averaged
     )
 
 
 def _keep_frozen_parts(network: Network) -> None:
-    """Let every frozen part be built once and stay, as on a GPU. On the meta device it would be built for every use."""
+    """Build each frozen part only once and keep it in memory, as happens on a GPU.
+
+    On the meta device it would otherwise be rebuilt for every use.
+    """
 
     def once(build: Callable[[Tensor], object]) -> Callable[[Tensor], object]:
         built: list[object] = []
@@ -115,14 +123,16 @@ def _keep_frozen_parts(network: Network) -> None:
 
     for part in network.frozen.values():
         part.module = once(part.module)  # type: ignore[assignment,method-assign]
-        if isinstance(
-            network, TwoStages
-        ):  # the steps of its decoder do without the denoiser, but a validation loads it
+        # Training the decoder does not need the denoiser, but validation loads it.
+        if isinstance(network, TwoStages):
             part.module(torch.empty(0, device=META))
 
 
 def _attention(plain: Callable[..., Tensor]) -> Callable[..., Tensor]:
-    """Attention as CUDA computes it in float32, which keeps no matrix of scores where the shapes allow that. The meta device would."""
+    """Wrap the attention function so that it allocates memory as CUDA does in float32.
+
+    Where the shapes allow it, CUDA's fused kernel keeps no matrix of scores; the meta device would.
+    """
 
     def attend(
         query: Tensor,
@@ -148,30 +158,32 @@ def _attention(plain: Callable[..., Tensor]) -> Callable[..., Tensor]:
 
 
 class _Shapes:
-    """A source of clips without values, in the largest shapes that a recipe draws; see `sources.Source`."""
+    """A `samplers.Source` of empty tensors, in the largest shapes that a recipe draws."""
 
     def __init__(self, network: Network, training: Training) -> None:
         self.views: list[View] = []
         self.time_scale = network.time_scale
         self.scale: float | None = network.scale
-        crop, frames = training.crop, training.clip_length * (1 + training.mirror)
+        crop = training.crop
+        frames = training.clip_length * (1 + training.mirror)
         if training.scales:
-            # Heads compute less where the sides of LR and HR have a common divisor, which they have at few drawn scales.
+            # Heads compute less if the LR and HR sides have a common divisor. Few drawn scales give
+            # one, so subtract a pixel.
             self.scale, side = None, round(crop * training.scales.high) - 1
         else:
             self.scale = (
                 scale_of(training.degradation)[0] if training.degradation else network.scale
             )
             side = math.ceil(crop * self.scale - 1e-9)
-        made = network.time_scale * (frames - 1) + 1
-        self._shapes = {"lr": (frames, 3, crop, crop), "hr": (made, 3, side, side)}
+        hr_frames = network.time_scale * (frames - 1) + 1
+        self._shapes = {"lr": (frames, 3, crop, crop), "hr": (hr_frames, 3, side, side)}
         self._shapes |= {
             name: (frames, kinds.get(name).channels, crop, crop) for name in network.priors
         }
         if training.sharpened:
             self._shapes[SHARPENED] = self._shapes["hr"]
         if training.degradation and self.time_scale > 1:
-            self._shapes["between"] = made, 3, crop, crop
+            self._shapes["between"] = hr_frames, 3, crop, crop
         if isinstance(network, TwoStages) and network.stage == "decoder":
             cells = -(-side // network.reduction)
             self._shapes[LATENTS] = frames, cast(int, network.latents), cells, cells
@@ -184,7 +196,7 @@ class _Shapes:
             }
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device) -> Batch:
-        """One sample."""
+        """Return a batch of one empty sample, whatever the step and indices."""
         sample = {name: torch.empty(shape, device=device) for name, shape in self._shapes.items()}
         if self._meta:
             return {f"0.{name}": value for name, value in sample.items()} | {
@@ -197,7 +209,7 @@ class _Shapes:
 
 
 class _Restoration(Restoration):
-    """The task on `_Shapes`, with perceptual losses that need no file."""
+    """A `Restoration` task on empty tensors, whose perceptual losses need no weights file."""
 
     def __init__(self, network: Network, training: Training) -> None:
         others = [loss for loss in training.losses if not isinstance(loss, params.Perceptual)]
@@ -217,4 +229,4 @@ class _Restoration(Restoration):
 
 
 class _MetaTransfer(_Restoration, MetaTransfer):
-    """`_Restoration` with an inner loop."""
+    """`_Restoration` with the inner loop of meta-learning."""

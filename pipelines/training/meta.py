@@ -1,7 +1,8 @@
 """Meta-transfer learning: trains weights that a few steps of gradient descent adapt to a clip.
 
-Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021, Sec. 3.1, Eqs. 3 to 9. The paper's text and
-equations contradict each other; this follows the equations, with one rate for both modules in the inner loop. As in Algorithm 1, the outer
+Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021,
+Sec. 3.1, Eqs. 3 to 9. The paper's text and equations contradict each other; this follows the
+equations, with one learning rate for both modules in the inner loop. As in Algorithm 1, the outer
 loop evaluates the adapted weights on the task that they were adapted to.
 """
 
@@ -26,10 +27,11 @@ Weights = dict[str, Tensor]
 
 
 class MetaTransfer(Restoration):
-    """Trains a network to be adapted: the losses are computed with weights that have first been adapted to the LR clip.
+    """Trains a network to adapt well: losses use weights that were first adapted to the LR clip.
 
     Args:
-        network, training, source: as `Restoration`, with `meta` in the recipe and a `MetaTasks` source.
+        network, training, source: as `Restoration`, with `meta` in the recipe and a `MetaTasks`
+            source.
 
     Raises:
         VSRError: as `Restoration`, or the LR clips have too few frames to adapt to.
@@ -40,8 +42,9 @@ class MetaTransfer(Restoration):
         needed = hr_frames_needed(training.degradation or [], network.min_frames)
         if training.clip_length < needed:
             raise VSRError(
-                f"meta-learning drops frames of the LR clips a second time, and the network needs at least {network.min_frames}: raise "
-                f"`clip_length` from {training.clip_length} to {needed}."
+                "meta-learning drops frames of the LR clips a second time, and the network needs "
+                f"at least {network.min_frames}: raise `clip_length` from {training.clip_length} "
+                f"to {needed}."
             )
 
     def loss(self, learner: str, batch: Batch) -> dict[str, Tensor]:
@@ -49,11 +52,14 @@ class MetaTransfer(Restoration):
         for key, value in batch.items():
             place, _, name = key.partition(".")
             tasks.setdefault(place, {})[name] = value[None]
-        found = [self._task_loss(task) for task in tasks.values()]
-        return {name: torch.stack([terms[name] for terms in found]).mean() for name in found[0]}
+        task_terms = [self._task_loss(task) for task in tasks.values()]
+        return {
+            name: torch.stack([terms[name] for terms in task_terms]).mean()
+            for name in task_terms[0]
+        }
 
     def _task_loss(self, task: Batch) -> dict[str, Tensor]:
-        """The loss terms of one task (1, ...) with the weights adapted to its LR clip."""
+        """Return the loss terms of one task (1, ...), using weights adapted to its LR clip."""
         learn = Learn(self.network)
         outputs = functional_call(learn, self.adapted(learn, task), (task["lr"],))
         return self.terms(
@@ -61,7 +67,7 @@ class MetaTransfer(Restoration):
         )
 
     def adapted(self, learn: Learn, task: Batch) -> Weights:
-        """The weights after the inner loop (Eqs. 5, 6)."""
+        """Run the inner loop of gradient descent on a task; return the new weights (Eqs. 5, 6)."""
         meta = self.training.meta
         assert meta is not None
         weights: Weights = {
@@ -92,10 +98,14 @@ class Learn(nn.Module):
 
 
 def inner_loss(outputs: dict[str, Tensor], task: Batch) -> Tensor:
-    """The loss of the inner loop (Eqs. 3, 4), where the network restores the LR clip from its own reduction: the mean absolute difference
-    of the restored frames from the LR clip, plus, if the network outputs the interpolated clip `between`, that of it from the reduction
-    before frames were dropped."""
-    first, count = int(task["inner_first"]), outputs[RESTORED].shape[1]
+    """Return the inner loop's loss, for restoring the LR clip from its degraded copy (Eqs. 3, 4).
+
+    It is the L1 distance between the restored frames and the LR clip. If the network also outputs
+    the interpolated clip `between`, the L1 distance between that and the downscaled clip before
+    frames were dropped is added.
+    """
+    first = int(task["inner_first"])
+    count = outputs[RESTORED].shape[1]
     targets = {RESTORED: task["lr"], "between": task["inner"]}
     losses = [
         F.l1_loss(outputs[name], clip[:, first : first + count])

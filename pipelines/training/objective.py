@@ -19,8 +19,11 @@ RESTORED = "restored"
 
 @dataclass(frozen=True)
 class Term:
-    """A weighted loss of the output `of` of `Network.learn`. If `loss` is None, the output itself is the loss. `summed` marks losses that
-    are a sum over the batch instead of a mean."""
+    """One weighted loss term, computed on the output named `of` of `Network.learn`.
+
+    If `loss` is None, the output itself is the loss. `summed` marks losses that are a sum over the
+    batch instead of a mean.
+    """
 
     name: str
     weight: float
@@ -29,7 +32,7 @@ class Term:
     summed: bool = False
 
     def value(self, outputs: dict[str, Tensor], truth: Tensor, middle: Tensor) -> Tensor:
-        """The weighted loss.
+        """Compute this term's weighted loss from the network's outputs and the ground truth.
 
         Args:
             outputs: of `Network.learn`, float32.
@@ -49,7 +52,7 @@ class Term:
 
 
 def reduced(truth: Tensor, like: Tensor) -> Tensor:
-    """Frames (..., H, W) reduced to the size of `like` by averaging areas."""
+    """Downscale ground-truth frames (..., H, W) to the size of `like` by area averaging."""
     if truth.shape[-2:] == like.shape[-2:]:
         return truth
     height, width = like.shape[-2:]
@@ -58,18 +61,19 @@ def reduced(truth: Tensor, like: Tensor) -> Tensor:
 
 
 def terms(chosen: Iterable[params.Loss], network: Network) -> list[Term]:
-    """The loss terms of a recipe, except the adversarial one, which needs a second learner.
+    """Build a recipe's loss terms, except the adversarial one, which needs a second learner.
 
     Raises:
         VSRError: a loss does not fit the network, or its pretrained parameters are missing.
     """
-    found: list[Term] = []
+    built: list[Term] = []
     for loss in chosen:
         if isinstance(loss, params.Adversarial):
             continue
         if isinstance(loss, params.FrameDifference) and network.window is not None:
             raise VSRError(
-                "frame_difference compares neighbouring frames and the network restores a single one: remove it from `losses`."
+                "frame_difference compares neighbouring frames and the network restores a single "
+                "one: remove it from `losses`."
             )
         of = loss.of or RESTORED
         name = (
@@ -79,18 +83,18 @@ def terms(chosen: Iterable[params.Loss], network: Network) -> list[Term]:
             if isinstance(loss, params.NetworkLoss)
             else f"{loss.kind}_{of}"
         )
-        if any(term.name == name for term in found):
+        if any(term.name == name for term in built):
             raise VSRError(f"`losses` has {name} twice: remove one of them.")
-        found.append(
+        built.append(
             Term(
                 name, loss.weight, of, _function(loss), getattr(loss, "reduction", "mean") == "sum"
             )
         )
-    return found
+    return built
 
 
 def backbones(chosen: Iterable[params.Loss]) -> dict[str, str]:
-    """The sha256 of the pretrained networks that compute perceptual losses, by the name of their weights.
+    """Return the sha256 of each pretrained network in the perceptual losses, by weights name.
 
     Raises:
         VSRError: a file is missing and cannot be downloaded.

@@ -16,7 +16,8 @@ def check(loaded: Params, name: str) -> None:
     """Check that the network of an experiment can be created, and that its recipe and prior fit.
 
     Raises:
-        VSRError: an option is invalid, the discriminator or the prior is not one that the network uses, or the weights of a loss are missing.
+        VSRError: an option is invalid, the discriminator or the prior is not one that the network
+            uses, or the weights of a loss are missing.
     """
     experiment = loaded.experiments[name]
     profile = loaded.methods[experiment.method][experiment.profile]
@@ -38,29 +39,35 @@ def check(loaded: Params, name: str) -> None:
 
 
 def _check_splits(loaded: Params, corpus: str, training: Training) -> None:
-    there = splits(loaded.corpora[corpus])
-    if "train" not in there:
+    available = splits(loaded.corpora[corpus])
+    if "train" not in available:
         raise VSRError(
-            f"the corpus {corpus} has no clips to train on: set its `split` to train, or choose another corpus."
+            f"the corpus {corpus} has no clips to train on: set its `split` to train, or choose "
+            "another corpus."
         )
-    if there == {"train"} and not training.selects:  # such a recipe holds out training clips
+    if available == {"train"} and not training.selects:  # such a recipe holds out training clips
         raise VSRError(
-            f"the corpus {corpus} has no clip to validate on: hold one out, as in `splits: {{NAME: validation}}`."
+            f"the corpus {corpus} has no clip to validate on: hold one out, as in "
+            "`splits: {NAME: validation}`."
         )
 
 
 def check_discriminator(network: Network, training: Training) -> None:
-    """Check that the recipe's discriminator is the one that the network's file imports. Only then does the stage depend on its code.
+    """Check that the recipe's discriminator is the one that the network declares.
+
+    The stage depends on the discriminator's code only if the network's file imports it.
 
     Raises:
-        VSRError: it is not.
+        VSRError: the network declares another discriminator, or none.
     """
     if training.adversarial is None:
         return
-    chosen, declared = training.adversarial.discriminator.network, network.discriminator
-    if declared is None or declared.name != chosen:
-        found = "none" if declared is None else repr(declared.name)
+    requested = training.adversarial.discriminator.network
+    declared = network.discriminator
+    if declared is None or declared.name != requested:
+        declared_name = "none" if declared is None else repr(declared.name)
         raise VSRError(
-            f"the recipe of {network.name} uses the discriminator {chosen!r}, but the network declares {found}: "
-            f"import {chosen} in models/{network.name}.py and set it as the network's `discriminator`."
+            f"the recipe of {network.name} uses the discriminator {requested!r}, but the network "
+            f"declares {declared_name}: import {requested} in models/{network.name}.py and set it "
+            "as the network's `discriminator`."
         )

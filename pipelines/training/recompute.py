@@ -1,4 +1,6 @@
-"""Activation checkpointing: saves memory by recomputing activations in the backward pass. Gradients stay the same.
+"""Activation checkpointing: saves memory by recomputing activations in the backward pass.
+
+The gradients stay the same.
 
 Source: Chen et al., "Training Deep Nets with Sublinear Memory Cost", arXiv:1604.06174.
 """
@@ -23,7 +25,10 @@ _KINDS = (SecondOrderDeformAlignment, PCDAlignment, Head)
 
 
 def recompute(network: nn.Module) -> None:
-    """Checkpoint the chains of residual blocks, the deformable alignments and the upsampling of a network, in place."""
+    """Enable activation checkpointing in a network, in place.
+
+    It covers chains of residual blocks, deformable alignments and the upsampling.
+    """
     if isinstance(network, Network):
         network.recomputes = True
     for module in _heavy(network):
@@ -33,7 +38,7 @@ def recompute(network: nn.Module) -> None:
 
 
 def _heavy(module: nn.Module) -> Iterator[nn.Module]:
-    """The outermost modules whose activations take the most memory."""
+    """Yield the outermost submodules of the kinds whose activations take the most memory."""
     chain = (
         isinstance(module, nn.Sequential)
         and len(module) > 0
@@ -46,7 +51,8 @@ def _heavy(module: nn.Module) -> Iterator[nn.Module]:
             yield from _heavy(child)
 
 
-# Used with `partial` instead of a closure, so that a deep copy of the network calls its own methods.
+# Used with `partial` instead of a closure, so that a deep copy of the network calls its own
+# methods.
 def _checkpointed(method: Callable[..., Any], *arguments: Any) -> Any:
     if not torch.is_grad_enabled():
         return method(*arguments)

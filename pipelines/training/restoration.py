@@ -1,4 +1,7 @@
-"""Supervised restoration: a network learns to turn LR clips into HR clips (BasicVSR, CVPR 2021, Sec. 4)."""
+"""Supervised restoration: trains a network to turn LR clips into HR clips.
+
+Source: BasicVSR, CVPR 2021, Sec. 4.
+"""
 
 from __future__ import annotations
 
@@ -34,11 +37,12 @@ DISCRIMINATOR = "discriminator"
 class Restoration:
     """Trains a network to restore clips, see `pipelines.training.loop.Task`.
 
-    An adversarial loss adds a discriminator as a second learner. As in BasicSR, each step updates the network first, then the
-    discriminator on the frames that the network has just restored.
+    An adversarial loss adds a discriminator as a second learner. As in BasicSR, each step updates
+    the network first, then the discriminator on the frames that the network has just restored.
 
     Args:
-        network: must have the scale of the clips or support any scale. The source provides the priors in `network.priors`.
+        network: must have the scale of the clips or support any scale. The source provides the
+            priors in `network.priors`.
         training: the recipe.
         source: the training and validation clips.
 
@@ -50,17 +54,17 @@ class Restoration:
         _check(network, training, source)
         self.network, self.training, self._source = network, training, source
         self.learners = [Learner("restorer", network, training, groups.groups(network, training))]
-        self.views, short = _long_enough(network, training, source.views)
-        self.notes = [*getattr(source, "notes", ()), *short]
+        self.views, short_clip_notes = _long_enough(network, training, source.views)
+        self.notes = [*getattr(source, "notes", ()), *short_clip_notes]
         parts = {name: source.sha256 for name, source in network.frozen_sources.items()}
         self.frozen = objective.backbones(training.losses) | parts
         self._terms = objective.terms(training.losses, network)
         self._adversarial = training.adversarial
         if self._adversarial:
-            chosen = self._adversarial.discriminator
+            settings = self._adversarial.discriminator
             torch.manual_seed(training.seed)
-            self._discriminator = networks.create(chosen.network, **chosen.options)
-            self.learners.append(Learner(DISCRIMINATOR, self._discriminator, chosen))
+            self._discriminator = networks.create(settings.network, **settings.options)
+            self.learners.append(Learner(DISCRIMINATOR, self._discriminator, settings))
         if training.recompute:
             recompute(network)
         if training.compile:
@@ -86,33 +90,39 @@ class Restoration:
             name: output.float()
             for name, output in self.network.learn(batch["lr"], **inputs).items()
         }
-        found = self.terms(outputs, batch, truth)
+        losses = self.terms(outputs, batch, truth)
         if self._adversarial:
             restored = outputs[RESTORED]
             batch[RESTORED] = restored.detach()
-            found["adversarial"] = self._adversarial.weight * deceive(
+            losses["adversarial"] = self._adversarial.weight * deceive(
                 self._adversarial.form, self._logits(restored)
             )
-        return found
+        return losses
 
     def terms(self, outputs: dict[str, Tensor], batch: Batch, truth: Tensor) -> dict[str, Tensor]:
-        """The loss terms of the outputs of `Network.learn`. The target of an output is the tensor of the same name in the batch if
-        there is one, else `truth`."""
+        """Compute the recipe's loss terms from the outputs of `Network.learn`.
+
+        An output's target is the tensor of the same name in the batch if there is one, else
+        `truth`.
+        """
         targets = {name: batch[name] for name in outputs if name in batch}
-        found = {
+        losses = {
             term.name: term.value(outputs, targets.get(term.of, truth), self._target(truth))
             for term in self._terms
         }
         for term in self._terms:
-            if term.summed:  # over the global batch, so the mean over its parts has to be scaled up
-                found[term.name] = found[term.name] * (self.training.batch / len(truth))
-        return found
+            # The sum is over the global batch, so scale up the mean over its parts.
+            if term.summed:
+                losses[term.name] = losses[term.name] * (self.training.batch / len(truth))
+        return losses
 
     def validate(
         self, network: nn.Module, view: View, device: torch.device
     ) -> tuple[float, validation.Compared]:
-        """The scale, and the comparison of restored frames with HR: all frames of the crop, or its middle frame if the network
-        restores windows."""
+        """Restore a view's centre crop; return its scale and the comparison with the HR frames.
+
+        All frames of the crop are compared, or only the middle one if the network restores windows.
+        """
         clip = self._source.middle(view, device)
         if self.network.window is not None:
             first = (len(clip["lr"]) - self.network.window) // 2
@@ -120,7 +130,8 @@ class Restoration:
                 name: frames[first : first + self.network.window] for name, frames in clip.items()
             }
         lr, hr = clip["lr"], clip["hr"]
-        # Frozen parts are loaded in the precision of the recipe. A second copy in float32 might not fit.
+        # Frozen parts are loaded in the precision of the recipe. A second copy in float32 might not
+        # fit.
         dtype = AUTOCAST.get(self.training.precision) if self.network.frozen else None
         with torch.autocast(device.type, dtype) if dtype else nullcontext():
             restored = self.restored(
@@ -140,10 +151,12 @@ class Restoration:
     def summary(
         self, found: list[tuple[float, validation.Compared]], step: int
     ) -> tuple[Metrics, Images]:
-        """`psnr`, the mean PSNR on Y over all clips, and `gain`, its difference from bicubic interpolation.
+        """Return the validation's metrics and images.
 
-        If the scale changes from step to step, both are means over the validated scales, and `psnr_x2`, … are the values at each
-        scale. Images are those of the largest scale.
+        `psnr` is the mean PSNR on Y over all clips, and `gain` its advantage over bicubic.
+
+        If the scale changes from step to step, both are means over the validated scales, and
+        `psnr_x2`, … are the values at each scale. Images are those of the largest scale.
         """
         by_scale: dict[float, list[validation.Compared]] = {}
         for scale, compared in found:
@@ -160,7 +173,7 @@ class Restoration:
     def restored(
         self, network: nn.Module, lr: Tensor, priors: Mapping[str, Tensor], **size: Any
     ) -> Tensor:
-        """Restore a clip (T, 3, h, w) the way the network is trained.
+        """Restore a clip (T, 3, h, w) as in training, mirrored in time if the recipe says so.
 
         Args:
             priors: (T, C, h, w) each, by name.
@@ -172,24 +185,24 @@ class Restoration:
         inputs = {"lr": lr[None], **{name: prior[None] for name, prior in priors.items()}}
         if self.training.mirror:
             inputs = mirrored(inputs)
-        found = network(inputs.pop("lr"), **inputs, **size)
+        output = network(inputs.pop("lr"), **inputs, **size)
         if self.network.window is not None:
-            return found
+            return output
         if not self.training.mirror:
-            return found[0]
-        made = self.network.output_frames(len(lr))
-        return (found[0][:made] + found[0][-made:].flip(0)) / 2
+            return output[0]
+        frames = self.network.output_frames(len(lr))
+        return (output[0][:frames] + output[0][-frames:].flip(0)) / 2
 
     def _target(self, clip: Tensor) -> Tensor:
-        """The frames of an HR clip (N, T, ...) that the network restores: all, or the middle one (N, ...) of a window."""
+        """Return the target frames of HR clips (N, T, ...): all, or a window's middle (N, ...)."""
         return clip if self.network.window is None else clip[:, clip.shape[1] // 2]
 
     def _size(self, hr: Tensor) -> dict[str, object]:
-        """The keyword `size` for networks that restore to any size."""
+        """Return the keyword argument `size` for an any-scale network; empty for other networks."""
         return {"size": tuple(hr.shape[-2:])} if self.network.any_scale else {}
 
     def _logits(self, frames: Tensor) -> Tensor:
-        """The discriminator's logits of frames (..., 3, H, W)."""
+        """Return the discriminator's logits for frames (..., 3, H, W)."""
         return self._discriminator(frames.flatten(0, -4)).float()
 
 
@@ -197,12 +210,13 @@ def _check(network: Network, training: Training, source: Source) -> None:
     """Check that the recipe and the clips fit the network.
 
     Raises:
-        VSRError: they do not.
+        VSRError: the clip length, mirroring, scale or frame rate does not fit.
     """
     length = training.clip_length
     if network.window is not None and length != network.window:
         raise VSRError(
-            f"the network takes windows of {network.window} frames: set `clip_length` to {network.window} instead of {length}."
+            f"the network takes windows of {network.window} frames: set `clip_length` to "
+            f"{network.window} instead of {length}."
         )
     if network.window is not None and training.mirror:
         raise VSRError(
@@ -210,46 +224,51 @@ def _check(network: Network, training: Training, source: Source) -> None:
         )
     if length * (2 if training.mirror else 1) < network.min_frames:
         raise VSRError(
-            f"the network needs at least {network.min_frames} frames: raise `clip_length` from {length}."
+            f"the network needs at least {network.min_frames} frames: raise `clip_length` from "
+            f"{length}."
         )
     if not network.any_scale and source.scale != network.scale:
-        found = (
+        clip_scale = (
             "a different scale in every step"
             if source.scale is None
             else f"the scale {source.scale:g}"
         )
         raise VSRError(
-            f"the network has the scale {network.scale:g} and the LR clips have {found}: train it on clips of its scale, or correct `scale` in "
-            "its class."
+            f"the network has the scale {network.scale:g} and the LR clips have {clip_scale}: "
+            "train it on clips of its scale, or correct `scale` in its class."
         )
     if network.time_scale > 1 and training.mirror:
         raise VSRError(
-            "the network interpolates frames, and a mirrored clip has none to interpolate where it turns back: set `mirror` to false."
+            "the network interpolates frames, and a mirrored clip has none to interpolate where it "
+            "turns back: set `mirror` to false."
         )
     if source.time_scale != network.time_scale:
         kept = "all frames" if source.time_scale == 1 else f"one of {source.time_scale} frames"
         if network.time_scale == 1:
             raise VSRError(
-                f"the LR clips keep {kept} and the network does not interpolate frames: train it on a degradation that keeps all frames."
+                f"the LR clips keep {kept} and the network does not interpolate frames: train it "
+                "on a degradation that keeps all frames."
             )
         raise VSRError(
-            f"the network multiplies the frame rate by {network.time_scale} and the LR clips keep {kept}: train it on a degradation with "
-            f"a temporal step of factor {network.time_scale}."
+            f"the network multiplies the frame rate by {network.time_scale} and the LR clips keep "
+            f"{kept}: train it on a degradation with a temporal step of factor "
+            f"{network.time_scale}."
         )
 
 
 def _long_enough(
     network: Network, training: Training, views: list[View]
 ) -> tuple[list[View], list[str]]:
-    """The views whose clips have enough frames for the network, and a note that names the others.
+    """Return the views with enough frames for the network, and a note that names the others.
 
     Raises:
-        VSRError: no clip has.
+        VSRError: `validate_on` has too few frames, or no validation clip is long enough.
     """
     needed = max(network.window or 1, -(-network.min_frames // (2 if training.mirror else 1)))
     if training.validated_frames < needed:
         raise VSRError(
-            f"the network needs at least {needed} frames: raise `frames` of `validate_on` from {training.validated_frames}."
+            f"the network needs at least {needed} frames: raise `frames` of `validate_on` from "
+            f"{training.validated_frames}."
         )
     faults = {
         view.clip.name: f"has {view.clip.frames} frames"

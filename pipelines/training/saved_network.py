@@ -1,4 +1,4 @@
-"""The output folder of a stage that makes a network: the weights and a record that describes them."""
+"""Reads and writes a saved network: a folder with its weights and a record that describes them."""
 
 from __future__ import annotations
 
@@ -23,11 +23,15 @@ if TYPE_CHECKING:  # importing torch takes seconds, and reading a record does no
 WEIGHTS = "model.safetensors"
 RECORD = "model.json"
 VERSION = 2
-"""Of the format of a record, which states it as `version`. In a join, each of the `parts` does."""
+"""The format version of a record, stored as `version`. In a join, each of the `parts` has it."""
 
 
 class PriorRecord(TypedDict):
-    """The prior that a network was trained with: its kind, its name in params.yaml, and the provenance of the model that computed it."""
+    """The prior that a network was trained with.
+
+    It has the prior's kind, its name in params.yaml, and the provenance of the model that computed
+    it.
+    """
 
     kind: str
     name: str
@@ -35,31 +39,34 @@ class PriorRecord(TypedDict):
 
 
 class Record(TypedDict, total=False):
-    """The model card of a network, as `model.json` holds it. `write` adds what the network itself tells, from `network` to `sha256`."""
+    """The model card of a network, as stored in `model.json`.
+
+    `write` fills in the fields from `network` to `version`.
+    """
 
     name: str
     method: str
     run_key: str
     notes: list[str]
     params: dict[str, Any]
-    """All that params.yaml and the recipes say of it, see `flat`."""
+    """The network's settings from params.yaml and the recipes, flattened by `flat`."""
     corpus: str | None
     degradation: str | None
     trained_on: str | None
     precision: str
     device: str | None
-    """Of the training, as is `precision`."""
+    """The device that the network was trained on. `precision` also refers to the training."""
     frozen: dict[str, str]
-    """The SHA-256 of pretrained networks in its losses, by name."""
+    """The SHA-256 of each pretrained network used in the training's losses, by name."""
     random: list[str]
     """The subnetworks that began with random weights."""
     prior: PriorRecord
     kept: Outcome
-    """The step whose weights were kept, if the validation chose it, stopped the training or collapsed."""
+    """How the training ended, if it selected its weights, stopped early or collapsed."""
     adaptation: dict[str, Any]
     """`params.Adaptation`, if the network adapts to every clip before restoring it."""
     prompt: str
-    """What the network was told that its training clips show."""
+    """The text prompt that the network was trained with."""
     latents: str
     """The pair whose latents are stored beside the network."""
     network: str
@@ -67,19 +74,26 @@ class Record(TypedDict, total=False):
     time_scale: int
     any_scale: bool
     priors: list[str]
-    """These four are those of `models.Network`, and decide which pairs it can be tested on."""
+    """These four fields copy `models.Network`, and decide which pairs it can be tested on."""
     pretrained: dict[str, dict[str, str | None]]
     """The location, SHA-256 and licence of each frozen part."""
     sha256: str
     version: int
     parts: list[Record]
-    """Of a join and of `scratch`, in place of most of the above: the records of their networks, each with its `file`."""
+    """The records of the networks in a join, each with its `file`; empty for `scratch`.
+
+    A record with `parts` lacks most of the fields above.
+    """
     file: str
 
 
 @dataclass(frozen=True)
 class Origin:
-    """A trained network to start from: its name, a short description, its weights, and its subnetworks with random initial weights."""
+    """A trained network that serves as an initial checkpoint.
+
+    It has a name, a short description (`note`), a file of `weights`, and the names of its
+    subnetworks that began with `random` weights.
+    """
 
     name: str
     note: str
@@ -97,7 +111,7 @@ def flat(tree: Mapping[str, object], prefix: str = "") -> dict[str, object]:
 
 
 def write(folder: Path, network: Network, record: Record) -> Record:
-    """Write a network and its record to a folder atomically; returns the completed record."""
+    """Write a network and its record to a folder atomically; return the completed record."""
     import models
 
     of_network: Record = {"network": network.name, "priors": list(network.priors)}
@@ -117,10 +131,10 @@ def write(folder: Path, network: Network, record: Record) -> Record:
 
 
 def read(folder: Path) -> Record:
-    """Read the record in a folder. One of version 1 is completed with the entries that it lacks.
+    """Read the record in a network's folder, filling in the fields that version 1 lacks.
 
     Raises:
-        VSRError: there is none, or it is of a newer format.
+        VSRError: the folder has no record, or its format is newer.
     """
     try:
         record = json.loads(files.local(folder / RECORD).read_text())
@@ -137,7 +151,8 @@ def _current(record: dict[str, Any], path: Path) -> dict[str, Any]:
         return {**record, "parts": [_current(part, path) for part in record["parts"]]}
     if "scale" in record or "network" not in record:
         return record
-    # Version 1. It had few networks, and their names tell the rest without the seconds that importing torch takes.
+    # Version 1 had few networks, so the missing fields follow from the name. That avoids importing
+    # torch, which takes seconds.
     network = record["network"]
     filled = {
         "scale": 1 if network == "spynet" else record["params"].get("options.scale", 4),
@@ -147,35 +162,34 @@ def _current(record: dict[str, Any], path: Path) -> dict[str, Any]:
     }
     if "masks_model" in record:
         model = record["masks_model"]
-        fixed = (
-            {"masks_per_point": 3} if "points_per_side" in model else {}
-        )  # SAM had no such option
+        # In version 1, SAM had no option `masks_per_point`.
+        fixed = {"masks_per_point": 3} if "points_per_side" in model else {}
         filled["prior"] = {"kind": "masks", "name": record["masks"], "model": {**model, **fixed}}
     return {**record, **filled}
 
 
 def has_weights(folder: Path) -> bool:
-    """Whether the method in a folder has any weights; bicubic interpolation has none."""
+    """Return whether the network in a folder has any weights; bicubic interpolation has none."""
     with safe_open(files.local(folder / WEIGHTS), framework="numpy") as stored:
         return bool(stored.keys())
 
 
 def adaptation(record: Record) -> params.Adaptation | None:
-    """How a network adapts to every clip before restoring it; None if it does not."""
-    found = record.get("adaptation")
-    return None if found is None else params.Adaptation.model_validate(found)
+    """Return a record's settings for adapting to each clip, or None if the network does not."""
+    settings = record.get("adaptation")
+    return None if settings is None else params.Adaptation.model_validate(settings)
 
 
 def origins(folder: Path) -> list[Origin]:
-    """The networks in a folder: one, the two of a join, or none for `scratch`.
+    """Return the initial checkpoints in a folder: one, two for a join, or none for `scratch`.
 
     Raises:
         VSRError: as `read`.
     """
     record = read(folder)
     alone: Record = {**record, "file": WEIGHTS}
-    found = record.get("parts", [alone])
+    parts = record.get("parts", [alone])
     return [
         Origin(part["name"], part["notes"][0], folder / part["file"], tuple(part.get("random", ())))
-        for part in found
+        for part in parts
     ]

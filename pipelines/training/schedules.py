@@ -1,4 +1,7 @@
-"""Learning rate schedules. Rates are functions of the step, so a resumed run needs no scheduler state."""
+"""Learning rate schedules.
+
+The learning rate is a function of the step, so a resumed run needs no scheduler state.
+"""
 
 from __future__ import annotations
 
@@ -8,15 +11,19 @@ from pipelines.params import Learning
 
 
 def rate(learning: Learning, iterations: int, step: int, factor: float = 1.0) -> float:
-    """The learning rate at a step of `iterations`, for parameters with `factor` times the recipe's rate.
+    """Return the learning rate at `step` of `iterations`, following a cosine schedule.
 
-    One cosine spans all steps, or one each of `learning.periods`. The first step of a period has its full weighted rate; in BasicSR's
-    `CosineAnnealingRestartLR` that is the second step. As in BasicSR, the weight applies to the difference from the final rate.
-    `learning.warmup` scales the first steps linearly.
+    `factor` multiplies the recipe's peak learning rate, for a group of parameters.
+
+    One cosine spans all steps, or one each of `learning.periods`. The first step of a period has
+    its full weighted rate; in BasicSR's `CosineAnnealingRestartLR` that is the second step. As in
+    BasicSR, the weight applies to the difference from the final rate. `learning.warmup` scales the
+    first steps linearly.
 
     Source: Loshchilov and Hutter, "SGDR", ICLR 2017, Eq. 5.
     """
-    highest, final = learning.rate * factor, learning.final_rate
+    highest = learning.rate * factor
+    final = learning.final_rate
     warm = min(1.0, (step + 1) / (learning.warmup or 1))
     begin = 0
     for period in learning.periods or ():
@@ -30,5 +37,5 @@ def rate(learning: Learning, iterations: int, step: int, factor: float = 1.0) ->
 
 
 def cosine(step: int, iterations: int, rate: float, final_rate: float) -> float:
-    """Half a cosine period, from `rate` at step 0 to `final_rate` at step `iterations`."""
+    """Evaluate a half cosine that falls from `rate` at step 0 to `final_rate` at `iterations`."""
     return final_rate + 0.5 * (rate - final_rate) * (1 + math.cos(math.pi * step / iterations))

@@ -15,16 +15,28 @@ from models.checkpoints import trained_weights
 from pipelines.support.errors import VSRError, check_version
 
 VERSION = 2
-"""Of the format of a state's file, which states it as `version`."""
+"""The format version of a state file, stored in it as `version`."""
 
 State = dict[str, Any]
-"""`step` (steps done), `frozen` (the sha256 of files of pretrained parameters that stay frozen, by name), `learners` (the state of each by
-name, see `Learner.state`) and, unless an earlier release wrote it, `selection` (see `Selection.state`) and `vsr` (the name and options of
-the first learner's network, by which `models.load` opens the file)."""
+"""Everything needed to resume a training.
+
+- `step`: the number of steps done.
+- `frozen`: the sha256 of each file of pretrained parameters that stay frozen, by name.
+- `learners`: the state of each learner by name, see `Learner.state`.
+- `selection`: see `Selection.state`.
+- `vsr`: the name and options of the first learner's network, with which `models.load` opens the
+  file.
+
+States written by earlier releases may lack the last two.
+"""
 
 
 def final_weights(state: State) -> dict[str, Tensor]:
-    """The result of a training: the weights that it chose to keep, else those of its first learner, averaged if it has a moving average."""
+    """Return the weights that a training ends with, from its final state.
+
+    These are the weights that it selected, if any. Otherwise they are the first learner's, using
+    its moving average if it has one.
+    """
     return trained_weights(state)
 
 
@@ -38,14 +50,14 @@ def save(state: State, path: Path) -> None:
 
 
 def packed(state: State) -> bytes:
-    """A state as bytes, for `put`."""
+    """Serialise a training state to bytes, which `put` can write to a file."""
     buffer = io.BytesIO()
     torch.save({**state, "version": VERSION}, buffer)
     return buffer.getvalue()
 
 
 def put(data: bytes, path: Path) -> None:
-    """Write a state that was packed elsewhere, as `save` does."""
+    """Write the bytes from `packed` to a state file atomically, keeping the previous state."""
     _write(path, lambda file: file.write(data))
 
 
@@ -57,22 +69,23 @@ def _write(path: Path, write: Callable[[BinaryIO], object]) -> None:
         if path.exists():
             os.replace(path, _previous(path))
         os.replace(partial, path)
-    except (
-        OSError,
-        RuntimeError,
-    ) as error:  # closing the file fails too, and torch raises that error instead
+    except (OSError, RuntimeError) as error:
+        # After a failed write, closing the file fails too, and torch raises that error instead.
         partial.unlink(missing_ok=True)
         cause = error if isinstance(error, OSError) else error.__context__
         if not isinstance(cause, OSError):
             raise
         raise VSRError(
-            f"the training state {path} cannot be written ({cause.strerror or cause}): make room on its disk and run again to resume from "
-            "the previous state."
+            f"the training state {path} cannot be written ({cause.strerror or cause}): make room "
+            "on its disk and run again to resume from the previous state."
         ) from error
 
 
 def newest(path: Path, say: Callable[[str], None]) -> State | None:
-    """The state to resume from: that of `path` or, if it cannot be read, the previous one, which is reported through `say`.
+    """Load the training state to resume from.
+
+    This is the state at `path` or, if that is missing or unreadable, the previous one. An
+    unreadable state is reported through `say`.
 
     Returns:
         None if there is no state.
@@ -89,9 +102,8 @@ def newest(path: Path, say: Callable[[str], None]) -> State | None:
         if not previous.is_file():
             raise
         state = load(previous)
-        say(
-            f"resuming from the previous state, of step {state['step']}: {str(error).partition(': remove')[0]}"
-        )
+        reason = str(error).partition(": remove")[0]
+        say(f"resuming from the previous state, of step {state['step']}: {reason}")
         return state
     return _current(stored, path)
 
@@ -110,7 +122,7 @@ def load(path: Path) -> State:
 
 
 def _current(stored: dict[str, Any], path: Path) -> State:
-    """The content of a file of any version as a `State`."""
+    """Convert the content of a state file, of this or an older version, to the current `State`."""
     check_version("training state", path, stored.pop("version", None), VERSION)
     if "optimiser" not in stored:
         return stored
@@ -126,7 +138,7 @@ def _read(path: Path) -> dict[str, object]:
     try:
         return torch.load(path, map_location="cpu", weights_only=True)
     except Exception as error:  # each kind of damage raises a different exception in torch
+        reason = " ".join(str(error).split())[:200] or type(error).__name__
         raise VSRError(
-            f"the training state {path} cannot be read ({' '.join(str(error).split())[:200] or type(error).__name__}): "
-            "remove it to start over."
+            f"the training state {path} cannot be read ({reason}): remove it to start over."
         ) from error

@@ -1,4 +1,4 @@
-"""Builds restoration tasks from what params.yaml and the recipes say."""
+"""Builds restoration training tasks from the settings in params.yaml and the recipes."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def restoration_task(
     start: Path | None = None,
     priors: Mapping[str, Path] | None = None,
 ) -> Restoration:
-    """Build the task of an experiment.
+    """Build an experiment's training task: its initialised network, its data and its losses.
 
     Args:
         network, options, training, start: as `initial_network`.
@@ -39,15 +39,17 @@ def restoration_task(
         priors: stores of priors of the LR frames, by the names in `network.priors`.
 
     Raises:
-        VSRError: as `Restoration`, `source` and `initial_network`, or `priors` are not those that the network takes.
+        VSRError: as `Restoration`, `source` and `initial_network`, or `priors` are not those that
+            the network takes.
     """
-    given, created = priors or {}, initial_network(network, options, training, start)
-    if set(given) != set(created.priors):
-        needed, found = (
-            " and ".join(sorted(names)) or "no priors" for names in (created.priors, given)
+    prior_paths = priors or {}
+    created = initial_network(network, options, training, start)
+    if set(prior_paths) != set(created.priors):
+        needed, provided = (
+            " and ".join(sorted(names)) or "no priors" for names in (created.priors, prior_paths)
         )
-        raise VSRError(f"the network takes {needed} and got {found}: train it with {needed}.")
-    stores = {name: Store(given[name]) for name in created.priors}
+        raise VSRError(f"the network takes {needed} and got {provided}: train it with {needed}.")
+    stores = {name: Store(prior_paths[name]) for name in created.priors}
     if start is not None and lr is not None and LATENTS in saved_network.read(start):
         return Restoration(
             created,
@@ -61,15 +63,15 @@ def restoration_task(
 def initial_network(
     network: str, options: Mapping[str, object], training: Training, start: Path | None
 ) -> Network:
-    """The network of an experiment with its weights before the first step.
+    """Create an experiment's network, with the weights that it has before the first step.
 
     Args:
         network, options: for `models.create`.
         training: the recipe, whose seed determines the random weights.
-        start: folder of the trained network to start from, see `begin_with`.
+        start: folder of the initial checkpoint, see `begin_with`.
 
     Raises:
-        VSRError: as `begin_with`, or the start lacks a frozen part.
+        VSRError: as `begin_with`, or the initial checkpoint lacks a frozen part.
     """
     torch.manual_seed(training.seed)
     created = networks.restorer(networks.create(network, **options))
@@ -79,6 +81,7 @@ def initial_network(
         begin_with(created, start)
     if lacking := [name for name, part in created.frozen.items() if part.source is None]:
         raise VSRError(
-            f"{network} needs a pretrained {' and '.join(lacking)}: start from a `pipeline` with such parts."
+            f"{network} needs a pretrained {' and '.join(lacking)}: start from a `pipeline` with "
+            "such parts."
         )
     return created

@@ -20,46 +20,54 @@ State = dict[str, Tensor]
 
 
 class Beginning(NamedTuple):
-    """What a network was initialised with."""
+    """A report of how `begin_with` initialised a network."""
 
     note: str
-    """For people: the trained networks, the modules of theirs that were not used, and the modules that are new or random. May be empty."""
+    """A readable summary: the checkpoints used, their unused modules, and new or random modules.
+
+    It may be empty.
+    """
     random: tuple[str, ...]
-    """Subnetworks, such as a flow network, with random initial weights, here or in the trained network that they come from."""
+    """Subnetworks, such as a flow network, that began with random weights.
+
+    That may have been here, or in the training of the checkpoint that they come from.
+    """
     missing: tuple[str, ...] = ()
-    """Parameters that no trained network had."""
+    """The names of the parameters that no checkpoint provided."""
 
 
 def begin_with(network: Network, folder: Path) -> Beginning:
-    """Copy the parameters of the trained networks in a folder into a network, one after the other.
+    """Initialise a network in place from the trained networks in a folder, one after the other.
 
-    If a trained network is of the type of a part of `network`, such as its flow network, it goes there. Otherwise parameters are matched
-    by name. A top-level module is copied whole, or not at all if the two networks share none of its parameter names. From a network of
-    another scale, the output layer `last` is not copied if its shape differs. The frozen
+    If a trained network has the type of a submodule of `network`, such as its flow network, it is
+    copied into that submodule. Otherwise parameters are matched by name. A top-level module is
+    copied whole, or not at all if the two networks share none of its parameter names. From a
+    network of another scale, the output layer `last` is not copied if its shape differs. The frozen
     parts of the trained networks and of pipelines are attached last.
 
     Raises:
-        VSRError: the folder has no network, a module differs in its parameters, no module of a trained network fits, or a frozen part
-            does not.
+        VSRError: the folder has no network, a module differs in its parameters, no module of a
+            trained network fits, or a frozen part does not fit.
     """
     notes: list[str] = []
     copied: set[str] = set()
     scopes: dict[str, nn.Module] = {}
-    random: dict[
-        str, str
-    ] = {}  # copied parts that began at random, with the trained network where they did
+    # Copied parts that began with random weights, each with the trained network in which it did.
+    random: dict[str, str] = {}
     offered: dict[str, Frozen] = {}
     fresh: list[str] = []  # parameters of an output layer for another scale
     for origin in saved_network.origins(folder):
         source = networks.load(origin.weights)
-        # A pipeline was chosen for its parts, so they replace those that another network of a join brings along.
-        own = {name: part for name, part in source.frozen.items() if part.source}
-        offered = offered | own if source.name == PIPELINE else own | offered
+        # A pipeline was chosen for its parts, so they replace those that another network of a join
+        # brings along.
+        source_parts = {name: part for name, part in source.frozen.items() if part.source}
+        offered = offered | source_parts if source.name == PIPELINE else source_parts | offered
         if source.name == PIPELINE:
             if not network.frozen:
                 raise VSRError(
-                    f"{network.name} uses no part of the pipeline {origin.name}: choose another start or, for SDATC, add "
-                    "`pretrained: [unet, vae]` to the options of its profile."
+                    f"{network.name} uses no part of the pipeline {origin.name}: choose another "
+                    "start or, for SDATC, add `pretrained: [unet, vae]` to the options of its "
+                    "profile."
                 )
             notes.append(f"begins with {origin.name} ({origin.note})")
             continue
@@ -69,13 +77,16 @@ def begin_with(network: Network, folder: Path) -> Beginning:
         )
         prefix, scope = ("", network) if part is None else (f"{part}.", network.get_submodule(part))
         scopes[prefix] = scope
-        ours, theirs = _by_module(scope), _by_module(source)
+        target_modules, source_modules = _by_module(scope), _by_module(source)
         shared = [
-            module for module in theirs if theirs[module].keys() & ours.get(module, {}).keys()
+            module
+            for module in source_modules
+            if source_modules[module].keys() & target_modules.get(module, {}).keys()
         ]
         if not shared:
             raise VSRError(
-                f"{network.name} can use no module of {origin.name} ({source.name}): choose another start."
+                f"{network.name} can use no module of {origin.name} ({source.name}): choose "
+                "another start."
             )
         if (
             source.scale != network.scale
@@ -84,15 +95,16 @@ def begin_with(network: Network, folder: Path) -> Beginning:
         ):
             fresh += rescaled
             notes.append(
-                f"its last layer is new, for the scale {network.scale:g} instead of {source.scale:g}"
+                f"its last layer is new, for the scale {network.scale:g} instead of "
+                f"{source.scale:g}"
             )
             for name in rescaled:
                 module = name.partition(".")[0]
-                theirs[module][name] = ours[module][name]
+                source_modules[module][name] = target_modules[module][name]
         for module in shared:
             _copy(
-                theirs[module],
-                ours[module],
+                source_modules[module],
+                target_modules[module],
                 f"{network.name} cannot start from {origin.name} ({source.name})",
                 prefix,
             )
@@ -101,7 +113,7 @@ def begin_with(network: Network, folder: Path) -> Beginning:
             random.pop(name, None)
         random |= {name: origin.name for name in origin.random if not part and name in shared}
         notes.append(f"{f'its {part} ' if part else ''}begins with {origin.name} ({origin.note})")
-        unused = [module for module in theirs if module not in shared]
+        unused = [module for module in source_modules if module not in shared]
         if unused:
             notes.append(f"not used of it: {', '.join(unused)}")
     try:
@@ -109,7 +121,7 @@ def begin_with(network: Network, folder: Path) -> Beginning:
     except ValueError as error:
         raise VSRError(str(error)) from error
     untouched = [part for part in networks.subnetworks(network) if not _includes(copied, part)]
-    # If only parts were copied, everything else is new and goes without saying.
+    # If only parts were copied, everything else is obviously new, and is not listed.
     new = [
         prefix + module
         for prefix, scope in scopes.items()
@@ -129,25 +141,26 @@ def begin_with(network: Network, folder: Path) -> Beginning:
 
 
 def _output_layer(network: Network, source: Network) -> list[str]:
-    """The names of the parameters of a network's layer `last` that have another shape in `source`."""
-    last, theirs = getattr(network, "last", None), source.state_dict()
-    own = (
+    """Return the names of the parameters of the layer `last` whose shape differs in `source`."""
+    last = getattr(network, "last", None)
+    source_state = source.state_dict()
+    last_ids = (
         {id(parameter) for parameter in last.parameters()} if isinstance(last, nn.Module) else set()
     )
     return [
         name
         for name, value in network.named_parameters()
-        if id(value) in own and theirs.get(name, value).shape != value.shape
+        if id(value) in last_ids and source_state.get(name, value).shape != value.shape
     ]
 
 
 def _includes(copied: Iterable[str], module: str) -> bool:
-    """Whether a module, or one inside it, was copied."""
+    """Return whether a module, or one inside it, is among the `copied` ones."""
     return any(name == module or name.startswith(f"{module}.") for name in copied)
 
 
 def _by_module(network: nn.Module) -> dict[str, State]:
-    """The parameters and buffers of a network by name, grouped by top-level module."""
+    """Return a network's state dict, grouped by top-level module."""
     modules: dict[str, State] = {}
     for name, value in network.state_dict().items():
         modules.setdefault(name.partition(".")[0], {})[name] = value
@@ -155,7 +168,7 @@ def _by_module(network: nn.Module) -> dict[str, State]:
 
 
 def _copy(source: State, target: State, failure: str, prefix: str) -> None:
-    """Copy a module's parameters in place.
+    """Copy the tensors of `source` into those of `target`, in place.
 
     Raises:
         VSRError: the two differ in names or shapes; `failure` begins the message.
@@ -164,12 +177,14 @@ def _copy(source: State, target: State, failure: str, prefix: str) -> None:
         if name not in source or name not in target:
             where = "the former" if name in target else "the latter"
             raise VSRError(
-                f"{failure}: only {where} has {prefix}{name}; choose an initial checkpoint with the same options."
+                f"{failure}: only {where} has {prefix}{name}; choose an initial checkpoint with "
+                "the same options."
             )
         if source[name].shape != target[name].shape:
             shapes = " and ".join(str(tuple(state[name].shape)) for state in (target, source))
             raise VSRError(
-                f"{failure}: {prefix}{name} has the shapes {shapes}; choose an initial checkpoint with the same options."
+                f"{failure}: {prefix}{name} has the shapes {shapes}; choose an initial checkpoint "
+                "with the same options."
             )
     with torch.no_grad():
         for name, value in target.items():

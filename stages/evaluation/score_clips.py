@@ -1,4 +1,4 @@
-"""The work of the stage `score` for a method that applies to the test pair."""
+"""Scores restored clips for the stage `score`, once the method is known to apply to the pair."""
 
 from __future__ import annotations
 
@@ -27,73 +27,88 @@ from stages.common import ROOT, begin, data, end
 
 
 def score_and_log(name: str, corpus: str, degradation: str, log: Call) -> None:
-    """Score a method's restored clips of a pair, write the result, and log it through `log`."""
+    """Score a method's restored clips on one test pair, write the result and log it to MLflow.
+
+    `log` runs the MLflow call, possibly in another process; see `importing_ahead`.
+    """
     stage, loaded = begin(params.load().stage("score", name, corpus, degradation))
     test = params.entry("tested corpus", loaded.tests.corpora, corpus)
-    chosen = [protocols.get(protocol) for protocol in test.protocols]
-    protocols.check_mirrored(chosen, test.passes.mirrored, f"tests.corpora.{corpus}")
+    test_protocols = [protocols.get(protocol) for protocol in test.protocols]
+    protocols.check_mirrored(test_protocols, test.passes.mirrored, f"tests.corpora.{corpus}")
     restored = Store(data("restored", name, corpus, degradation))
     about = Restored.model_validate(restored.about)
     out = ROOT / "results" / name / corpus / degradation
     label = f"score {name} {corpus} {degradation}"
     hr, lr = Store(data("hr", corpus)), Store(data("lr", corpus, degradation))
-    clips = _chosen(hr, list(restored.clips), chosen, corpus)
-    of_pair = misalignment.notes([lr.clip(clip) for clip in clips], "LR frames")
-    about = about.model_copy(update={"notes": (*about.notes, *of_pair)})
+    clips = _clips_to_score(hr, list(restored.clips), test_protocols, corpus)
+    pair_notes = misalignment.notes([lr.clip(clip) for clip in clips], "LR frames")
+    about = about.model_copy(update={"notes": (*about.notes, *pair_notes)})
     incomplete = is_incomplete(restored, hr)
-    chosen = protocols.with_parts(chosen, 1 if incomplete else fit.time_factor(lr.clip(clips[0])))
+    test_protocols = protocols.with_parts(
+        test_protocols, 1 if incomplete else fit.time_factor(lr.clip(clips[0]))
+    )
     no_redegrading = (
         consistency.unavailable(lr.clip(clip).attributes.parameters) for clip in restored.clips
     )
-    blind = {} if fit.has_truth(hr.clip(clips[0])) else _needing_truth(test.metrics)
-    measured, skipped = available(
-        [metric for metric in test.metrics if metric not in blind],
+    without_truth = {} if fit.has_truth(hr.clip(clips[0])) else _needing_truth(test.metrics)
+    metric_names, skipped = available(
+        [metric for metric in test.metrics if metric not in without_truth],
         next(filter(None, no_redegrading), "needs whole frames" if incomplete else None),
     )
-    skipped |= blind
+    skipped |= without_truth
     reasons = {
         protocol: {metric: skipped[metric] for metric in names if metric in skipped}
-        for protocol, names in metrics_by_protocol(chosen, test.metrics).items()
+        for protocol, names in metrics_by_protocol(test_protocols, test.metrics).items()
     }
-    video.check_encoder("libx264")  # before the work: the thread's error would only show after it
+    video.check_encoder("libx264")  # fail now: the thread's error would only show after scoring
     paths = restored.path, hr.path, lr.path
     worker = ScoreIncomplete if incomplete else partial(Score, filmed=False)
-    with ThreadPoolExecutor(1) as filming:  # beside the scoring
-        filmed = [] if incomplete else sorted(pictured(clips))[:FILMED]
-        videos = {clip: filming.submit(Score(*paths, [], []).video, clip) for clip in filmed}
+    with ThreadPoolExecutor(1) as encoder:  # encodes videos while the clips are scored
+        video_clips = [] if incomplete else sorted(pictured(clips))[:FILMED]
+        videos = {clip: encoder.submit(Score(*paths, [], []).video, clip) for clip in video_clips}
         scored = _score(
             stage,
             clips,
             restored,
-            partial(worker, *paths, test.protocols, measured),
-            measured,
+            partial(worker, *paths, test.protocols, metric_names),
+            metric_names,
             label,
         )
-    pictures = {one.clip: one.pictures for one in scored if one.pictures}
+    pictures = {
+        clip_result.clip: clip_result.pictures for clip_result in scored if clip_result.pictures
+    }
     pictures |= {
         clip: pictures[clip] | {results.VIDEO: encoded.result()} for clip, encoded in videos.items()
     }
-    found = combine(about, scored, reasons, stage.inputs).model_copy(
+    result = combine(about, scored, reasons, stage.inputs).model_copy(
         update={"scoring_device": devices_used.of(stage.work)}
     )
-    values = [value for one in scored for score in one.scores for value in score.measured]
+    values = [
+        value for clip_result in scored for score in clip_result.scores for value in score.measured
+    ]
     verify(stage)
-    results.write(out, found, values, pictures)
+    results.write(out, result, values, pictures)
     for metric, reason in skipped.items():
         print(f"{label}: skipped {metric}, {reason}")
-    print(f"{label}: {_shown(found.lead.metrics)} ({found.lead_protocol}, {len(clips)} clips)")
-    log(tracked.scores, stage, found, out, loaded)
+    print(
+        f"{label}: {_format_scores(result.lead.metrics)} ({result.lead_protocol}, {len(clips)} "
+        "clips)"
+    )
+    log(tracked.scores, stage, result, out, loaded)
     end(stage)
 
 
 def _needing_truth(names: Sequence[str]) -> dict[str, str]:
-    """The metrics that are skipped without ground truth, with the reason."""
+    """Map each of the metrics that need ground truth to the reason for skipping it."""
     return {name: "needs ground truth" for name in names if metrics.get(name).reference}
 
 
 def runs_network(names: Sequence[str]) -> bool:
-    """Whether one of the metrics runs a neural network: it has pretrained weights, or comes from a library that brings its own.
-    The weights of NIQE are only statistics."""
+    """Return whether any of the named metrics runs a neural network.
+
+    Such a metric has pretrained weights, or comes from a library that brings its own. NIQE does not
+    count: its weights are only statistics.
+    """
     return any(set(metric.weights) - {"niqe"} or metric.extra for metric in map(metrics.get, names))
 
 
@@ -105,10 +120,13 @@ def _score(
     measured: Sequence[str],
     label: str,
 ) -> list[ClipResult]:
-    """Score the clips in parallel, except those whose scores are already in the work folder. `worker` takes the device and the
-    pictured clips."""
-    kept: SavedResults[ClipResult] = SavedResults(stage.work / "scored", lambda one: one.frames)
-    todo = {clip: clip for clip in clips if not kept.has(clip)}
+    """Score the clips in parallel, reusing any scores already saved in the work folder.
+
+    `worker` builds a scorer from the device and the names of the clips to save images of.
+    `measured` names the metrics.
+    """
+    saved: SavedResults[ClipResult] = SavedResults(stage.work / "scored", lambda clip: clip.frames)
+    todo = {clip: clip for clip in clips if not saved.has(clip)}
     if todo:
         network = runs_network(measured)
         seconds = (
@@ -119,7 +137,7 @@ def _score(
             try:
                 if place.here:
                     workers.run_here(
-                        todo, factory, kept, label=label, lengths=restored.lengths(), ahead=True
+                        todo, factory, saved, label=label, lengths=restored.lengths(), ahead=True
                     )
                 else:
                     from pipelines.runtime.ray import pool  # Ray takes a second to import
@@ -127,49 +145,50 @@ def _score(
                     pool.run(
                         todo,
                         factory,
-                        kept,
+                        saved,
                         label=label,
                         gpus=place.gpus,
                         lengths=restored.lengths(),
                     )
             except VSRError:
-                _show_scored(kept.results(clips))
+                _show_scored(saved.results(clips))
                 raise
-    return kept.results(clips)
+    return saved.results(clips)
 
 
-def _chosen(
-    hr: Store, clips: list[str], chosen: list[protocols.Protocol], corpus: str
+def _clips_to_score(
+    hr: Store, clips: list[str], test_protocols: list[protocols.Protocol], corpus: str
 ) -> list[str]:
-    """The clips that at least one of the protocols scores.
+    """Return the clips that at least one of the protocols scores.
 
     Raises:
-        VSRError: a protocol scores none of them.
+        VSRError: a protocol applies to none of the clips.
     """
     scored = {
         protocol.name: {
             clip for clip in clips if protocol.applies_to(hr.clip(clip).attributes.parameters)
         }
-        for protocol in chosen
+        for protocol in test_protocols
     }
     for name, names in scored.items():
         if not names:
             raise VSRError(
-                f"the protocol {name!r} of tests.corpora.{corpus} scores none of its {len(clips)} clips: "
-                f"to score clips with {protocols.get(name).motion} motion, put Vimeo-90K's motion lists next to the clips."
+                f"the protocol {name!r} of tests.corpora.{corpus} scores none of its {len(clips)} "
+                f"clips: to score clips with {protocols.get(name).motion} motion, put Vimeo-90K's "
+                "motion lists next to the clips."
             )
     return [clip for clip in clips if any(clip in names for names in scored.values())]
 
 
 def _show_scored(scored: list[ClipResult]) -> None:
     """Print the scores of the clips that did not fail."""
-    for one in sorted(scored, key=lambda one: one.clip):
-        for score in one.scores:
-            print(f"{one.clip}: {_shown(score.values)} ({score.protocol})")
+    for result in sorted(scored, key=lambda result: result.clip):
+        for score in result.scores:
+            print(f"{result.clip}: {_format_scores(score.values)} ({score.protocol})")
 
 
-def _shown(scores: Mapping[str, float]) -> str:
-    """Format scores by metric, with its label, decimals and unit."""
+def _format_scores(scores: Mapping[str, float]) -> str:
+    """Format metric values as one line, each with its label, decimals and unit."""
     values = []
     for name, value in scores.items():
         metric = metrics.get(name)

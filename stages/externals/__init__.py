@@ -1,1 +1,1 @@
-"""The stages of external methods."""
+"""The stages of external methods: other tools, given as a command or as a folder of results."""

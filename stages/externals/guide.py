@@ -1,4 +1,7 @@
-"""Guide of an external method: records the checksums of its results, or of its program, for every test pair."""
+"""Stage `guide_external`: records checksums of an external method's results or program.
+
+There is one record for every test pair.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from stages.common import ROOT, begin, end, main
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/guides/<method>`, see `inputs.record`."""
+    """Write the method's checksums to `data/guides/<method>`, see `inputs.record`."""
     stage, loaded = begin(f"guide_external@{arguments.method}")
     params.entry("external method", loaded.externals, arguments.method)
     inputs.record(loaded, arguments.method, ROOT)

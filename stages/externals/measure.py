@@ -1,4 +1,7 @@
-"""Measure an external method: the time of its command on frames of a corpus's size. Nothing else may run on the machine."""
+"""Times the command of an external method on frames of a corpus's size.
+
+Nothing else should run on the machine meanwhile.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +16,14 @@ from stages.common import ROOT, begin, data, end, main
 from stages.externals import tools as shared
 
 SCALE = 4
-"""The scale that commands are timed at, as are networks for any scale."""
+"""The upscaling factor at which commands are timed, the same as for any-scale networks."""
 
 
 def run(arguments: Namespace) -> None:
-    """Make `results/<method>/<corpus>/_measured`; without a timing for results that were made elsewhere."""
+    """Time the method's command and write `results/<method>/<corpus>/_measured`.
+
+    The output has no timing if the method has no command, or is tested only on another corpus.
+    """
     name, corpus = arguments.method, arguments.corpus
     stage, loaded = begin(params.load().stage("measure", name, corpus))
     external = params.entry("external method", loaded.externals, name)
@@ -47,7 +53,10 @@ def run(arguments: Namespace) -> None:
 
 
 def _timed(name: str, external: params.External, corpus: str, split: str, stage: Stage) -> Timing:
-    """One run of the command, from its start to its end. Nothing of a clip is restored before the tool has all of it."""
+    """Time one run of the command on the first clip of the split, from launch to exit.
+
+    The delay assumes that the tool restores no frame before it has received the whole clip.
+    """
     from pipelines.restoring.measure import (  # importing torch takes seconds
         FRAMES,
         hardware,
@@ -55,18 +64,18 @@ def _timed(name: str, external: params.External, corpus: str, split: str, stage:
     )
 
     store = Store(data("hr", corpus))
-    first = store.split(split)[0]
-    clip = of_corpus(store, first, SCALE, first.attributes.fps, FRAMES["cpu"])
+    first_clip = store.split(split)[0]
+    clip = of_corpus(store, first_clip, SCALE, first_clip.attributes.fps, FRAMES["cpu"])
     log = shared.log(name, corpus, MEASURED)
-    made, seconds = shared.tool(name, external).restore(
+    restored, seconds = shared.tool(name, external).restore(
         clip.frames, clip.fps, clip.size, stage.work / "tool", log
     )
     return Timing(
-        seconds_per_frame=seconds / made.count,
+        seconds_per_frame=seconds / restored.count,
         seconds_p95=None,
         seconds_p99=None,
-        frames=made.count,
-        throughput=made.count / seconds,
+        frames=restored.count,
+        throughput=restored.count / seconds,
         delay=(len(clip.frames) - 1) / clip.fps + seconds,
         delay_frames=len(clip.frames) - 1,
         fps=clip.fps,

@@ -1,4 +1,4 @@
-"""Restore by an external method: takes another tool's results on a test pair, or runs its command on every clip."""
+"""Imports an external method's results on a test pair, or runs its command on every clip."""
 
 from __future__ import annotations
 
@@ -27,11 +27,14 @@ from stages.common import ROOT, begin, data, end, main
 from stages.externals import tools as shared
 
 Made = Callable[[Clip], tuple[Footage, str]]
-"""What a tool made of an LR clip, and what errors call it."""
+"""A function that returns a tool's output for an LR clip, and its name in error messages."""
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/restored/<method>/<corpus>/<degradation>`, as the stage `restore` does."""
+    """Store an external method's frames in `data/restored/<method>/<corpus>/<degradation>`.
+
+    The store has the same format as that of the stage `restore`.
+    """
     name, corpus, degradation = arguments.method, arguments.corpus, arguments.degradation
     stage, loaded = begin(params.load().stage("restore", name, corpus, degradation))
     external = params.entry("external method", loaded.externals, name)
@@ -41,7 +44,7 @@ def run(arguments: Namespace) -> None:
     reason = fit.untestable(hr, lr, degradation) or _not_applicable(external, corpus, degradation)
     work = stage.work / "restored"
     label = f"restore {name} {corpus} {degradation}"
-    taken: list[Clip] = []
+    restored_clips: list[Clip] = []
     guesses: list[str] = []
     if reason:
         print(f"{name} on {corpus} {degradation}: not applicable, {reason}")
@@ -55,13 +58,13 @@ def run(arguments: Namespace) -> None:
                 lr.clips,
             )
             guesses = folder.notes
-            made: Made = folder.made
+            output_of: Made = folder.made
         else:
-            made = _by_command(name, external, lr, (corpus, degradation), stage.work / "tool")
-        taken = _take(name, external, clips, made, hr, work, label)
-    for warning in _warnings(name, external, taken, guesses):
+            output_of = _by_command(name, external, lr, (corpus, degradation), stage.work / "tool")
+        restored_clips = _take(name, external, clips, output_of, hr, work, label)
+    for warning in _warnings(name, external, restored_clips, guesses):
         print(f"{label}: {warning}", file=sys.stderr)
-    notes, caveats = _notes(external, taken) if taken else ([], [])
+    notes, caveats = _notes(external, restored_clips) if restored_clips else ([], [])
     about = Restored(
         method=name,
         network=params.EXTERNAL,
@@ -72,7 +75,7 @@ def run(arguments: Namespace) -> None:
         applicable=reason is None,
         reason=reason,
         notes=tuple(notes),
-        partial=any(clip.attributes.parameters[fit.PART] for clip in taken),
+        partial=any(clip.attributes.parameters[fit.PART] for clip in restored_clips),
         caveats=tuple(caveats),
         inputs=stage.inputs,
         run_key=shared.run_key(name, external),
@@ -86,18 +89,23 @@ def run(arguments: Namespace) -> None:
 
 
 def _not_applicable(external: params.External, corpus: str, degradation: str) -> str | None:
+    """Return the reason why the method is not tested on this pair, or None if it is."""
     if not external.applies_to(corpus, degradation):
-        return f"it is tested only on {' · '.join(filter(None, (external.corpus, external.degradation)))}"
-    of_each_pair = external.results and any(
+        pair = " · ".join(filter(None, (external.corpus, external.degradation)))
+        return f"it is tested only on {pair}"
+    folder_per_pair = external.results and any(
         key in external.results for key in ("{corpus}", "{degradation}")
     )
-    if of_each_pair and not inputs.results_folder(external, corpus, degradation, ROOT).exists():
+    if folder_per_pair and not inputs.results_folder(external, corpus, degradation, ROOT).exists():
         return "it has no results on this pair"
     return None
 
 
 def _check_offsets(name: str, external: params.External, loaded: params.Params, hr: Store) -> None:
-    """Check that `offsets` names clips of the corpus, unless the method is tested on others, too."""
+    """Check that every clip named in the method's `offsets` is in the corpus.
+
+    The check is skipped if the method is also tested on other corpora, which may have the clip.
+    """
     for clip in external.offsets or ():
         if clip not in hr.clips and (external.corpus or len(loaded.tests.corpora) == 1):
             raise unknown(f"clip in the offsets of externals.{name}", clip, hr.clips)
@@ -106,6 +114,7 @@ def _check_offsets(name: str, external: params.External, loaded: params.Params, 
 def _by_command(
     name: str, external: params.External, lr: Store, pair: tuple[str, str], scratch: Path
 ) -> Made:
+    """Return a function that restores an LR clip by running the method's command."""
     tool = shared.tool(name, external)
 
     def made(clip: Clip) -> tuple[Footage, str]:
@@ -127,7 +136,7 @@ def _take(
     work: Path,
     label: str,
 ) -> list[Clip]:
-    """Write the clips that are not finished yet to the work folder; returns all restored clips.
+    """Write the tool's output for each unfinished clip to `work`; return all restored clips.
 
     Raises:
         VSRError: with the reason for every clip that failed; the others stay in the work folder.
@@ -155,42 +164,48 @@ def _write(
     work: Path,
     progress: Progress,
 ) -> None:
-    """Store the part of a tool's result that is scored, with all that is to be said about it."""
-    restored, what = made(lr)
-    how = conformance.fit(name, external, restored, what, len(fit.spanned(lr)), _size(lr), lr.name)
+    """Store the scored part of a tool's output for one clip.
+
+    The clip's attributes record how the output was fitted to the ground truth, a lossy codec,
+    guesses about colour and frame rate, and any misalignment.
+    """
+    restored, description = made(lr)
+    layout = conformance.fit(
+        name, external, restored, description, len(fit.spanned(lr)), _size(lr), lr.name
+    )
     source = lr.attributes
-    rate = source.fps * fit.time_factor(lr)
-    search = shifts.Search(how.count, how.scored) if fit.has_truth(hr.clip(lr.name)) else None
-    top, left = how.origin or (0, 0)
+    fps = source.fps * fit.time_factor(lr)
+    search = shifts.Search(layout.count, layout.scored) if fit.has_truth(hr.clip(lr.name)) else None
+    top, left = layout.origin or (0, 0)
     with ClipWriter(work, lr.name, compress=True) as writer:
         for index, frame in enumerate(
-            progress.counted(conformance.fitted(restored, how)), how.first
+            progress.counted(conformance.fitted(restored, layout)), layout.first
         ):
             writer.append({"rgb": frame})
             if search:
                 search.add(
                     frame,
                     hr.frame(lr.name, fit.spanned(lr)[index])[top:, left:][
-                        : how.scored[0], : how.scored[1]
+                        : layout.scored[0], : layout.scored[1]
                     ],
                 )
         parameters = {
-            "fit": asdict(how),
-            fit.PART: how.part,
+            "fit": asdict(layout),
+            fit.PART: layout.part,
             "lossy": losses.lossy_codec(restored),
             "guesses": [
                 *(matching.colour_notes(restored.info, external) if restored.info else ()),
-                *matching.rate_notes(restored.fps, rate),
+                *matching.rate_notes(restored.fps, fps),
             ],
             **(misalignment.found(search) if search else {}),
         }
-        writer.finish(ClipAttributes(source.split, rate, *how.scored, source.source, parameters))
+        writer.finish(ClipAttributes(source.split, fps, *layout.scored, source.source, parameters))
 
 
 def _warnings(
     name: str, external: params.External, taken: Sequence[Clip], guesses: Sequence[str]
 ) -> list[str]:
-    """A sentence for everything that `vsr score` would say about the results, and for a lossy codec."""
+    """Return the warnings that `vsr score` would print for these results, plus any lossy codec."""
     clips_of: dict[str, list[str]] = {}
     for clip in taken:
         parameters = clip.attributes.parameters
@@ -209,15 +224,15 @@ def _warnings(
 
 
 def _notes(external: params.External, taken: Sequence[Clip]) -> tuple[list[str], list[str]]:
-    """The `notes` and the `caveats` of the result."""
+    """Return the `notes` and `caveats` that describe the restored clips in the result."""
     parameters = [clip.attributes.parameters for clip in taken]
-    fits = [TypeAdapter(conformance.Fit).validate_python(one["fit"]) for one in parameters]
+    fits = [TypeAdapter(conformance.Fit).validate_python(entry["fit"]) for entry in parameters]
     origin = (
         f"the command {Path(external.words[0]).name}"
         if external.command
         else "results of another tool"
     )
-    codecs = ", ".join(sorted({one["lossy"] for one in parameters if one["lossy"]}))
+    codecs = ", ".join(sorted({entry["lossy"] for entry in parameters if entry["lossy"]}))
     lossy = [f"{results.LOSSY} ({codecs})"] if codecs else []
     misaligned = misalignment.notes(taken, "results")
     caveats = [results.LOSSY] * bool(lossy) + [results.MISALIGNED] * bool(misaligned)
@@ -225,7 +240,7 @@ def _notes(external: params.External, taken: Sequence[Clip]) -> tuple[list[str],
 
 
 def _size(lr: Clip) -> fit.Size:
-    """(height, width) of the ground truth that an LR clip covers."""
+    """Return the (height, width) of the ground truth that an LR clip covers."""
     height, width = lr.attributes.parameters["crop"]
     return height, width
 

@@ -1,4 +1,4 @@
-"""What the stages of external methods share."""
+"""Helpers that the stages of external methods share."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ _OURS = (
     ADDRESS,
     JOINABLE,
 )
-"""Variables that would tie another tool to the interpreter or the cluster of this stage."""
+"""Environment variables that would tie another tool to this stage's interpreter or cluster."""
 
 
 def tool(name: str, external: External) -> Tool:
-    """The command of an external method, in the user's environment."""
+    """Return the `Tool` that runs an external method's command in the user's own environment."""
     environment = {key: value for key, value in os.environ.items() if key not in _OURS}
     if forked := forked_python():
         environment["PATH"] = os.pathsep.join(
@@ -38,12 +38,15 @@ def tool(name: str, external: External) -> Tool:
 
 
 def log(name: str, *keys: str) -> Path:
-    """The file for what the command prints for a clip. It is no output of the stage, since it differs from run to run."""
+    """Return the path of the log file for the command's output on one clip.
+
+    The log is not an output of the stage, because it differs from run to run.
+    """
     return ROOT.joinpath(".vsr", "logs", name, *keys[:-1], f"{file_name(keys[-1])}.log")
 
 
 def run_key(name: str, external: External) -> str:
-    """What stands for the run key of a training in the results of an external method."""
+    """Hash an external method's name and settings, to replace a training's run key in results."""
     return hashlib.sha256(
         f"{name} {external.model_dump_json(exclude_none=True)}".encode()
     ).hexdigest()[:16]

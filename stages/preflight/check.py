@@ -1,4 +1,7 @@
-"""Check: names all that would stop a later stage, such as weights that cannot be had, before any training starts."""
+"""Stage `check`: reports every problem that would stop a later stage, before any training.
+
+An example is weights that cannot be downloaded.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,10 @@ from stages.common import ROOT, main
 
 
 def run(arguments: Namespace) -> None:
-    """Check all of params.yaml, link the data sets that it names and download the weights that it needs. It has no output."""
+    """Check params.yaml, link the data sets that it names and download the weights it needs.
+
+    The stage has no output.
+    """
     loaded = params.load()
     locations.link_all(ROOT, loaded)
     readiness.check(loaded, readiness.all_stages(loaded))

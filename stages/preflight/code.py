@@ -1,4 +1,4 @@
-"""Code: writes the fingerprints by which all other stages depend on their code."""
+"""Stage `code`: writes the fingerprints through which all other stages depend on their code."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from stages.common import ROOT, main
 
 
 def run(arguments: Namespace) -> None:
-    """Make `data/code`."""
-    params.load()  # as the first stage, it explains errors in params.yaml before DVC stumbles over them
+    """Write the fingerprints of the source code to `data/code`."""
+    # This stage runs first, so it reports errors in params.yaml before DVC fails on them.
+    params.load()
     lockfile.check_migrated(ROOT)
     experiments.prepare(ROOT, os.environ)
     fingerprints.write(ROOT)

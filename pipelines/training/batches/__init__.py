@@ -1,1 +1,1 @@
-"""From clip stores to the batches of a training step."""
+"""Builds the batches of a training step from clip stores."""

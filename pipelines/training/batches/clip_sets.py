@@ -1,4 +1,4 @@
-"""The clips of a split that a training draws its crops from, and those that it leaves out or holds out."""
+"""Divides a split into clips to train on, clips held out for validation, and unusable clips."""
 
 from __future__ import annotations
 
@@ -13,12 +13,15 @@ T = TypeVar("T")
 
 MOST_HELD_OUT = 8
 _NAMED = 20
-"""The most clips that a message names."""
+"""The maximum number of clips that a message lists by name."""
 
 
 @dataclass(frozen=True)
 class ClipSet:
-    """`clips` to draw from, clips `held_out` for validation, and `notes` for the model card that name all clips not drawn from."""
+    """The `clips` that training crops are drawn from, and those `held_out` for validation.
+
+    `notes` are for the model card, and name the clips that are not trained on.
+    """
 
     clips: list[Clip]
     held_out: list[Clip]
@@ -33,12 +36,13 @@ def clip_set(
     setting: str | None = None,
     hold_out: bool = False,
 ) -> ClipSet:
-    """Divide the clips of a split. Those too short or too small for a crop are left out.
+    """Choose a split's training and held-out clips, omitting any too short or small for a crop.
 
     Args:
         side, frames: the size of a crop, in pixels and frames.
         setting: where `side` comes from, for messages; by default `crop`.
-        hold_out: if the store has no validation split, hold out a quarter of the clips, evenly spaced, and at most `MOST_HELD_OUT`.
+        hold_out: if the store has no validation split, hold out a quarter of the clips, evenly
+            spaced, and at most `MOST_HELD_OUT`.
 
     Raises:
         VSRError: no clip is left to train on.
@@ -52,15 +56,17 @@ def clip_set(
     clips = [clip for clip in clips if clip.name not in faults]
     if not clips:
         raise VSRError(
-            f"no {split} clip of {store.path} fits a crop ({listed(faults)}): lower that setting, or add larger clips."
+            f"no {split} clip of {store.path} fits a crop ({listed(faults)}): lower that setting, "
+            "or add larger clips."
         )
     notes = [f"left out of the training: {listed(faults)}"] if faults else []
     if not hold_out or any(clip.attributes.split == "validation" for clip in store.clips.values()):
         return ClipSet(clips, [], notes)
     if len(clips) == 1:
         raise VSRError(
-            f"`keep: best` and `patience` choose by held-out clips, and {store.path} has one usable {split} clip and no validation split: "
-            "add a clip, or set `keep: last` without `patience`."
+            f"`keep: best` and `patience` choose by held-out clips, and {store.path} has one "
+            f"usable {split} clip and no validation split: add a clip, or set `keep: last` without "
+            "`patience`."
         )
     count = min(MOST_HELD_OUT, max(1, len(clips) // 4))
     held_out = {clip.name: clip for clip in evenly_spaced(clips, count)}
@@ -71,12 +77,12 @@ def clip_set(
 
 
 def evenly_spaced(items: Sequence[T], count: int) -> list[T]:
-    """The middle item of each of `count` equal parts."""
+    """Pick `count` evenly spaced items: the middle one of each of `count` equal parts."""
     return [items[(2 * index + 1) * len(items) // (2 * count)] for index in range(count)]
 
 
 def listed(faults: dict[str, str]) -> str:
-    """Clips with their faults, as "clip 'a' has …; clip 'b' is …"."""
+    """Format clips and their faults for a message: "clip 'a' has …; clip 'b' is …"."""
     named = "; ".join(f"clip {name!r} {fault}" for name, fault in list(faults.items())[:_NAMED])
     return named + (f"; and {len(faults) - _NAMED} more" if len(faults) > _NAMED else "")
 

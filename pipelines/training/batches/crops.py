@@ -1,7 +1,7 @@
 """Random training crops from memory-mapped clip stores.
 
-A crop depends only on (seed, step, index in the global batch). Any number of workers therefore sees the same global batches, and a
-resumed run sees the same data as an uninterrupted one.
+A crop depends only on (seed, step, index in the global batch). Any number of workers therefore sees
+the same global batches, and a resumed run sees the same data as an uninterrupted one.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from pipelines.training.batches.prefetch import Batch, send
 from pipelines.training.batches.prefetch import to_device as to_device
 
 FLOW_SCALE = 4
-"""Flow networks are trained on frames reduced by this factor, because VSR methods apply them to LR frames."""
+"""Flow networks train on frames downscaled by this factor, as VSR methods run them on LR frames."""
 
 CPU = torch.device("cpu")
 
@@ -39,11 +39,14 @@ class Orientation:
 
     @staticmethod
     def draw(rng: np.random.Generator) -> Orientation:
-        """Draw each flip and the transposition with probability 1/2, once per clip as BasicSR does."""
+        """Draw a random orientation: each flip and the transposition with probability 1/2.
+
+        It is drawn once per clip, as in BasicSR.
+        """
         return Orientation(*(bool(bit) for bit in rng.integers(0, 2, 3)))
 
     def turn(self, frames: np.ndarray) -> np.ndarray:
-        """Frames (..., H, W, C) in this orientation, as a view."""
+        """Return a view of frames (..., H, W, C), flipped and transposed to this orientation."""
         if self.horizontal:
             frames = np.flip(frames, -2)
         if self.vertical:
@@ -51,7 +54,7 @@ class Orientation:
         return np.swapaxes(frames, -2, -3) if self.transpose else frames
 
     def turn_prior(self, kind: Kind, planes: np.ndarray) -> np.ndarray:
-        """A prior (..., C, H, W) in this orientation. Vectors change direction too, see `kinds.flip`."""
+        """Flip and transpose a prior (..., C, H, W), turning its vectors too (`kinds.flip`)."""
         return kinds.flip(
             kind,
             planes,
@@ -66,7 +69,7 @@ UPRIGHT = Orientation(False, False, False)
 
 @dataclass(frozen=True)
 class Window:
-    """A crop of a clip in space and time, in pixels and frames of the clip that it was chosen on."""
+    """A crop in space and time, in the pixels and frame indices of the clip it was chosen on."""
 
     clip: str
     frames: range
@@ -77,7 +80,11 @@ class Window:
 
     @staticmethod
     def middle(clip: Clip, length: int, side: int, multiple: int = 1) -> Window:
-        """The centre of a clip: at most `length` frames with sides of at most `side` pixels, rounded down to a multiple of `multiple`."""
+        """Return the crop at the centre of a clip, in space and time.
+
+        It has at most `length` frames, and sides of at most `side` pixels, rounded down to a
+        multiple of `multiple`.
+        """
         frames = min(length, clip.frames)
         first = (clip.frames - frames) // 2
         sides = clip.attributes.height, clip.attributes.width
@@ -86,12 +93,15 @@ class Window:
         return Window(clip.name, range(first, first + frames), top, left, height, width)
 
     def read(self, store: Store, scale: int = 1, frames: range | None = None) -> np.ndarray:
-        """The crop (T, H, W, 3) uint8 from a store whose frames are `scale` times as large; `frames` replaces the crop's own."""
+        """Read the crop, (T, H, W, 3) uint8, from a store whose frames are `scale` times as large.
+
+        `frames`, if given, replaces the crop's own frame indices.
+        """
         rows, columns = self._slices(scale)
         return np.stack([store.frame(self.clip, t)[rows, columns] for t in frames or self.frames])
 
     def read_prior(self, prior: str, store: Store) -> np.ndarray:
-        """The crop of a prior, (T, C, h, w), see `kinds.planes`."""
+        """Read the crop of a prior from its store, as (T, C, h, w); see `kinds.planes`."""
         rows, columns = self._slices(1)
         return np.stack(
             [
@@ -108,18 +118,18 @@ class Window:
 
 
 class _WindowSampler:
-    """Draws square crops of `clip_length` frames. Every possible first frame of every clip is equally likely."""
+    """Draws square crops of `clip_length` frames, uniformly over the start frames of all clips."""
 
     def __init__(self, clips: Sequence[Clip], clip_length: int) -> None:
         self._clips, self._length = clips, clip_length
-        self._ends = np.cumsum(
-            [clip.frames - clip_length + 1 for clip in clips]
-        )  # possible first frames up to each clip's end
+        # The cumulative number of possible start frames, clip by clip.
+        self._ends = np.cumsum([clip.frames - clip_length + 1 for clip in clips])
 
     def draw(self, rng: np.random.Generator, side: int) -> Window:
         position = int(rng.integers(0, self._ends[-1]))
         index = int(np.searchsorted(self._ends, position, side="right"))
-        clip, first = self._clips[index], position - (int(self._ends[index - 1]) if index else 0)
+        clip = self._clips[index]
+        first = position - (int(self._ends[index - 1]) if index else 0)
         top, left = (
             int(rng.integers(0, length - side + 1))
             for length in (clip.attributes.height, clip.attributes.width)
@@ -131,8 +141,9 @@ class PairCrops:
     """Aligned crops of the LR and HR clips of a pair, with the priors of the LR frames.
 
     Args:
-        hr, lr: stores with the column `rgb` and the same clips. LR is HR reduced by an integer factor (`scale`), after trimming HR at
-            the right and bottom to a multiple of it. LR keeps one of `time_scale` frames.
+        hr, lr: stores with the column `rgb` and the same clips. LR is HR downscaled by an integer
+            factor (`scale`), after trimming HR at the right and bottom to a multiple of it. LR
+            keeps one in every `time_scale` frames.
         split: the split to draw from, evenly over all its frames.
         crop: side of the LR crop in pixels.
         clip_length: LR frames per crop.
@@ -159,7 +170,11 @@ class PairCrops:
         hold_out: bool = False,
     ) -> None:
         self._flips = flips
-        self._hr, self._lr, self._crop, self._seed, self._priors = hr, lr, crop, seed, priors or {}
+        self._hr = hr
+        self._lr = lr
+        self._crop = crop
+        self._seed = seed
+        self._priors = priors or {}
         self.clip_set = clip_set(lr, split, crop, clip_length, hold_out=hold_out)
         clips = self.clip_set.clips
         self.scale, self.time_scale = common_scale(hr, clips, str(lr.path))
@@ -171,16 +186,16 @@ class PairCrops:
         self._sampler = _WindowSampler(clips, clip_length)
 
     def sample(self, step: int, index: int) -> Batch:
-        """Crop `index` of the global batch of `step`.
+        """Return sample `index` of the global batch of `step`: a random LR/HR crop with priors.
 
         Returns:
-            `lr` (T, 3, h, w) and `hr` (time_scale (T - 1) + 1, 3, scale*h, scale*w), float32 RGB in [0, 1], and the priors by
-            name, (T, C, h, w) float32.
+            `lr` (T, 3, h, w) and `hr` (time_scale (T - 1) + 1, 3, scale*h, scale*w), float32 RGB in
+            [0, 1], and the priors by name, (T, C, h, w) float32.
         """
         return send(self.compact(step, index), CPU)
 
     def compact(self, step: int, index: int) -> Batch:
-        """The tensors of `sample` as they travel to a device, see `prefetch.send`: frames as uint8, masks as bool."""
+        """Return `sample` in compact types for `prefetch.send`: uint8 frames and bool masks."""
         rng = generator(self._seed, step, index)
         window = self._sampler.draw(rng, self._crop)
         orientation = Orientation.draw(rng) if self._flips else UPRIGHT
@@ -195,12 +210,12 @@ class PairCrops:
         }
 
     def batch(self, step: int, indices: Iterable[int]) -> Batch:
-        """The crops `indices` of the global batch of `step`, stacked; see `sample`."""
+        """Return the samples `indices` of the global batch of `step`, stacked; see `sample`."""
         return stack(self.sample(step, index) for index in indices)
 
 
 class HRCrops:
-    """Crops of HR clips, whose size may change from step to step.
+    """Random crops of HR clips; the crop size may change from step to step.
 
     Args:
         hr: store with the column `rgb`.
@@ -229,7 +244,10 @@ class HRCrops:
         self._sampler = _WindowSampler(self.clip_set.clips, clip_length)
 
     def sample(self, step: int, index: int) -> tuple[str, Tensor]:
-        """Crop `index` of the global batch of `step`: the name of its clip, and its frames (T, 3, side, side) uint8 RGB."""
+        """Return crop `index` of the global batch of `step`, as (clip name, frames).
+
+        The frames are (T, 3, side, side) uint8 RGB.
+        """
         rng = generator(self._seed, step, index)
         window = self._sampler.draw(rng, self._side(step))
         orientation = Orientation.draw(rng) if self._flips else UPRIGHT
@@ -244,7 +262,8 @@ class FlowCrops:
         truth: store of the same clips with `flow_forward`, `flow_backward` (H, W, 2) in pixels and
             `occlusion_forward`, `occlusion_backward` (H, W).
         split, seed: as `PairCrops`.
-        crop: side of the crop in pixels, after reducing frames by `FLOW_SCALE`, or by a half or a quarter of it if a clip is too small.
+        crop: side of the crop in pixels, after downscaling frames by `FLOW_SCALE`, or by a half or
+            a quarter of that factor if a clip is too small.
 
     Raises:
         VSRError: the corpus has no exact flow, or as `clip_set`.
@@ -257,7 +276,8 @@ class FlowCrops:
         self._clips = [clip for clip in self.clip_set.clips if clip.name in with_flow]
         if not self._clips:
             raise VSRError(
-                f"no {split} clip of {hr.path} with exact flow fits `crop` {crop}: lower it, or add larger clips."
+                f"no {split} clip of {hr.path} with exact flow fits `crop` {crop}: lower it, or "
+                "add larger clips."
             )
         smallest = min(min(clip.attributes.height, clip.attributes.width) for clip in self._clips)
         self._scale = next(
@@ -265,11 +285,12 @@ class FlowCrops:
         )
 
     def sample(self, step: int, index: int) -> Batch:
-        """Crop `index` of the global batch of `step`.
+        """Return sample `index` of the global batch of `step`: two cropped frames and their flow.
 
         Returns:
-            `ref` and `supp` (3, h, w) float32 RGB in [0, 1], `flow` (2, h, w) with ref(p) ~ supp(p + flow(p)),
-            and `visible` (1, h, w), the share of each pixel of ref that is visible in the crop of supp.
+            `ref` and `supp` (3, h, w) float32 RGB in [0, 1], `flow` (2, h, w) with ref(p) ~ supp(p
+            + flow(p)), and `visible` (1, h, w), the share of each pixel of ref that is visible in
+            the crop of supp.
         """
         rng = generator(self._seed, step, index)
         clip = self._clips[int(rng.integers(0, len(self._clips)))]
@@ -282,19 +303,19 @@ class FlowCrops:
         )
         orientation = Orientation.draw(rng)
         pair = flow_pair(self._hr, self._truth, clip.name, first, forward)
-        first_frame, second_frame, vectors, shown = (
+        first_frame, second_frame, vectors, unoccluded = (
             array[top : top + side, left : left + side] for array in pair
         )
         ref, supp, visible = (
             reduce(to_tensor(orientation.turn(image)), scale)
-            for image in (first_frame, second_frame, shown)
+            for image in (first_frame, second_frame, unoccluded)
         )
         turned = orientation.turn_prior(KINDS["motion"], np.moveaxis(vectors, -1, 0))
         flow = reduce(as_tensor(turned), scale) / scale
         return {"ref": ref, "supp": supp, "flow": flow, "visible": visible * _lands_inside(flow)}
 
     def batch(self, step: int, indices: Iterable[int]) -> Batch:
-        """The crops `indices` of the global batch of `step`, stacked: (N, 3 | 3 | 2 | 1, h, w)."""
+        """Return the samples `indices` of the global batch of `step`, stacked to (N, C, h, w)."""
         return stack(self.sample(step, index) for index in indices)
 
 
@@ -312,19 +333,20 @@ def _compact_prior(planes: np.ndarray) -> Tensor:
 
 def stack(samples: Iterable[Batch]) -> Batch:
     """Stack samples with equal names and shapes into a batch."""
-    found = list(samples)
-    return {name: torch.stack([sample[name] for sample in found]) for name in found[0]}
+    batch = list(samples)
+    return {name: torch.stack([sample[name] for sample in batch]) for name in batch[0]}
 
 
 def flow_clips(hr: Store, truth: Store, split: str) -> list[Clip]:
-    """The clips of a split that have exact flow.
+    """Return the clips of a split that have exact flow.
 
     Raises:
-        VSRError: no clip has.
+        VSRError: no clip of the split has exact flow.
     """
     if not truth.clips:
         raise VSRError(
-            f"{truth.path} holds no exact flow: train the flow network on a corpus that has it, such as parallax, or use published weights."
+            f"{truth.path} holds no exact flow: train the flow network on a corpus that has it, "
+            "such as parallax, or use published weights."
         )
     clips = [clip for clip in hr.split(split) if clip.name in truth.clips]
     if not clips:
@@ -337,7 +359,7 @@ def flow_clips(hr: Store, truth: Store, split: str) -> list[Clip]:
 def flow_pair(
     hr: Store, truth: Store, clip: str, first: int, forward: bool
 ) -> tuple[np.ndarray, np.ndarray, np.ndarray, np.ndarray]:
-    """Two neighbouring frames with their exact flow.
+    """Read two neighbouring frames of a clip, with their exact flow and visibility mask.
 
     Args:
         first: index of the earlier frame.
@@ -357,12 +379,15 @@ def flow_pair(
 
 
 def reduce(image: Tensor, scale: int) -> Tensor:
-    """Reduce an image (C, H, W) by an integer factor, by averaging squares of `scale` pixels."""
+    """Downscale an image (C, H, W) by an integer factor, averaging `scale` x `scale` blocks."""
     return torch.nn.functional.avg_pool2d(image, scale) if scale > 1 else image
 
 
 def _lands_inside(flow: Tensor) -> Tensor:
-    """(1, H, W): 1 where flow (2, H, W) ends between pixel centres of the frame, else 0."""
+    """Return a mask (1, H, W): 1 where the flow (2, H, W) ends inside the frame, else 0.
+
+    Inside means between the outermost pixel centres.
+    """
     height, width = flow.shape[-2:]
     x = flow[0] + torch.arange(width)
     y = flow[1] + torch.arange(height)[:, None]
@@ -370,14 +395,15 @@ def _lands_inside(flow: Tensor) -> Tensor:
 
 
 def common_scale(hr: Store, clips: Sequence[Clip], lr: str) -> tuple[int, int]:
-    """The integer factors between HR and LR, in size and in frame rate, which all clips must share.
+    """Return the integer HR-to-LR factors (size, frame rate), which all clips must share.
 
     Args:
         clips: from the LR store.
         lr: path of the LR store, for error messages.
 
     Raises:
-        VSRError: a clip is missing in HR or its frames do not match, or the factors are not integers or differ between clips.
+        VSRError: a clip is missing in HR or its frames do not match, or the factors are not
+            integers or differ between clips.
     """
     scales = set()
     for clip in clips:
@@ -388,21 +414,23 @@ def common_scale(hr: Store, clips: Sequence[Clip], lr: str) -> tuple[int, int]:
         original = hr.clips[clip.name]
         if fit.differs_in_time(original, clip):
             raise VSRError(
-                f"clip {clip.name!r} has {clip.frames} frames in {lr} and {original.frames} in {hr.path}, which does not match its manifest: "
-                "degrade the corpus again."
+                f"clip {clip.name!r} has {clip.frames} frames in {lr} and {original.frames} in "
+                f"{hr.path}, which does not match its manifest: degrade the corpus again."
             )
         large, small = original.attributes, clip.attributes
         scale = fit.whole_scale(fit.size(original), fit.size(clip))
         if scale is None:
             raise VSRError(
-                f"clip {clip.name!r} is {large.width}x{large.height} in {hr.path} and {small.width}x{small.height} in {lr}: "
-                "training needs a degradation with one integer scale."
+                f"clip {clip.name!r} is {large.width}x{large.height} in {hr.path} and "
+                f"{small.width}x{small.height} in {lr}: training needs a degradation with one "
+                "integer scale."
             )
         scales.add((scale, fit.time_factor(clip)))
     if len(scales) > 1:
-        found = sorted({scale for scale, _ in scales})
+        spatial_scales = sorted({scale for scale, _ in scales})
         raise VSRError(
-            f"the clips of {lr} have the scales {found}: training needs a degradation with one integer scale."
+            f"the clips of {lr} have the scales {spatial_scales}: training needs a degradation "
+            "with one integer scale."
         )
     return scales.pop()
 
@@ -411,19 +439,25 @@ def check_prior(name: str, prior: Store, lr: Store, clip: Clip) -> None:
     """Check that a store holds the prior `name` of every frame of an LR clip.
 
     Raises:
-        VSRError: the clip is missing there, its frames differ in number or size, or the store holds another kind of prior.
+        VSRError: the clip is missing there, its frames differ in number or size, or the store holds
+            another kind of prior.
     """
-    found = prior.clips.get(clip.name)
+    stored = prior.clips.get(clip.name)
     expected = clip.frames, clip.attributes.height, clip.attributes.width
-    if found is None or (found.frames, found.attributes.height, found.attributes.width) != expected:
+    if (
+        stored is None
+        or (stored.frames, stored.attributes.height, stored.attributes.width) != expected
+    ):
         raise VSRError(
-            f"{prior.path} does not match the frames of clip {clip.name!r} of {lr.path}: compute the prior again."
+            f"{prior.path} does not match the frames of clip {clip.name!r} of {lr.path}: compute "
+            "the prior again."
         )
     columns = prior.columns(clip.name)
     missing = [column for column in kinds.get(name).columns if column not in columns]
     if missing:
         raise VSRError(
-            f"{prior.path} has no {name} ({', '.join(missing)}), only {', '.join(columns)}: choose a prior that has."
+            f"{prior.path} has no {name} ({', '.join(missing)}), only {', '.join(columns)}: choose "
+            "a prior that has."
         )
 
 
@@ -431,20 +465,25 @@ def _check_axes(normals: Store) -> None:
     """Check that normals can be flipped with their crops.
 
     Raises:
-        VSRError: they are in world space, whose axes have no known direction in a frame.
+        VSRError: the normals are in world space, whose axes have no known direction in a frame.
     """
     if (kinds.provenance(normals) or {}).get("normals") == "world":
         raise VSRError(
-            f"the normals of {normals.path} are in world space and cannot be flipped with their crops: set `upright: true` in the recipe, "
-            "or render them in camera space and set `normals: camera` in the corpus."
+            f"the normals of {normals.path} are in world space and cannot be flipped with their "
+            "crops: set `upright: true` in the recipe, or render them in camera space and set "
+            "`normals: camera` in the corpus."
         )
 
 
 def generator(seed: int, *numbers: int) -> np.random.Generator:
-    """A random generator for a step and an index in its batch. A further number separates draws for different purposes."""
+    """Return a random generator determined by the seed and `numbers`.
+
+    The numbers are usually a step and an index in its batch. A further number separates draws for
+    different purposes.
+    """
     return np.random.default_rng([seed % 2**64, *numbers])
 
 
 def as_tensor(planes: np.ndarray) -> Tensor:
-    """Planes (..., C, H, W) of any numeric or boolean type as float32."""
+    """Convert planes (..., C, H, W) of any numeric or boolean type to a float32 tensor."""
     return torch.from_numpy(np.ascontiguousarray(planes)).float()

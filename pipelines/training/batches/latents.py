@@ -1,6 +1,7 @@
-"""The latents of a trained denoiser: sampled once for all training clips, and read by the training of its decoder.
+"""Samples a trained denoiser's latents once for all training clips, to train its decoder on.
 
-Sampling takes 50 passes of the UNet, and a step of the decoder one of the autoencoder.
+Storing them saves time: sampling takes 50 passes of the UNet, whereas a training step of the
+decoder takes one pass of the autoencoder.
 """
 
 from __future__ import annotations
@@ -26,7 +27,11 @@ from pipelines.training.batches.prefetch import send
 from pipelines.training.batches.samplers import Stored
 
 LATENTS = "latents"
-"""Their store in the folder of a network, its column (C, H, W) float16, and their name in a batch and in a network's record."""
+"""The name used for stored latents everywhere.
+
+It names their store in a network's folder, that store's column, (C, H, W) float16, and their key in
+a batch and in a network's record.
+"""
 
 
 @runtime_checkable
@@ -40,14 +45,15 @@ class TwoStages(Protocol):
 
 
 def two_stages(network: Network) -> TwoStages:
-    """Return the network if it has latents to store.
+    """Return the network as a `TwoStages`, after checking that it has latents to store.
 
     Raises:
-        VSRError: it has none.
+        VSRError: the network has no decoder that is trained on latents.
     """
     if not isinstance(network, TwoStages):
         raise VSRError(
-            f"{network.name} has no decoder to train on stored latents: use `latents` only with sdatc or sdatc_mini."
+            f"{network.name} has no decoder to train on stored latents: use `latents` only with "
+            "sdatc or sdatc_mini."
         )
     return network
 
@@ -67,7 +73,7 @@ class Sampler:
         self._lr, self._prior, self._device = Store(lr), Store(prior), device
 
     def __call__(self, name: str) -> Iterator[list[Frame] | ClipAttributes]:
-        """Yield the latents of the frames of a clip, then its attributes, see `store_builder.build`."""
+        """Yield the latents of a clip's frames, then its attributes; see `store_builder.build`."""
         clip = self._lr.clip(name)
         for part, keep in chunks(clip.frames, self._network.chunk, 0):
             window = Window(
@@ -94,12 +100,14 @@ class Sampler:
 
 
 class WithLatents(Stored):
-    """Stored clips whose batches also have `latents`, (N, T, C, H, W). Crops begin at whole latents.
+    """A source of stored clips whose batches also hold `latents`, (N, T, C, H, W).
+
+    Crops are aligned to the grid of the latents.
 
     Args:
         training, hr, lr, priors: as `Stored`.
         latents: the store that `Sampler` made of `lr`.
-        network: the one to train.
+        network: the network to train.
 
     Raises:
         VSRError: as `Stored`, or the network or its recipe cannot use the latents.
@@ -117,13 +125,16 @@ class WithLatents(Stored):
         super().__init__(training, hr, lr, priors)
         if two_stages(network).stage != "decoder":
             raise VSRError(
-                "stored latents only train the decoder: choose a profile with `stage: decoder`, or another start."
+                "stored latents only train the decoder: choose a profile with `stage: decoder`, or "
+                "another start."
             )
         if not training.upright or training.mirror:
             raise VSRError(
-                "latents cannot be flipped like frames: set `upright: true` and `mirror: false` in the recipe."
+                "latents cannot be flipped like frames: set `upright: true` and `mirror: false` in "
+                "the recipe."
             )
-        self._latents, self._reduction = latents, two_stages(network).reduction
+        self._latents = latents
+        self._reduction = two_stages(network).reduction
         self._clips = self._crops.clip_set.clips
         self._ends = np.cumsum([clip.frames - training.clip_length + 1 for clip in self._clips])
 
@@ -131,7 +142,8 @@ class WithLatents(Stored):
         return send(stack(self._sample(step, index) for index in indices), device)
 
     def _sample(self, step: int, index: int) -> Batch:
-        scale, side = self._crops.scale, self._training.crop
+        scale = self._crops.scale
+        side = self._training.crop
         cell = max(1, self._reduction // scale)  # LR pixels per latent
         rng = generator(self._training.seed, step, index)
         clip = self._clips[

@@ -1,4 +1,4 @@
-"""Divides the batch of a step among ranks, and the share of a rank into micro-batches that fit into memory."""
+"""Divides a step's batch among ranks, and each rank's share into micro-batches that fit memory."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.batches.prefetch import Uploads
 
 _AHEAD = 4
-"""Micro-batches that are prepared in advance, each in its own thread. Degrading clips with codecs can take longer than a step."""
+"""The number of micro-batches that are prepared in advance, each in its own thread.
+
+Degrading clips with codecs can take longer than a step.
+"""
 
 
 class TooLarge(VSRError):
@@ -28,15 +31,22 @@ class TooLarge(VSRError):
 
     def __str__(self) -> str:
         if self.samples > 1:
-            return f"the GPU ran out of memory with {self.samples} samples at a time: choose a smaller micro-batch."
+            return (
+                f"the GPU ran out of memory with {self.samples} samples at a time: "
+                "choose a smaller micro-batch."
+            )
         return (
-            "the GPU ran out of memory with a single sample: use a larger GPU or, with several, VSR_TRAIN_SHARDED=1; or set `recompute` or "
-            "`precision: bfloat16` in the recipe, or lower its `crop` or `clip_length`."
+            "the GPU ran out of memory with a single sample: use a larger GPU or, with several, "
+            "VSR_TRAIN_SHARDED=1; or set `recompute` or `precision: bfloat16` in the recipe, or "
+            "lower its `crop` or `clip_length`."
         )
 
 
 def is_out_of_memory(error: BaseException) -> bool:
-    """Whether a GPU's memory ran out, in PyTorch's allocator or in a library of CUDA, which only says so in words."""
+    """Return whether an exception means that the GPU ran out of memory.
+
+    This covers PyTorch's allocator and CUDA libraries, which report it only in their message.
+    """
     in_library = isinstance(error, RuntimeError) and any(
         words in str(error) for words in ("error: out of memory", "ALLOC_FAILED")
     )
@@ -44,8 +54,10 @@ def is_out_of_memory(error: BaseException) -> bool:
 
 
 def divide(batch: int, rank: int, world: int, most: int | None) -> list[range]:
-    """The micro-batches of a rank, as indices of the global batch, each of at most `most` samples. The shares of the ranks differ by at most
-    one sample.
+    """Return a rank's micro-batches, as ranges of indices into the global batch.
+
+    Each has at most `most` samples; with None, the rank's share is one micro-batch. The shares of
+    the `world` ranks differ by at most one sample.
 
     Raises:
         VSRError: there are more ranks than samples.
@@ -60,14 +72,15 @@ def divide(batch: int, rank: int, world: int, most: int | None) -> list[range]:
 
 
 class Feeder:
-    """Prepares the micro-batches of all steps in other threads; use it as a context manager. It holds `_AHEAD` of them, however large the
-    batch is.
+    """A context manager that prepares the micro-batches of all steps in background threads.
+
+    It holds `_AHEAD` micro-batches at a time, however large the batch is.
 
     Args:
-        make: returns the samples of a step with these indices.
+        make: given a step and indices, returns those samples.
         steps: the steps to come.
         parts: the micro-batches of each step.
-        device: where `make` puts them. It does so on a stream of its own.
+        device: where `make` puts the samples; the copies run on a separate stream.
     """
 
     def __init__(
@@ -77,7 +90,8 @@ class Feeder:
         parts: Sequence[range],
         device: torch.device = CPU,
     ) -> None:
-        self._count, self._uploads = len(parts), Uploads(device)
+        self._count = len(parts)
+        self._uploads = Uploads(device)
         self._threads = ThreadPoolExecutor(_AHEAD, thread_name_prefix="batches")
         self._later = (
             self._threads.submit(self._uploads.begin, partial(make, step, part))
@@ -95,7 +109,7 @@ class Feeder:
         self._threads.shutdown()
 
     def next_step(self) -> Iterator[Batch]:
-        """The micro-batches of the next step; take all of them."""
+        """Yield the micro-batches of the next step. The caller must consume all of them."""
         self.waited = 0.0
         for _ in range(self._count):
             began = time.monotonic()

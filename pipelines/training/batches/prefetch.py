@@ -1,4 +1,4 @@
-"""Brings batches from the CPU to a GPU while it computes: in 8 bits, from pinned memory, on a stream of their own."""
+"""Copies batches to a GPU while it computes: as 8 bits, from pinned memory, on their own stream."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ Batch = dict[str, Tensor]
 
 
 def gpu_module(device: torch.device) -> Any:
-    """`torch.cuda`, or its like for another device with streams and memory of its own; None for the CPU and Apple's GPU."""
+    """Return `torch.cuda`, or its equivalent for another device with its own streams and memory.
+
+    Returns None for the CPU, Apple's GPU and the meta device.
+    """
     return None if device.type in ("cpu", "mps", "meta") else torch.get_device_module(device)
 
 
@@ -27,7 +30,10 @@ def to_device(batch: Batch, device: torch.device) -> Batch:
 
 
 def send(batch: Batch, device: torch.device) -> Batch:
-    """Copy a batch to a device in the types that it has, and convert it to float32 there: uint8 as levels, to [0, 1]."""
+    """Copy a batch to a device in its current dtypes, and convert it to float32 there.
+
+    uint8 tensors are scaled to [0, 1].
+    """
     return {
         name: tensor.float() / 255 if tensor.dtype == torch.uint8 else tensor.float()
         for name, tensor in to_device(batch, device).items()
@@ -35,32 +41,41 @@ def send(batch: Batch, device: torch.device) -> Batch:
 
 
 class Uploads:
-    """The stream on which other threads put batches on a device. On the stream of the training, a copy would wait for all kernels before it
-    and hold up all after it. For a device without streams, batches pass through."""
+    """A separate GPU stream on which background threads copy batches to the device.
+
+    On the training's own stream, a copy would wait for all earlier kernels and hold up all later
+    ones. On a device without streams, batches pass through unchanged.
+    """
 
     def __init__(self, device: torch.device) -> None:
-        self._device, self._gpu = device, gpu_module(device)
+        self._device = device
+        self._gpu = gpu_module(device)
         if self._gpu is not None:
             self._stream = self._gpu.Stream(device)
-            self._stream.wait_stream(
-                self._gpu.current_stream(device)
-            )  # a task may use what it has already put on the device
+            # Wait first, because a task may use tensors that it has already put on the device.
+            self._stream.wait_stream(self._gpu.current_stream(device))
 
     def begin(self, make: Callable[[], Batch]) -> tuple[Batch, Any]:
-        """Make a batch on the stream, in any thread. Returns the arguments of `finish`: the batch, and the event of its arrival."""
+        """Build a batch on the upload stream, from any thread.
+
+        Returns the arguments of `finish`: the batch, and the event that marks its arrival.
+        """
         if self._gpu is None:
             return make(), None
         with self._gpu.stream(self._stream):
             return make(), self._stream.record_event()
 
     def finish(self, batch: Batch, arrival: Any) -> Batch:
-        """The batch for use on the stream of this thread. That stream waits for it; the host does not."""
+        """Return an uploaded batch, safe to use on the calling thread's stream.
+
+        That stream waits for the `arrival` event; the host does not.
+        """
         if self._gpu is not None:
             current = self._gpu.current_stream(self._device)
             current.wait_event(arrival)
             for tensor in batch.values():
                 if not tensor.is_cpu:
-                    tensor.record_stream(
-                        current
-                    )  # or the next batch could get its memory while kernels of the step still read it
+                    # Otherwise the next batch could reuse this memory while the step's kernels
+                    # still read it.
+                    tensor.record_stream(current)
         return batch

@@ -54,9 +54,10 @@ class View:
 class Source(Protocol):
     """Provides aligned LR and HR clips.
 
-    `scale` is the ratio of the HR to the LR size, None if it changes from step to step. `time_scale` is the number of HR frames from one LR
-    frame to the next. `views` are the clips to validate on, ordered by scale.
-    A source may also have `notes`, which name the training clips that it does not draw from.
+    `scale` is the ratio of the HR to the LR size, None if it changes from step to step.
+    `time_scale` is the number of HR frames from one LR frame to the next. `views` are the clips to
+    validate on, ordered by scale. A source may also have `notes`, which name the training clips
+    that it does not draw from.
     """
 
     scale: float | None
@@ -64,27 +65,29 @@ class Source(Protocol):
     views: list[View]
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device) -> Batch:
-        """The samples of a step, see `pipelines.training.loop.Task.batch`.
+        """Return the samples of a step, see `pipelines.training.loop.Task.batch`.
 
         Returns:
-            `lr` (N, T, 3, h, w) and `hr` (N, time_scale (T - 1) + 1, 3, H, W), float32 RGB in [0, 1]; the priors (N, T, C, h, w) by name;
-            `sharpened`, shaped like `hr`, if the recipe's losses compare with sharpened HR frames; `between`, the LR frames before every
-            `time_scale`-th was selected, if the degradation in the step drops frames. With `mirror`, clips are followed by their
-            reverse, (N, 2T, ...).
+            `lr` (N, T, 3, h, w) and `hr` (N, time_scale (T - 1) + 1, 3, H, W), float32 RGB in
+            [0, 1]; the priors (N, T, C, h, w) by name; `sharpened`, shaped like `hr`, if the
+            recipe's losses compare with sharpened HR frames; `between`, the LR frames before every
+            `time_scale`-th was selected, if the degradation in the step drops frames. With
+            `mirror`, clips are followed by their reverse, (N, 2T, ...).
         """
         ...
 
     def middle(self, view: View, device: torch.device) -> Batch:
-        """The centre of a clip in space and time, with the same names and without N."""
+        """Return a view's centre crop in space and time, with the keys of `batch` but no N axis."""
         ...
 
 
 class Stored:
-    """Stored LR clips with their HR clips and priors.
+    """A training source that crops stored LR clips with their HR clips and priors.
 
     Args:
         training: the recipe.
-        hr, lr, priors: as `PairCrops`. The splits `train` and either `validation` or `test` must have clips.
+        hr, lr, priors: as `PairCrops`. The splits `train` and either `validation` or `test` must
+            have clips.
 
     Raises:
         VSRError: the stores do not belong together, or do not fit the recipe.
@@ -93,7 +96,10 @@ class Stored:
     def __init__(
         self, training: Training, hr: Store, lr: Store, priors: Mapping[str, Store] | None = None
     ) -> None:
-        self._hr, self._lr, self._priors, self._training = hr, lr, priors or {}, training
+        self._hr = hr
+        self._lr = lr
+        self._priors = priors or {}
+        self._training = training
         self._crops = PairCrops(
             hr,
             lr,
@@ -111,7 +117,8 @@ class Stored:
         self.time_scale = self._crops.time_scale
         if common_scale(hr, clips, str(lr.path)) != (self.scale, self.time_scale):
             raise VSRError(
-                f"the clips of {lr.path} have several scales: training needs a degradation with one integer scale."
+                f"the clips of {lr.path} have several scales: training needs a degradation with "
+                "one integer scale."
             )
         for clip in clips:
             for name, prior in self._priors.items():
@@ -126,9 +133,11 @@ class Stored:
         return mirrored(batch) if self._training.mirror else batch
 
     def middle(self, view: View, device: torch.device = CPU) -> Batch:
-        chosen = self._training.validate_on
+        validate_on = self._training.validate_on
         window = Window.middle(
-            view.clip, self._training.validated_frames, chosen.crop if chosen else validation.SIDE
+            view.clip,
+            self._training.validated_frames,
+            validate_on.crop if validate_on else validation.SIDE,
         )
         hr_frames = fit.spanned(view.clip, window.frames)
         clip = {
@@ -142,35 +151,41 @@ class Stored:
 
 
 class Degraded:
-    """HR clips, each degraded in the training step with newly drawn parameters of the recipe's `degradation`.
+    """A training source that degrades HR crops on the fly, with new random parameters for each.
 
-    The CPU degrades them, whatever the device: on a GPU, the steps would make the host wait hundreds of times for every sample.
+    The recipe's `degradation` runs on the CPU, whatever the device: on a GPU, its steps would make
+    the host wait hundreds of times for every sample.
 
-    If its bicubic step has a range of scales, one is drawn uniformly for all clips of a step. LR crops have the side `crop` at every scale.
+    If its bicubic step has a range of scales, one is drawn uniformly for all clips of a step. LR
+    crops have the side `crop` at every scale.
 
-    Sources: Hu et al., "Meta-SR", CVPR 2019, Sec. 4.1, for one scale per batch; Chen et al., "Learning Continuous Image
-    Representation with Local Implicit Image Function", CVPR 2021, Sec. 4.1, for LR crops of one size.
+    Sources: Hu et al., "Meta-SR", CVPR 2019, Sec. 4.1, for one scale per batch; Chen et al.,
+    "Learning Continuous Image Representation with Local Implicit Image Function", CVPR 2021, Sec.
+    4.1, for LR crops of one size.
 
     Args:
         training: the recipe, with a `degradation`.
         hr: store with clips in the splits `train` and either `validation` or `test`.
 
     Raises:
-        VSRError: this machine lacks a program that the degradation needs, the degradation does not fit the clips, or it drops frames and
-            has a step that cannot be repeated on the dropped ones.
+        VSRError: this machine lacks a program that the degradation needs, the degradation does not
+            fit the clips, or it drops frames and has a step that cannot be repeated on the dropped
+            ones.
     """
 
     def __init__(self, training: Training, hr: Store) -> None:
         assert training.degradation is not None
         self._steps, self._training, self._hr = training.degradation, training, hr
-        self._range, self._cores = training.scales, torch.get_num_threads()
+        self._range = training.scales
+        self._cores = torch.get_num_threads()
         recipes.check(self._steps)
         low, high = (
             (self._range.low, self._range.high) if self._range else (_scale(self._steps),) * 2
         )
         self.scale = None if self._range else low
         self.time_scale = time_scale_of(self._steps)
-        side, frames = self._hr_side(high), hr_frames_needed(self._steps, training.clip_length)
+        side = self._hr_side(high)
+        frames = hr_frames_needed(self._steps, training.clip_length)
         self._crops = HRCrops(
             hr,
             split="train",
@@ -185,7 +200,8 @@ class Degraded:
         trial, _ = self._pair(np.random.default_rng(0), black, side / training.crop, 25)
         if trial["lr"].shape[-1] != training.crop:
             raise VSRError(
-                "a `degradation` with a range of scales may have no other step that resizes frames: remove that step."
+                "a `degradation` with a range of scales may have no other step that resizes "
+                "frames: remove that step."
             )
         self.notes = self._crops.clip_set.notes
         clips = self._crops.clip_set.held_out or validation.clips(hr)
@@ -197,7 +213,7 @@ class Degraded:
         ]
 
     def side(self, step: int) -> int:
-        """The side of the HR crops in a step, in pixels."""
+        """Return the side of the HR crops at a step, in pixels."""
         if self._range is None:
             assert self.scale is not None
             return self._hr_side(self.scale)
@@ -213,46 +229,55 @@ class Degraded:
     def sample(
         self, step: int, index: int, device: torch.device = CPU
     ) -> tuple[Batch, recipes.DrawnRecipe]:
-        """Sample `index` of the global batch of `step`, without N, and its degradation as drawn."""
+        """Return one sample of a step, without the N axis, and its drawn degradation parameters."""
         pair, drawn = self._compact(step, index)
         return send(pair, device), drawn
 
     def _compacts(
         self, step: int, indices: Iterable[int], device: torch.device
     ) -> Iterable[tuple[Batch, recipes.DrawnRecipe]]:
-        """`_compact` of every index; side by side unless the training itself needs the cores."""
-        each = partial(self._compact, step)
+        """Compute `_compact` for every index; in parallel, unless the training runs on the CPU."""
+        compact = partial(self._compact, step)
         return (
-            map(each, indices) if device.type == "cpu" else _threads(self._cores).map(each, indices)
+            map(compact, indices)
+            if device.type == "cpu"
+            else _threads(self._cores).map(compact, indices)
         )
 
     def _compact(self, step: int, index: int) -> tuple[Batch, recipes.DrawnRecipe]:
-        """`sample` in the types of `_pair`."""
+        """Crop and degrade one sample, like `sample`, but keep the compact dtypes of `_pair`."""
         clip, hr = self._crops.sample(step, index)
         random = generator(self._training.seed, step, index, 2)
         scale = hr.shape[-1] / self._training.crop
-        if self._training.mirror:  # before the degradation, whose parameters keep changing over the reversed half (RealBasicVSR, Sec. 5)
+        # Mirror before degrading, so that the degradation's parameters keep changing over the
+        # reversed half (RealBasicVSR, Sec. 5).
+        if self._training.mirror:
             hr = torch.cat([hr, hr.flip(0)])
         return self._pair(random, hr, scale, self._hr.clips[clip].attributes.fps)
 
     def middle(self, view: View, device: torch.device = CPU) -> Batch:
         multiple = int(view.scale) if view.scale.is_integer() else 1
         frames = hr_frames_needed(self._steps, self._training.validated_frames)
-        chosen = self._training.validate_on
+        validate_on = self._training.validate_on
         window = Window.middle(
             view.clip,
             frames,
-            round(chosen.crop * view.scale) if chosen else validation.SIDE,
+            round(validate_on.crop * view.scale) if validate_on else validation.SIDE,
             multiple,
         )
         hr = torch.from_numpy(window.read(self._hr)).permute(0, 3, 1, 2)
-        random, fps = rng("validation", view.clip.name), view.clip.attributes.fps
+        random = rng("validation", view.clip.name)
+        fps = view.clip.attributes.fps
         return send(
             self._pair(random, hr, view.scale, fps, self._training.validated_frames)[0], device
         )
 
     def _hr_side(self, scale: float) -> int:
-        """The side of the HR crops at a scale, rounded up so that they cover the LR crop, or to the nearest pixel for drawn scales."""
+        """Return the side of the HR crops at a scale, in pixels.
+
+        It is rounded up so that the HR crop covers the LR crop, or to the nearest pixel if scales
+        are drawn from a range.
+        """
         side = self._training.crop * scale
         return round(side) if self._range else math.ceil(side - 1e-9)
 
@@ -264,11 +289,14 @@ class Degraded:
         fps: float,
         frames: int | None = None,
     ) -> tuple[Batch, recipes.DrawnRecipe]:
-        """Degrade an HR clip (T, 3, H, W) uint8 RGB; returns the sample, for `send`, and the degradation as drawn.
-        The sample has at most `frames` LR frames, by default those of a training crop.
+        """Degrade an HR clip (T, 3, H, W) uint8 RGB; return the sample and the drawn parameters.
 
-        LR frames are computed in double precision and rounded to uint8. The sharpened HR frames are the output of the degradation's
-        first step, which is not rounded: they are float32 in [0, 1].
+        The sample is ready for `send`. It has at most `frames` LR frames, by default as many as a
+        training crop.
+
+        LR frames are computed in double precision and rounded to uint8. The sharpened HR frames are
+        the output of the degradation's first step, which is not rounded: they are float32 in
+        [0, 1].
         """
         height, width = hr.shape[-2:]
         drawn = draw(_with_scale(self._steps, scale), random, len(hr), (height, width), fps)
@@ -299,22 +327,28 @@ class Degraded:
 
 @cache
 def _threads(cores: int) -> ThreadPoolExecutor:
-    """Threads that compute on one core each. Most steps of a degradation are too small to be shared by several."""
+    """Return a shared pool of `cores` threads, in each of which torch uses one core.
+
+    Most steps of a degradation are too small to gain from several cores.
+    """
     return ThreadPoolExecutor(cores, "degrading", initializer=torch.set_num_threads, initargs=(1,))
 
 
 def degraded(drawn: recipes.DrawnRecipe, clip: Tensor) -> Tensor:
-    """Apply a drawn degradation to a clip (T, 3, H, W) in 8-bit levels; returns (t, 3, h, w) float32 in [0, 1]."""
+    """Apply a drawn degradation to a clip (T, 3, H, W) with values from 0 to 255.
+
+    Returns (t, 3, h, w) float32 in [0, 1].
+    """
     return _levels(drawn, clip).float() / 255
 
 
 def _levels(drawn: recipes.DrawnRecipe, clip: Tensor) -> Tensor:
-    """`degraded` as uint8."""
+    """Apply a drawn degradation to a clip in double precision, and return uint8 frames."""
     return recipes.apply(drawn, clip.double()).byte()
 
 
 def mirrored(batch: Batch) -> Batch:
-    """Clips and priors (N, T, ...), each followed by its reverse, (N, 2T, ...)."""
+    """Append the time-reversed copy to every clip and prior: (N, T, ...) becomes (N, 2T, ...)."""
     return {
         name: mirror_in_time(name, clips)
         if name in KINDS
@@ -324,14 +358,17 @@ def mirrored(batch: Batch) -> Batch:
 
 
 class MetaTasks(Degraded):
-    """MetaTasks for meta-learning: each is a clip with its own degradation, and its LR clip degraded once more to adapt to (Ada-VSR, ACM MM 2021,
-    Sec. 3.1).
+    """A source of tasks for meta-learning (Ada-VSR, ACM MM 2021, Sec. 3.1).
+
+    Each task is a clip with its own degradation, plus its LR clip degraded once more, on which the
+    network adapts.
 
     Args:
         training, hr: as `Degraded`.
 
     Raises:
-        VSRError: as `Degraded`, or the degradation has no single integer scale that divides the LR crops.
+        VSRError: as `Degraded`, or the degradation has no single integer scale that divides the LR
+            crops.
     """
 
     def __init__(self, training: Training, hr: Store) -> None:
@@ -342,18 +379,21 @@ class MetaTasks(Degraded):
             or training.crop % round(self.scale)
         ):
             raise VSRError(
-                f"meta-learning downscales LR crops of `crop` {training.crop} a second time: set `crop` to a multiple of the scale of the "
-                "`degradation`, which must be a single integer."
+                f"meta-learning downscales LR crops of `crop` {training.crop} a second time: set "
+                "`crop` to a multiple of the scale of the `degradation`, which must be a single "
+                "integer."
             )
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
-        """The samples of `Degraded`, each with the tensors of the inner loop.
+        """Return the samples of `Degraded`, each with the tensors for the inner loop.
 
         Returns:
-            The names of `Degraded` and, for each sample, `inner`, the LR clip reduced again by the same kernel, all frames
-            (t, 3, h / scale, w / scale); `inner_lr`, the frames of `inner` that the same temporal step keeps; `inner_first`, one number
-            on the CPU, the index in `inner` of the first of these. Samples keep different numbers of frames, so they are not stacked: each
-            name is prefixed with the position of its sample and a point.
+            The keys of `Degraded` and, for each sample, `inner`, the LR clip downscaled again by
+            the same kernel, all frames (t, 3, h / scale, w / scale); `inner_lr`, the frames of
+            `inner` that the same temporal step keeps; `inner_first`, one number on the CPU, the
+            index in `inner` of the first of these. Samples keep different numbers of frames, so
+            they are not stacked: each key is prefixed with the position of its sample and a dot, as
+            in `0.inner`.
         """
         batch: Batch = {}
         for place, (sample, drawn) in enumerate(self._compacts(step, indices, device)):
@@ -368,7 +408,7 @@ class MetaTasks(Degraded):
 
 
 def source(training: Training, hr: Store, lr: Store | None, priors: Mapping[str, Store]) -> Source:
-    """The source that a recipe needs.
+    """Create the source of training clips for a recipe: `Stored`, `Degraded` or `MetaTasks`.
 
     Raises:
         VSRError: as `Stored` and `Degraded`, or the stores do not fit the recipe.
@@ -376,19 +416,20 @@ def source(training: Training, hr: Store, lr: Store | None, priors: Mapping[str,
     if training.degradation is not None:
         if lr is not None or priors:
             raise VSRError(
-                "the recipe degrades HR clips in every step and cannot use stored LR clips or priors: train without them, or remove "
-                "`degradation` from the recipe."
+                "the recipe degrades HR clips in every step and cannot use stored LR clips or "
+                "priors: train without them, or remove `degradation` from the recipe."
             )
         return MetaTasks(training, hr) if training.meta else Degraded(training, hr)
     if lr is None:
         raise VSRError(
-            "there are no LR clips and the recipe has no `degradation`: add one, or train on a pair."
+            "there are no LR clips and the recipe has no `degradation`: add one, or train on a "
+            "pair."
         )
     return Stored(training, hr, lr, priors)
 
 
 def _with_scale(steps: Recipe, scale: float) -> Recipe:
-    """The degradation with `scale` in place of its range of scales."""
+    """Return a copy of the degradation with `scale` in place of its range of scales."""
     return [
         step.model_copy(update={"scale": scale})
         if isinstance(step, Bicubic) and isinstance(step.scale, Range)
@@ -398,22 +439,24 @@ def _with_scale(steps: Recipe, scale: float) -> Recipe:
 
 
 def _scale(steps: Recipe) -> float:
-    """The scale of a degradation, the same for both axes."""
+    """Return the scale of a degradation, which must be the same for both axes."""
     vertical, horizontal = scale_of(steps)
     if vertical != horizontal:
         raise VSRError(
-            f"the recipe's `degradation` has the scales {vertical:g} and {horizontal:g}: train with one scale for both axes."
+            f"the recipe's `degradation` has the scales {vertical:g} and {horizontal:g}: train "
+            "with one scale for both axes."
         )
     return vertical
 
 
 def _integer_scales(scales: Range) -> list[float]:
-    """The integer scales in a range, which are validated."""
-    found = [
+    """Return the scales to validate at: the integers in the range, from 2 upwards."""
+    integers = [
         float(scale) for scale in range(max(2, math.ceil(scales.low)), math.floor(scales.high) + 1)
     ]
-    if not found:
+    if not integers:
         raise VSRError(
-            f"the range of scales from {scales.low:g} to {scales.high:g} has no integer to validate at: include one of at least 2."
+            f"the range of scales from {scales.low:g} to {scales.high:g} has no integer to "
+            "validate at: include one of at least 2."
         )
-    return found
+    return integers

@@ -1,9 +1,12 @@
-"""Muon: an optimiser that orthogonalises the momentum of every weight matrix, so that weak directions learn as fast as strong ones.
+"""Muon: an optimiser that orthogonalises the momentum of every weight matrix.
 
-`torch.optim.Muon` takes only two-dimensional parameters, and iterates in bfloat16, which most CPUs have to emulate.
+Weak directions then learn as fast as strong ones.
 
-Sources: Jordan et al., "Muon: An optimizer for hidden layers in neural networks", 2024; Liu et al., "Muon is Scalable for LLM Training",
-2025, Eq. 4, for the step size that matches AdamW's.
+`torch.optim.Muon` takes only two-dimensional parameters, and iterates in bfloat16, which most CPUs
+have to emulate.
+
+Sources: Jordan et al., "Muon: An optimizer for hidden layers in neural networks", 2024; Liu et al.,
+"Muon is Scalable for LLM Training", 2025, Eq. 4, for the step size that matches AdamW's.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ _ADAM_RMS = 0.2
 
 
 class Muon(torch.optim.Optimizer):
-    """Muon with Nesterov momentum for matrices and convolution kernels, and AdamW for all other parameters.
+    """Muon with Nesterov momentum for matrices and convolution kernels; AdamW for the rest.
 
     Args:
         betas: the decay of the momentum, and that of AdamW's second moment.
@@ -65,8 +68,11 @@ class Muon(torch.optim.Optimizer):
 
 
 def orthogonalise(matrix: Tensor) -> Tensor:
-    """A matrix with the same singular vectors, and singular values between about 0.7 and 1.2, by Newton-Schulz iteration. Singular values
-    below a five-hundredth of the Frobenius norm stay smaller."""
+    """Approximately orthogonalise a matrix by Newton-Schulz iteration.
+
+    The result has the same singular vectors, and singular values between about 0.7 and 1.2.
+    Singular values below a five-hundredth of the Frobenius norm stay smaller.
+    """
     if len(matrix) > matrix.shape[1]:
         return orthogonalise(matrix.T).T
     linear, cubic, quintic = _QUINTIC

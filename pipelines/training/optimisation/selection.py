@@ -1,4 +1,4 @@
-"""Chooses the weights that a training keeps, by PSNR on held-out clips, and decides when it stops early.
+"""Chooses the weights that a training keeps, by PSNR on held-out clips, and stops it early.
 
 Source of the blends: Wortsman et al., "Robust Fine-Tuning of Zero-Shot Models", CVPR 2022, Sec. 3.
 """
@@ -14,7 +14,7 @@ from torch import Tensor, nn
 from pipelines.monitoring import COLLAPSE
 
 BLENDS = (0.75, 0.5, 0.25)
-"""Shares of the best trained weights in the blends with the initial weights that are tried."""
+"""The blends to try, each as the share of the best trained weights; the rest is initial weights."""
 
 Weights = dict[str, Tensor]
 
@@ -29,19 +29,20 @@ class Outcome(TypedDict):
     blend: float
     """The share of that step's weights in the kept ones; the rest are the initial weights."""
     psnr: float
-    """Of the kept weights."""
+    """The PSNR of the kept weights."""
     initial_psnr: float
     highest_psnr: float
     last_psnr: float
 
 
 class Selection:
-    """The validations of a training, with the best weights so far.
+    """Tracks a training's validation PSNRs and its best weights so far.
 
     Args:
         network: the network that is validated, with its initial weights.
         keep_best: whether to keep the best weights instead of the last.
-        patience: the number of validations in a row without a new best after which the training stops; None for no limit.
+        patience: the number of validations in a row without a new best after which the training
+            stops; None for no limit.
     """
 
     def __init__(self, network: nn.Module, keep_best: bool, patience: int | None) -> None:
@@ -53,29 +54,34 @@ class Selection:
 
     @property
     def exhausted(self) -> bool:
-        """Whether the patience has run out."""
+        """Whether to stop early: `patience` validations in a row have brought no new best."""
         if self._patience is None or not self._psnrs:
             return False
         best = _best_step(self._psnrs)
         return sum(step > best for step in self._psnrs) >= self._patience
 
     def add(self, step: int, psnr: float) -> None:
-        """Record the validation of the network's current weights."""
+        """Record the validation PSNR at a step, and copy the weights if they are to be kept."""
         self._psnrs[step] = psnr
         if self._initial is not None and step and step == _best_step(self._trained()):
             self._best = _copy(self._network)
 
     def finish(self, validate: Callable[[], float]) -> None:
-        """Choose the weights to keep. `validate` returns the PSNR of the network's current weights, which are unchanged afterwards."""
-        if (
-            0 not in self._psnrs
-        ):  # nothing was validated, or the training resumed from a state of an earlier release
+        """Choose the weights to keep, and record the outcome of the training.
+
+        With `keep_best`, the candidates are the initial weights, the best trained ones and their
+        `BLENDS`. `validate` returns the PSNR of the network's current weights. The network's
+        weights are unchanged afterwards.
+        """
+        # Nothing was validated, or the training resumed from a state of an earlier release.
+        if 0 not in self._psnrs:
             return
         last = max(self._psnrs)
         step, blend, psnr = last, 1.0, self._psnrs[last]
         if self._initial is not None and self._best is not None:
             step = _best_step(self._trained())
-            psnrs, current = {0.0: self._psnrs[0], 1.0: self._psnrs[step]}, _copy(self._network)
+            psnrs = {0.0: self._psnrs[0], 1.0: self._psnrs[step]}
+            current = _copy(self._network)
             for share in BLENDS:
                 self._network.load_state_dict(mix(self._initial, self._best, share))
                 psnrs[share] = validate()
@@ -93,23 +99,28 @@ class Selection:
         )
 
     def state(self) -> dict[str, Any]:
-        """`psnrs` by step; `best`, the best trained weights or, after `finish`, the kept ones; and `outcome`, None before `finish`."""
+        """Return the state to save in a checkpoint.
+
+        It has `psnrs` by step; `best`, the best trained weights or, after `finish`, the kept ones;
+        and `outcome`, which is None before `finish`.
+        """
         return {"psnrs": dict(self._psnrs), "best": self._best, "outcome": self._outcome}
 
     def restore(self, state: Mapping[str, Any]) -> None:
-        """Continue from a `state`."""
-        self._psnrs, self._best, self._outcome = (
-            dict(state["psnrs"]),
-            state["best"],
-            state["outcome"],
-        )
+        """Resume from a dict that `state` returned."""
+        self._psnrs = dict(state["psnrs"])
+        self._best = state["best"]
+        self._outcome = state["outcome"]
 
     def _trained(self) -> dict[int, float]:
         return {step: psnr for step, psnr in self._psnrs.items() if step}
 
 
 def mix(first: Mapping[str, Tensor], second: Mapping[str, Tensor], share: float) -> Weights:
-    """`(1 - share) * first + share * second` of two state dicts of one network. Integer buffers are those of the nearer one."""
+    """Interpolate two state dicts of one network: `(1 - share) * first + share * second`.
+
+    Integer buffers are taken from the dict with the larger share.
+    """
     nearer = second if share >= 0.5 else first
     exact = share in (0, 1)
     return {
@@ -121,7 +132,10 @@ def mix(first: Mapping[str, Tensor], second: Mapping[str, Tensor], share: float)
 
 
 def describe(outcome: Outcome, iterations: int, keep_best: bool) -> list[str]:
-    """Notes for the model card: the kept step, an early stop, a collapse. None for an ordinary training that keeps its last weights."""
+    """Return model-card notes on a collapse, an early stop and the step that was kept.
+
+    The list is empty for an ordinary training that keeps its last weights.
+    """
     notes = []
     if outcome["highest_psnr"] - outcome["last_psnr"] > COLLAPSE:
         advice = (
@@ -130,15 +144,18 @@ def describe(outcome: Outcome, iterations: int, keep_best: bool) -> list[str]:
             else "these last weights were kept; lower `rate`, or set `keep: best`"
         )
         notes.append(
-            f"the validation collapsed from {outcome['highest_psnr']:.2f} to {outcome['last_psnr']:.2f} dB: {advice}"
+            f"the validation collapsed from {outcome['highest_psnr']:.2f} to "
+            f"{outcome['last_psnr']:.2f} dB: {advice}"
         )
     if outcome["steps"] < iterations:
         notes.append(
-            f"stopped early, at step {outcome['steps']} of {iterations}, because the validation no longer improved"
+            f"stopped early, at step {outcome['steps']} of {iterations}, because the validation no "
+            "longer improved"
         )
     if keep_best and not outcome["step"]:
         notes.append(
-            f"nothing was gained: no step beat the initial weights ({outcome['psnr']:.2f} dB in validation), so they were kept"
+            f"nothing was gained: no step beat the initial weights ({outcome['psnr']:.2f} dB in "
+            "validation), so they were kept"
         )
     elif keep_best:
         blend = (
@@ -148,13 +165,14 @@ def describe(outcome: Outcome, iterations: int, keep_best: bool) -> list[str]:
         )
         gain = outcome["psnr"] - outcome["initial_psnr"]
         notes.append(
-            f"kept step {outcome['step']}{blend}: {outcome['psnr']:.2f} dB in validation, {gain:+.2f} dB over the initial weights"
+            f"kept step {outcome['step']}{blend}: {outcome['psnr']:.2f} dB in validation, "
+            f"{gain:+.2f} dB over the initial weights"
         )
     return notes
 
 
 def _best_step(psnrs: Mapping[int, float]) -> int:
-    """The earliest step with the highest PSNR."""
+    """Return the earliest step with the highest PSNR."""
     return max(psnrs, key=psnrs.__getitem__)
 
 

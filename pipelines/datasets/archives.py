@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import gzip
 import lzma
-import os
 import shutil
 import stat
 import tarfile
@@ -14,11 +13,12 @@ from collections.abc import Callable
 from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import IO
 
+from pipelines.support import settings
 from pipelines.support.downloads import check_room, format_size
 from pipelines.support.errors import VSRError
 
-LIMIT, MAX_GB = "VSR_MAX_UNPACKED_GB", 200
-"""The variable that limits the unpacked size of an archive, and its default. Vimeo-90K, the largest data set, has 82 GB."""
+LIMIT = settings.MAX_UNPACKED_GB.name
+MAX_GB = settings.MAX_UNPACKED_GB.default
 
 
 class Damaged(VSRError):
@@ -97,11 +97,7 @@ def _target(archive: Path, folder: Path, name: str, regular: bool) -> Path:
 
 
 def _check_size(archive: Path, total: int) -> None:
-    setting = os.environ.get(LIMIT) or str(MAX_GB)
-    try:
-        most = float(setting)
-    except ValueError:
-        raise VSRError(f"{LIMIT} is {setting!r}: set it to a number of gigabytes.") from None
+    most = settings.MAX_UNPACKED_GB.get()
     if total > most * 1e9:
         raise VSRError(
             f"{archive} would unpack to at least {format_size(total)}, more than the limit of {most:g} GB: if that is right, raise {LIMIT}."

@@ -10,11 +10,10 @@ from pathlib import Path
 
 from pipelines.datasets.registry import DATASETS, LINKS, Dataset
 from pipelines.params import Params
-from pipelines.support import downloads
+from pipelines.support import downloads, settings
 from pipelines.support.errors import VSRError
 
-VARIABLE = "VSR_DATA"
-"""The folders to search for data sets before the cache, separated by colons."""
+VARIABLE = settings.DATA.name
 
 
 def cache() -> Path:
@@ -28,11 +27,7 @@ def folders() -> list[Path]:
     Raises:
         VSRError: an entry of `VSR_DATA` is not a folder.
     """
-    named = [
-        Path(name).expanduser().absolute()
-        for name in os.environ.get(VARIABLE, "").split(os.pathsep)
-        if name
-    ]
+    named = [folder.expanduser().absolute() for folder in settings.DATA.get()]
     for folder in named:
         if not folder.is_dir():
             raise VSRError(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-import os
 import re
 from collections.abc import Sequence
 from functools import lru_cache
@@ -11,10 +10,11 @@ from pathlib import Path
 
 import yaml
 
+from pipelines.support import settings
 from pipelines.support.errors import VSRError
 
-LIMIT, MAX_VALUES = "VSR_MAX_YAML_VALUES", 1_000_000
-"""The variable that limits the values of a file with its aliases written out, and its default. The shipped recipes have a thirtieth."""
+LIMIT = settings.MAX_YAML_VALUES.variable
+MAX_VALUES = settings.MAX_YAML_VALUES.default
 
 _BYTES_PER_VALUE = 4
 """A file may have so many bytes for every value that it may have."""
@@ -43,7 +43,7 @@ def read(path: Path) -> dict[str, object]:
     Raises:
         VSRError: it is missing, too large, not UTF-8, not YAML or no mapping.
     """
-    most = _most()
+    most = settings.MAX_YAML_VALUES.most
     try:
         if path.stat().st_size > _BYTES_PER_VALUE * most:
             raise VSRError(
@@ -124,15 +124,6 @@ def _remedy(path: Path) -> str | None:
             if re.search(pattern, line):
                 return remedy.format(number)
     return None
-
-
-def _most() -> int:
-    setting = os.environ.get(LIMIT) or str(MAX_VALUES)
-    if not setting.isdecimal():
-        raise VSRError(
-            f"{LIMIT} is {setting!r}: set it to a number of values, such as {2 * MAX_VALUES}."
-        )
-    return int(setting)
 
 
 def _values(node: yaml.Node, counted: dict[int, int], most: int) -> int:

@@ -28,7 +28,7 @@ from pipelines.restoring.restore import restore
 from pipelines.runtime.doctor import Check
 from pipelines.runtime.ray import dvc_remote, gpus, trainer
 from pipelines.runtime.ray.cluster import connect
-from pipelines.runtime.resources import positive_integer
+from pipelines.support import settings
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import Batch, to_device
 from pipelines.training.learners import Learner
@@ -194,7 +194,7 @@ def _remote_check(nodes: Sequence[Mapping[str, Any]], address: str) -> Check:
 def _training(on_gpus: bool) -> Check:
     most = gpus.present() if on_gpus else min(2, int(ray.cluster_resources().get("CPU", 0)))
     count = max(1, min(most, gpus.wanted() or most))
-    workers = trainer.Workers(count, 1, on_gpus, positive_integer("VSR_TRAIN_SHARDED") is not None)
+    workers = trainer.Workers(count, 1, on_gpus, settings.TRAIN_SHARDED.get() is not None)
     if workers.room() < count:  # Ray would wait for more nodes
         return Check(
             "training",

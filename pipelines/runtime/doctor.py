@@ -12,7 +12,7 @@ from importlib import metadata
 import psutil
 
 from pipelines import params
-from pipelines.support import checkout, cuda
+from pipelines.support import checkout, cuda, settings
 from pipelines.support.errors import VSRError
 
 
@@ -92,9 +92,9 @@ def _gpu() -> Check:
     except (ImportError, OSError) as error:
         return Check("GPU", False, f"torch cannot be imported ({error})", needed=False)
     if fault := cuda.fault():
-        return Check(
-            "GPU", False, fault, needed=os.environ.get("VSR_GPUS", "0") != "0"
-        )  # otherwise the CPU is used
+        # Unless VSR_GPUS requests a GPU, the CPU is used instead.
+        requested = os.environ.get(settings.GPUS.name, "") not in ("", "0")
+        return Check("GPU", False, fault, needed=requested)
     if torch.cuda.is_available():
         return Check(
             "GPU",
@@ -163,18 +163,16 @@ def _ray() -> str:
 
 
 def _weights() -> Check:
-    folder = os.environ.get("VSR_WEIGHTS")
-    if not folder:
+    folders = settings.WEIGHTS.get()
+    if not folders:
         return Check(
             "weights",
             False,
             "VSR_WEIGHTS is not set, so published weights are downloaded",
             needed=False,
         )
-    there = os.path.isdir(folder)
-    return Check(
-        "weights",
-        there,
-        f"VSR_WEIGHTS={folder}"
-        + ("" if there else " is not a folder: set it to an existing folder, or unset it"),
-    )
+    for folder in folders:
+        if not os.path.isdir(folder):
+            remedy = "set it to an existing folder, or unset it"
+            return Check("weights", False, f"VSR_WEIGHTS={folder} is not a folder: {remedy}")
+    return Check("weights", True, f"VSR_WEIGHTS={os.pathsep.join(map(str, folders))}")

@@ -11,11 +11,10 @@ from pathlib import Path
 from pipelines.clips.store import Store
 from pipelines.runtime import resources
 from pipelines.runtime.ray import devices_used
-from pipelines.support import cuda
+from pipelines.support import cuda, settings
 from pipelines.support.cpu import importing_torch
 
-SMALL, _SMALL_SECONDS = "VSR_SMALL_SECONDS", 10
-"""The variable with the most work, in estimated seconds of one core, that a stage does itself, and its default."""
+SMALL = settings.SMALL_SECONDS.name
 
 # Rough costs on a slow core, in seconds. They only choose the place, and results are the same in both.
 _FRAME = 0.1
@@ -51,9 +50,9 @@ def placed(
         VSRError: a variable of the environment is not a number, or as `cluster.connect` and `cluster.gpu_share`.
     """
     resources.cores()  # a wrong setting is reported whatever the size of the work
-    most = resources.whole_number(SMALL, "seconds")
-    small = seconds is not None and seconds < (_SMALL_SECONDS if most is None else most)
-    local = os.environ.get("RAY_ADDRESS", "") in ("", os.environ.get(resources.OWN_CLUSTER))
+    threshold = settings.SMALL_SECONDS.get()
+    small = seconds is not None and seconds < threshold
+    local = os.environ.get("RAY_ADDRESS", "") in ("", settings.OWN_CLUSTER.get())
     if small and local and not (network and _may_use_gpu()):
         yield _noted(Place("cpu", 0.0, here=True), work)
         return

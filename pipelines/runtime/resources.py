@@ -1,62 +1,39 @@
-"""The cores and GPUs that the environment gives a stage."""
+"""The cores and GPUs that the environment gives a stage.
+
+Every function raises `VSRError` if its environment variable has an invalid value.
+"""
 
 from __future__ import annotations
 
-import os
-
+from pipelines.support import settings
 from pipelines.support.cpu import usable_cores
-from pipelines.support.errors import VSRError
 
 JOINABLE = "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"
 """Ray's variable for whether other machines can reach a cluster. Despite its name, it applies on Linux too."""
 
-OWN_CLUSTER = "VSR_OWN_CLUSTER"
-"""The variable with the address of the local cluster that `vsr repro` has started for its stages."""
+OWN_CLUSTER = settings.OWN_CLUSTER.name
 
 
 def cores() -> int:
-    """Cores of a local cluster: `VSR_WORKERS`, else all that this process may use.
-
-    Raises:
-        VSRError: `VSR_WORKERS` is not a positive whole number.
-    """
-    return _number("VSR_WORKERS", 1, " of cores, at least 1") or usable_cores()
+    """The number of cores of a local cluster: `VSR_WORKERS`, else all that this process may use."""
+    return settings.WORKERS.get() or usable_cores()
 
 
 def parallel_stages() -> int:
-    """Stages that share the cluster: `VSR_PARALLEL_STAGES`, which `vsr repro` sets, else 1. Raises as `positive_integer`."""
-    return positive_integer("VSR_PARALLEL_STAGES") or 1
-
-
-def positive_integer(variable: str) -> int | None:
-    """The value of an environment variable, None if it is not set.
-
-    Raises:
-        VSRError: it is not a positive whole number.
-    """
-    return _number(variable, 1, ", at least 1")
+    """The number of stages that share the cluster: 1 unless `vsr repro` runs them in parallel."""
+    return settings.PARALLEL_STAGES.get()
 
 
 def wanted_gpus() -> int | None:
-    """`VSR_GPUS`: the number of GPUs that a stage with a network wants, 0 for the CPU. None if it takes those that the cluster has.
+    """The number of GPUs that `VSR_GPUS` requests: 0 for the CPU, None for those available."""
+    return settings.GPUS.get()
 
-    Raises:
-        VSRError: it is not a whole number.
-    """
-    return whole_number("VSR_GPUS", "GPUs, or to 0 for the CPU")
+
+def positive_integer(variable: str) -> int | None:
+    """Read an environment variable as an integer of at least 1, or None if it is unset."""
+    return settings.integer(variable, None).get()
 
 
 def whole_number(variable: str, of: str) -> int | None:
-    """The value of an environment variable that counts `of`, None if it is not set.
-
-    Raises:
-        VSRError: it is not a whole number.
-    """
-    return _number(variable, 0, f" of {of}")
-
-
-def _number(variable: str, least: int, hint: str) -> int | None:
-    value = os.environ.get(variable)
-    if value and not (value.isdecimal() and int(value) >= least):
-        raise VSRError(f"{variable} is {value!r}: set it to a whole number{hint}.")
-    return int(value) if value else None
+    """Read an environment variable as a count of the unit `of`, or None if it is unset."""
+    return settings.integer(variable, None, f"a whole number of {of}", least=0).get()

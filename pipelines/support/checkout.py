@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from pipelines.support import settings
 from pipelines.support.errors import VSRError
 
 CODE = Path(__file__).resolve().parents[2]
@@ -45,7 +46,7 @@ def workspace_here() -> Path | None:
 def use_networks(folder: Path) -> None:
     """Let this process, and those that it starts, find the user's own networks in a folder, if it exists; see `models.common.registry`."""
     if folder.is_dir():
-        os.environ["VSR_NETWORKS"] = str(folder)
+        os.environ[settings.NETWORKS.name] = str(folder)
 
 
 def python(root: Path) -> str:

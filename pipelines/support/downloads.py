@@ -14,13 +14,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlencode, urljoin, urlsplit
 
+from pipelines.support import settings
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:  # imported when it is needed, to keep the start of commands and workers short
     import requests
 
-OFFLINE = "VSR_OFFLINE"
-"""If this variable is 1, no other machine is asked."""
+OFFLINE = settings.OFFLINE.name
 
 _CHUNK = 2**16
 _TIMEOUT = 30.0
@@ -50,11 +50,7 @@ def fetch(url: str, file: Path) -> None:
     """
     import requests
 
-    if os.environ.get(OFFLINE) == "1" and urlsplit(url).hostname not in (
-        "127.0.0.1",
-        "localhost",
-        "::1",
-    ):
+    if settings.OFFLINE.get() and urlsplit(url).hostname not in ("127.0.0.1", "localhost", "::1"):
         raise Unreachable(f"{OFFLINE} is set")
     file.touch()
     with requests.Session() as session:

@@ -8,13 +8,12 @@ from pathlib import Path
 
 from pipelines import params
 from pipelines.params.base import is_path
-from pipelines.support import checkout, digests, downloads, files
+from pipelines.support import checkout, digests, downloads, files, settings
 from pipelines.support.errors import VSRError
 from pipelines.weights.download import Unreachable, WrongChecksum, download
 from pipelines.weights.registry import COPIES, REGISTRY, Weights, find, recognise
 
-VARIABLE = "VSR_WEIGHTS"
-"""The folders to search for published weights before the cache, separated by colons."""
+VARIABLE = settings.WEIGHTS.name
 
 _PICKLED = (".bin", ".pt", ".pth", ".ckpt", ".pkl", ".pickle")
 
@@ -212,7 +211,7 @@ def folders() -> list[Path]:
     Raises:
         VSRError: an entry of `VSR_WEIGHTS` is not a folder.
     """
-    named = [Path(name) for name in os.environ.get(VARIABLE, "").split(os.pathsep) if name]
+    named = settings.WEIGHTS.get()
     for folder in named:
         if not files.is_remote() and not folder.is_dir():
             raise VSRError(

@@ -8,10 +8,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from pipelines.runtime.ray.periodic import repeating
+from pipelines.support import settings
 from pipelines.support.errors import VSRError
 
-VARIABLE = "VSR_CHECKPOINTS"
-"""Where the copies are, e.g. `s3://bucket/prefix`; none are made by default."""
+VARIABLE = settings.CHECKPOINTS.name
 
 _SECONDS = 5.0
 
@@ -28,7 +28,7 @@ def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
     Raises:
         VSRError: `VSR_CHECKPOINTS` is not an address that can be read and written.
     """
-    address = os.environ.get(VARIABLE)
+    address = settings.CHECKPOINTS.get()
     if not address:
         yield
         return

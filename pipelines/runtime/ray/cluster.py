@@ -29,6 +29,7 @@ from pipelines.runtime.resources import (
 from pipelines.runtime.resources import positive_integer as positive_integer
 from pipelines.runtime.shortcuts.fork_server import ADDRESS as FORK_SERVER
 from pipelines.runtime.shortcuts.fork_server import forked_workers
+from pipelines.support import settings
 from pipelines.support.checkout import CODE
 from pipelines.support.errors import VSRError
 
@@ -220,13 +221,7 @@ def gpu_share() -> float:
     Raises:
         VSRError: `VSR_GPU_SHARE` is not in (0, 1], or as `gpus.available`.
     """
-    setting = os.environ.get("VSR_GPU_SHARE", "1")
-    try:
-        share = float(setting)
-    except ValueError:
-        share = 0.0
-    if not 0 < share <= 1:
-        raise VSRError(f"VSR_GPU_SHARE is {setting!r}: set it to a number above 0 and at most 1.")
+    share = settings.GPU_SHARE.get()
     return share if gpus.available() else 0.0
 
 

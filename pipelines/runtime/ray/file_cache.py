@@ -14,12 +14,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
+from pipelines.support import settings
 from pipelines.support.errors import VSRError
 
 T = TypeVar("T")
 
-VARIABLE = "VSR_NODE_CACHE"
-"""Size of the cache in GB; by default half of the free disk space."""
+VARIABLE = settings.NODE_CACHE.name
 
 _MAX_HELD = 16
 """Number of entries that a process holds, the last ones that it requested: it may not have opened all of their files yet. An open file
@@ -91,19 +91,10 @@ class Cache:
         """
         folder = Path(tempfile.gettempdir()) / f"vsr-copies-{os.getuid()}"
         folder.mkdir(parents=True, exist_ok=True)
-        setting = os.environ.get(VARIABLE)
-        if not setting:
-            used = sum(size for _, size, _ in _entries(folder))
-            return Cache(folder, (shutil.disk_usage(folder).free + used) // 2)
-        try:
-            capacity = int(float(setting) * 1e9)
-        except (ValueError, OverflowError):
-            capacity = 0
-        if capacity <= 0:
-            raise VSRError(
-                f"{VARIABLE} is {setting!r}: set it to the size of the file cache on a node in GB, above 0."
-            )
-        return Cache(folder, capacity)
+        if gigabytes := settings.NODE_CACHE.get():
+            return Cache(folder, int(gigabytes * 1e9))
+        used = sum(size for _, size, _ in _entries(folder))
+        return Cache(folder, (shutil.disk_usage(folder).free + used) // 2)
 
     def get(self, remote: RemoteFiles, fetch: Fetch) -> Path:
         """The local copy of a file or folder, fetched if it is not in the cache.

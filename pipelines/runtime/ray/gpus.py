@@ -12,15 +12,12 @@ import ray
 from ray.util.placement_group import placement_group, placement_group_table, remove_placement_group
 
 from pipelines.runtime.resources import wanted_gpus as wanted
-from pipelines.runtime.resources import whole_number
-from pipelines.support import cuda
+from pipelines.support import cuda, settings
 from pipelines.support.errors import VSRError
 
 LOCAL = "vsr/local"
 """The label of the only node of a cluster that a command has started for itself. No other node will join it."""
 
-_WAIT_SECONDS = 1200
-"""The default of `VSR_GPU_WAIT`. A new node has to boot and to download the image."""
 _POLL_SECONDS = 0.5
 _REMINDER_SECONDS = 60.0
 
@@ -62,8 +59,7 @@ def wait_for(count: int, say: Callable[[str], None] = _report) -> None:
         if not present():
             raise _none_here()
     else:
-        seconds = whole_number("VSR_GPU_WAIT", "seconds")
-        _wait(count, _WAIT_SECONDS if seconds is None else seconds, say)
+        _wait(count, settings.GPU_WAIT.get(), say)
     if (found := present()) < count:
         say(f"the cluster has {found} of the {count} GPUs that are wanted: continuing with {found}")
 

@@ -39,8 +39,9 @@ from pipelines.runtime.ray.checkpoint_copies import copying
 from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.ray.outbox import Outbox
 from pipelines.runtime.ray.periodic import repeating
-from pipelines.runtime.resources import parallel_stages, positive_integer
+from pipelines.runtime.resources import parallel_stages
 from pipelines.runtime.shortcuts.fork_server import TRAINING_MODULES, preload
+from pipelines.support import settings
 from pipelines.support.cpu import keep_freed_memory
 from pipelines.support.errors import VSRError, mistake
 from pipelines.training.batches.microbatches import TooLarge, is_out_of_memory
@@ -92,7 +93,7 @@ class Workers:
             VSRError: a variable is not a positive whole number, the cluster is too small, or as `gpus.available`.
         """
         wanted = gpus.wanted()
-        count = positive_integer("VSR_TRAIN_WORKERS") or _most_workers(
+        count = settings.TRAIN_WORKERS.get() or _most_workers(
             batch, gpus.present() if wanted is None else wanted
         )
         gpu = gpus.available(count, say)
@@ -102,8 +103,8 @@ class Workers:
             for node in nodes
         ]
         share = (min(shares) if gpu else max(shares)) // parallel_stages()
-        cpus = positive_integer("VSR_TRAIN_CPUS") or max(1, share)
-        workers = Workers(count, cpus, gpu, positive_integer("VSR_TRAIN_SHARDED") is not None)
+        cpus = settings.TRAIN_CPUS.get() or max(1, share)
+        workers = Workers(count, cpus, gpu, settings.TRAIN_SHARDED.get() is not None)
         if (room := workers.room()) < (1 if wanted else count):  # Ray would wait for more nodes
             raise VSRError(
                 f"the training needs {count} workers with {'a GPU and ' if gpu else ''}{cpus} CPU each, but the cluster has room for {room}: "
@@ -224,7 +225,7 @@ def run(
     if final.is_file():
         return final
     folder.mkdir(parents=True, exist_ok=True)
-    microbatch = positive_integer("VSR_TRAIN_MICROBATCH")
+    microbatch = settings.TRAIN_MICROBATCH.get()
     workers = workers or _workers_for(schedule, say)
     if workers.gpu:
         _check_gpu()
@@ -241,7 +242,7 @@ def run(
         "tracker": tracker,
         "workers": workers,
         "microbatch": microbatch,
-        "checkpoint_at": positive_integer("VSR_CHECKPOINT_AT"),
+        "checkpoint_at": settings.CHECKPOINT_AT.get(),
         "grows": workers.gpu and bool(gpus.wanted()),
         "log": folder / _LOG,
         "checkpoint": checkpoint,
@@ -313,8 +314,8 @@ def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exc
     return None
 
 
-def _fit(**settings: Any) -> None:
-    """`TorchTrainer(_work, **settings).fit()`.
+def _fit(**options: Any) -> None:
+    """`TorchTrainer(_work, **options).fit()`.
 
     Ctrl-C raises KeyboardInterrupt as everywhere else, and the workers end with the connection to Ray. Ray Train's own handler would stay
     after the training, and treat an interrupted one as finished; it is only set in the main thread.
@@ -322,13 +323,13 @@ def _fit(**settings: Any) -> None:
     if shortcuts.enabled("ray"):
         from pipelines.runtime.shortcuts.ray_train import LeanTrainer
 
-        LeanTrainer(_work, **settings).fit()
+        LeanTrainer(_work, **options).fit()
         return
     outcome: Future[object] = Future()
 
     def work() -> None:
         try:
-            outcome.set_result(TorchTrainer(_work, **settings).fit())
+            outcome.set_result(TorchTrainer(_work, **options).fit())
         except BaseException as error:
             outcome.set_exception(error)
 

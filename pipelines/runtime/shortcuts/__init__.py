@@ -13,14 +13,13 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from functools import cache
 from importlib import metadata
 
-from pipelines.support.errors import VSRError
+from pipelines.support import settings
 
-VARIABLE = "VSR_SHORTCUTS"
+VARIABLE = settings.SHORTCUTS.name
 
 KNOWN = {"dvc": "3.67.1", "ray": "2.60.0"}
 """The versions that the patches were tested with."""
@@ -32,12 +31,7 @@ def enabled(library: str) -> bool:
     Raises:
         VSRError: `VSR_SHORTCUTS` is neither 0 nor 1.
     """
-    setting = os.environ.get(VARIABLE) or "1"
-    if setting not in ("0", "1"):
-        raise VSRError(
-            f"{VARIABLE} is {setting!r}: set it to 0 to run DVC and Ray unpatched, or unset it."
-        )
-    return setting == "1" and _is_known(library, KNOWN[library])
+    return settings.SHORTCUTS.get() and _is_known(library, KNOWN[library])
 
 
 @cache  # so that a process says it once

@@ -1,6 +1,7 @@
 """The functions of `import vsr` (docs/python.md). They run the code that the commands run.
 
-Clips in memory are arrays (T, H, W, 3) of RGB, uint8. What the user can correct is a `VSRError`.
+Clips in memory are uint8 RGB arrays (T, H, W, 3). Errors that the user can fix are raised as
+`VSRError`.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ __all__ = [
 
 
 def read(path: str | Path) -> np.ndarray:
-    """The frames of a video, an image or a folder of frames, (T, H, W, 3).
+    """Read a video, an image or a folder of frames into an array (T, H, W, 3).
 
     Raises:
         VSRError: the path cannot be read, or is a folder of several clips.
@@ -56,7 +57,8 @@ def read(path: str | Path) -> np.ndarray:
     clips = open_source(Path(path))
     if len(clips) > 1:
         raise VSRError(
-            f"{path} has {len(clips)} clips: give one of them, such as {next(iter(clips.values())).path}."
+            f"{path} has {len(clips)} clips: give one of them, such as "
+            f"{next(iter(clips.values())).path}."
         )
     (clip,) = clips.values()
     return np.stack(list(clip.frames()))
@@ -65,15 +67,15 @@ def read(path: str | Path) -> np.ndarray:
 def restore(
     model: Model, frames: Iterable[np.ndarray], options: Options | None = None
 ) -> np.ndarray:
-    """Restore a clip (T, h, w, 3), uint8 or uint16, to (T, H, W, 3) of the same type, as `vsr restore` does.
+    """Restore a clip in memory, as `vsr restore` does.
+
+    The frames are (T, h, w, 3), uint8 or uint16; the result is (T, H, W, 3) of the same type.
 
     Raises:
         VSRError: the frames or the options do not fit the network.
     """
-    clip, restorer = (
-        _clip(frames, "restore", (np.uint8, np.uint16)),
-        Restorer(model, options or Options()),
-    )
+    clip = _clip(frames, "restore", (np.uint8, np.uint16))
+    restorer = Restorer(model, options or Options())
     sizes = restorer.sizes(clip)
     for note in sizes.notes:
         say(f"{note}.")
@@ -88,8 +90,8 @@ def degrade(
 
     Args:
         frames: the HR frames.
-        recipe: one of the workspace that the working directory is in, or a shipped one.
-        name: of the clip. It seeds the random values, so the same name gives the same frames.
+        recipe: the name of a recipe of the current workspace, or of a shipped one.
+        name: the clip's name. It seeds the random values, so the same name gives the same frames.
         fps: frames per second, which matter to codecs.
 
     Raises:
@@ -118,25 +120,31 @@ def score(
     crop: int | None = None,
     skip: int | None = None,
 ) -> dict[str, float]:
-    """The metrics of a clip (T, H, W, 3) by name: PSNR and SSIM on Y by default, or NIQE without ground truth.
+    """Score a restored clip (T, H, W, 3) against its ground truth; returns the metrics by name.
 
-    The keywords are the options of `vsr score`.
+    The default metrics are PSNR and SSIM on Y, or NIQE without ground truth. The keyword arguments
+    are the options of `vsr score`.
 
     Raises:
         VSRError: the clips differ in size or length, or a metric cannot be computed.
     """
     clip = _clip(restored, "score")
-    measured, skipped = score_command.computable(metrics, truth is not None)
+    computable, skipped = score_command.computable(metrics, truth is not None)
     if skipped:
         raise VSRError(
             f"{'; '.join(f'{name} {reason}' for name, reason in skipped.items())}: leave it out."
         )
-    other = clip if truth is None else _clip(truth, "score")
-    chosen = score_command.protocol_of(protocol, channel, crop, skip)
+    reference = clip if truth is None else _clip(truth, "score")
+    scoring_protocol = score_command.protocol_of(protocol, channel, crop, skip)
     return summarise(
         [
             score_clip(
-                clip.frames(), other.frames(), chosen, measured, clip="clip", frames=clip.count
+                clip.frames(),
+                reference.frames(),
+                scoring_protocol,
+                computable,
+                clip="clip",
+                frames=clip.count,
             )
         ],
         {},
@@ -155,16 +163,22 @@ def score_files(
     common: bool = False,
     align: bool = False,
 ) -> pd.DataFrame:
-    """Score footage on disk as `vsr score` does: a row for each clip, with its number of `frames` and a column for each metric.
+    """Score footage on disk, as `vsr score` does.
 
-    A metric of the whole set, such as FID, has the same value in every row.
+    The table has a row per clip, with its number of `frames` and a column per metric. A metric of
+    the whole set, such as FID, has the same value in every row.
 
     Raises:
         VSRError: a clip cannot be scored.
     """
-    chosen = score_command.protocol_of(protocol, channel, crop, skip)
+    scoring_protocol = score_command.protocol_of(protocol, channel, crop, skip)
     scored = score_command.score_files(
-        Path(restored), Path(truth) if truth else None, chosen, metrics, common=common, align=align
+        Path(restored),
+        Path(truth) if truth else None,
+        scoring_protocol,
+        metrics,
+        common=common,
+        align=align,
     )
     scored.check()
     summary = summarise(scored.scores, scored.skipped, lenient=True)
@@ -175,7 +189,10 @@ def score_files(
     ):
         say(line)
     table = pd.DataFrame(
-        [{"clip": name, "frames": one.frames, **one.metrics} for name, one in summary.clips.items()]
+        [
+            {"clip": name, "frames": scores.frames, **scores.metrics}
+            for name, scores in summary.clips.items()
+        ]
     )
     return table.set_index("clip").assign(
         **{name: value for name, value in summary.metrics.items() if name not in table}
@@ -183,17 +200,18 @@ def score_files(
 
 
 def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd.DataFrame:
-    """The results of a workspace: a row for each method, corpus, degradation and protocol, or with `by_clip` for each clip of them.
+    """Load the results of a workspace as a table.
 
-    The further columns are `frames`, every metric, and the cost where it was measured: `parameters`, `gmacs` and `seconds_per_frame`.
+    It has a row per method, corpus, degradation and protocol. The further columns are `frames`,
+    every metric, and the cost where it was measured: `parameters`, `gmacs` and `seconds_per_frame`.
     Methods have no rows for the pairs that they do not apply to.
 
     Args:
-        workspace: its folder; by default the one that the working directory is in.
-        by_clip: add the column `clip`, in place of the means over clips.
+        workspace: the workspace's folder; by default the one around the working directory.
+        by_clip: give one row per clip, with a column `clip`, instead of the means over clips.
 
     Raises:
-        VSRError: it has no results, or one is damaged.
+        VSRError: the workspace has no results, or one is damaged.
     """
     folder = (params.workspace() if workspace is None else Path(workspace)) / "results"
     cells = stored.load(folder)
@@ -211,33 +229,34 @@ def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd
                 "protocol": protocol,
             }
             parts = (
-                [({"clip": name}, one) for name, one in scores.clips.items()]
+                [({"clip": name}, part) for name, part in scores.clips.items()]
                 if by_clip
                 else [({}, scores)]
             )
             rows += [
-                {**key, **clip, "frames": one.frames, **one.metrics, **cost} for clip, one in parts
+                {**key, **clip, "frames": part.frames, **part.metrics, **cost}
+                for clip, part in parts
             ]
     return pd.DataFrame(rows)
 
 
 def _left_out(scores: Sequence[ClipScore]) -> list[str]:
     return [
-        f"{one.clip}: {metric} leaves out {left_out.frames} frames, first {left_out.reason}"
-        for one in scores
-        for metric, left_out in one.left_out.items()
+        f"{clip_score.clip}: {metric} leaves out {left_out.frames} frames, first {left_out.reason}"
+        for clip_score in scores
+        for metric, left_out in clip_score.left_out.items()
     ]
 
 
 def _clip(frames: Iterable[np.ndarray], verb: str, types: Sequence[type] = (np.uint8,)) -> InMemory:
-    """Check the frames of a caller."""
+    """Validate a caller's frames and wrap them as a clip; `verb` is for the error message."""
     images = [np.ascontiguousarray(frame) for frame in frames]
     if not images:
         raise VSRError(f"the clip has no frames: there is nothing to {verb}.")
     for index, image in enumerate(images):
         if image.ndim != 3 or image.shape != (*images[0].shape[:2], 3) or image.dtype not in types:
             raise VSRError(
-                f"frame {index} is {image.dtype} of shape {image.shape}: give a clip (T, H, W, 3) of uint8 RGB, such as `image[None]` "
-                "for one image."
+                f"frame {index} is {image.dtype} of shape {image.shape}: give a clip (T, H, W, 3) "
+                "of uint8 RGB, such as `image[None]` for one image."
             )
     return InMemory(images)

@@ -1,4 +1,7 @@
-"""The former names of modules that have moved. Importing one gives the module at its new place, not a copy of it."""
+"""Keeps modules that have moved importable by their former names.
+
+Importing a former name gives the module at its new place, not a copy of it.
+"""
 
 from __future__ import annotations
 
@@ -180,7 +183,10 @@ MOVED = {
 
 
 def current(name: str) -> str:
-    """A dotted name as it is today, e.g. `pipelines.support.errors.VSRError` for `pipelines.errors.VSRError`."""
+    """Translate a dotted name of an earlier release to its current one; others are unchanged.
+
+    For example, `pipelines.errors.VSRError` becomes `pipelines.support.errors.VSRError`.
+    """
     former = name
     while former and former not in MOVED:
         former = former.rpartition(".")[0]
@@ -195,11 +201,12 @@ _OWN_FILES = {
     "pipelines": "moved.py",
     "stages": "ray_train.py",
 }
-"""A file by which each package is recognised. Its place does not tell: Ray uploads them apart."""
+"""A file that identifies each of our packages. Their location does not, because Ray uploads them
+to separate folders."""
 
 
 def _target(name: str) -> str:
-    """`current` of a name that may have that prefix."""
+    """Return the current name of a module, keeping the prefix `_PARENT` if it has it."""
     former = name.removeprefix(_PARENT)
     return name.removesuffix(former) + current(former)
 
@@ -233,5 +240,8 @@ class _Importer:
 
 
 def install() -> None:
-    """Make the former names importable. The finder comes first, or the modules of a moved package would be loaded a second time."""
+    """Register the import hook that makes the former module names importable.
+
+    It goes first in `sys.meta_path`, or the modules of a moved package would be loaded twice.
+    """
     sys.meta_path.insert(0, _Importer())

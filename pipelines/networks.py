@@ -16,9 +16,8 @@ from pipelines.support.errors import VSRError
 
 
 def _locate(part: str, source: frozen.Source, whole: bool) -> Path:
-    from pipelines.weights import (
-        pretrained,  # imported here, because other networks restore without the schema of params.yaml
-    )
+    # Imported here, because other networks restore without the schema of params.yaml.
+    from pipelines.weights import pretrained
 
     return pretrained.locate(part, source, whole)
 
@@ -27,7 +26,7 @@ frozen.locate_with(_locate)
 
 
 def create(name: str, **options: object) -> Network:
-    """`models.create`.
+    """Create a network by name, like `models.create`, but raising `VSRError`.
 
     Raises:
         VSRError: the network does not exist, or an option or its value is invalid.
@@ -39,23 +38,25 @@ def create(name: str, **options: object) -> Network:
 
 
 def restorer(network: Network) -> Network:
-    """Return the network if it restores clips.
+    """Check that a network can restore clips on its own, and return it.
 
     Raises:
         VSRError: it is only a part of other networks, e.g. a flow network.
     """
     if not network.restores:
         raise VSRError(
-            f"{network.name} is a part of other networks and cannot restore clips itself: choose a method, such as basicvsr; `vsr weights` lists pretrained ones."
+            f"{network.name} is a part of other networks and cannot restore clips itself: choose a "
+            "method, such as basicvsr; `vsr weights` lists pretrained ones."
         )
     return network
 
 
 def load(path: Path, expect: str | None = None) -> Network:
-    """`models.load`.
+    """Load a network from a checkpoint, like `models.load`, but raising `VSRError`.
 
     Raises:
-        VSRError: the file is missing, damaged, or not a checkpoint of `expect` or of any known network.
+        VSRError: the file is missing, damaged, or not a checkpoint of `expect` or of any known
+            network.
     """
     here = files.local(path)
     try:
@@ -65,10 +66,11 @@ def load(path: Path, expect: str | None = None) -> Network:
 
 
 def load_as(path: Path, name: str, options: Mapping[str, object]) -> Network:
-    """Load a checkpoint of a network with the given options.
+    """Load a checkpoint of the network `name`, and check or apply the given options.
 
     Raises:
-        VSRError: as `create` and `load`, or the checkpoint has other options that are not `adjustable`.
+        VSRError: as for `create` and `load`, or the checkpoint differs in an option that is not
+            `adjustable`.
     """
     wanted, network = create(name, **options), load(path, expect=name)
     differing = {
@@ -80,7 +82,8 @@ def load_as(path: Path, name: str, options: Mapping[str, object]) -> Network:
             for each in (network, wanted)
         )
         raise VSRError(
-            f"{path} is a checkpoint of {name} with {has}, not {asked}: choose other weights or other options in params.yaml."
+            f"{path} is a checkpoint of {name} with {has}, not {asked}: choose other weights or "
+            "other options in params.yaml."
         )
     if differing:
         wanted.load_state_dict(network.state_dict())
@@ -91,15 +94,21 @@ def load_as(path: Path, name: str, options: Mapping[str, object]) -> Network:
 
 
 def set_layout(network: nn.Module, layout: torch.memory_format) -> None:
-    """Store the weights of 2D convolutions in a memory layout, in place. The features that they compute have the same one."""
+    """Convert the weights of 2D convolutions to a memory format such as channels-last, in place.
+
+    Their outputs then have the same format.
+    """
     for parameter in network.parameters():
         if parameter.dim() == 4:
             parameter.data = parameter.data.contiguous(memory_format=layout)
 
 
 def subnetworks(network: Network) -> list[str]:
-    """The names of the direct submodules with parameters that can be trained on their own, such as a flow network or the EDVR feature
-    extractor of IconVSR."""
+    """Return the names of a network's direct submodules that can be trained on their own.
+
+    Examples are a flow network and the EDVR feature extractor of IconVSR. Submodules without
+    parameters are left out.
+    """
     return [
         name
         for name, child in network.named_children()

@@ -1,6 +1,7 @@
 """The command `vsr`.
 
-Each subcommand is a function in a module of this package. It imports what it needs when it is called, so that `vsr --help` is fast.
+Each subcommand is a function in a module of this package. It imports what it needs when it is
+called, so that `vsr --help` is fast.
 """
 
 from __future__ import annotations
@@ -15,9 +16,8 @@ from pipelines.support.exits import translate_errors
 def main() -> None:
     """Run the command line; errors that the user can fix are printed as one sentence."""
     if isinstance(sys.stdout, io.TextIOWrapper):
-        sys.stdout.reconfigure(
-            errors="backslashreplace"
-        )  # file names can contain bytes that are not valid text
+        # File names can contain bytes that are not valid text.
+        sys.stdout.reconfigure(errors="backslashreplace")
     with translate_errors():
         _run()
 
@@ -25,10 +25,8 @@ def main() -> None:
 def _run() -> None:
     from pipelines.support import checkout
 
-    if sys.argv[1:2] not in (
-        ["doctor"],
-        ["migrate"],
-    ):  # `doctor` reports it with its other checks, and `migrate` is a remedy
+    # `doctor` reports this check with its others, and `migrate` fixes what it finds.
+    if sys.argv[1:2] not in (["doctor"], ["migrate"]):
         checkout.check()
     if root := checkout.workspace_here():
         checkout.use_networks(root / checkout.NETWORKS)
@@ -49,7 +47,8 @@ def _run() -> None:
 
     app = typer.Typer(
         cls=Group,
-        help="Video super-resolution: degrade, restore and score footage, and reproduce the comparison defined in params.yaml.",
+        help="Video super-resolution: degrade, restore and score footage, and reproduce the "
+        "comparison defined in params.yaml.",
         no_args_is_help=True,
         pretty_exceptions_enable=False,
     )

@@ -14,7 +14,8 @@ from pipelines.support.errors import VSRError
 Address = Annotated[
     str | None,
     typer.Option(
-        help="URL of the cluster's dashboard, e.g. http://127.0.0.1:8265; by default RAY_API_SERVER_ADDRESS."
+        help="URL of the cluster's dashboard, e.g. http://127.0.0.1:8265; by default "
+        "RAY_API_SERVER_ADDRESS."
     ),
 ]
 
@@ -29,9 +30,10 @@ def submit(
         int, typer.Option("--jobs", "-j", min=1, help="Number of stages to run in parallel.")
     ] = 1,
 ) -> None:
-    """Reproduce the current commit with uncommitted edits on a remote Ray cluster, and fetch its dvc.lock.
+    """Run the pipeline on a remote Ray cluster, and fetch its dvc.lock.
 
-    Run the same command again to follow a job that is already running. The results are then in the DVC remote: download them with
+    The job has the current commit and your uncommitted edits. Run the same command again to follow
+    a job that is already running. The results are then in the DVC remote: download them with
     `vsr repro --pull`.
     """
     from pipelines import params
@@ -41,12 +43,14 @@ def submit(
     logging.disable(logging.INFO)  # Ray logs its uploads
     root = params.workspace()
     protocols.check(with_studies(root, targets or ()))
-    wanted = submitting.submission(root, targets or (), jobs)
+    submission = submitting.submission(root, targets or (), jobs)
     client = submitting.connect(address)
-    name, new = submitting.attach_or_start(client, wanted)
-    print(f"{name}: {wanted.description()}" + ("" if new else " (already submitted)"), flush=True)
-    if new and wanted.files:
-        print(f"sent with the commit: {', '.join(wanted.files)}", flush=True)
+    name, new = submitting.attach_or_start(client, submission)
+    print(
+        f"{name}: {submission.description()}" + ("" if new else " (already submitted)"), flush=True
+    )
+    if new and submission.files:
+        print(f"sent with the commit: {', '.join(submission.files)}", flush=True)
     if new and (secrets := submitting.not_forwarded()):
         print(f"not sent, must be set on the cluster: {', '.join(secrets)}", flush=True)
     try:
@@ -57,16 +61,19 @@ def submit(
             print(f"{name} was stopped; its finished results are kept.")
         else:
             print(
-                f"{name} keeps running: run the same command again to follow it, or `vsr jobs` to see its state."
+                f"{name} keeps running: run the same command again to follow it, or `vsr jobs` to "
+                "see its state."
             )
         raise
     if lock is not None:
         print(
-            f"{name}: wrote the dvc.lock of the job to {lock.relative_to(root)}; download the results with `vsr repro --pull`."
+            f"{name}: wrote the dvc.lock of the job to {lock.relative_to(root)}; download the "
+            "results with `vsr repro --pull`."
         )
     if state != "SUCCEEDED":
         raise VSRError(
-            f"{name} {'failed' if state == 'FAILED' else 'was stopped'}: fix the errors in its log, then run the same command again to resume."
+            f"{name} {'failed' if state == 'FAILED' else 'was stopped'}: fix the errors in its "
+            "log, then run the same command again to resume."
         )
 
 
@@ -75,11 +82,11 @@ def jobs(address: Address = None) -> None:
     from pipelines.runtime import submit as submitting
 
     logging.disable(logging.INFO)
-    found = submitting.list_jobs(submitting.connect(address))
-    for one in found:
+    listed = submitting.list_jobs(submitting.connect(address))
+    for job in listed:
         print(
-            f"{one.id}  {one.state:9}  {one.began}  {one.targets}"
-            + (f"  {one.message}" if one.state == "FAILED" else "")
+            f"{job.id}  {job.state:9}  {job.began}  {job.targets}"
+            + (f"  {job.message}" if job.state == "FAILED" else "")
         )
-    if not found:
+    if not listed:
         print("There are no jobs.")

@@ -41,17 +41,20 @@ def diagnose(
         str | None,
         typer.Option(
             metavar="NAME",
-            help="Add a recipe that degrades clean footage in the same way, and a suite that compares the methods on it: pretrained "
-            "networks, which are downloaded, and the best of them fine-tuned.",
+            help="Add a recipe that degrades clean footage in the same way, and a suite that "
+            "compares the methods on it: pretrained networks, which are downloaded, and the best "
+            "of them fine-tuned.",
         ),
     ] = None,
     scale: Annotated[
         int, typer.Option(min=1, help="The factor by which the recipe downscales HR.")
     ] = 4,
 ) -> None:
-    """Find out what degraded a clip: blur, noise, coding, enlargement, fields, doubled frames and cuts.
+    """Estimate what degraded a clip.
 
-    Estimates have an interval that covers nine of ten clips."""
+    It reports blur, noise, compression, upscaling, interlacing, duplicate frames and cuts. Each
+    estimate has an interval that covers the true value in nine of ten clips.
+    """
     prepare_process()
     from pipelines import params
     from pipelines.diagnosis import recipe as recipes
@@ -62,46 +65,47 @@ def diagnose(
     opened = _opened(clips)
     if picture is not None and len(opened) > 1:
         raise VSRError(f"--picture takes a single clip, not {len(opened)}: give one.")
-    found = _diagnosed(opened)
+    diagnoses = _diagnosed(opened)
     if as_json:
         typer.echo(
             json.dumps(
-                {"clips": {name: one.as_json() for name, one in found.items()}}, ensure_ascii=False
+                {"clips": {name: diagnosis.as_json() for name, diagnosis in diagnoses.items()}},
+                ensure_ascii=False,
             )
         )
     else:
-        typer.echo("\n\n".join(_lines(one) for one in found.values()))
+        typer.echo("\n\n".join(_lines(diagnosis) for diagnosis in diagnoses.values()))
     if picture is not None:
         from pipelines.diagnosis.picture import draw
 
-        draw(picture, next(iter(found.values())))
+        draw(picture, next(iter(diagnoses.values())))
     if recipe is not None:
-        typer.echo(_add_recipe(recipe, list(found.values()), scale), err=True)
+        typer.echo(_add_recipe(recipe, list(diagnoses.values()), scale), err=True)
 
 
-def _add_recipe(name: str, found: list[Diagnosis], scale: int) -> str:
-    """Add a recipe with a suite of the pretrained networks; returns what to tell the user."""
+def _add_recipe(name: str, diagnoses: list[Diagnosis], scale: int) -> str:
+    """Add a diagnosed recipe and a suite of pretrained networks; return a message for the user."""
     from pipelines import params, results
     from pipelines.diagnosis import recipe
     from pipelines.diagnosis.candidates import candidates
     from pipelines.report.analysis import pick as picking
 
-    root, known = params.workspace(), params.load()
-    cells, ranked = results.load(root / "results"), []
-    with suppress(
-        VSRError
-    ):  # no result says which is best for the clip, and the candidates' note tells what counts instead
-        ranked = [
-            one.method
-            for one in picking.pick(found[0], known, cells, "psnr", "", scale).found[0].ranked
-        ]
+    root = params.workspace()
+    loaded = params.load()
+    cells = results.load(root / "results")
+    ranked = []
+    # If no result ranks the methods for this clip, the note of `candidates` says how they were
+    # ranked instead.
+    with suppress(VSRError):
+        answer = picking.pick(diagnoses[0], loaded, cells, "psnr", "", scale)
+        ranked = [entry.method for entry in answer.found[0].ranked]
     return recipe.add(
-        root / "params.yaml", name, found, scale, candidates(known, name, scale, ranked)
+        root / "params.yaml", name, diagnoses, scale, candidates(loaded, name, scale, ranked)
     )
 
 
 def _check_picture(path: Path | None) -> None:
-    """Check the name of a new picture."""
+    """Check that the path of `--picture`, if given, ends in .png and does not exist yet."""
     if path is not None and path.suffix.lower() != ".png":
         raise VSRError(f"{path} does not end in .png: choose a name that does.")
     if path is not None and path.exists():
@@ -109,7 +113,7 @@ def _check_picture(path: Path | None) -> None:
 
 
 def _opened(clips: list[Path]) -> dict[str, Footage]:
-    """Open clips, by name."""
+    """Open the clips at these paths, keyed by clip name. Single images are rejected."""
     from pipelines.clips import media
     from pipelines.clips.images import PICTURES
 
@@ -117,7 +121,8 @@ def _opened(clips: list[Path]) -> dict[str, Footage]:
     for path in clips:
         if path.is_file() and path.suffix.lower() in PICTURES:
             raise VSRError(
-                f"{path} is an image: give a video or a folder of frames, since coding and noise show between frames."
+                f"{path} is an image: give a video or a folder of frames, since compression and "
+                "noise show between frames."
             )
         if path.is_file() and not path.stat().st_size:
             raise VSRError(f"{path} is empty: give a video file.")
@@ -133,25 +138,25 @@ def _opened(clips: list[Path]) -> dict[str, Footage]:
 
 
 def _diagnosed(opened: dict[str, Footage]) -> dict[str, Diagnosis]:
-    """Diagnose clips, by name."""
+    """Diagnose each clip while showing progress; return the diagnoses by clip name."""
     from pipelines.diagnosis.diagnose import diagnose as look
     from pipelines.support.progress import Progress
 
-    found = {}
+    diagnoses = {}
     with Progress("diagnose", len(opened), sum(clip.count for clip in opened.values())) as progress:
         for name, clip in opened.items():
-            found[name] = look(clip, progress.counted)
+            diagnoses[name] = look(clip, progress.counted)
             progress.clip()
-    return found
+    return diagnoses
 
 
-def _lines(one: Diagnosis) -> str:
-    """A diagnosis for a terminal."""
+def _lines(diagnosis: Diagnosis) -> str:
+    """Format a diagnosis for the terminal: the clip's name, then aligned labels and values."""
     from pipelines.diagnosis.words import rows
 
-    told = rows(one)
-    width = max(len(label) for label, _ in told)
-    return "\n".join([one.name, *(f"  {label:<{width}}  {text}" for label, text in told)])
+    table = rows(diagnosis)
+    width = max(len(label) for label, _ in table)
+    return "\n".join([diagnosis.name, *(f"  {label:<{width}}  {text}" for label, text in table)])
 
 
 def pick(
@@ -164,42 +169,47 @@ def pick(
         Path | None,
         typer.Option(
             metavar="FILE.png",
-            help="Restore a part of the clip with the first three methods, and show it side by side.",
+            help="Restore a part of the clip with the first three methods, and show it side by "
+            "side.",
         ),
     ] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
-    """Pick the best method for a clip from existing results, on the tested degradation that is nearest to the clip's.
+    """Pick the best method for a clip from existing results.
 
-    If none is near, it recommends `vsr tune` instead."""
+    Methods are ranked on the tested degradation that is nearest to the clip's. If none is near, it
+    recommends `vsr tune` instead.
+    """
     prepare_process()
     from pipelines import params, results
     from pipelines.report.analysis import pick as picking
 
     _check_picture(picture)
-    chosen = params.load()
+    loaded = params.load()
     cells = results.load(params.workspace() / "results")
     if not cells:
         raise VSRError(
-            f"there are no results to pick a method from: run `vsr tune {shlex.quote(str(clip))} tuned`, or `vsr diagnose {shlex.quote(str(clip))} --recipe mine` and `vsr repro --suite mine`."
+            "there are no results to pick a method from: run "
+            f"`vsr tune {shlex.quote(str(clip))} tuned`, or "
+            f"`vsr diagnose {shlex.quote(str(clip))} --recipe mine` and `vsr repro --suite mine`."
         )
     opened = _opened([clip])
     if len(opened) > 1:
         raise VSRError(f"{clip} contains {len(opened)} clips: give one of them.")
-    (found,) = _diagnosed(opened).values()
-    answer: Any = picking.pick(found, chosen, cells, metric, str(clip), scale)
-    told = answer.as_json()
+    (diagnosis,) = _diagnosed(opened).values()
+    answer: Any = picking.pick(diagnosis, loaded, cells, metric, str(clip), scale)
+    record = answer.as_json()
     if not as_json:
         typer.echo(answer.text())
     if picture is not None:
         from pipelines.footage import trial
 
-        ranked = [one.method for one in answer.found[0].ranked]
-        trials = trial.compare(picture, opened[found.name], found, ranked, scale)
-        told["restored"] = {
-            one.method: {"consistency": one.consistency, "niqe": one.niqe} for one in trials
+        ranked = [entry.method for entry in answer.found[0].ranked]
+        trials = trial.compare(picture, opened[diagnosis.name], diagnosis, ranked, scale)
+        record["restored"] = {
+            entry.method: {"consistency": entry.consistency, "niqe": entry.niqe} for entry in trials
         }
         if not as_json:
             trial.show(trials)
     if as_json:
-        typer.echo(json.dumps(told, ensure_ascii=False))
+        typer.echo(json.dumps(record, ensure_ascii=False))

@@ -53,7 +53,10 @@ def degrade(
     exclude: Exclude = None,
     raw: Raw = None,
 ) -> None:
-    """Degrade footage to LR: to PNG frames, or to a video if DST is named like one (.mkv is lossless, .mp4 is not)."""
+    """Degrade footage to LR by a recipe.
+
+    The output is PNG frames, or a video if DST is named like one (.mkv is lossless, .mp4 is not).
+    """
     prepare_process()
     from pipelines.footage.degrade_command import degrade_files, preview_file
 

@@ -10,7 +10,7 @@ from typer.core import TyperCommand, TyperGroup, TyperOption
 
 
 def description(function: Callable[..., None]) -> str:
-    """A command's docstring with each paragraph in one line, so that only the terminal wraps it."""
+    """Return a command's docstring with each paragraph on one line, for the terminal to wrap."""
     paragraphs = (inspect.getdoc(function) or "").split("\n\n")
     return "\n\n".join(" ".join(paragraph.split()) for paragraph in paragraphs)
 
@@ -23,14 +23,17 @@ def _without_types_of_flags(parameters: list[Any]) -> list[Any]:
 
 
 class Group(TyperGroup):
-    """`vsr` itself."""
+    """The top-level command `vsr`, whose help shows flags without a type."""
 
     def get_params(self, ctx: Any) -> list[Any]:
         return _without_types_of_flags(super().get_params(ctx))
 
 
 def command_class(panels: Mapping[str, Sequence[str]]) -> type[TyperCommand]:
-    """The class of a subcommand. `panels` has its options, such as `--tile`, by heading."""
+    """Return a subcommand class whose help groups the options under headings.
+
+    `panels` maps each heading to its options, such as `--tile`.
+    """
     headings = {option: heading for heading, options in panels.items() for option in options}
 
     class Command(TyperCommand):

@@ -25,18 +25,20 @@ if TYPE_CHECKING:
 
 STREAM = Path("-")
 BROKEN_PIPE = 141
-"""Exit status if the reader of standard output has ended: 128 plus the number of SIGPIPE, as for other tools."""
+"""Exit status if the reader of standard output has closed the pipe: 128 plus the number of SIGPIPE,
+as for other tools."""
 
 
 def is_stream(source: Path, destination: Path) -> bool:
     """Whether SRC and DST name standard input and output.
 
     Raises:
-        VSRError: only one of them does.
+        VSRError: only one of the two is `-`.
     """
     if (source == STREAM) != (destination == STREAM):
         raise VSRError(
-            "streams are read from standard input and written to standard output: use - for both SRC and DST, or for neither."
+            "streams are read from standard input and written to standard output: use - for both "
+            "SRC and DST, or for neither."
         )
     return source == STREAM
 
@@ -46,7 +48,7 @@ def restore(model: Model, options: FileOptions) -> None:
 
     Raises:
         VSRError: the stream cannot be read or is truncated; complete frames are restored first.
-        SystemExit: the reader of standard output has ended.
+        SystemExit: the reader of standard output has closed the pipe.
     """
     from pipelines.clips import video
     from pipelines.footage.cost_estimate import announce
@@ -55,7 +57,9 @@ def restore(model: Model, options: FileOptions) -> None:
     from pipelines.restoring.restore import TooLarge
     from pipelines.restoring.sizes import Wanted
 
-    network, raw, matrix = model.network, options.raw, options.matrix or "bt601"
+    network = model.network
+    raw = options.raw
+    matrix = options.matrix or "bt601"
     window, overlap = default_passes(network, options.window, options.overlap)
     wanted = Wanted(options.scale, options.size, options.height, options.width)
     if matrix not in get_args(video.Matrix):
@@ -65,10 +69,12 @@ def restore(model: Model, options: FileOptions) -> None:
     for stream, name in ((sys.stdin, "input"), (sys.stdout, "output")):
         if stream is None or stream.isatty():
             raise VSRError(
-                f"standard {name} is a terminal: use a pipe, e.g. `ffmpeg … | vsr restore - - | ffmpeg …`."
+                f"standard {name} is a terminal: use a pipe, e.g. "
+                "`ffmpeg … | vsr restore - - | ffmpeg …`."
             )
     stdin = io.BufferedReader(_Interruptible(sys.stdin.fileno(), closefd=False))
-    source = video.Stream(stdin, "standard input", headerless, matrix)  # type: ignore[arg-type]  # checked above
+    # `matrix` was checked above.
+    source = video.Stream(stdin, "standard input", headerless, matrix)  # type: ignore[arg-type]
     header = source.header
     rate = f" at {float(header.fps):g} frames per second" if header.fps else ""
     typer.echo(
@@ -89,7 +95,7 @@ def restore(model: Model, options: FileOptions) -> None:
             speed=model.speed,
         )
     )
-    began = time.monotonic()
+    start_time = time.monotonic()
     try:
         like = header.faster(network.time_scale)
         count = video.write_stream(frames, sys.stdout.buffer, like, "standard output", matrix)  # type: ignore[arg-type]
@@ -102,7 +108,7 @@ def restore(model: Model, options: FileOptions) -> None:
             f"{passes.window} frames of {header.width}x{header.height} do not fit into memory: "
             "choose a smaller --window, if the network has one, or another --device."
         ) from error
-    seconds = time.monotonic() - began
+    seconds = time.monotonic() - start_time
     typer.echo(
         f"{network.name}: {count} frames in {seconds:.1f} s, {count / seconds:.1f} per second",
         err=True,
@@ -112,7 +118,10 @@ def restore(model: Model, options: FileOptions) -> None:
 
 
 class _Interruptible(io.FileIO):
-    """A file that waits for data in short steps. A plain read would not notice a signal that came just before it, until data arrives."""
+    """A file whose reads poll for data, so that signals such as Ctrl-C are handled promptly.
+
+    A plain read would miss a signal that came just before it, until data arrives.
+    """
 
     def readinto(self, buffer: WriteableBuffer) -> int:
         while not select.select([self], [], [], 0.2)[0]:
@@ -121,11 +130,14 @@ class _Interruptible(io.FileIO):
 
 
 def _delay(passes: Lookahead, fps: Fraction | None) -> str:
-    """The delay of the restored frames, in words."""
+    """Describe a stream's latency in words: in frames, and in seconds if `fps` is known."""
     if not passes.first:
         return "no delay: each frame is restored as it arrives"
 
     def duration(frames: int) -> str:
         return f"{frames} frames ({float(frames / fps):.3g} s)" if fps else f"{frames} frames"
 
-    return f"delay {duration(passes.delay)}, first frame after {duration(passes.first)}, plus the time to restore them"
+    return (
+        f"delay {duration(passes.delay)}, first frame after {duration(passes.first)}, plus the "
+        "time to restore them"
+    )

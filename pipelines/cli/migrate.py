@@ -14,7 +14,7 @@ from pipelines.support.errors import VSRError
 def migrate(
     dry: Annotated[bool, typer.Option("--dry", help="Only print what would change.")] = False,
 ) -> None:
-    """Bring a workspace of an older release up to date, without training again."""
+    """Update a workspace of an older release, without retraining."""
     from pipelines.runtime import migration
 
     here = Path.cwd()
@@ -23,6 +23,7 @@ def migrate(
     )
     if root is None or not any((root / name).exists() for name in ("dvc.yaml", "dvc.lock")):
         raise VSRError(
-            f"{here} is in no workspace: run `vsr migrate` in the folder with params.yaml and dvc.yaml."
+            f"{here} is in no workspace: run `vsr migrate` in the folder with params.yaml and "
+            "dvc.yaml."
         )
     migration.migrate(root, partial(print, flush=True), dry=dry)

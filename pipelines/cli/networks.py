@@ -34,12 +34,16 @@ def card(
     profile: Annotated[
         str | None,
         typer.Option(
-            help="A profile of the method, e.g. published: count its network, and estimate the GPU memory of its training."
+            help="A profile of the method, e.g. published: count its network, and estimate the GPU "
+            "memory of its training."
         ),
     ] = None,
 ) -> None:
-    """Print the parameters of a network and its multiply-accumulate operations per frame, counted as in papers; with --profile also the
-    memory of a training step."""
+    """Print the size and cost of a network.
+
+    These are its parameters and its multiply-accumulate operations per frame, counted as in papers.
+    With --profile, the memory of a training step is estimated too.
+    """
     from pipelines import networks, params
     from pipelines.restoring.cost import cost
 
@@ -51,26 +55,26 @@ def card(
         )
     network = networks.restorer(networks.create(method, **recipe.options))
     size = sized(network, scale, None)((height, width))
-    found = cost(network, height, width, frames, size)
+    counts = cost(network, height, width, frames, size)
     memory, lines = (
         _step_memory(method, recipe)
         if recipe.training
         else ({}, [f"{profile} has no training"] if profile else [])
     )
     if as_json:
-        print(json.dumps({"method": method, **found, **memory}))
+        print(json.dumps({"method": method, **counts, **memory}))
         return
-    enlarged = f" to {size[0]}x{size[1]}" if size else ""
-    print(f"{method} at {height}x{width}{enlarged}, per frame of a clip of {frames}")
-    print(f"  parameters                          {found['parameters']:,}")
-    print(f"  GMAC                                {found['gmacs']:.1f}")
-    print(f"  GMAC without deformable convolution {found['gmacs_without_deform']:.1f}")
+    to_size = f" to {size[0]}x{size[1]}" if size else ""
+    print(f"{method} at {height}x{width}{to_size}, per frame of a clip of {frames}")
+    print(f"  parameters                          {counts['parameters']:,}")
+    print(f"  GMAC                                {counts['gmacs']:.1f}")
+    print(f"  GMAC without deformable convolution {counts['gmacs_without_deform']:.1f}")
     for line in lines:
         print(line)
 
 
 def _step_memory(method: str, recipe: Profile) -> tuple[dict[str, int], list[str]]:
-    """The estimated memory of a profile's training step, as fields of JSON and as lines."""
+    """Estimate the memory of a profile's training step; return JSON fields and lines to print."""
     from pipelines.training.memory import RESERVE, estimate
 
     training = recipe.training
@@ -96,7 +100,8 @@ def export_network(
         str,
         typer.Argument(
             metavar="NAME|FILE",
-            help="A checkpoint, the name of published weights, or a network without weights, e.g. bicubic.",
+            help="A checkpoint, the name of published weights, or a network without weights, e.g. "
+            "bicubic.",
         ),
     ],
     destination: Annotated[
@@ -121,7 +126,10 @@ def export_network(
         ),
     ] = False,
 ) -> None:
-    """Export a network to ONNX and compare its output in onnxruntime with PyTorch; see docs/export.md."""
+    """Export a network to ONNX.
+
+    Its output in onnxruntime is then compared with that of PyTorch; see docs/export.md.
+    """
     from pipelines.exporting.engines import OPENVINO
     from pipelines.exporting.export import export
 
@@ -130,23 +138,25 @@ def export_network(
     if destination.exists():
         raise VSRError(f"{destination} already exists: choose another name.")
     network = _named(method)
-    taken = pixels("--lr", lr)
-    found = export(
-        network, destination, taken, frames, sized(network, scale, size)(taken), free_size
+    lr_size = pixels("--lr", lr)
+    comparisons = export(
+        network, destination, lr_size, frames, sized(network, scale, size)(lr_size), free_size
     )
     print(f"{network.name} exported to {destination}, compared with PyTorch:")
-    for one in found:
-        where = f"{one.lr[0]}x{one.lr[1]}, " if free_size else ""
+    for comparison in comparisons:
+        where = f"{comparison.lr[0]}x{comparison.lr[1]}, " if free_size else ""
         print(
-            f"  {where}{one.frames + ':':17} maximum difference {one.difference:.1e}, PSNR {one.psnr:.1f} dB; "
-            f"time per call {one.torch_ms:.0f} ms in PyTorch, {one.onnx_ms:.0f} ms in {one.engine}"
+            f"  {where}{comparison.frames + ':':17} maximum difference "
+            f"{comparison.difference:.1e}, PSNR {comparison.psnr:.1f} dB; time per call "
+            f"{comparison.torch_ms:.0f} ms in PyTorch, {comparison.onnx_ms:.0f} ms in "
+            f"{comparison.engine}"
         )
-    if free_size and all(one.engine != OPENVINO for one in found):
+    if free_size and all(comparison.engine != OPENVINO for comparison in comparisons):
         print(f"  not compared in {OPENVINO}, which is not installed")
 
 
 def _named(text: str) -> Network:
-    """The network of a checkpoint, of published weights, or of that name."""
+    """Load the network that `text` names: a checkpoint, published weights, or an architecture."""
     import models
     from pipelines.footage.model import chosen, weights_file
 
@@ -158,7 +168,9 @@ def _named(text: str) -> Network:
 def sized(
     network: Network, scale: float | None, size: str | None
 ) -> Callable[[tuple[int, int]], tuple[int, int] | None]:
-    """A function from the size of LR frames to the size of restored ones by these options; it returns None if the network determines the size.
+    """Turn `--scale` and `--size` into a function from the LR size to the output size.
+
+    The function returns None if neither option is given, so that the network determines the size.
 
     Raises:
         VSRError: the options contradict each other or the network.
@@ -171,8 +183,9 @@ def sized(
         raise VSRError("--scale and --size exclude each other: choose one.")
     if not network.any_scale:
         raise VSRError(
-            f"{network.name} only supports a scale of {network.scale:g}: omit {'--scale' if size is None else '--size'}, "
-            "or choose a network for any scale, e.g. bicubic."
+            f"{network.name} only supports a scale of {network.scale:g}: omit "
+            f"{'--scale' if size is None else '--size'}, or choose a network for any scale, e.g. "
+            "bicubic."
         )
     if size is not None:
         fixed = pixels("--size", size)
@@ -186,7 +199,7 @@ def pixels(option: str, text: str) -> tuple[int, int]:
     """Parse the value of an option as (height, width).
 
     Raises:
-        VSRError: it is not a size.
+        VSRError: `text` is not of the form HxW.
     """
     height, _, width = text.partition("x")
     if not (text.isascii() and height.isdigit() and width.isdigit() and int(height) and int(width)):

@@ -42,14 +42,16 @@ def repro(
         list[str] | None,
         typer.Argument(
             metavar="[NAME]...",
-            help="Methods to train, test and report, or stages; with everything that they depend on. The whole pipeline by default. "
-            "The study of one that params.yaml lacks is added.",
+            help="Methods to train, test and report, or stages; with everything that they depend "
+            "on. The whole pipeline by default. If params.yaml lacks one of them, the study that "
+            "defines it is added.",
         ),
     ] = None,
     suite: Annotated[
         list[str] | None,
         typer.Option(
-            help="Test only on the pairs of this suite; can be repeated. Without a NAME, all methods of the suite."
+            help="Test only on the pairs of this suite; can be repeated. Without a NAME, all "
+            "methods of the suite."
         ),
     ] = None,
     jobs: Annotated[
@@ -65,11 +67,14 @@ def repro(
         bool,
         typer.Option(
             "--skip-missing",
-            help="Name the weights and data sets that cannot be had, and run all the rest.",
+            help="Name the weights and data sets that cannot be downloaded, and run all the rest.",
         ),
     ] = False,
 ) -> None:
-    """Run all outdated stages, like `dvc repro` but in parallel on one Ray cluster, and print the best methods."""
+    """Run all outdated stages, and print the best methods.
+
+    It works like `dvc repro`, but can run stages in parallel on one Ray cluster.
+    """
     from pipelines import params, results
     from pipelines.evaluation import protocols
     from pipelines.runtime.dvc.repro import REPORT
@@ -96,7 +101,7 @@ def repro(
 
 
 def _of_suites(loaded: Params, suites: list[str], targets: list[str]) -> list[str]:
-    """The targets, by default all methods of the suites.
+    """Return the targets to run for `--suite`: those given, or else all methods of the suites.
 
     Raises:
         VSRError: a target is a method that is in none of the suites.
@@ -105,8 +110,8 @@ def _of_suites(loaded: Params, suites: list[str], targets: list[str]) -> list[st
     for target in targets:
         if target in loaded.tested and target not in methods:
             raise VSRError(
-                f"{target} is not a method of the suite {' or '.join(suites)}: add it to `suites.{suites[0]}.methods` in params.yaml, or choose "
-                "another --suite."
+                f"{target} is not a method of the suite {' or '.join(suites)}: add it to "
+                f"`suites.{suites[0]}.methods` in params.yaml, or choose another --suite."
             )
     return targets or list(methods)
 
@@ -126,7 +131,8 @@ def report(
     from pipelines import params, results
     from pipelines.report.render import formats, page
 
-    root, loaded = params.workspace(), params.load()
+    root = params.workspace()
+    loaded = params.load()
     if latex is not None:
         return _print_latex(loaded, root, latex)
     if tables:
@@ -191,11 +197,12 @@ def doctor(
         bool,
         typer.Option(
             "--cluster",
-            help="Also try the cluster at RAY_ADDRESS, or this machine: every node, and a training that is killed and resumed.",
+            help="Also try the cluster at RAY_ADDRESS, or this machine: every node, and a training "
+            "that is killed and resumed.",
         ),
     ] = False,
 ) -> None:
-    """Check that this machine has everything that the pipeline needs, and say how to fix what is missing."""
+    """Check that this machine can run the pipeline, and say how to fix what is missing."""
     from pipelines.runtime.doctor import examine, next_step
 
     checks = examine()
@@ -210,13 +217,17 @@ def doctor(
         healthy &= mark != "NO"
     if not healthy:
         raise VSRError(
-            f"the pipeline cannot run on this {'cluster' if cluster else 'machine'} yet: fix the checks that are marked NO."
+            f"the pipeline cannot run on this {'cluster' if cluster else 'machine'} yet: fix the "
+            "checks that are marked NO."
         )
     print(f"\nNext: {next_step()}")
 
 
 def clean() -> None:
-    """Remove work folders of interrupted runs that cannot be resumed, because their inputs have changed."""
+    """Remove the work folders of interrupted runs whose inputs have changed.
+
+    Such runs cannot be resumed.
+    """
     from pipelines import params
     from pipelines.runtime.dvc import cleanup, workspace_lock
 
@@ -224,9 +235,9 @@ def clean() -> None:
     params.load()  # gives better error messages than DVC
     with workspace_lock.hold(root, "vsr clean"):
         removed = cleanup.clean(root)
-    for one in removed:
-        print(f"removed .vsr/work/{one.key} of {one.stage} ({one.size / 2**20:.1f} MiB)")
-    total = sum(one.size for one in removed) / 2**20
+    for folder in removed:
+        print(f"removed .vsr/work/{folder.key} of {folder.stage} ({folder.size / 2**20:.1f} MiB)")
+    total = sum(folder.size for folder in removed) / 2**20
     print(
         f"Removed {len(removed)} work folders, {total:.1f} MiB."
         if removed
@@ -235,7 +246,11 @@ def clean() -> None:
 
 
 def sources() -> None:
-    """Refresh the fingerprints of the code (data/code), as `dvc repro` and `vsr repro` do first; for `dvc status` and `dvc repro -s`."""
+    """Refresh the fingerprints of the code (data/code).
+
+    `dvc repro` and `vsr repro` do this first. Run it before `dvc status` and `dvc repro -s`, which
+    do not.
+    """
     from pipelines import params
     from pipelines.runtime.dependencies import fingerprints
 

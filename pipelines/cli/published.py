@@ -1,4 +1,4 @@
-"""Commands for what others have published: fetch, weights."""
+"""Commands for published data sets and weights: fetch, weights."""
 
 from __future__ import annotations
 
@@ -24,32 +24,35 @@ def fetch(
         typer.Option(metavar="DIR", help="Download to this folder, not to ~/.cache/vsr/datasets."),
     ] = None,
 ) -> None:
-    """Download, unpack and check published data sets, unless VSR_DATA has them, and link them into the workspace."""
+    """Download published data sets, and link them into the workspace.
+
+    They are unpacked and checked. Those that VSR_DATA has are not downloaded.
+    """
     from pipelines import params
     from pipelines.datasets import dataset_download, locations
     from pipelines.datasets.registry import DATASETS
     from pipelines.support import checkout
     from pipelines.workspace import yaml_editor
 
-    chosen = {
+    datasets = {
         name.lower(): params.entry("data set", DATASETS, name.lower()) for name in names or DATASETS
     }
     root = checkout.workspace_here()
-    for name, dataset in chosen.items():
+    for name, dataset in datasets.items():
         home = to.expanduser().absolute() if to else locations.cache()
         places = [
             home / dataset.folder if to else None,
             root / dataset.source if root and not to else None,
             locations.find(dataset),
         ]
-        found = next((place for place in places if place and place.is_dir()), None)
+        existing = next((place for place in places if place and place.is_dir()), None)
         print(f"{name}: {dataset.size}; licence: {dataset.licence}; {dataset.page}", flush=True)
         if not names:
-            print(f"  {f'in {found}' if found else 'not on this machine'}")
+            print(f"  {f'in {existing}' if existing else 'not on this machine'}")
             continue
-        if found:
-            dataset_download.check(dataset, found)
-        folder = (found or dataset_download.fetch(dataset, home)).resolve()
+        if existing:
+            dataset_download.check(dataset, existing)
+        folder = (existing or dataset_download.fetch(dataset, home)).resolve()
         print(f"{dataset.folder} is in {folder}, with all {dataset.clips:,} clips.")
         if root:
             locations.link(root, dataset, folder)
@@ -66,7 +69,11 @@ def weights(
     ] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
-    """List the pretrained weights: licence, size, options, published figures, and whether they are on this machine."""
+    """List the pretrained weights.
+
+    Each is shown with its licence, size, options and published figures, and whether it is on this
+    machine.
+    """
     from pipelines import weights as registered
     from pipelines.weights.registry import network_weights
 
@@ -80,12 +87,17 @@ def weights(
     for name, facts in rows.items():
         print(name, *_lines(facts), sep="\n")
     print(
-        f"\n{sum(facts['path'] is not None for facts in rows.values())} of {len(rows)} are on this machine."
+        f"\n{sum(facts['path'] is not None for facts in rows.values())} of {len(rows)} are on this "
+        "machine."
     )
 
 
 class _Facts(TypedDict):
-    """Of pretrained weights. `published` has the figures by test pair and metric, and `fault` says what is wrong with the file."""
+    """The description of one set of pretrained weights that `vsr weights` prints.
+
+    `published` has the paper's figures by test pair and metric, and `fault` says what is wrong with
+    the local file, if anything.
+    """
 
     network: str | None
     licence: str
@@ -107,29 +119,30 @@ def _facts(name: str) -> _Facts:
     from pipelines.report.papers.figures import of_weights
     from pipelines.support.digests import files_below
 
-    known, parameters = registered.find(name), None
+    entry = registered.find(name)
+    parameters = None
     try:
         path, fault = registered.local(name), None
     except VSRError as error:
         path, fault = None, str(error)
-    if known.network:
+    if entry.network:
         with torch.device("meta"):
             parameters = sum(
-                each.numel()
-                for each in networks.create(known.network, **known.options).parameters()
+                parameter.numel()
+                for parameter in networks.create(entry.network, **entry.options).parameters()
             )
     return {
-        "network": known.network,
-        "licence": known.licence,
-        "url": known.address(next(iter(known.files))),
+        "network": entry.network,
+        "licence": entry.licence,
+        "url": entry.address(next(iter(entry.files))),
         "parameters": parameters,
         "bytes": sum(
             file.stat().st_size for file in (files_below(path) if path.is_dir() else [path])
         )
         if path
         else None,
-        "options": dict(known.options),
-        "trained_on": known.trained_on,
+        "options": dict(entry.options),
+        "trained_on": entry.trained_on,
         "published": of_weights(name),
         "path": str(path) if path else None,
         "fault": fault,

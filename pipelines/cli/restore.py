@@ -80,7 +80,8 @@ def restore(
         Path,
         typer.Argument(
             metavar="SRC",
-            help="A video, an image, a folder of frames, or a folder of clips; - for standard input.",
+            help="A video, an image, a folder of frames, or a folder of clips; - for standard "
+            "input.",
         ),
     ],
     destination: Annotated[
@@ -99,13 +100,16 @@ def restore(
         str | None,
         typer.Option(
             metavar="FILE|NAME",
-            help="Its parameters: a file of this project, BasicSR, mmagic or spandrel, or the name of published ones. Without it and --method, a default.",
+            help="The network's weights: a checkpoint of this project, BasicSR, mmagic or "
+            "spandrel, or the name of published weights. If --method is also omitted, default "
+            "weights are used.",
         ),
     ] = None,
     scale: Annotated[
         float | None,
         typer.Option(
-            help="Any scale factor; by default the network's own, from which others are reached by resizing."
+            help="Any scale factor; by default the network's own, from which others are reached by "
+            "resizing."
         ),
     ] = None,
     size: Annotated[
@@ -117,13 +121,15 @@ def restore(
     prior: Annotated[
         str | None,
         typer.Option(
-            help="Masks or flows of params.yaml, for guided networks; by default those that it was trained with."
+            help="Masks or flows of params.yaml, for guided networks; by default those that the "
+            "network was trained with."
         ),
     ] = None,
     masks: Annotated[
         str | None,
         typer.Option(
-            help="Instead of --prior: an entry of `masks` in params.yaml, whatever the network was trained with."
+            help="Instead of --prior: an entry of `masks` in params.yaml, whatever the network was "
+            "trained with."
         ),
     ] = None,
     adapt: Annotated[
@@ -131,13 +137,15 @@ def restore(
         typer.Option(
             min=0,
             metavar="STEPS",
-            help="Adapt the network to every clip for this many steps; by default as in its training.",
+            help="Adapt the network to every clip for this many steps; by default as in its "
+            "training.",
         ),
     ] = None,
     protocol: Annotated[
         str | None,
         typer.Option(
-            help="Restore as this protocol requires: whole clips in one pass, also mirrored in time if it says so."
+            help="Restore as this protocol requires: whole clips in one pass, also mirrored in "
+            "time if it says so."
         ),
     ] = None,
     window: Annotated[
@@ -145,7 +153,8 @@ def restore(
         typer.Option(
             min=1,
             metavar="FRAMES",
-            help="Frames per pass; fewer need less memory. By default 30 (star: 80), or up to 100 for recurrent networks if memory allows.",
+            help="Frames per pass; fewer need less memory. By default 30 (star: 80), or up to 100 "
+            "for recurrent networks if memory allows.",
         ),
     ] = None,
     overlap: Annotated[
@@ -153,7 +162,8 @@ def restore(
         typer.Option(
             min=0,
             metavar="FRAMES",
-            help="Frames that neighbouring passes both restore and then drop at the cut; 5 by default, fewer with a short --window.",
+            help="Frames that neighbouring passes both restore and then drop at the cut; 5 by "
+            "default, fewer with a short --window.",
         ),
     ] = None,
     tile: Annotated[
@@ -161,7 +171,8 @@ def restore(
         typer.Option(
             min=4,
             metavar="PIXELS",
-            help="Side of a tile in pixels, a multiple of 4; by default whole frames, or tiles where those do not fit into memory.",
+            help="Side of a tile in pixels, a multiple of 4; by default whole frames, or tiles "
+            "where those do not fit into memory.",
         ),
     ] = None,
     tile_overlap: Annotated[
@@ -180,7 +191,8 @@ def restore(
         bool,
         typer.Option(
             "--compile",
-            help="Compile the network first, for a GPU; takes a minute or more, and needs a C++ compiler.",
+            help="Compile the network first, for a GPU; takes a minute or more, and needs a C++ "
+            "compiler.",
         ),
     ] = False,
     channels_last: Annotated[
@@ -203,13 +215,15 @@ def restore(
     matrix: Annotated[
         str | None,
         typer.Option(
-            help="Colour matrix of a stream, bt601 (default) or bt709, or of videos without such a tag."
+            help="Colour matrix of a stream, bt601 (default) or bt709, or of videos without such a "
+            "tag."
         ),
     ] = None,
     codec: Annotated[
         str | None,
         typer.Option(
-            help="Codec of a video: h264, hevc, av1, ffv1 or prores; by default h264, or hevc for more than 8 bits."
+            help="Codec of a video: h264, hevc, av1, ffv1 or prores; by default h264, or hevc for "
+            "more than 8 bits."
         ),
     ] = None,
     crf: Annotated[
@@ -227,13 +241,15 @@ def restore(
         bool | None,
         typer.Option(
             "--alpha/--no-alpha",
-            help="Restore transparency too, as a grey image, or leave it out; by default it is an error.",
+            help="Restore transparency too, as a grey image, or leave it out; by default it is an "
+            "error.",
         ),
     ] = None,
     cuts: Annotated[
         str,
         typer.Option(
-            help="auto: restore each scene separately, so that no state crosses a cut; off: treat the clip as one scene."
+            help="auto: restore each scene separately, so that no state crosses a cut; off: treat "
+            "the clip as one scene."
         ),
     ] = "auto",
     report: Annotated[
@@ -263,7 +279,8 @@ def restore(
         typer.Option(
             "--from",
             metavar="TIME",
-            help="Begin here: 90 or 1:30 in a video, 120f for a frame, or its number in a folder.",
+            help="Begin here: 90 or 1:30 in a video, 120f for a frame, or a frame number in a "
+            "folder.",
         ),
     ] = None,
     end: Annotated[
@@ -292,14 +309,16 @@ def restore(
         float | None,
         typer.Option(
             metavar="0…1",
-            help="Blend with a plain resize, which keeps the grain: 0 is that resize, 1 the network.",
+            help="Blend with a plain resize, which keeps the grain: 0 is that resize, 1 the "
+            "network.",
         ),
     ] = None,
     denoise: Annotated[
         float | None,
         typer.Option(
             metavar="0…1",
-            help="For realesr_general_x4v3: how much noise to remove, by blending its two networks.",
+            help="For realesr_general_x4v3: how much noise to remove, by blending its two "
+            "networks.",
         ),
     ] = None,
 ) -> None:
@@ -308,11 +327,12 @@ def restore(
     A video stays a video in which only the frames change; frames become PNG frames. Space-time
     networks double the frame rate: T frames become 2T - 1, and audio stays in sync.
 
-    Every new video is opened and compared with its source: the time of each frame, audio, colours and everything else. An
-    interrupted command resumes when you run it again.
+    Every new video is opened and compared with its source: the time of each frame, audio, colours
+    and everything else. An interrupted command resumes when you run it again.
 
-    `vsr restore - -` restores a stream frame by frame as it arrives: YUV4MPEG2 (ffmpeg's -f yuv4mpegpipe) from standard input
-    to standard output. Networks that need the whole clip get one --window at a time.
+    `vsr restore - -` restores a stream frame by frame as it arrives: YUV4MPEG2 (ffmpeg's -f
+    yuv4mpegpipe) from standard input to standard output. Networks that need the whole clip get one
+    --window at a time.
     """
     options = FileOptions(
         scale=scale, size=size, height=height, width=width,
@@ -323,14 +343,17 @@ def restore(
         codec=codec, crf=crf, fps=fps, no_sound=no_sound, report=report,
     )  # fmt: skip
     if stream := live.is_stream(source, destination):
-        others = [option for option in context.command.params if option.name not in OF_STREAMS]
-        if unfit := [
+        file_options = [
+            option for option in context.command.params if option.name not in OF_STREAMS
+        ]
+        if unsupported := [
             option.opts[0]
-            for option in others
+            for option in file_options
             if context.params[option.name] not in (option.default, ())
         ]:
             raise VSRError(
-                f"{' and '.join(unfit)} cannot be applied to a stream: leave them out, or restore a file."
+                f"{' and '.join(unsupported)} cannot be applied to a stream: leave them out, or "
+                "restore a file."
             )
     prepare_process()
     with importing_torch():

@@ -58,13 +58,15 @@ def score(
         bool,
         typer.Option(
             "--align",
-            help="Find a shift of up to 4 pixels and 2 frames in each clip, and score without it.",
+            help="Find a shift of up to 4 pixels and 2 frames in each clip, and undo it before "
+            "scoring.",
         ),
     ] = False,
     pair: Annotated[
         str | None,
         typer.Option(
-            help="Pair frames by number or by position; by default by number, unless they were renumbered."
+            help="Pair frames by number or by position; by default by number, unless they were "
+            "renumbered."
         ),
     ] = None,
     matrix: Annotated[
@@ -75,9 +77,10 @@ def score(
     exclude: Exclude = None,
     raw: Raw = None,
 ) -> None:
-    """Compute PSNR, SSIM and other metrics of restored footage, averaged over frames, then over clips.
+    """Compute PSNR, SSIM and other metrics of restored footage.
 
-    Grey frames are treated as RGB, and more than 8 bits are rounded to 8; frames with transparency are an error. Every guess is reported. If a
+    Scores are averaged over frames, then over clips. Grey frames are treated as RGB, and more than
+    8 bits are rounded to 8; frames with transparency are an error. Every guess is reported. If a
     clip or a frame cannot be scored, the others still are.
     """
     if list_metrics:
@@ -105,14 +108,12 @@ def score(
     for line in scored.notes:
         typer.echo(line, err=True)
     if scored.scores:
-        found, left_out = (
-            summarise(scored.scores, scored.skipped, lenient=True),
-            _left_out(scored.scores),
-        )
-        more = {"failed": scored.failures, "left_out": left_out, "notes": scored.notes}
-        lines = _score_lines(found, len(scored.scores) + len(scored.failures), left_out)
+        summary = summarise(scored.scores, scored.skipped, lenient=True)
+        left_out = _left_out(scored.scores)
+        extras = {"failed": scored.failures, "left_out": left_out, "notes": scored.notes}
+        lines = _score_lines(summary, len(scored.scores) + len(scored.failures), left_out)
         print(
-            json.dumps(_flat(found) | {key: value for key, value in more.items() if value})
+            json.dumps(_flat(summary) | {key: value for key, value in extras.items() if value})
             if as_json
             else "\n".join(lines)
         )
@@ -120,7 +121,7 @@ def score(
 
 
 class _LeftOut(TypedDict):
-    """The number of `frames` that a metric could not score, their number in each of the `clips`, and the first `reason`."""
+    """The frames that one metric could not score: total, count per clip, and the first reason."""
 
     frames: int
     clips: dict[str, int]
@@ -128,14 +129,16 @@ class _LeftOut(TypedDict):
 
 
 def _left_out(scores: list[ClipScore]) -> dict[str, _LeftOut]:
-    """What each metric left out."""
-    found: dict[str, _LeftOut] = {}
+    """Count the frames that each metric could not score, over all clips; keyed by metric."""
+    by_metric: dict[str, _LeftOut] = {}
     for score in scores:
         for metric, left_out in score.left_out.items():
-            entry = found.setdefault(metric, {"frames": 0, "clips": {}, "reason": left_out.reason})
+            entry = by_metric.setdefault(
+                metric, {"frames": 0, "clips": {}, "reason": left_out.reason}
+            )
             entry["frames"] += left_out.frames
             entry["clips"][score.clip] = left_out.frames
-    return found
+    return by_metric
 
 
 def compare(
@@ -159,7 +162,10 @@ def compare(
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     as_csv: Annotated[bool, typer.Option("--csv", help="Print CSV.")] = False,
 ) -> None:
-    """Compare results clip by clip with the first RUN: mean differences with confidence intervals, and cost."""
+    """Compare results clip by clip with those of the first RUN.
+
+    It prints the mean differences with confidence intervals, and the cost.
+    """
     from rich.console import Console
 
     from pipelines import params, results
@@ -170,7 +176,7 @@ def compare(
         raise VSRError("--json and --csv exclude each other: choose one.")
     cells = results.load(params.workspace() / "results")
     loaded = params.load()
-    found = comparing.compare(
+    comparisons = comparing.compare(
         loaded,
         cells,
         runs,
@@ -180,35 +186,36 @@ def compare(
         protocol=protocol,
     )
     if as_json:
-        print(json.dumps(comparing.records(found), allow_nan=False))
+        print(json.dumps(comparing.records(comparisons), allow_nan=False))
     elif as_csv:
-        print(comparing.as_csv(found), end="")
+        print(comparing.as_csv(comparisons), end="")
     else:
         console = Console()
-        pairs, leading = [one.pair for one in found], found[0].metrics[0].name
+        pairs = [comparison.pair for comparison in comparisons]
+        leading = comparisons[0].metrics[0].name
         ranked = answer.answers(pairs, runs, cells, leading, runs[0], statistics.replicates(loaded))
         if ranked:  # not if all runs differ only in their seed
             console.print(answer.terminal(ranked, console.width))
-        for one in found:
-            console.print(comparing.terminal(one))
+        for comparison in comparisons:
+            console.print(comparing.terminal(comparison))
 
 
-def _flat(found: Scores) -> dict[str, object]:
-    """Scores in the format of `vsr score --json`."""
+def _flat(summary: Scores) -> dict[str, object]:
+    """Convert scores to the dict that `vsr score --json` prints."""
 
     def of(scores: ClipScores) -> dict[str, object]:
         return {**scores.metrics, "frames": scores.frames, "lossless": scores.lossless}
 
     return {
-        **of(found),
-        "skipped": found.skipped,
-        "clips": {clip: of(scores) for clip, scores in found.clips.items()},
+        **of(summary),
+        "skipped": summary.skipped,
+        "clips": {clip: of(scores) for clip, scores in summary.clips.items()},
     }
 
 
-def _score_lines(found: Scores, total: int, left_out: dict[str, _LeftOut]) -> list[str]:
+def _score_lines(summary: Scores, total: int, left_out: dict[str, _LeftOut]) -> list[str]:
     """The lines that `vsr score` prints; `total` is the number of clips including failed ones."""
-    clips = found.clips
+    clips = summary.clips
 
     def line(label: str, scores: ClipScores, names: list[str]) -> str:
         lossless = f", {scores.lossless} lossless" if scores.lossless else ""
@@ -223,15 +230,16 @@ def _score_lines(found: Scores, total: int, left_out: dict[str, _LeftOut]) -> li
         lines.append(
             line(
                 "mean" if len(clips) == total else f"mean of {len(clips)} of {total} clips",
-                found,
+                summary,
                 framewise,
             )
         )
-    of_set = [name for name in found.metrics if name not in framewise]
+    of_set = [name for name in summary.metrics if name not in framewise]
     if of_set:
-        lines.append(line("all clips together", found, of_set))
+        lines.append(line("all clips together", summary, of_set))
     for name, entry in left_out.items():
         lines.append(
-            f"{name} leaves out {entry['frames']} of {found.frames} frames, first {entry['reason']}"
+            f"{name} leaves out {entry['frames']} of {summary.frames} frames, first "
+            f"{entry['reason']}"
         )
-    return [*lines, *(f"skipped {name}: {reason}" for name, reason in found.skipped.items())]
+    return [*lines, *(f"skipped {name}: {reason}" for name, reason in summary.skipped.items())]

@@ -32,7 +32,8 @@ def init(
         list[str] | None,
         typer.Option(
             metavar="NAME",
-            help="A study to begin with; can be repeated. `vsr add --list` shows all. By default `starter`.",
+            help="A study to begin with; can be repeated. `vsr add --list` shows all. By default "
+            "`starter`.",
         ),
     ] = None,
 ) -> None:
@@ -49,10 +50,10 @@ def init(
     _say_kept(merged)
     _say_needs(loaded)
     scripts = Path(sys.executable).parent
-    found = shutil.which("python")
+    python = shutil.which("python")
     activate = (
         []
-        if found and Path(found).parent == scripts
+        if python and Path(python).parent == scripts
         else [f'export PATH={shlex.quote(str(scripts))}{os.pathsep}"$PATH"']
     )
     print(
@@ -73,15 +74,15 @@ def add(
         bool, typer.Option("--list", help="Only print all studies, with what each needs and costs.")
     ] = False,
 ) -> None:
-    """Merge studies into params.yaml. Entries and comments that are there stay as they are."""
+    """Merge studies into params.yaml, keeping its existing entries and comments."""
     from pipelines import params
     from pipelines.workspace import creation, studies
 
     if show:
-        chosen = [
+        selected = [
             params.entry("study", studies.shipped(), name) for name in names or studies.shipped()
         ]
-        for study in sorted(chosen, key=lambda study: not study.embedded):
+        for study in sorted(selected, key=lambda study: not study.embedded):
             print(f"{study.name}: {study.title}")
             _say_needs(_loaded(creation.params_of([study.name])))
             print()
@@ -93,10 +94,13 @@ def add(
 
 
 def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ()) -> Params:
-    """params.yaml, after the studies were added that define the methods, stages and suites which a command names and it lacks.
+    """Load params.yaml, first adding the shipped studies that define any missing targets or suites.
+
+    `targets` are the methods and stages that a command names.
 
     Raises:
-        VSRError: a name belongs to a study that needs footage, or as `studies.add`.
+        VSRError: a name belongs to a study that needs footage, a suite is unknown, or as for
+            `studies.add`.
     """
     from pipelines import params
     from pipelines.runtime.dvc.plan import keys
@@ -117,15 +121,18 @@ def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ())
     offered = {suite for study in studies.shipped().values() for suite in study.tree["suites"]}
     if misspelt := [suite for suite in lacking if suite not in offered]:
         raise unknown("suite", misspelt[0], {*loaded.suites, *offered})
-    small = studies.providing(names, lacking)
+    needed_studies = studies.providing(names, lacking)
     for name in (*names, *lacking):
-        papers = [study.name for study in studies.shipped().values() if name in study.names]
-        if papers and not studies.providing([name]):
+        defining_studies = [
+            study.name for study in studies.shipped().values() if name in study.names
+        ]
+        if defining_studies and not studies.providing([name]):
             raise VSRError(
-                f"{name} belongs to the study {papers[0]}, which needs footage: run `vsr add {papers[0]}` first."
+                f"{name} belongs to the study {defining_studies[0]}, which needs footage: run "
+                f"`vsr add {defining_studies[0]}` first."
             )
-    if small:
-        _add(root, small)
+    if needed_studies:
+        _add(root, needed_studies)
     return params.load()
 
 
@@ -151,7 +158,7 @@ def _named(names: Sequence[str]) -> str:
 
 
 def _loaded(merged: Merged) -> Params:
-    """The text of a params.yaml, checked with the shipped recipes."""
+    """Parse and validate the merged text of a params.yaml, together with the shipped recipes."""
     from pipelines.support import checkout
     from pipelines.workspace import yaml_editor
 
@@ -162,7 +169,8 @@ def _say_kept(merged: Merged) -> None:
     if merged.kept:
         kept = ", ".join(dict.fromkeys(merged.kept))
         print(
-            f"Left as it was, although a study defines it otherwise: {kept}. For the study's own values, give it a workspace of its own."
+            f"Left as it was, although a study defines it otherwise: {kept}. For the study's own "
+            "values, give it a workspace of its own."
         )
 
 
@@ -171,7 +179,10 @@ def _say_needs(loaded: Params) -> None:
 
     trainings = costs.trainings(loaded)
     steps = sum(training.iterations for training in trainings)
-    cost = f"{costs.stages(loaded):,} stages; {len(trainings)} training{'s' * (len(trainings) != 1)}, {steps:,} steps in all"
+    cost = (
+        f"{costs.stages(loaded):,} stages; {len(trainings)} training{'s' * (len(trainings) != 1)}, "
+        f"{steps:,} steps in all"
+    )
     rows = {
         "costs": [cost],
         "footage": costs.footage(loaded),

@@ -102,7 +102,8 @@ def time_scale_of(recipe: params.Recipe) -> int:
             factors = {time_scale_of(option.steps) for option in step.of if option.share}
             if len(factors) > 1:
                 raise VSRError(
-                    "the options of a choice drop different frames: give their temporal steps the same factor."
+                    "the options of a choice drop different frames: give their temporal steps the "
+                    "same factor."
                 )
             factor *= factors.pop()
         else:
@@ -158,7 +159,8 @@ def draw(
     if sizes != {target}:
         height, width = sorted(sizes)[0]
         raise VSRError(
-            f"the recipe gives frames of {width}x{height}, but its scale gives {target[1]}x{target[0]}: end it with a `fit` step."
+            f"the recipe gives frames of {width}x{height}, but its scale gives "
+            f"{target[1]}x{target[0]}: end it with a `fit` step."
         )
     return {
         "scale": list(scale),

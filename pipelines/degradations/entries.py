@@ -139,6 +139,7 @@ def _checked(
 ) -> tuple[int, int]:
     if min(reduced) < 1:
         raise VSRError(
-            f"frames of {size[1]}x{size[0]} cannot be downscaled by {max(scale):g}: use a smaller scale or larger frames."
+            f"frames of {size[1]}x{size[0]} cannot be downscaled by {max(scale):g}: use a smaller "
+            "scale or larger frames."
         )
     return reduced

@@ -1,8 +1,8 @@
-"""Blur and decimation of clips (F, C, H, W) in 8-bit levels, of any floating-point type, on any device.
+"""Blur and decimation of clips (F, C, H, W) in 8-bit levels, in any float type, on any device.
 
-The result for a frame does not depend on the other frames of its clip; on a CPU it is the same to the bit. float32 stays
-within 0.001 levels of float64; half precision is computed in float32. Nothing is rounded or clipped, and all filters are
-differentiable.
+The result for a frame does not depend on the other frames of its clip; on a CPU it is the same to
+the bit. float32 stays within 0.001 levels of float64; half precision is computed in float32.
+Nothing is rounded or clipped, and all filters are differentiable.
 """
 
 from __future__ import annotations
@@ -17,18 +17,22 @@ from pipelines.degradations.kernels import gaussian, gaussian_1d
 from pipelines.support.errors import VSRError, unknown
 
 Border = Literal["reflect", "replicate"]
-"""Padding beyond the frame: `reflect` mirrors it without repeating the edge pixel, `replicate` repeats the edge pixel."""
+"""Padding beyond the frame: `reflect` mirrors it without repeating the edge pixel, `replicate`
+repeats the edge pixel."""
 
 
 def correlate(
     clip: Tensor, kernels: Tensor, *, border: Border, stride: int = 1, start: int = 0
 ) -> Tensor:
-    """Correlate frames with a 2-D kernel and keep every `stride`-th pixel. Along both axes
+    """Correlate frames with a 2-D kernel and keep every `stride`-th pixel.
+
+    Along both axes:
 
         out[i] = sum_m kernel[m] clip[start + stride i + m - (size - 1) // 2].
 
-    A kernel of even size is therefore anchored at the pixel before its centre, as in MATLAB's `imfilter`. The sums are computed
-    by FFT on padded frames, so the time does not depend on the kernel size.
+    A kernel of even size is therefore anchored at the pixel before its centre, as in MATLAB's
+    `imfilter`. The sums are computed by FFT on padded frames, so the time does not depend on the
+    kernel size.
 
     Args:
         clip: (F, C, H, W).
@@ -48,8 +52,8 @@ def correlate(
     for dim in (-2, -1):
         padded = _padded(padded, dim, size, border, stride, start)
     weights = kernels.to(padded).expand(len(clip), -1, -1)
-    # On a CPU, filter one frame at a time: vectorised code may round the tail of a buffer differently, so in a batch the
-    # last bits of a frame would depend on its position.
+    # On a CPU, filter one frame at a time: vectorised code may round the tail of a buffer
+    # differently, so in a batch the last bits of a frame would depend on its position.
     step = 1 if clip.device.type == "cpu" else max(1, len(clip))
     parts = zip(padded.split(step), weights.split(step), strict=True)
     return torch.cat([_correlate_valid(frames, own, stride) for frames, own in parts]).to(
@@ -58,16 +62,18 @@ def correlate(
 
 
 def bd(clip: Tensor, sigma: float, scale: int, convention: Literal["basicvsr", "duf"]) -> Tensor:
-    """BD degradation: isotropic Gaussian blur, then decimation. Papers use two conventions under this name.
+    """Apply the BD degradation, isotropic Gaussian blur and decimation, in one of two conventions.
 
-    `duf`: the kernel is truncated at 4 sigma (13x13 for sigma 1.6), borders are reflected, and LR pixel i is sampled at HR pixel
-    `scale i`. Source: Jo et al., "Deep Video Super-Resolution Network Using Dynamic Upsampling Filters", 2018, whose code
-    filters an impulse with `scipy.ndimage.gaussian_filter`.
+    `duf`: the kernel is truncated at 4 sigma (13x13 for sigma 1.6), borders are reflected, and LR
+    pixel i is sampled at HR pixel `scale i`. Source: Jo et al., "Deep Video Super-Resolution
+    Network Using Dynamic Upsampling Filters", 2018, whose code filters an impulse with
+    `scipy.ndimage.gaussian_filter`.
 
-    `basicvsr`: the kernel is MATLAB's `fspecial('gaussian', 2 ceil(3 sigma) + 2, sigma)` (12x12 for sigma 1.6), borders are
-    replicated, and LR pixel i is sampled at the centre of its block, `scale i + (scale - 1) / 2`. Source: Chan et al.,
-    "BasicVSR", 2021, after Zhang et al., "Residual Dense Network", 2018. For odd scales the script of the latter uses kernels
-    of `2 ceil(3 sigma) + 1` pixels per side, but 7 for scale 3 and sigma 1.6.
+    `basicvsr`: the kernel is MATLAB's `fspecial('gaussian', 2 ceil(3 sigma) + 2, sigma)`
+    (12x12 for sigma 1.6), borders are replicated, and LR pixel i is sampled at the centre of its
+    block, `scale i + (scale - 1) / 2`. Source: Chan et al., "BasicVSR", 2021, after Zhang et al.,
+    "Residual Dense Network", 2018. For odd scales the script of the latter uses kernels of
+    `2 ceil(3 sigma) + 1` pixels per side, but 7 for scale 3 and sigma 1.6.
 
     Args:
         clip: (F, C, H, W).
@@ -95,10 +101,11 @@ def bd(clip: Tensor, sigma: float, scale: int, convention: Literal["basicvsr", "
 
 
 def block_kernel(size: int, sigma_x: float, sigma_y: float, theta: float, scale: int) -> Tensor:
-    """The anisotropic Gaussian (size, size) for `anisotropic`, centred so that LR pixels are sampled at the block centres.
+    """Return the Gaussian kernel (size, size) for `anisotropic`, centred for decimation.
 
-    The centre of mass is half a pixel off the middle of the kernel if exactly one of `size` and `scale` is even.
-    For the other arguments see `kernels.gaussian`.
+    With it, LR pixels are sampled at the block centres. The centre of mass is half a pixel off the
+    middle of the kernel if exactly one of `size` and `scale` is even. For the other arguments see
+    `kernels.gaussian`.
 
     Raises:
         VSRError: a sigma is not above 0, or the kernel is too small for that offset.
@@ -108,11 +115,14 @@ def block_kernel(size: int, sigma_x: float, sigma_y: float, theta: float, scale:
 
 
 def anisotropic(clip: Tensor, kernels: Tensor, scale: int) -> Tensor:
-    """Anisotropic blur with reflected borders, then decimation: LR pixel i is sampled at `scale i + (scale - 1) / 2`.
+    """Blur a clip with reflected borders, then decimate it by `scale`.
+
+    LR pixel i is sampled at `scale i + (scale - 1) / 2`.
 
     Args:
         clip: (F, C, H, W).
-        kernels: from `block_kernel`; (F, size, size), one per frame, or (1, size, size) for all frames.
+        kernels: from `block_kernel`; (F, size, size), one per frame, or (1, size, size) for all
+            frames.
         scale: HR size / LR size.
 
     Returns:
@@ -125,21 +135,25 @@ def anisotropic(clip: Tensor, kernels: Tensor, scale: int) -> Tensor:
 
 
 def blur(clip: Tensor, kernels: Tensor) -> Tensor:
-    """Blur a clip (F, C, H, W) by kernels (F, size, size) or (1, size, size), with reflected borders, at full resolution."""
+    """Blur a clip (F, C, H, W) at full resolution, with reflected borders.
+
+    `kernels` is (F, size, size), one per frame, or (1, size, size) for all frames.
+    """
     return correlate(clip, kernels, border="reflect")
 
 
 def _compute_dtype(dtype: torch.dtype) -> torch.dtype:
-    """The type itself, but at least float32."""
+    """Return the dtype to compute in: the given one, promoted to at least float32."""
     return torch.promote_types(dtype, torch.float32)
 
 
 def _padded(clip: Tensor, dim: int, taps: int, border: Border, stride: int, start: int) -> Tensor:
-    """The clip from the first tap of the first output to the last tap of the last, along one axis."""
+    """Pad or crop a clip along `dim` to exactly the pixels that a filter of `taps` taps reads."""
     size = clip.shape[dim]
     if size < stride:
         raise VSRError(
-            f"frames {size} pixels wide or high cannot be downscaled by {stride}: use a smaller scale or larger frames."
+            f"frames {size} pixels wide or high cannot be downscaled by {stride}: use a smaller "
+            "scale or larger frames."
         )
     first = start - (taps - 1) // 2
     stop = first + stride * (size // stride - 1) + taps
@@ -173,8 +187,10 @@ def _correlate_axis(
 
 
 def _correlate_valid(frames: Tensor, kernels: Tensor, stride: int) -> Tensor:
-    """Correlate (N, C, H, W) with (N, k, k) by FFT, without padding, and keep every `stride`-th of H - k + 1 rows and W - k + 1
-    columns."""
+    """Correlate (N, C, H, W) with (N, k, k) by FFT, without padding.
+
+    Every `stride`-th of the H - k + 1 rows and W - k + 1 columns is kept.
+    """
     height, width = frames.shape[-2:]
     size = kernels.shape[-1]
     shape = _fft_size(height), _fft_size(width)

@@ -1,8 +1,9 @@
 """Blur kernels: (size, size) float64 tensors, indexed [y, x], that sum to 1.
 
-`sigma_x` and `sigma_y` are the standard deviations along the axes of a kernel, in pixels. `theta` rotates these axes from x
-(right) towards y (down), in radians. Kernels are sampled at the pixel centres, as in published code, not integrated over the
-pixels. They are centred on the grid: on a pixel if `size` is odd, on the corner between four pixels if it is even.
+`sigma_x` and `sigma_y` are the standard deviations along the axes of a kernel, in pixels. `theta`
+rotates these axes from x (right) towards y (down), in radians. Kernels are sampled at the pixel
+centres, as in published code, not integrated over the pixels. They are centred on the grid: on a
+pixel if `size` is odd, on the corner between four pixels if it is even.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from pipelines.support.errors import VSRError, unknown
 
 
 def gaussian_1d(size: int, sigma: float) -> Tensor:
-    """The one-dimensional Gaussian (size,). Its outer product with itself is the isotropic kernel."""
+    """Return a 1-D Gaussian kernel (size,), whose outer product is the isotropic kernel."""
     return _normalised_exp(-0.5 * (_offsets(size) / sigma) ** 2)
 
 
@@ -29,12 +30,15 @@ def gaussian(
     theta: float,
     centre: tuple[float, float] = (0.0, 0.0),
 ) -> Tensor:
-    """The anisotropic Gaussian `exp(-d / 2)`, where `d` is the squared Mahalanobis distance from `centre`.
+    """Return the anisotropic Gaussian kernel `exp(-d / 2)`.
 
-    The centre of mass is exactly `centre`: the kernel is symmetric about that point, because samples without a mirror image
-    on the grid are zero. The covariance matches `sigma_x`, `sigma_y` and `theta` to 0.4 % of the larger variance if both sigmas
-    are between 0.8 and size / 8. A larger sigma is truncated by the grid, which makes the kernel narrower than requested; a
-    smaller one is undersampled.
+    `d` is the squared Mahalanobis distance from `centre`.
+
+    The centre of mass is exactly `centre`: the kernel is symmetric about that point, because
+    samples without a mirror image on the grid are zero. The covariance matches `sigma_x`, `sigma_y`
+    and `theta` to 0.4 % of the larger variance if both sigmas are between 0.8 and size / 8. A
+    larger sigma is truncated by the grid, which makes the kernel narrower than requested; a smaller
+    one is undersampled.
 
     Args:
         size: side length of the kernel, pixels.
@@ -44,13 +48,15 @@ def gaussian(
         centre: offset (dx, dy) from the middle of the grid in pixels, a multiple of 0.5.
 
     Raises:
-        VSRError: a sigma is not above 0, or the centre is off the grid or not a multiple of half a pixel.
+        VSRError: a sigma is not above 0, or the centre is off the grid or not a multiple of half a
+            pixel.
     """
     for offset in centre:
         if (2 * offset) % 1 or abs(offset) > (size - 1) / 2:
             raise VSRError(
-                f"a kernel of {size}x{size} pixels cannot be centred {centre} pixels off its middle: "
-                "use a larger kernel, or an offset within it that is a multiple of half a pixel."
+                f"a kernel of {size}x{size} pixels cannot be centred {centre} pixels off its "
+                "middle: use a larger kernel, or an offset within it that is a multiple of half a "
+                "pixel."
             )
     dx, dy = centre
     # Keep only samples whose mirror image about the centre is on the grid, too.
@@ -64,13 +70,16 @@ def gaussian(
 def generalized_gaussian(
     size: int, sigma_x: float, sigma_y: float, theta: float, beta: float
 ) -> Tensor:
-    """The generalised Gaussian `exp(-d^beta / 2)`: a Gaussian for `beta` = 1, flatter above 1, more peaked below.
+    """Return the generalised Gaussian kernel `exp(-d^beta / 2)`.
 
-    `sigma_x` and `sigma_y` scale `d`; they are standard deviations only for `beta` = 1.
+    It is a Gaussian for `beta` = 1, flatter above 1, more peaked below. `d` is the squared
+    Mahalanobis distance, which `sigma_x` and `sigma_y` scale; they are standard deviations only for
+    `beta` = 1.
 
-    Source: Pascal et al., "Parameter Estimation for Multivariate Generalized Gaussian Distributions", 2013. As a blur kernel:
-    Liu et al., "Estimating Generalized Gaussian Blur Kernels for Out-of-Focus Image Deblurring", 2020, and Real-ESRGAN,
-    Wang et al. 2021, section 3.1.
+    Source: Pascal et al., "Parameter Estimation for Multivariate Generalized Gaussian
+    Distributions", 2013. As a blur kernel: Liu et al., "Estimating Generalized Gaussian Blur
+    Kernels for Out-of-Focus Image Deblurring", 2020, and Real-ESRGAN, Wang et al. 2021, section
+    3.1.
 
     Raises:
         VSRError: a sigma is not above 0.
@@ -89,7 +98,9 @@ def plateau(size: int, sigma_x: float, sigma_y: float, theta: float, beta: float
 
 
 def sinc(size: int, cutoff: float) -> Tensor:
-    """The ideal circular low-pass filter `cutoff J1(cutoff r) / (2 pi r)`, truncated to the grid. It adds ringing.
+    """Return the sinc kernel, an ideal circular low-pass filter that adds ringing.
+
+    It is `cutoff J1(cutoff r) / (2 pi r)`, truncated to the grid.
 
     Source: Real-ESRGAN, Wang et al. 2021, section 3.3.
 
@@ -118,7 +129,9 @@ def make(
     beta: float | None = None,
     cutoff: float | None = None,
 ) -> Tensor:
-    """A kernel by the name of its kind. Parameters that the kind does not use are ignored, e.g. `theta` of an isotropic one.
+    """Build a blur kernel (size, size) of the named kind.
+
+    Parameters that the kind does not use are ignored, e.g. `theta` of an isotropic one.
 
     Raises:
         VSRError: the kind is unknown, or a parameter that it needs is missing.
@@ -170,6 +183,9 @@ def _distance(
 
 
 def _normalised_exp(exponent: Tensor) -> Tensor:
-    """`exp(exponent)` scaled to sum to 1. Subtracting the maximum keeps very narrow kernels from underflowing to all zeros."""
+    """Return `exp(exponent)`, scaled to sum to 1.
+
+    Subtracting the maximum keeps very narrow kernels from underflowing to all zeros.
+    """
     kernel = torch.exp(exponent - exponent.max())
     return kernel / kernel.sum()

@@ -1,7 +1,8 @@
-"""The counter-based random number generator Philox4x32-10 on torch integers, with the same output on every device.
+"""The counter-based random generator Philox4x32-10 in torch, identical on every device.
 
-Source: Salmon et al., "Parallel random numbers: as easy as 1, 2, 3", SC 2011. A random number depends only on (seed, stream,
-position), not on earlier draws, so one frame of a clip can be reproduced without the others.
+Source: Salmon et al., "Parallel random numbers: as easy as 1, 2, 3", SC 2011. A random number
+depends only on (seed, stream, position), not on earlier draws, so one frame of a clip can be
+reproduced without the others.
 """
 
 from __future__ import annotations
@@ -22,11 +23,15 @@ CHUNK = 1 << 17
 def philox(
     key: tuple[int, int], counters: tuple[Tensor, Tensor, Tensor, Tensor]
 ) -> tuple[Tensor, Tensor, Tensor, Tensor]:
-    """Four random 32-bit words for each counter of four 32-bit words. All words are held in int64; shapes broadcast."""
+    """Return four random 32-bit words for each counter of four 32-bit words.
+
+    All words are held in int64; shapes broadcast.
+    """
     key_0, key_1 = key
     c0, c1, c2, c3 = torch.broadcast_tensors(*counters)
     for _ in range(ROUNDS):
-        # A product of 32-bit words may overflow into the sign bit of int64, but all 64 bits stay correct.
+        # A product of 32-bit words may overflow into the sign bit of int64, but all 64 bits stay
+        # correct.
         product_0, product_1 = c0 * MULTIPLIERS[0], c2 * MULTIPLIERS[1]
         c0 = (product_1 >> 32).bitwise_xor_(c1).bitwise_xor_(key_0).bitwise_and_(WORD)
         c2 = (product_0 >> 32).bitwise_xor_(c3).bitwise_xor_(key_1).bitwise_and_(WORD)
@@ -36,9 +41,10 @@ def philox(
 
 
 def words(seed: int, streams: Sequence[int], count: int, device: torch.device | str) -> Tensor:
-    """The first `count` 32-bit words of each stream.
+    """Return the first `count` random 32-bit words of each stream.
 
-    The key is the seed and the counter is (position // 4, stream, 0), so different seeds and streams never overlap.
+    The key is the seed and the counter is (position // 4, stream, 0), so different seeds and
+    streams never overlap.
 
     Args:
         seed: from 0 to 2^64 - 1.
@@ -64,7 +70,8 @@ def words(seed: int, streams: Sequence[int], count: int, device: torch.device | 
         )[:, None]
         for shift in (0, 32)
     )
-    key, zero = (seed & WORD, seed >> 32), torch.zeros_like(low)
+    key = (seed & WORD, seed >> 32)
+    zero = torch.zeros_like(low)
     out = [
         torch.stack(philox(key, (chunk, low, high, zero)), -1) for chunk in block.split(CHUNK, 1)
     ]
@@ -72,5 +79,5 @@ def words(seed: int, streams: Sequence[int], count: int, device: torch.device | 
 
 
 def uniforms(seed: int, streams: Sequence[int], count: int, device: torch.device | str) -> Tensor:
-    """Uniform float64 numbers (word + 1/2) / 2^32 in (0, 1), from `words`; (streams, count)."""
+    """Return (streams, count) uniform float64 numbers in (0, 1): (word + 1/2) / 2^32 of `words`."""
     return words(seed, streams, count, device).double().add_(0.5).mul_(2.0**-32)

@@ -160,8 +160,8 @@ def spatial_steps(drawn: Recorded, size: tuple[int, int]) -> DrawnRecipe:
         if not (step_class(entry["op"]).any_size or entry["op"] == "temporal") or "frames" in entry:
             usable = [op for op, step in step_classes().items() if step.any_size]
             raise VSRError(
-                f"the step {entry['op']} cannot be applied again to LR frames: use a degradation of "
-                f"{', '.join(usable)} and temporal steps that are the same for all frames."
+                f"the step {entry['op']} cannot be applied again to LR frames: use a degradation "
+                f"of {', '.join(usable)} and temporal steps that are the same for all frames."
             )
     scale = drawn["scale"][0], drawn["scale"][1]
     steps = [entry for entry in drawn["steps"] if entry["op"] != "temporal"]

@@ -1,7 +1,8 @@
 """Bicubic downsampling with antialiasing, as MATLAB's `imresize` does it.
 
-`models/common/resize.py` has the kernel, its widening and the mirrored borders. For scales that are a power of two, the weights
-are dyadic fractions: all sums are exact in float64, and even ties round as in exact arithmetic.
+`models/common/resize.py` has the kernel, its widening and the mirrored borders. For scales that are
+a power of two, the weights are dyadic fractions: all sums are exact in float64, and even ties round
+as in exact arithmetic.
 """
 
 from __future__ import annotations
@@ -15,11 +16,11 @@ from pipelines.degradations.entries import reduced_size
 
 
 def bicubic(clip: Tensor, scale: tuple[float, float]) -> Tensor:
-    """Downsample a clip.
+    """Downscale a clip by antialiased bicubic interpolation, like MATLAB's `imresize`.
 
     Args:
-        clip: (F, C, H, W) in 8-bit levels. Rows and columns beyond `round(LR * scale)` are ignored. Integer frames are computed
-            in float64.
+        clip: (F, C, H, W) in 8-bit levels. Rows and columns beyond `round(LR * scale)` are ignored.
+            Integer frames are computed in float64.
         scale: HR size / LR size as (height, width), each 1 or above.
 
     Returns:
@@ -32,10 +33,11 @@ def bicubic(clip: Tensor, scale: tuple[float, float]) -> Tensor:
     height, width = reduced_size((rows, columns), scale)
     rows, columns = min(rows, round(height * scale[0])), min(columns, round(width * scale[1]))
     dtype = clip.dtype if clip.is_floating_point() else torch.float64
-    # Reduce rows first, with the channels last as in a store: the copy to planes is then smaller by the scale.
+    # Reduce rows first, with the channels last as in a store: the copy to planes is then smaller by
+    # the scale.
     lines = clip[..., :rows, :columns].permute(0, 2, 3, 1).reshape(frames, rows, columns * channels)
-    # Take the scale from the two sizes, as `imresize` does. A nominal scale such as 3.5 would shift LR against HR by up to half a
-    # pixel at the bottom and right edges.
+    # Take the scale from the two sizes, as `imresize` does. A nominal scale such as 3.5 would shift
+    # LR against HR by up to half a pixel at the bottom and right edges.
     reduced = resize_rows(lines, height / rows, dtype, height)
     planes = (
         reduced.view(frames, height, columns, channels).permute(0, 3, 1, 2).reshape(-1, columns)

@@ -1,4 +1,4 @@
-"""The pretrained networks to compare under a diagnosed recipe, and the experiment that fine-tunes the best of them."""
+"""Selects pretrained networks to compare under a diagnosed recipe, and one to fine-tune."""
 
 from __future__ import annotations
 
@@ -11,15 +11,19 @@ from pipelines.params.references import NO_PRIOR
 from pipelines.workspace import studies
 
 STUDY, SCALE = "benchmark", 4
-"""The study whose baselines are compared, best first by PSNR on Vid4, and their scale."""
+"""The shipped study whose baselines are compared, and their scale. The study lists them by PSNR on
+Vid4, best first."""
 
 PROFILE = "fine_tuned"
 
 
 @dataclass
 class Candidates:
-    """The `methods` to compare, the `entries` that params.yaml needs for them by map and name, and `notes` for the user. `missing` are
-    the weights that cannot be had."""
+    """The methods to compare under a diagnosed recipe, and what params.yaml needs for them.
+
+    `methods` holds their names, `entries` the new params.yaml entries by section and name, `notes`
+    messages for the user, and `missing` the baselines whose weights cannot be downloaded.
+    """
 
     methods: list[str] = field(default_factory=list)
     entries: dict[str, dict[str, Mapping[str, object]]] = field(default_factory=dict)
@@ -31,19 +35,22 @@ class Candidates:
 
 
 def candidates(known: Params, recipe: str, scale: int, ranked: Sequence[str] = ()) -> Candidates:
-    """The pretrained networks that are on this machine or can be downloaded, which this does, with bicubic and a fine-tuned one.
+    """Select the baselines to compare under a recipe, plus an experiment that fine-tunes the best.
+
+    Missing weights are downloaded, and a network whose download fails is left out. Bicubic is
+    included, unless no pretrained network is available: then no method is selected.
 
     Args:
-        known: params.yaml.
+        known: the loaded params.yaml.
         recipe: the name of the diagnosed recipe.
-        scale: its scale.
+        scale: the recipe's scale.
         ranked: methods by their results on a similar degradation, best first.
 
     Raises:
-        VSRError: a file of weights is not the published one.
+        VSRError: a weights file differs from the published one.
     """
-    found = Candidates()
-    missing = found.missing
+    selection = Candidates()
+    missing = selection.missing
     offered = studies.shipped()[STUDY].tree["baselines"] if scale == SCALE else {}
     baselines: dict[str, Baseline] = {}
     for name, entry in offered.items():
@@ -54,30 +61,30 @@ def candidates(known: Params, recipe: str, scale: int, ranked: Sequence[str] = (
         except weights.Missing:
             missing.append(name)
             continue
-        same = (
+        equivalents = (
             key
-            for key, there in known.baselines.items()
-            if (there.method, there.weights) == (baseline.method, baseline.weights)
+            for key, existing in known.baselines.items()
+            if (existing.method, existing.weights) == (baseline.method, baseline.weights)
         )
-        if there := next(same, None):
-            baselines[there] = known.baselines[there]
+        if existing := next(equivalents, None):
+            baselines[existing] = known.baselines[existing]
         elif _is_free(known, name) and baseline.profile in known.methods.get(baseline.method, ()):
             baselines[name] = baseline
-            found.add("baselines", name, entry)
-    found.notes += (
+            selection.add("baselines", name, entry)
+    selection.notes += (
         [f"Left out, as their weights cannot be downloaded: {', '.join(missing)}."]
         if missing
         else []
     )
     if not any(baseline.weights for baseline in baselines.values()):
-        return Candidates(notes=found.notes, missing=missing)
-    found.methods += baselines
-    _add_fine_tuning(found, known, recipe, baselines, ranked)
-    return found
+        return Candidates(notes=selection.notes, missing=missing)
+    selection.methods += baselines
+    _add_fine_tuning(selection, known, recipe, baselines, ranked)
+    return selection
 
 
 def _add_fine_tuning(
-    found: Candidates,
+    selection: Candidates,
     known: Params,
     recipe: str,
     baselines: dict[str, Baseline],
@@ -95,10 +102,10 @@ def _add_fine_tuning(
             if tunable
             else f"the recipes have no profile `{PROFILE}` (`vsr migrate` adds it)"
         )
-        found.notes.append(f"No network is fine-tuned, as {fault}.")
+        selection.notes.append(f"No network is fine-tuned, as {fault}.")
         return
     start = tunable[0]
-    corpus = _training_corpus(found, known)
+    corpus = _training_corpus(selection, known)
     entry = {
         "method": baselines[start].method,
         "profile": PROFILE,
@@ -106,13 +113,16 @@ def _add_fine_tuning(
         "degradation": recipe,
         "prior": NO_PRIOR,
     }
-    found.add("experiments", name, entry | {"start": start})
-    found.methods.append(name)
+    selection.add("experiments", name, entry | {"start": start})
+    selection.methods.append(name)
     best = "on the nearest tested degradation" if start in ranked else "on Vid4"
-    said = f"{name} fine-tunes {start}, the best of them {best}, on the corpus {corpus} under this recipe."
+    note = (
+        f"{name} fine-tunes {start}, the best of them {best}, on the corpus {corpus} under this "
+        "recipe."
+    )
     rendered = isinstance(known.corpora.get(corpus), params.Parallax | None)
-    found.notes.append(
-        said
+    selection.notes.append(
+        note
         + " That corpus is synthetic: set `corpus` to clean footage of your own if you have some."
         * rendered
     )
@@ -127,17 +137,21 @@ def _can_be_tuned(known: Params, baseline: Baseline) -> bool:
     )
 
 
-def _training_corpus(found: Candidates, known: Params) -> str:
-    """A corpus with clips to train and to validate on, of real footage if there is one; else the embedded one is added."""
+def _training_corpus(selection: Candidates, known: Params) -> str:
+    """Return the name of a corpus to fine-tune on, preferring real footage.
+
+    It must have a training split and at least one other. If params.yaml has no such corpus, the
+    built-in synthetic one is added to `selection`.
+    """
     usable = [
         name
         for name, corpus in known.corpora.items()
-        if "train" in (held := params.splits(corpus)) and len(held) > 1
+        if "train" in (splits := params.splits(corpus)) and len(splits) > 1
     ]
     if usable:
         return min(usable, key=lambda name: isinstance(known.corpora[name], params.Parallax))
     name = "parallax" if "parallax" not in known.corpora else "parallax_for_tuning"
-    found.add("corpora", name, studies.shipped()[studies.STARTER].tree["corpora"]["parallax"])
+    selection.add("corpora", name, studies.shipped()[studies.STARTER].tree["corpora"]["parallax"])
     return name
 
 

@@ -1,4 +1,4 @@
-"""The diagnosis of a clip: facts from its stream and estimates from its frames."""
+"""The diagnosis of a clip: metadata from its stream and estimates from its frames."""
 
 from __future__ import annotations
 
@@ -22,23 +22,23 @@ from pipelines.diagnosis.spectra import luma, spectra
 Counted = Callable[[Iterator[np.ndarray]], Iterator[np.ndarray]]
 
 NOISY = 1.5
-"""Noise in 8-bit levels from which the colour of frames says nothing about compression."""
+"""Noise, in 8-bit levels, above which the test for chroma subsampling is unreliable."""
 
 FEW = "too few patches have detail: the clip is too small, flat, black or white"
 
 
 @dataclass(frozen=True)
 class Diagnosis:
-    """What is known about a clip.
+    """The metadata of a clip and the estimates of how it was degraded.
 
     Attributes:
         name: the clip's name.
-        facts: what the file says.
+        facts: the file's metadata.
         found: estimates by name, or mappings or lists of them; `Unknown` where there is none.
         seen: statistics of the frames.
         measured: spectra of the frames; None if too few patches have detail.
-        stream: the coded stream; None for folders of frames.
-        compressed: whether the clip was compressed although `found` has no rate factor.
+        stream: the compressed video stream; None for folders of frames.
+        compressed: True if the clip shows compression whose CRF could not be estimated.
     """
 
     name: str
@@ -50,7 +50,7 @@ class Diagnosis:
     compressed: bool = False
 
     def estimate(self, *path: str) -> Estimate | None:
-        """An estimate by its path, e.g. `blur`, `sigma_x`; None if unknown."""
+        """Look up an estimate by its keys in `found`, e.g. `blur`, `sigma_x`; None if unknown."""
         value: object = self.found
         for key in path:
             value = value.get(key) if isinstance(value, dict) else None
@@ -62,7 +62,8 @@ class Diagnosis:
         across, along = self.estimate("blur", "sigma_x"), self.estimate("blur", "sigma_y")
         if across is None or along is None or self.noise is None:
             return None
-        factor, quality = self.estimate("crf"), self.estimate("jpeg")
+        factor = self.estimate("crf")
+        quality = self.estimate("jpeg")
         factors = [
             estimate.value
             for estimate in (factor, quality and compression.of_jpeg(quality.value))
@@ -93,8 +94,8 @@ class Diagnosis:
 
     @property
     def noise(self) -> Noise | None:
-        """None if it is unknown."""
-        return None if isinstance(found := self.found["noise"], Unknown) else found
+        """The estimated noise; None if it cannot be estimated."""
+        return None if isinstance(estimate := self.found["noise"], Unknown) else estimate
 
     def as_json(self) -> dict[str, object]:
         return {
@@ -105,7 +106,7 @@ class Diagnosis:
 
 
 def diagnose(clip: Footage, counted: Counted = iter) -> Diagnosis:
-    """Diagnose a clip.
+    """Read a clip once and estimate its blur, noise, compression and other defects.
 
     Args:
         clip: the footage.
@@ -119,33 +120,39 @@ def diagnose(clip: Footage, counted: Counted = iter) -> Diagnosis:
         if clip.kind == "video"
         else None
     )
-    seen = look(map(to_uint8, counted(clip.frames())), clip.count, str(clip.path))
-    measured = spectra(luma(frame) for frame in seen.kept)
-    factor = codec_estimate.crf(stream)
-    found: Findings = {
-        "crf": factor,
+    statistics = look(map(to_uint8, counted(clip.frames())), clip.count, str(clip.path))
+    patch_spectra = spectra(luma(frame) for frame in statistics.kept)
+    crf = codec_estimate.crf(stream)
+    findings: Findings = {
+        "crf": crf,
         "quantiser": codec_estimate.quantiser(stream),
-        **degraded(measured, seen, factor.value if isinstance(factor, Estimate) else None),
-        "halos": halos(luma(frame) for frame in seen.kept),
-        "jpeg": codec_estimate.jpeg(seen.kept),
-        "interlaced": frames.fields(seen),
-        "doubled": frames.doubled(seen),
-        "cuts": frames.cuts(seen),
-        "letterbox": frames.letterbox(seen),
-        "levels": frames.levels(seen),
+        **degraded(patch_spectra, statistics, crf.value if isinstance(crf, Estimate) else None),
+        "halos": halos(luma(frame) for frame in statistics.kept),
+        "jpeg": codec_estimate.jpeg(statistics.kept),
+        "interlaced": frames.fields(statistics),
+        "doubled": frames.doubled(statistics),
+        "cuts": frames.cuts(statistics),
+        "letterbox": frames.letterbox(statistics),
+        "levels": frames.levels(statistics),
     }
-    shown = None
-    if isinstance(factor, Unknown) and isinstance(found["jpeg"], Unknown):
-        noisy = isinstance(found["noise"], dict) and found["noise"]["sigma"].value > NOISY
-        shown = codec_estimate.in_frames(seen.kept, stream, noisy)
-        found["crf"] = shown or Unknown("the frames show no trace of compression")
+    from_frames = None
+    if isinstance(crf, Unknown) and isinstance(findings["jpeg"], Unknown):
+        noisy = isinstance(findings["noise"], dict) and findings["noise"]["sigma"].value > NOISY
+        from_frames = codec_estimate.in_frames(statistics.kept, stream, noisy)
+        findings["crf"] = from_frames or Unknown("the frames show no trace of compression")
     return Diagnosis(
-        clip.name, _facts(clip, stream), found, seen, measured, stream, isinstance(shown, Unknown)
+        clip.name,
+        _facts(clip, stream),
+        findings,
+        statistics,
+        patch_spectra,
+        stream,
+        isinstance(from_frames, Unknown),
     )
 
 
 def _facts(clip: Footage, stream: quantisers.Stream | None) -> Facts:
-    """What the file says about itself."""
+    """Return the clip's metadata: size, frame count and, for a video, codec, rate and colour."""
     info = clip.info
     if info is None or stream is None:
         return {
@@ -178,31 +185,30 @@ def _facts(clip: Footage, stream: quantisers.Stream | None) -> Facts:
 
 
 def degraded(measured: np.ndarray | None, seen: Look, crf: float | None) -> Degraded:
-    """Estimate blur, noise and enlargement.
+    """Estimate a clip's blur, its noise, and the factor by which it was upscaled.
 
     Args:
-        measured: see `spectra.spectra`.
+        measured: the patch spectra from `spectra.spectra`; None makes all three `Unknown`.
         seen: statistics of the frames.
         crf: x264's rate factor of the stream, None if there is none.
     """
     if measured is None:
         return {"blur": Unknown(FEW), "noise": Unknown(FEW), "upscaled": Unknown(FEW)}
-    found = estimator.estimate(measured, crf)
-    sigma = estimator.noise(found)
-    light = noise.of_luma(seen.kept)
-    grey = noise.grey(light, seen.kept)
+    prediction = estimator.estimate(measured, crf)
+    sigma = estimator.noise(prediction)
+    luma_patches = noise.of_luma(seen.kept)
+    grey = noise.grey(luma_patches, seen.kept)
     factor = 1.0 if grey else 1 / estimator.COLOUR
-    kind = noise.kind(light, factor * sigma.value)
-    if (
-        kind == "shot"
-    ):  # the estimator looks at the flattest patches, which may be darker than others
-        factor *= noise.shot_sigma(light) / sigma.value
+    kind = noise.kind(luma_patches, factor * sigma.value)
+    # The estimator uses the flattest patches, which may be darker than the others.
+    if kind == "shot":
+        factor *= noise.shot_sigma(luma_patches) / sigma.value
     return {
-        "blur": estimator.blur(found),
+        "blur": estimator.blur(prediction),
         "noise": {
             "sigma": Estimate(*(factor * part for part in (sigma.value, sigma.low, sigma.high))),
             "kind": kind,
             "grey": grey,
         },
-        "upscaled": estimator.enlarged(found),
+        "upscaled": estimator.enlarged(prediction),
     }

@@ -7,7 +7,10 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Estimate:
-    """A value with the interval that covers the truth in nine of ten clips. Exact values have an interval of zero length."""
+    """An estimated value with its 90 % interval, `low` to `high`.
+
+    The interval covers the true value in nine of ten clips. It has zero length for exact values.
+    """
 
     value: float
     low: float
@@ -38,7 +41,7 @@ class Unknown:
 
 
 def plain(value: object) -> object:
-    """Estimates and mappings of estimates as JSON values; None for `Unknown`."""
+    """Convert an estimate, or nested dicts of them, to JSON values; `Unknown` becomes None."""
     if isinstance(value, Estimate):
         return value.as_json()
     if isinstance(value, Unknown):

@@ -1,8 +1,10 @@
-"""Estimates blur, noise and enlargement of a clip with a small network trained on degraded pictures (`train_estimator.py`).
+"""Estimates the blur, noise and upscaling of a clip with a small network.
 
-Its input is the principal components of patch spectra (`spectra.py`). It predicts the log covariance of the blur kernel, the log deviation
-of the noise and the factor of enlargement, each with its own uncertainty (Nix and Weigend, "Estimating the Mean and Variance of the
-Target Probability Distribution", ICNN 1994). Predictions are averaged over four views of the clip, mirrored and transposed.
+The network is trained on degraded images (`train_estimator.py`). Its input is the principal
+components of patch spectra (`spectra.py`). It predicts the log covariance of the blur kernel, the
+log standard deviation of the noise and the upscaling factor, each with its own uncertainty (Nix and
+Weigend, "Estimating the Mean and Variance of the Target Probability Distribution", ICNN 1994).
+Predictions are averaged over four views of the clip, mirrored and transposed.
 """
 
 from __future__ import annotations
@@ -23,10 +25,12 @@ from pipelines.diagnosis.spectra import features, mirrored, transposed
 FILE = Path(__file__).with_name("estimator.safetensors")
 
 QUIET = 0.3
-"""Levels added to the deviation of the noise before taking its logarithm, about the error of rounding to 8 bits."""
+"""Levels added to the noise's standard deviation before taking its logarithm: about the error of
+rounding to 8 bits."""
 
 COLOUR = 0.668
-"""The deviation in luma of independent noise of deviation 1 in each channel: the norm of BT.601's weights."""
+"""The standard deviation in luma of independent unit noise in each RGB channel: the norm of
+BT.601's weights."""
 
 NINETY = 1.645
 """Half-width of the interval that covers 90 % of a normal distribution, in standard deviations."""
@@ -34,8 +38,11 @@ NINETY = 1.645
 
 @dataclass(frozen=True)
 class Found:
-    """The network's output: means and standard deviations of the entries xx, yy and xy of the log covariance (in pixels of the clip),
-    of the log noise, and of the factor of enlargement."""
+    """The estimator's predictions: a mean and a standard deviation for each of five values.
+
+    The values are the entries xx, yy and xy of the blur kernel's log covariance (in pixels of the
+    clip), the log standard deviation of the noise, and the upscaling factor.
+    """
 
     mean: np.ndarray
     deviation: np.ndarray
@@ -49,12 +56,12 @@ def _weights() -> dict[str, np.ndarray]:
 def estimate(
     measured: np.ndarray, crf: float | None, weights: Mapping[str, np.ndarray] | None = None
 ) -> Found:
-    """Estimate the degradation of a clip.
+    """Predict a clip's blur, noise and upscaling factor from its patch spectra.
 
     Args:
         measured: see `spectra.spectra`.
         crf: x264's rate factor of the stream, None if there is none.
-        weights: parameters of the network; by default those of the project.
+        weights: parameters of the network; by default the shipped ones.
     """
     views = (measured, mirrored(measured), transposed(measured), transposed(mirrored(measured)))
     rows = np.stack([features(view, crf) for view in views])
@@ -80,7 +87,10 @@ def estimate(
 
 
 def axes(covariance: np.ndarray) -> tuple[float, float, float]:
-    """σ_x, σ_y and θ of a log covariance with the entries xx, yy and xy. σ_x is the larger, and θ lies in (-π/2, π/2]."""
+    """Convert a kernel's log covariance (xx, yy, xy) to the Gaussian's σ_x, σ_y and angle θ.
+
+    σ_x is the larger standard deviation, and θ lies in (-π/2, π/2].
+    """
     xx, yy, xy = covariance
     values, vectors = np.linalg.eigh(np.array([[xx, xy], [xy, yy]]))
     theta = math.atan2(vectors[1, 1], vectors[0, 1])
@@ -95,14 +105,19 @@ def axes(covariance: np.ndarray) -> tuple[float, float, float]:
 
 
 def blur(found: Found) -> dict[str, Estimate | Unknown]:
-    """The blur as an anisotropic Gaussian, in pixels of the clip and radians."""
+    """Return the predicted blur as an anisotropic Gaussian, with 90 % intervals.
+
+    `sigma_x` and `sigma_y` are in pixels of the clip. `theta` is in radians, or `Unknown` for a
+    nearly round kernel.
+    """
     sigma_x, sigma_y, theta = axes(found.mean[:3])
     spread = math.exp(NINETY * float(found.deviation[:2].mean()) / 2)
-    apart = 2 * math.log(sigma_x / sigma_y)
-    # The direction follows from the difference of the axes, and is lost where the uncertainty of xy is as large.
-    turned = math.inf if apart < 1e-9 else NINETY * float(found.deviation[2]) / apart
-    direction: Estimate | Unknown = Estimate(theta, theta - turned, theta + turned)
-    if turned > math.pi / 4:
+    anisotropy = 2 * math.log(sigma_x / sigma_y)
+    # The direction follows from the difference of the axes. It is undetermined once the uncertainty
+    # of xy is as large as that difference.
+    angle_error = math.inf if anisotropy < 1e-9 else NINETY * float(found.deviation[2]) / anisotropy
+    direction: Estimate | Unknown = Estimate(theta, theta - angle_error, theta + angle_error)
+    if angle_error > math.pi / 4:
         direction = Unknown("the kernel is too round to have a direction")
     return {
         "sigma_x": Estimate(sigma_x, sigma_x / spread, sigma_x * spread),
@@ -112,7 +127,7 @@ def blur(found: Found) -> dict[str, Estimate | Unknown]:
 
 
 def noise(found: Found) -> Estimate:
-    """The standard deviation of the noise in luma, in 8-bit levels."""
+    """Return the predicted standard deviation of the noise in luma, in 8-bit levels."""
     mean, spread = found.mean[3], NINETY * found.deviation[3]
     value, low, high = (
         max(0.0, math.exp(level) - QUIET) for level in (mean, mean - spread, mean + spread)
@@ -121,7 +136,7 @@ def noise(found: Found) -> Estimate:
 
 
 def enlarged(found: Found) -> Estimate:
-    """The factor by which the clip was enlarged."""
+    """Return the predicted factor by which the clip was upscaled, at least 1."""
     spread = NINETY * float(found.deviation[4])
     value = float(found.mean[4])
     return Estimate(max(1.0, value), max(1.0, value - spread), max(1.0, value + spread))

@@ -1,4 +1,7 @@
-"""One pass over the frames of a clip that collects what the estimators need. Per frame, it keeps only a signature and a few numbers."""
+"""Collects the statistics that the estimators need in one pass over a clip.
+
+Apart from a few sample frames, only a signature and a few numbers are kept per frame.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +30,15 @@ class Look:
     """Statistics of a clip.
 
     Attributes:
-        kept: whole frames, (H, W, 3) uint8 RGB.
+        kept: a few evenly spaced sample frames, (H, W, 3) uint8 RGB.
         signatures: one per frame, see `pipelines.restoring.scenes`.
-        steps: mean luma difference of each frame from the previous one, in 8-bit levels; -1 for the first frame.
-        combs: for each frame, the difference of neighbouring lines relative to lines two apart, in moving areas; NaN without motion.
+        steps: mean luma difference of each frame from the previous one, in 8-bit levels; -1 for the
+            first frame.
+        combs: for each frame, the difference of neighbouring lines relative to lines two apart, in
+            moving areas; NaN without motion.
         levels: histogram of luma, (256,).
-        rows, columns: the 99th percentile of luma in each row and column, the maximum over all frames.
+        rows, columns: the 99th percentile of luma in each row and column, the maximum over all
+            frames.
     """
 
     kept: tuple[np.ndarray, ...]
@@ -45,7 +51,7 @@ class Look:
 
 
 eight = to_uint8
-"""The name of `to_uint8` in the second release."""
+"""The name of `to_uint8` in release 0.2."""
 
 
 def look(frames: Iterable[np.ndarray], count: int, name: str) -> Look:
@@ -61,28 +67,27 @@ def look(frames: Iterable[np.ndarray], count: int, name: str) -> Look:
     """
     if count < 2:
         raise VSRError(
-            f"{name} has a single frame: give a clip of at least two frames, since coding and noise show between frames."
+            f"{name} has a single frame: give a clip of at least two frames, since compression and "
+            "noise show between frames."
         )
-    wanted = {round((index + 0.5) * count / KEPT - 0.5) for index in range(KEPT)}
+    sample_indices = {round((index + 0.5) * count / KEPT - 0.5) for index in range(KEPT)}
     kept, signatures, steps, combs = [], [], [], []
     levels = np.zeros(256, np.int64)
-    rows = columns = before = None
+    rows = columns = previous = None
     for index, frame in enumerate(frames):
-        light = luma(frame)
-        if index in wanted:
+        plane = luma(frame)
+        if index in sample_indices:
             kept.append(frame)
-            levels += np.bincount(light.astype(np.uint8).ravel(), minlength=256)
+            levels += np.bincount(plane.astype(np.uint8).ravel(), minlength=256)
         signatures.append(signature(frame))
-        across, down = (
-            np.percentile(light[:, ::4], 99, axis=1),
-            np.percentile(light[::4], 99, axis=0),
-        )
-        rows = across if rows is None else np.maximum(rows, across)
-        columns = down if columns is None else np.maximum(columns, down)
-        step = -1.0 if before is None else float(np.abs(light - before).mean())
+        row_peaks = np.percentile(plane[:, ::4], 99, axis=1)
+        column_peaks = np.percentile(plane[::4], 99, axis=0)
+        rows = row_peaks if rows is None else np.maximum(rows, row_peaks)
+        columns = column_peaks if columns is None else np.maximum(columns, column_peaks)
+        step = -1.0 if previous is None else float(np.abs(plane - previous).mean())
         steps.append(step)
-        combs.append(np.nan if before is None else _comb(light, before))
-        before = light
+        combs.append(np.nan if previous is None else _comb(plane, previous))
+        previous = plane
     assert rows is not None and columns is not None
     if levels[DARK:].sum() < 1e-3 * levels.sum():
         raise VSRError(f"{name} is black: give a clip with visible content.")
@@ -91,11 +96,15 @@ def look(frames: Iterable[np.ndarray], count: int, name: str) -> Look:
     )
 
 
-def _comb(light: np.ndarray, before: np.ndarray) -> float:
-    """The mean difference of neighbouring lines over that of lines two apart, at moving pixels."""
-    moving = np.abs(light - before)[1:-1] > MOVING
+def _comb(plane: np.ndarray, previous: np.ndarray) -> float:
+    """Return a frame's comb ratio, which is high if it is interlaced; NaN if too little moves.
+
+    It is the mean difference between adjacent lines divided by that between lines two apart, at the
+    pixels that changed since the previous frame.
+    """
+    moving = np.abs(plane - previous)[1:-1] > MOVING
     if moving.sum() < 200:
         return float("nan")
-    near = (np.abs(light[1:-1] - light[:-2]) + np.abs(light[1:-1] - light[2:]))[moving].sum() / 2
-    far = np.abs(light[2:] - light[:-2])[moving].sum()
+    near = (np.abs(plane[1:-1] - plane[:-2]) + np.abs(plane[1:-1] - plane[2:]))[moving].sum() / 2
+    far = np.abs(plane[2:] - plane[:-2])[moving].sum()
     return float(near / max(far, 1.0))

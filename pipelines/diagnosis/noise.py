@@ -1,4 +1,7 @@
-"""Estimates the kind of noise: shot noise, whose variance grows with the level, or Gaussian; the same in all channels or not."""
+"""Classifies noise as shot or Gaussian, and as equal in all channels or independent.
+
+The variance of shot noise grows with the brightness; that of Gaussian noise does not.
+"""
 
 from __future__ import annotations
 
@@ -30,43 +33,50 @@ class Patches:
 
 
 def measured(planes: Sequence[np.ndarray]) -> Patches:
-    """Measure the patches of planes, (H, W) in 8-bit levels."""
-    found = np.concatenate([patches(plane) for plane in planes] or [np.empty((0, SIDE, SIDE))])
-    level = found.mean((1, 2))
-    return Patches(level, power(found - level[:, None, None])[:, _HIGH].mean(1))
+    """Return the mean level and high-frequency power of each patch of some (H, W) planes.
+
+    The planes are in 8-bit levels.
+    """
+    blocks = np.concatenate([patches(plane) for plane in planes] or [np.empty((0, SIDE, SIDE))])
+    level = blocks.mean((1, 2))
+    return Patches(level, power(blocks - level[:, None, None])[:, _HIGH].mean(1))
 
 
 def of_luma(frames: Sequence[np.ndarray]) -> Patches:
-    """Measure the luma patches of frames, (H, W, 3) RGB."""
+    """Return the mean level and high-frequency power of the luma patches of (H, W, 3) frames."""
     return measured([luma(frame) for frame in frames])
 
 
 def by_level(light: Patches) -> tuple[np.ndarray, np.ndarray]:
-    """The mean level and high-frequency power of the flattest fifth of the patches in each bin of levels."""
-    at, variance = [], []
+    """Return noise variance against brightness, as two arrays: levels and variances.
+
+    Patches are binned by level. Each bin with enough patches gives the mean level and the mean
+    high-frequency power of its flattest fifth.
+    """
+    levels, variance = [], []
     for low in np.linspace(0, 255, BINS + 1)[:-1]:
         inside = (light.level >= low) & (light.level < low + 255 / BINS)
         if inside.sum() < 25:
             continue
         flat = np.argsort(light.power[inside])[: max(5, int(inside.sum() / 5))]
-        at.append(light.level[inside][flat].mean())
+        levels.append(light.level[inside][flat].mean())
         variance.append(light.power[inside][flat].mean())
-    return np.array(at), np.array(variance)
+    return np.array(levels), np.array(variance)
 
 
 def kind(light: Patches, sigma: float) -> str | Unknown:
-    """The kind of noise, `gaussian` or `shot`, from luma patches with noise of `sigma` levels.
+    """Classify noise of `sigma` levels as `gaussian` or `shot`, from the luma patches `light`.
 
-    Gaussian noise has the same variance everywhere, shot noise a variance proportional to the level. The model that leaves the smaller
-    residual of the log variance wins.
+    Gaussian noise has the same variance everywhere, shot noise a variance proportional to the
+    level. The model that leaves the smaller residual of the log variance wins.
     """
     if sigma < 1:
         return Unknown("there is too little noise to determine its kind")
     level, variance = by_level(light)
     if len(level) < 3 or level.max() < 2 * level.min():
         return Unknown("flat patches cover too few levels")
-    wanted = np.log(variance)
-    flat, rising = wanted - wanted.mean(), wanted - np.log(level + 1)
+    log_variance = np.log(variance)
+    flat, rising = log_variance - log_variance.mean(), log_variance - np.log(level + 1)
     rising -= rising.mean()
     ratio = float((flat**2).mean() / max((rising**2).mean(), 1e-9))
     if 0.67 < ratio < 1.5:
@@ -75,17 +85,25 @@ def kind(light: Patches, sigma: float) -> str | Unknown:
 
 
 def shot_sigma(light: Patches) -> float:
-    """The deviation of shot noise in luma at the mean level of the patches, where its variance is proportional to the level."""
+    """Estimate the standard deviation of shot noise in luma at the patches' mean level.
+
+    The variance is assumed to be proportional to the level.
+    """
     level, variance = by_level(light)
     return float(np.sqrt(np.median(variance / (level + 1)) * light.level.mean()))
 
 
 def grey(light: Patches, frames: Sequence[np.ndarray]) -> bool:
-    """Whether the noise of frames, (H, W, 3) RGB, is the same in all channels: it then cancels in the difference of two channels."""
+    """Whether the noise of frames, (H, W, 3) RGB, is the same in all channels.
+
+    Such noise cancels in the difference of two channels, which is compared with the luma patches
+    `light`.
+    """
     difference = measured(
         [frame[..., 0].astype(np.float32) - frame[..., 1] + 128 for frame in frames]
     )
-    # With independent channels the difference has 2 times the variance of one channel, and luma 0.45 times.
+    # With independent channels the difference has 2 times the variance of one channel, and luma
+    # 0.45 times.
     return _flattest(difference) < _flattest(light)
 
 

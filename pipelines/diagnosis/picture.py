@@ -1,4 +1,4 @@
-"""A diagnosis as a picture: spectrum, kernel, noise against level, quantiser over time, and cuts."""
+"""Plots a diagnosis: spectrum, kernel, noise against level, quantiser over time, and cuts."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ REACH = 6
 
 
 def draw(path: Path, one: Diagnosis) -> None:
-    """Write the picture of a diagnosis."""
+    """Plot the diagnosis `one` and write the figure to `path` as a PNG."""
     figure = Figure(figsize=(13, 8), layout="constrained")
     figure.suptitle(one.name)
     plots = figure.subplots(2, 3)
@@ -38,31 +38,33 @@ def draw(path: Path, one: Diagnosis) -> None:
 
 
 def save(figure: Figure, path: Path) -> None:
-    """Write a figure as PNG. The file appears whole."""
+    """Write a figure as a PNG, atomically."""
     path.parent.mkdir(parents=True, exist_ok=True)
-    building = temporary_path(path, ".new.png")
+    temporary = temporary_path(path, ".new.png")
     try:
-        figure.savefig(building, dpi=110, metadata={"Software": None})
-        os.replace(building, path)
+        figure.savefig(temporary, dpi=110, metadata={"Software": None})
+        os.replace(temporary, path)
     finally:
-        building.unlink(missing_ok=True)
+        temporary.unlink(missing_ok=True)
 
 
-def _frame(plot: Axes, one: Diagnosis) -> None:
-    plot.imshow(one.seen.kept[len(one.seen.kept) // 2])
+def _frame(plot: Axes, diagnosis: Diagnosis) -> None:
+    plot.imshow(diagnosis.seen.kept[len(diagnosis.seen.kept) // 2])
     plot.set(title="frame", xticks=[], yticks=[])
 
 
-def _spectrum(plot: Axes, one: Diagnosis) -> None:
-    light = luma(one.seen.kept[len(one.seen.kept) // 2])
-    window = np.outer(np.hanning(light.shape[0]), np.hanning(light.shape[1]))
-    power = np.log10(np.abs(np.fft.fftshift(np.fft.fft2((light - light.mean()) * window))) ** 2 + 1)
+def _spectrum(plot: Axes, diagnosis: Diagnosis) -> None:
+    plane = luma(diagnosis.seen.kept[len(diagnosis.seen.kept) // 2])
+    window = np.outer(np.hanning(plane.shape[0]), np.hanning(plane.shape[1]))
+    power = np.log10(np.abs(np.fft.fftshift(np.fft.fft2((plane - plane.mean()) * window))) ** 2 + 1)
     plot.imshow(power, extent=(-0.5, 0.5, 0.5, -0.5), cmap="magma", aspect="auto")
     plot.set(title="spectrum, log power", xlabel="cycles per pixel")
 
 
-def _kernel(plot: Axes, one: Diagnosis) -> None:
-    across, along, theta = (one.estimate("blur", name) for name in ("sigma_x", "sigma_y", "theta"))
+def _kernel(plot: Axes, diagnosis: Diagnosis) -> None:
+    across, along, theta = (
+        diagnosis.estimate("blur", name) for name in ("sigma_x", "sigma_y", "theta")
+    )
     plot.set(
         title="blur kernel at 1σ and 2σ, pixels",
         xlim=(-REACH, REACH),
@@ -81,8 +83,8 @@ def _kernel(plot: Axes, one: Diagnosis) -> None:
     plot.grid(alpha=0.3)
 
 
-def _noise(plot: Axes, one: Diagnosis) -> None:
-    level, variance = noise.by_level(noise.of_luma(one.seen.kept))
+def _noise(plot: Axes, diagnosis: Diagnosis) -> None:
+    level, variance = noise.by_level(noise.of_luma(diagnosis.seen.kept))
     plot.plot(level, np.sqrt(variance), "o-")
     plot.set(
         title="noise in flat patches",
@@ -92,14 +94,17 @@ def _noise(plot: Axes, one: Diagnosis) -> None:
     )
 
 
-def _quantisers(plot: Axes, one: Diagnosis) -> None:
+def _quantisers(plot: Axes, diagnosis: Diagnosis) -> None:
     plot.set(title="quantisers and cuts", xlabel="frame")
-    if one.stream is not None and isinstance(one.found["quantiser"], Estimate):
-        for kind in sorted(set(one.stream.kinds)):
-            at = [index for index, each in enumerate(one.stream.kinds) if each == kind]
+    if diagnosis.stream is not None and isinstance(diagnosis.found["quantiser"], Estimate):
+        for kind in sorted(set(diagnosis.stream.kinds)):
+            indices = [index for index, each in enumerate(diagnosis.stream.kinds) if each == kind]
             plot.plot(
-                at, np.array([one.stream.quantisers[index] for index in at], float), ".", label=kind
+                indices,
+                np.array([diagnosis.stream.quantisers[index] for index in indices], float),
+                ".",
+                label=kind,
             )
         plot.legend()
-    for cut in one.found["cuts"]:
+    for cut in diagnosis.found["cuts"]:
         plot.axvline(cut, color="black", linewidth=0.7)

@@ -1,4 +1,7 @@
-"""Turns diagnoses into a recipe, and adds it to params.yaml and recipes/degradations.yaml without touching anything else there."""
+"""Turns diagnoses into a degradation recipe and adds it to a workspace.
+
+The rest of params.yaml and recipes/degradations.yaml is left untouched.
+"""
 
 from __future__ import annotations
 
@@ -21,97 +24,115 @@ from pipelines.support.errors import VSRError
 from pipelines.workspace import yaml_editor
 
 VISIBLE = 1.0
-"""Minimum noise, in 8-bit levels, for a recipe to have a noise step. The interval of at least one clip must begin above a quarter of it."""
+"""Minimum noise, in 8-bit levels, for a recipe to have a noise step. In addition, the interval of
+at least one clip must begin above a quarter of this value."""
 
 SMOOTH = 22
-"""The rate factor of x264 above which coding removes most noise (docs/diagnose.md)."""
+"""The x264 CRF above which compression removes most noise (docs/diagnose.md)."""
 
 HIDDEN = 6.0
-"""Noise in 8-bit levels that a training allows for in a clip that is compressed beyond `SMOOTH`."""
+"""Noise, in 8-bit levels, that training allows for if a clip's CRF is at least `SMOOTH`."""
 
 SHARP = 0.45
-"""Blur in pixels of the clip below which a Gaussian cannot be told from bicubic downscaling, so that a training draws both."""
+"""Blur, in pixels of the clip, below which a Gaussian is indistinguishable from bicubic
+downscaling, so that training samples both."""
 
 
 def steps(found: Sequence[Diagnosis], scale: int) -> tuple[list[dict[str, Any]], list[str]]:
-    """The steps that degrade clean HR footage like the clips, and one sentence on each degradation that they cannot reproduce.
+    """Build the recipe steps that degrade clean HR footage like the diagnosed clips.
 
-    Blur is estimated in pixels of the clip, while a recipe blurs HR before reducing it, so its deviations are multiplied by the scale.
-    One clip gives fixed values, several give ranges from the smallest to the largest estimate.
+    Returns the steps, and one sentence for each degradation that they cannot reproduce.
+
+    Blur is estimated in pixels of the clip, while a recipe blurs HR before downscaling it, so the
+    standard deviations are multiplied by the scale. One clip gives fixed values, several give
+    ranges from the smallest to the largest estimate.
     """
-    made: list[dict[str, Any]] = []
-    left: list[str] = []
+    recipe: list[dict[str, Any]] = []
+    caveats: list[str] = []
     blurs = [
         (
-            one.estimate("blur", "sigma_x"),
-            one.estimate("blur", "sigma_y"),
-            one.estimate("blur", "theta"),
+            diagnosis.estimate("blur", "sigma_x"),
+            diagnosis.estimate("blur", "sigma_y"),
+            diagnosis.estimate("blur", "theta"),
         )
-        for one in found
+        for diagnosis in found
     ]
-    wide = [(x, y, theta) for x, y, theta in blurs if x and y]
-    if wide:
-        across, along = [scale * x.value for x, _, _ in wide], [scale * y.value for _, y, _ in wide]
-        turns = _arc([theta.value for _, _, theta in wide if theta] or [0.0])
+    known_blurs = [(x, y, theta) for x, y, theta in blurs if x and y]
+    if known_blurs:
+        across = [scale * x.value for x, _, _ in known_blurs]
+        along = [scale * y.value for _, y, _ in known_blurs]
+        angles = _arc([theta.value for _, _, theta in known_blurs if theta] or [0.0])
         side = 2 * math.ceil(3.5 * max(across)) + 1
         step = {
             "op": "anisotropic",
             "sigma_x": _range(across),
             "sigma_y": _range(along),
-            "theta": _range(turns),
+            "theta": _range(angles),
         }
-        made.append({**step, "size": side, "scale": scale})
+        recipe.append({**step, "size": side, "scale": scale})
     else:
-        made.append({"op": "bicubic", "scale": scale})
-        left.append("the blur is unknown, so the recipe downscales HR by bicubic")
-    made += _noise(found)
-    qualities = [value.value for one in found if (value := one.estimate("jpeg"))]
+        recipe.append({"op": "bicubic", "scale": scale})
+        caveats.append("the blur is unknown, so the recipe downscales HR by bicubic")
+    recipe += _noise(found)
+    qualities = [value.value for diagnosis in found if (value := diagnosis.estimate("jpeg"))]
     if qualities:
-        made.append({"op": "jpeg", "quality": _range(qualities)})
-    factors = sorted({round(value.value) for one in found if (value := one.estimate("crf"))})
-    coded = [
+        recipe.append({"op": "jpeg", "quality": _range(qualities)})
+    factors = sorted(
+        {round(value.value) for diagnosis in found if (value := diagnosis.estimate("crf"))}
+    )
+    encodings = [
         {"op": "x264", "crf": min(max(factor, 0), 51), "preset": "medium"} for factor in factors
     ]
-    made += [_one_of(coded)] if coded else []
-    smooth = [one.name for one in found if (value := one.estimate("crf")) and value.value >= SMOOTH]
-    if smooth:
-        left.append(
-            f"the coding of {', '.join(smooth)} hides noise, so the recipe may have too little of it"
+    recipe += [_one_of(encodings)] if encodings else []
+    heavily_compressed = [
+        diagnosis.name
+        for diagnosis in found
+        if (value := diagnosis.estimate("crf")) and value.value >= SMOOTH
+    ]
+    if heavily_compressed:
+        caveats.append(
+            f"the coding of {', '.join(heavily_compressed)} hides noise, so the recipe may have "
+            "too little of it"
         )
-    return made, left + _unreproduced(found)
+    return recipe, caveats + _unreproduced(found)
 
 
 def over_intervals(one: Diagnosis, scale: int) -> tuple[list[dict[str, Any]], list[str]]:
-    """`steps` for training: every clip draws its values from the intervals of the estimates, so a wrong estimate costs little.
+    """Build a training recipe whose values are sampled from a diagnosis's intervals.
+
+    Unlike with the fixed values of `steps`, a wrong estimate then costs little. Returns the steps,
+    and one sentence for each degradation that they cannot reproduce.
 
     Where compression hides noise, the range of the noise reaches beyond its interval.
     """
-    made: list[dict[str, Any]] = [bicubic := {"op": "bicubic", "scale": scale}]
+    recipe: list[dict[str, Any]] = [bicubic := {"op": "bicubic", "scale": scale}]
     across, along, theta = (one.estimate("blur", name) for name in ("sigma_x", "sigma_y", "theta"))
     if across and along:
         sigmas = {
             name: _range([scale * each.low, scale * each.high])
             for name, each in (("sigma_x", across), ("sigma_y", along))
         }
-        turns = _range([theta.low, theta.high] if theta else [-math.pi, math.pi])
-        made = [
+        angles = _range([theta.low, theta.high] if theta else [-math.pi, math.pi])
+        recipe = [
             {
                 "op": "anisotropic",
                 **sigmas,
-                "theta": turns,
+                "theta": angles,
                 "size": 2 * math.ceil(3 * scale * across.high) + 1,
                 "scale": scale,
             }
         ]
-        made = [_one_of([*made, bicubic])] if across.low < SHARP else made
-    factor, quality = one.estimate("crf"), one.estimate("jpeg")
+        recipe = [_one_of([*recipe, bicubic])] if across.low < SHARP else recipe
+    factor = one.estimate("crf")
+    quality = one.estimate("jpeg")
     if one.noise:
         sigma = one.noise["sigma"]
         high = max(sigma.high, HIDDEN) if factor and factor.value >= SMOOTH else sigma.high
-        shot, grey = one.noise["kind"] == "shot", float(one.noise["grey"])
+        shot = one.noise["kind"] == "shot"
+        grey = float(one.noise["grey"])
         root = math.sqrt(max(_mean(one), 1.0))
         if high >= VISIBLE and shot:
-            made.append(
+            recipe.append(
                 {
                     "op": "poisson_noise",
                     "scale": _range([sigma.low / root, high / root]),
@@ -119,16 +140,18 @@ def over_intervals(one: Diagnosis, scale: int) -> tuple[list[dict[str, Any]], li
                 }
             )
         elif high >= VISIBLE:
-            made.append({"op": "gaussian_noise", "sigma": _range([sigma.low, high]), "grey": grey})
+            recipe.append(
+                {"op": "gaussian_noise", "sigma": _range([sigma.low, high]), "grey": grey}
+            )
     if quality:
-        made.append(
+        recipe.append(
             {"op": "jpeg", "quality": _range([max(1, quality.low), min(100, quality.high)])}
         )
     if factor:
         factors = sorted(
             {min(max(round(value), 0), 51) for value in (factor.low, factor.value, factor.high)}
         )
-        made.append(
+        recipe.append(
             _one_of(
                 [
                     {"op": "x264", "crf": crf, "preset": "medium", "fps": one.facts["fps"] or 25}
@@ -136,14 +159,14 @@ def over_intervals(one: Diagnosis, scale: int) -> tuple[list[dict[str, Any]], li
                 ]
             )
         )
-    unknown = (
+    caveats = (
         [] if across and along else ["the blur is unknown, so the recipe downscales HR by bicubic"]
     )
-    return made, unknown + _unreproduced([one])
+    return recipe, caveats + _unreproduced([one])
 
 
 def _one_of(options: list[dict[str, Any]]) -> dict[str, Any]:
-    """A step that takes one of these steps, each equally often."""
+    """Return a recipe step that picks one of `options` with equal probability."""
     if len(options) == 1:
         return options[0]
     return {
@@ -152,73 +175,95 @@ def _one_of(options: list[dict[str, Any]]) -> dict[str, Any]:
     }
 
 
-def _unreproduced(found: Sequence[Diagnosis]) -> list[str]:
-    """One sentence on each degradation of the clips that no recipe reproduces."""
-    left = []
-    untold = [one.name for one in found if one.facts["codec"] and one.estimate("crf") is None]
-    if untold:
-        left.append(
-            f"the recipe leaves out the coding of {', '.join(untold)}, whose strength is unknown"
-        )
-    sharp = [
-        one.name
-        for one in found
-        if isinstance(share := one.found["halos"], float) and share >= SHARPENED
+def _unreproduced(diagnoses: Sequence[Diagnosis]) -> list[str]:
+    """Return one sentence for each degradation of the clips that no recipe reproduces."""
+    caveats = []
+    unknown_crf = [
+        diagnosis.name
+        for diagnosis in diagnoses
+        if diagnosis.facts["codec"] and diagnosis.estimate("crf") is None
     ]
-    if sharp:
-        left.append(
-            f"{', '.join(sharp)} {'was' if len(sharp) == 1 else 'were'} sharpened, which the recipe leaves out"
+    if unknown_crf:
+        caveats.append(
+            f"the recipe leaves out the coding of {', '.join(unknown_crf)}, whose strength is "
+            "unknown"
         )
-    woven = [
-        one.name
-        for one in found
-        if isinstance(fields := one.found["interlaced"], dict) and fields["kind"] != "progressive"
+    sharpened = [
+        diagnosis.name
+        for diagnosis in diagnoses
+        if isinstance(share := diagnosis.found["halos"], float) and share >= SHARPENED
     ]
-    if woven:
-        left.append(
-            f"{', '.join(woven)} {'has' if len(woven) == 1 else 'have'} interlaced frames, which recipes cannot reproduce: deinterlace before restoring"
+    if sharpened:
+        caveats.append(
+            f"{', '.join(sharpened)} {'was' if len(sharpened) == 1 else 'were'} sharpened, which "
+            "the recipe leaves out"
         )
-    large = [
-        one.name for one in found if (value := one.estimate("upscaled")) and value.value >= ENLARGED
+    interlaced = [
+        diagnosis.name
+        for diagnosis in diagnoses
+        if isinstance(fields := diagnosis.found["interlaced"], dict)
+        and fields["kind"] != "progressive"
     ]
-    if large:
-        left.append(
-            f"{', '.join(large)} {'was' if len(large) == 1 else 'were'} upscaled, which recipes cannot reproduce: downscale before restoring"
+    if interlaced:
+        caveats.append(
+            f"{', '.join(interlaced)} {'has' if len(interlaced) == 1 else 'have'} interlaced "
+            "frames, which recipes cannot reproduce: deinterlace before restoring"
         )
-    return left
+    upscaled = [
+        diagnosis.name
+        for diagnosis in diagnoses
+        if (value := diagnosis.estimate("upscaled")) and value.value >= ENLARGED
+    ]
+    if upscaled:
+        caveats.append(
+            f"{', '.join(upscaled)} {'was' if len(upscaled) == 1 else 'were'} upscaled, which "
+            "recipes cannot reproduce: downscale before restoring"
+        )
+    return caveats
 
 
 def _arc(angles: Sequence[float]) -> list[float]:
-    """The angles in radians, turned by multiples of π, which leave a kernel as it is, until they span the smallest range."""
+    """Shift angles (radians) by multiples of π so that they span the smallest range.
+
+    A rotation by π leaves a kernel unchanged.
+    """
     turned = ([start + (angle - start) % math.pi for angle in angles] for start in angles)
     return min(turned, key=lambda values: max(values) - min(values))
 
 
-def _noise(found: Sequence[Diagnosis]) -> list[dict[str, object]]:
-    """The noise step, of the kind that most clips have; empty without noise."""
-    told = [(one, value.value) for one in found if (value := one.estimate("noise", "sigma"))]
-    sure = any(
-        value.low > VISIBLE / 4 for one in found if (value := one.estimate("noise", "sigma"))
+def _noise(diagnoses: Sequence[Diagnosis]) -> list[dict[str, object]]:
+    """Return a list with one noise step, of the kind that most clips have; empty without noise."""
+    sigmas = [
+        (diagnosis, value.value)
+        for diagnosis in diagnoses
+        if (value := diagnosis.estimate("noise", "sigma"))
+    ]
+    significant = any(
+        value.low > VISIBLE / 4
+        for diagnosis in diagnoses
+        if (value := diagnosis.estimate("noise", "sigma"))
     )
-    if not told or max(sigma for _, sigma in told) < VISIBLE or not sure:
+    if not sigmas or max(sigma for _, sigma in sigmas) < VISIBLE or not significant:
         return []
-    grey = sum(one.noise["grey"] for one, _ in told if one.noise) / len(told)
-    if 2 * sum(one.noise["kind"] == "shot" for one, _ in told if one.noise) > len(told):
+    grey = sum(diagnosis.noise["grey"] for diagnosis, _ in sigmas if diagnosis.noise) / len(sigmas)
+    if 2 * sum(
+        diagnosis.noise["kind"] == "shot" for diagnosis, _ in sigmas if diagnosis.noise
+    ) > len(sigmas):
         # In recipes, shot noise has the variance level * scale^2, in levels.
-        scales = [sigma / math.sqrt(max(_mean(one), 1.0)) for one, sigma in told]
+        scales = [sigma / math.sqrt(max(_mean(diagnosis), 1.0)) for diagnosis, sigma in sigmas]
         return [{"op": "poisson_noise", "scale": _range(scales), "grey": round(grey, 3)}]
     return [
         {
             "op": "gaussian_noise",
-            "sigma": _range([sigma for _, sigma in told]),
+            "sigma": _range([sigma for _, sigma in sigmas]),
             "grey": round(grey, 3),
         }
     ]
 
 
-def _mean(one: Diagnosis) -> float:
-    """The mean level of luma."""
-    counts = one.seen.levels
+def _mean(diagnosis: Diagnosis) -> float:
+    """Return the clip's mean luma, in 8-bit levels."""
+    counts = diagnosis.seen.levels
     return float(sum(level * count for level, count in enumerate(counts)) / counts.sum())
 
 
@@ -231,17 +276,19 @@ def _range(values: Sequence[float]) -> float | dict[str, float]:
 
 
 def check_new(path: Path, name: str, scale: int) -> tuple[params.Params, list[str]]:
-    """Check that `add` can add a recipe of this name.
+    """Check that a recipe of this name and scale can be added to the params.yaml at `path`.
 
     Returns:
-        params.yaml, and the methods that the suite compares.
+        The loaded params.yaml, and the methods that the recipe's new suite would compare.
 
     Raises:
-        VSRError: the name is taken or invalid, no suite has a method of this scale, or params.yaml is invalid.
+        VSRError: the name is taken or invalid, no suite has a method of this scale, or params.yaml
+            is invalid.
     """
     if not re.fullmatch("[a-z0-9][a-z0-9_]*", name) or yaml.safe_load(name) != name:
         raise VSRError(
-            f"a recipe cannot be called {name!r}: choose a word of lower-case letters, digits and '_', e.g. tape_1999."
+            f"a recipe cannot be called {name!r}: choose a word of lower-case letters, digits and "
+            "'_', e.g. tape_1999."
         )
     known = params.load(path)
     if name in known.recipes or name in known.suites:
@@ -261,15 +308,17 @@ def add(
     scale: int,
     pretrained: Candidates | None = None,
 ) -> str:
-    """Add the recipe to the file of recipes, and to params.yaml as a degradation in use, a tested one, and a suite.
+    """Add a recipe built from diagnoses to a workspace, with a suite that compares methods on it.
 
-    Comments and order stay. If an error is raised, nothing has changed.
+    The recipe goes into recipes/degradations.yaml, and params.yaml lists it as a degradation in use
+    and as a tested one. Comments and order are preserved. If an error is raised, nothing has
+    changed.
 
     Args:
         path: params.yaml.
         name: the name of the recipe and of the suite.
         found: the diagnoses.
-        scale: the size of HR over that of LR.
+        scale: the ratio of the HR size to the LR size.
         pretrained: further methods for the suite.
 
     Returns:
@@ -280,13 +329,15 @@ def add(
     """
     known, methods = check_new(path, name, scale)
     pretrained = pretrained or Candidates()
-    lacking = {
+    unavailable = {
         key for key, baseline in known.baselines.items() if baseline.weights in pretrained.missing
     }
     methods = [
-        method for method in dict.fromkeys([*methods, *pretrained.methods]) if method not in lacking
+        method
+        for method in dict.fromkeys([*methods, *pretrained.methods])
+        if method not in unavailable
     ]
-    made, left = steps(found, scale)
+    recipe, caveats = steps(found, scale)
     corpora = [
         corpus
         for corpus in known.tests.corpora
@@ -294,50 +345,54 @@ def add(
     ]
     recipes = path.parent / params.FILES["recipes"]
     text = recipes.read_text(encoding="utf-8").rstrip("\n")
-    sources = ", ".join(one.name for one in found)
+    sources = ", ".join(diagnosis.name for diagnosis in found)
     text += f"\n{name}:  # diagnosed from {sources}\n" + "".join(
-        f"  - {yaml_editor.flow(step)}\n" for step in made
+        f"  - {yaml_editor.flow(step)}\n" for step in recipe
     )
     extended = with_suite(
         path.read_text(encoding="utf-8"), name, methods, corpora, found, ["psnr", "ssim"]
     )
-    for place, entries in pretrained.entries.items():
+    for section, entries in pretrained.entries.items():
         for key, entry in entries.items():
             extended = yaml_editor.with_entry(
-                extended, (place,), f"{key}: {yaml_editor.flow(entry)}"
+                extended, (section,), f"{key}: {yaml_editor.flow(entry)}"
             )
     changed = {params.FILES["recipes"]: text, Path(path.name): extended}
     yaml_editor.save(path.parent, changed)  # recipes first: an unused one changes nothing
     trained = [method for method in methods if (path.parent / "data" / "trained" / method).is_dir()]
     command = f"vsr repro --suite {name}"
-    said = [f"Added the recipe {name} to {recipes}, and a suite of that name to {path}."]
-    said += [f"{note[0].upper()}{note[1:]}." for note in left]
-    said += pretrained.notes
+    lines = [f"Added the recipe {name} to {recipes}, and a suite of that name to {path}."]
+    lines += [f"{note[0].upper()}{note[1:]}." for note in caveats]
+    lines += pretrained.notes
     if pretrained.methods and {*pretrained.methods} != {*methods}:
-        said.append(
+        lines.append(
             f"To compare the pretrained networks on it: {command} {' '.join(pretrained.methods)}"
         )
     elif trained and not pretrained.methods:
-        said.append(
+        lines.append(
             f"To compare the {len(trained)} trained methods on it: {command} {' '.join(trained)}"
         )
-    said += [f"To train and compare all {len(methods)} methods: {command}"]
-    return "\n".join(said)
+    lines += [f"To train and compare all {len(methods)} methods: {command}"]
+    return "\n".join(lines)
 
 
 def reduces(known: params.Params, degradation: str, scale: int) -> bool:
-    """Whether a degradation is a recipe that reduces frames by exactly this scale and drops none."""
+    """Whether a degradation is a recipe that downscales by exactly `scale` and drops no frames."""
     recipe = known.recipes.get(degradation)
     return recipe is not None and scale_of(recipe) == (scale, scale) and time_scale_of(recipe) == 1
 
 
 def _methods(known: params.Params, scale: int) -> list[str]:
-    """The methods in suites with a degradation of this scale that drops no frames, in the order of params.yaml."""
-    there = set()
+    """Return the methods that existing suites test at this scale, in the order of params.yaml.
+
+    Degradations that drop frames do not count, nor do external methods that cannot be run on new
+    clips.
+    """
+    in_suites = set()
     for suite in known.suites.values():
         for degradation in suite.degradations:
             if reduces(known, degradation, scale):
-                there |= set(suite.methods)
+                in_suites |= set(suite.methods)
     commands = {
         name
         for name, external in known.externals.items()
@@ -346,7 +401,7 @@ def _methods(known: params.Params, scale: int) -> list[str]:
     return [
         method
         for method in known.tested
-        if method in there and (method not in known.externals or method in commands)
+        if method in in_suites and (method not in known.externals or method in commands)
     ]
 
 
@@ -358,8 +413,12 @@ def with_suite(
     found: Sequence[Diagnosis],
     metrics: list[str],
 ) -> str:
-    """The text of params.yaml with the degradation in use, tested, and shown by a suite that keeps what was diagnosed."""
-    sources = ", ".join(one.name for one in found)
+    """Return the text of params.yaml with the degradation `name` in use and tested.
+
+    A suite of the same name is added. It compares `methods` on `corpora` by `metrics`, and records
+    the diagnoses `found`.
+    """
+    sources = ", ".join(diagnosis.name for diagnosis in found)
     lines = [
         f"{name}:",
         f"  title: {json.dumps(f'Footage as degraded as {sources}', ensure_ascii=False)}",
@@ -369,8 +428,9 @@ def with_suite(
     lines += [
         "  footage:",
         *(
-            f"    {json.dumps(one.name, ensure_ascii=False)}: {yaml_editor.flow(_diagnosed(one))}"
-            for one in found
+            f"    {json.dumps(diagnosis.name, ensure_ascii=False)}: "
+            f"{yaml_editor.flow(_diagnosed(diagnosis))}"
+            for diagnosis in found
         ),
     ]
     for keys in (("degradations",), ("tests", "degradations")):
@@ -378,11 +438,11 @@ def with_suite(
     return yaml_editor.with_entry(text, ("suites",), "\n".join(lines))
 
 
-def _diagnosed(one: Diagnosis) -> dict[str, object]:
-    """A diagnosis as `params.Diagnosed` has it."""
-    kept: dict[str, object] = {"size": list(one.facts["size"])}
-    if severity := one.severity:
-        kept |= {"blur": round(severity.blur, 3), "noise": round(severity.noise, 3)}
-    if factor := one.estimate("crf"):
-        kept["crf"] = round(factor.value, 1)
-    return kept
+def _diagnosed(diagnosis: Diagnosis) -> dict[str, object]:
+    """Return a diagnosis's frame size, blur, noise and CRF as fields of `params.Diagnosed`."""
+    fields: dict[str, object] = {"size": list(diagnosis.facts["size"])}
+    if severity := diagnosis.severity:
+        fields |= {"blur": round(severity.blur, 3), "noise": round(severity.noise, 3)}
+    if factor := diagnosis.estimate("crf"):
+        fields["crf"] = round(factor.value, 1)
+    return fields

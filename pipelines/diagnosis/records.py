@@ -1,4 +1,4 @@
-"""What a diagnosis holds. The keys are those of its JSON."""
+"""The record types of a diagnosis. Their keys are those of its JSON."""
 
 from __future__ import annotations
 
@@ -8,8 +8,11 @@ from pipelines.diagnosis.estimate import Estimate, Unknown
 
 
 class Facts(TypedDict):
-    """What a file says about itself. A folder of frames has no codec, and none of the optional keys. `size` is [height, width], and
-    `bit_rate` in bits per second."""
+    """The metadata of a clip.
+
+    A folder of frames has no codec and none of the optional keys. `size` is [height, width], and
+    `bit_rate` is in bits per second.
+    """
 
     container: NotRequired[str]
     codec: str | None
@@ -27,7 +30,11 @@ class Facts(TypedDict):
 
 
 class Noise(TypedDict):
-    """`sigma` is in 8-bit levels, and `grey` says whether all channels have the same noise."""
+    """The estimated noise of a clip.
+
+    `sigma` is its standard deviation in 8-bit levels, `kind` is "gaussian" or "shot", and `grey`
+    says whether all channels have the same noise.
+    """
 
     sigma: Estimate
     kind: str | Unknown
@@ -35,14 +42,17 @@ class Noise(TypedDict):
 
 
 class Interlacing(TypedDict):
-    """`kind` is "progressive", "interlaced" or "telecine", and `share` that of the combed frames."""
+    """The result of the test for interlacing.
+
+    `kind` is "progressive", "interlaced" or "telecine"; `share` is the fraction of combed frames.
+    """
 
     kind: str
     share: float
 
 
 class Degraded(TypedDict):
-    """The estimates from spectra, see `estimator`."""
+    """The blur, noise and upscaling factor that `estimator` derives from a clip's spectra."""
 
     blur: dict[str, Estimate | Unknown] | Unknown
     noise: Noise | Unknown
@@ -50,7 +60,7 @@ class Degraded(TypedDict):
 
 
 class Findings(Degraded):
-    """All estimates, see `coding`, `halos` and `frames`."""
+    """All estimates for a clip: `Degraded` plus those of `codec_estimate`, `halos` and `frames`."""
 
     crf: Estimate | Unknown
     quantiser: Estimate | Unknown

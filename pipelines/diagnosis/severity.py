@@ -89,9 +89,10 @@ def of_frames(frames: Iterable[np.ndarray], crf: float | None) -> Severity | Non
 
 
 def of_degraded(frames: Sequence[np.ndarray], steps: Sequence[params.Step]) -> Severity | None:
-    """As `of_frames`, for LR frames that the recipe `steps` made.
+    """Estimate the severity of LR frames that were produced by the recipe `steps`.
 
-    The steps determine the compression, and whether there is any noise: the estimator mistakes fine
+    Blur and noise are estimated as in `of_frames`; None if the frames have too little detail. The
+    steps determine the compression, and whether there is any noise: the estimator mistakes fine
     texture for noise.
     """
     severity = (

@@ -1,9 +1,10 @@
 """Mean spectra of a clip's patches, from which blur and noise are estimated.
 
-The spectrum of a patch with an edge falls off in a known way, and blur multiplies it by the spectrum of the kernel. The flattest patches
-contain little but noise. Patches are therefore sorted by variance, and the spectra of the flattest tenth, the upper third and the upper
-twentieth are averaged, both as the log of the mean power and as the mean of the log power. The gap between these two separates edges
-from noise.
+The spectrum of a patch with an edge falls off in a known way, and blur multiplies it by the
+spectrum of the kernel. The flattest patches contain little but noise. Patches are therefore sorted
+by variance, and the spectra of the flattest tenth, the upper third and the upper twentieth are
+averaged, both as the log of the mean power and as the mean of the log power. The gap between these
+two separates edges from noise.
 """
 
 from __future__ import annotations
@@ -30,27 +31,29 @@ WINDOW2 = np.outer(WINDOW, WINDOW) / np.sqrt((np.outer(WINDOW, WINDOW) ** 2).sum
 
 
 def luma(frame: np.ndarray) -> np.ndarray:
-    """(H, W) float32 luma of BT.601 in 8-bit levels, of an (H, W, 3) RGB frame."""
+    """Convert an (H, W, 3) RGB frame to BT.601 luma, (H, W) float32 in 8-bit levels."""
     return frame.astype(np.float32) @ np.array([0.299, 0.587, 0.114], np.float32)
 
 
 def patches(luma: np.ndarray) -> np.ndarray:
-    """The patches of a luma plane, (H, W) in 8-bit levels, as (N, SIDE, SIDE) float32. Patches with clipped pixels or a single level are
-    left out."""
+    """Cut a luma plane, (H, W) in 8-bit levels, into patches, (N, SIDE, SIDE) float32.
+
+    The patches overlap. Those that are constant or have clipped pixels are left out.
+    """
     height, width = luma.shape
     if min(height, width) < SIDE:
         return np.empty((0, SIDE, SIDE), np.float32)
-    seen = np.lib.stride_tricks.sliding_window_view(luma.astype(np.float32), (SIDE, SIDE))[
+    windows = np.lib.stride_tricks.sliding_window_view(luma.astype(np.float32), (SIDE, SIDE))[
         ::STEP, ::STEP
     ].reshape(-1, SIDE, SIDE)
-    low, high = seen.min((1, 2)), seen.max((1, 2))
-    return seen[(low > 0.5) & (high < 254.5) & (high > low)]
+    low, high = windows.min((1, 2)), windows.max((1, 2))
+    return windows[(low > 0.5) & (high < 254.5) & (high > low)]
 
 
 def power(flat: np.ndarray) -> np.ndarray:
     """The power spectra of zero-mean patches, (N, SIDE, SIDE)."""
-    found: np.ndarray = np.abs(np.fft.fft2(flat * WINDOW2)) ** 2
-    return found
+    spectrum: np.ndarray = np.abs(np.fft.fft2(flat * WINDOW2)) ** 2
+    return spectrum
 
 
 def spectra(frames: Iterable[np.ndarray]) -> np.ndarray | None:
@@ -60,27 +63,31 @@ def spectra(frames: Iterable[np.ndarray]) -> np.ndarray | None:
         frames: luma planes, (H, W) in 8-bit levels.
 
     Returns:
-        (3, 2, SIDE, SIDE) float64: for each of `SETS`, the log of the mean power and the mean of the log power at the frequencies
-        `numpy.fft.fftfreq(SIDE)` along both axes. None for fewer than `LEAST` patches.
+        (3, 2, SIDE, SIDE) float64: for each of `SETS`, the log of the mean power and the mean of
+        the log power at the frequencies `numpy.fft.fftfreq(SIDE)` along both axes. None for fewer
+        than `LEAST` patches.
     """
-    found = np.concatenate(
+    blocks = np.concatenate(
         [patches(luma) for luma in frames] or [np.empty((0, SIDE, SIDE), np.float32)]
     )
-    if len(found) < LEAST:
+    if len(blocks) < LEAST:
         return None
-    found = found - found.mean((1, 2), keepdims=True)
-    order = np.argsort((found**2).mean((1, 2)), kind="stable")
+    blocks = blocks - blocks.mean((1, 2), keepdims=True)
+    order = np.argsort((blocks**2).mean((1, 2)), kind="stable")
     out = np.empty((len(SETS), 2, SIDE, SIDE))
     for index, (start, stop) in enumerate(SETS):
         first = min(int(start * len(order)), len(order) - 4)
-        chosen = found[order[first : max(int(stop * len(order)), first + 4)]]
-        powers = power(chosen) + FLOOR
+        subset = blocks[order[first : max(int(stop * len(order)), first + 4)]]
+        powers = power(subset) + FLOOR
         out[index] = np.log(powers.mean(0)), np.log(powers).mean(0)
     return out
 
 
 def features(measured: np.ndarray, crf: float | None) -> np.ndarray:
-    """The input of the estimator: the non-redundant half of each spectrum, the rate factor of the stream, and whether there is one."""
+    """Build the estimator's input vector from patch spectra and the stream's CRF.
+
+    It holds the non-redundant half of each spectrum, the scaled CRF, and whether there is a CRF.
+    """
     half = measured[..., : SIDE // 2 + 1].reshape(-1)
     return np.concatenate([half, [0.0 if crf is None else crf / 25, float(crf is not None)]])
 

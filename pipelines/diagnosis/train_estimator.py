@@ -1,8 +1,9 @@
-"""Trains the estimator of blur and noise (`estimator.py`): python -m pipelines.diagnosis.train_estimator
+"""Trains the blur and noise estimator: python -m pipelines.diagnosis.train_estimator
 
-The training data has no real footage. Pictures that come with scikit-image, scikit-learn and matplotlib, and frames of the training clips of
-`parallax`, are moved, blurred, reduced, made noisy and coded by the steps of this project's recipes. A small network learns to predict the
-degradation from their spectra. Everything is drawn from one seed.
+The training data has no real footage. Images that come with scikit-image, scikit-learn and
+matplotlib, and frames of the training clips of `parallax`, are panned, blurred, downscaled, made
+noisy and compressed by the steps of this project's recipes. The small network of `estimator.py`
+learns to predict the degradation from their spectra. All randomness comes from one seed.
 """
 
 from __future__ import annotations
@@ -30,13 +31,13 @@ SEED = 16
 SAMPLES = 7000
 FRAMES = 3
 LARGEST = (128, 176)
-"""Maximum (height, width) of a sample, in pixels of the reduced clip."""
+"""Maximum (height, width) of a sample, in pixels of the degraded clip."""
 
 _pictures: list[tuple[str, np.ndarray]] = []
 
 
 def pictures() -> list[tuple[str, np.ndarray]]:
-    """The pictures with their names, (H, W, 3) uint8."""
+    """Load the source images of the training data, as (name, (H, W, 3) uint8) pairs."""
     import skimage.data
     from matplotlib import cbook
     from PIL import Image
@@ -57,14 +58,14 @@ def pictures() -> list[tuple[str, np.ndarray]]:
         "rocket",
         "text",
     )
-    found = [(name, getattr(skimage.data, name)()) for name in names]
-    found = [
-        (name, np.repeat(picture[..., None], 3, -1) if picture.ndim == 2 else picture)
-        for name, picture in found
+    images = [(name, getattr(skimage.data, name)()) for name in names]
+    images = [
+        (name, np.repeat(image[..., None], 3, -1) if image.ndim == 2 else image)
+        for name, image in images
     ]
-    found += [("motorcycle", skimage.data.stereo_motorcycle()[0])]
-    found += [(name, load_sample_image(f"{name}.jpg")) for name in ("china", "flower")]
-    found += [
+    images += [("motorcycle", skimage.data.stereo_motorcycle()[0])]
+    images += [(name, load_sample_image(f"{name}.jpg")) for name in ("china", "flower")]
+    images += [
         (
             "grace_hopper",
             np.asarray(
@@ -78,12 +79,12 @@ def pictures() -> list[tuple[str, np.ndarray]]:
         kind="parallax", source="pipelines/clips/parallax", seed=0, height=432, width=768, frames=2,
         clips={"train": 12, "validation": 1, "test": 1}, rendered=None,
     )  # fmt: skip
-    found += [
+    images += [
         (name, next(parallax.render(spec, name))["rgb"])
         for name, split in parallax.clips(spec)
         if split == "train"
     ]
-    return found
+    return images
 
 
 def _log_uniform(rng: np.random.Generator, low: float, high: float) -> float:
@@ -91,17 +92,18 @@ def _log_uniform(rng: np.random.Generator, low: float, high: float) -> float:
 
 
 def sample(index: int) -> tuple[int, np.ndarray, float | None, np.ndarray] | None:
-    """Degrade one clip; None if it shows too little.
+    """Generate training sample `index`, a randomly degraded clip; None if it has too little detail.
 
     Returns:
-        The number of its picture, its spectra, x264's rate factor, and the targets: the kernel's `log_covariance`, the log deviation of the
-        noise in luma (plus `QUIET`), and the factor of enlargement.
+        The index of its source image, its spectra, its x264 CRF (None if uncompressed), and the
+        targets: the kernel's `log_covariance`, the log standard deviation of the noise in luma
+        (plus `QUIET`), and the upscaling factor.
     """
     rng = np.random.default_rng([SEED, index])
-    number = int(rng.integers(len(_pictures)))
+    image_index = int(rng.integers(len(_pictures)))
     scale = int(rng.choice([1, 2, 3, 4], p=[0.25, 0.15, 0.15, 0.45]))
-    larger = float(rng.choice([1.5, 2, 2.5, 3])) if rng.random() < 0.2 else 1.0
-    clip = _moving(rng, _pictures[number][1], scale, larger)
+    upscaling = float(rng.choice([1.5, 2, 2.5, 3])) if rng.random() < 0.2 else 1.0
+    clip = _moving(rng, _pictures[image_index][1], scale, upscaling)
     least, most = (0.5, 4.5) if scale == 1 else (0.3, 5.0)
     sigma_x = _log_uniform(rng, least, most)
     sigma_y = sigma_x if rng.random() < 0.25 else _log_uniform(rng, least, most)
@@ -110,17 +112,17 @@ def sample(index: int) -> tuple[int, np.ndarray, float | None, np.ndarray] | Non
     clip = filtering.anisotropic(
         clip, filtering.block_kernel(side, sigma_x, sigma_y, theta, scale)[None], scale
     )
-    if larger > 1:
+    if upscaling > 1:
         mode = str(rng.choice(["bilinear", "bicubic"]))
         clip = nn.functional.interpolate(
-            clip, scale_factor=larger, mode=mode, align_corners=False
+            clip, scale_factor=upscaling, mode=mode, align_corners=False
         ).clamp(0, 255)
         clip = clip[..., : clip.shape[-2] // 2 * 2, : clip.shape[-1] // 2 * 2]
     level = 0.0
     kind = rng.random()
     if kind > 0.35:
         grey = bool(rng.random() < 0.5)
-        before = clip
+        clean = clip
         if kind > 0.6:
             clip = noise.gaussian(
                 clip, [_log_uniform(rng, 0.7, 32)] * FRAMES, grey, index, range(FRAMES)
@@ -129,8 +131,8 @@ def sample(index: int) -> tuple[int, np.ndarray, float | None, np.ndarray] | Non
             clip = noise.poisson(
                 clip, [_log_uniform(rng, 0.05, 3)] * FRAMES, grey, index, range(FRAMES)
             )
-        inside = (before > 20) & (before < 235)
-        added = ((clip - before) * torch.tensor(LUMA).view(3, 1, 1)).sum(1)[inside.all(1)]
+        inside = (clean > 20) & (clean < 235)
+        added = ((clip - clean) * torch.tensor(LUMA).view(3, 1, 1)).sum(1)[inside.all(1)]
         if added.numel() < 1000:
             return None
         level = float(added.std())
@@ -146,23 +148,24 @@ def sample(index: int) -> tuple[int, np.ndarray, float | None, np.ndarray] | Non
     measured = spectra.spectra([spectra.luma(frame) for frame in frames[1:]])
     if measured is None:
         return None
-    done = [
+    targets = [
         *log_covariance(sigma_x / scale, sigma_y / scale, theta),
         math.log(level + QUIET),
-        larger,
+        upscaling,
     ]
-    return number, measured, crf, np.array(done)
+    return image_index, measured, crf, np.array(targets)
 
 
-def _moving(rng: np.random.Generator, picture: np.ndarray, scale: int, larger: float) -> Tensor:
-    """A window moving over a picture, (FRAMES, 3, H, W) in 8-bit levels, of at most `LARGEST` after reduction and enlargement.
+def _moving(rng: np.random.Generator, image: np.ndarray, scale: int, larger: float) -> Tensor:
+    """Make a clip by panning a window over an image: (FRAMES, 3, H, W) in 8-bit levels.
 
-    The picture is first reduced slightly, to make it sharp, and its contrast is drawn.
+    It is at most `LARGEST` once downscaled by `scale` and upscaled by `larger`. The image is first
+    downscaled slightly, to make it sharp, and gets a random contrast.
     """
     shrink = rng.uniform(1.0, 1.6) * (1.5 if scale == 1 else 1.0)
     step = rng.integers(-3, 4, 2) * (rng.random() < 0.7)
     reach = 3 * FRAMES
-    room = [int(side / shrink) for side in picture.shape[:2]]
+    room = [int(side / shrink) for side in image.shape[:2]]
     size = [
         max(
             48 * scale, min(int(most / larger) * scale, side - 2 * reach) // (2 * scale) * 2 * scale
@@ -177,28 +180,24 @@ def _moving(rng: np.random.Generator, picture: np.ndarray, scale: int, larger: f
         int(rng.integers(0, side - wanted - 2 * reach + 1))
         for side, wanted in zip(room, size, strict=True)
     ]
-    (y, x), (height, width) = (
-        (int(start * shrink) for start in first),
-        (int((wanted + 2 * reach) * shrink) for wanted in size),
+    (y, x) = (int(start * shrink) for start in first)
+    (height, width) = (int((wanted + 2 * reach) * shrink) for wanted in size)
+    crop = (
+        torch.from_numpy(image[y : y + height, x : x + width].copy()).permute(2, 0, 1)[None].float()
     )
-    part = (
-        torch.from_numpy(picture[y : y + height, x : x + width].copy())
-        .permute(2, 0, 1)[None]
-        .float()
-    )
-    part = nn.functional.interpolate(
-        part,
+    crop = nn.functional.interpolate(
+        crop,
         size=[wanted + 2 * reach for wanted in size],
         mode="bicubic",
         antialias=True,
         align_corners=False,
     )
-    part = ((part.clamp(0, 255) - 128) * rng.uniform(0.5, 1.1) + 128 + rng.uniform(-30, 30)).clamp(
+    crop = ((crop.clamp(0, 255) - 128) * rng.uniform(0.5, 1.1) + 128 + rng.uniform(-30, 30)).clamp(
         0, 255
     )
-    places = [(reach + t * int(step[0]), reach + t * int(step[1])) for t in range(FRAMES)]
+    corners = [(reach + t * int(step[0]), reach + t * int(step[1])) for t in range(FRAMES)]
     clip = torch.cat(
-        [part[..., top : top + size[0], left : left + size[1]] for top, left in places]
+        [crop[..., top : top + size[0], left : left + size[1]] for top, left in corners]
     )
     return clip.transpose(-1, -2) if rng.random() < 0.5 else clip
 
@@ -215,7 +214,7 @@ def log_covariance(sigma_x: float, sigma_y: float, theta: float) -> tuple[float,
 
 
 def draw(path: Path, count: int, workers: int) -> None:
-    """Degrade `count` clips, and save their spectra and targets."""
+    """Generate `count` degraded clips, and save their spectra and targets to `path` (.npz)."""
     torch.set_num_threads(1)
     _pictures[:] = pictures()  # inherited by the forked workers
     with multiprocessing.get_context("fork").Pool(workers) as pool:
@@ -224,13 +223,13 @@ def draw(path: Path, count: int, workers: int) -> None:
             rows.append(row)
             if index % 500 == 0:
                 print(f"degraded {index} of {count} clips", file=sys.stderr, flush=True)
-    kept = [row for row in rows if row is not None]
+    samples = [row for row in rows if row is not None]
     np.savez(
         path,
-        number=[row[0] for row in kept],
-        measured=np.stack([row[1] for row in kept]).astype(np.float32),
-        quantiser=[math.nan if row[2] is None else row[2] for row in kept],
-        target=np.stack([row[3] for row in kept]),
+        number=[row[0] for row in samples],
+        measured=np.stack([row[1] for row in samples]).astype(np.float32),
+        quantiser=[math.nan if row[2] is None else row[2] for row in samples],
+        target=np.stack([row[3] for row in samples]),
     )
 
 
@@ -250,45 +249,46 @@ def _network() -> nn.Sequential:
     return nn.Sequential(*hidden, nn.Linear(WIDTH, 2 * OUTPUTS))
 
 
-def _loss(out: Tensor, wanted: Tensor, weight: Tensor) -> Tensor:
+def _loss(out: Tensor, target: Tensor, weight: Tensor) -> Tensor:
     """Gaussian negative log likelihood, weighted per target."""
     mean, log_variance = out[:, :OUTPUTS], out[:, OUTPUTS:].clamp(-9, 6)
     return (
-        weight * ((wanted - mean).square() * (-log_variance).exp() + log_variance)
+        weight * ((target - mean).square() * (-log_variance).exp() + log_variance)
     ).sum() / weight.sum()
 
 
 def fit(path: Path, held: frozenset[int] = frozenset()) -> dict[str, np.ndarray]:
-    """Train on the samples that `draw` saved, without the pictures `held`.
+    """Train the estimator on the samples that `draw` saved at `path`.
+
+    Samples from the source images whose indices are in `held` are held out.
 
     Returns:
         The parameters as `estimator.py` reads them.
     """
-    kept = np.load(path)
-    use = ~np.isin(kept["number"], list(held))
-    measured, wanted = kept["measured"][use].astype(np.float64), kept["target"][use]
-    levels = [None if math.isnan(level) else float(level) for level in kept["quantiser"][use]]
+    samples = np.load(path)
+    use = ~np.isin(samples["number"], list(held))
+    measured, targets = samples["measured"][use].astype(np.float64), samples["target"][use]
+    levels = [None if math.isnan(level) else float(level) for level in samples["quantiser"][use]]
     rows, goals = [], []
     for flip in (False, True):
         for turn in (False, True):
             view = spectra.mirrored(measured) if flip else measured
             view = spectra.transposed(view) if turn else view
-            goal = wanted.copy()
+            goal = targets.copy()
             goal[:, 2] *= -1 if flip else 1
             goal[:, :2] = goal[:, 1::-1] if turn else goal[:, :2]
             rows.append(
                 np.stack([spectra.features(*each) for each in zip(view, levels, strict=True)])
             )
             goals.append(goal)
-    given, target = np.concatenate(rows), np.concatenate(goals)
-    centre = given.mean(0)
-    _, vectors = np.linalg.eigh(np.cov((given[::2] - centre).T))
+    inputs, target = np.concatenate(rows), np.concatenate(goals)
+    centre = inputs.mean(0)
+    _, vectors = np.linalg.eigh(np.cov((inputs[::2] - centre).T))
     project = vectors[:, ::-1][:, :COMPONENTS]
-    spread = ((given - centre) @ project).std(0)
-    project = (
-        (project / np.maximum(spread, 0.01 * spread[0])).astype(np.float16).astype(np.float64)
-    )  # as it is stored
-    x, y = torch.from_numpy((given - centre) @ project).float(), torch.from_numpy(target).float()
+    spread = ((inputs - centre) @ project).std(0)
+    # Round the projection to the precision in which it is stored.
+    project = (project / np.maximum(spread, 0.01 * spread[0])).astype(np.float16).astype(np.float64)
+    x, y = torch.from_numpy((inputs - centre) @ project).float(), torch.from_numpy(target).float()
     weight = torch.ones_like(y)
     weight[:, :3] = (y[:, 4:] == 1).float()
     weights = {
@@ -331,21 +331,26 @@ def fit(path: Path, held: frozenset[int] = frozenset()) -> dict[str, np.ndarray]
 
 
 def calibrated(path: Path) -> dict[str, np.ndarray]:
-    """Train, and calibrate the predicted deviations so that intervals of ±1.645 of them cover nine of ten errors on held-out pictures."""
-    kept = np.load(path)
-    held = frozenset(range(1, int(kept["number"].max()) + 1, 4))
+    """Train the estimator on the samples at `path`, and return weights with a calibration.
+
+    The calibration scales the predicted standard deviations so that ±1.645 of them cover 90 % of
+    the errors on held-out images.
+    """
+    samples = np.load(path)
+    held = frozenset(range(1, int(samples["number"].max()) + 1, 4))
     trial = fit(path, held)
-    away = []
-    for index in np.flatnonzero(np.isin(kept["number"], list(held))):
-        level = float(kept["quantiser"][index])
-        found = estimator.estimate(
-            kept["measured"][index].astype(float), None if math.isnan(level) else level, trial
+    z_scores = []
+    for index in np.flatnonzero(np.isin(samples["number"], list(held))):
+        level = float(samples["quantiser"][index])
+        prediction = estimator.estimate(
+            samples["measured"][index].astype(float), None if math.isnan(level) else level, trial
         )
-        away.append((kept["target"][index] - found.mean) / found.deviation)
-    off = np.abs(np.array(away))
-    plain = kept["target"][np.isin(kept["number"], list(held))][:, 4] == 1
+        z_scores.append((samples["target"][index] - prediction.mean) / prediction.deviation)
+    errors = np.abs(np.array(z_scores))
+    not_upscaled = samples["target"][np.isin(samples["number"], list(held))][:, 4] == 1
     factors = [
-        np.quantile(off[plain, column] if column < 3 else off[:, column], 0.9) / estimator.NINETY
+        np.quantile(errors[not_upscaled, column] if column < 3 else errors[:, column], 0.9)
+        / estimator.NINETY
         for column in range(OUTPUTS)
     ]
     print(f"calibration factors of the deviations: {np.round(factors, 2)}", file=sys.stderr)

@@ -10,48 +10,52 @@ from pipelines.diagnosis.halos import SHARPENED
 from pipelines.diagnosis.records import Interlacing, Noise
 
 ENLARGED = 1.3
-"""Minimum factor to report a clip as enlarged. The estimate has a deviation of about 0.1."""
+"""Minimum factor to report a clip as upscaled. The estimate has a standard deviation of about
+0.1."""
 
 
 def rows(one: Diagnosis) -> list[tuple[str, str]]:
-    """The labels and values of a diagnosis."""
-    facts, found = one.facts, one.found
+    """Format a diagnosis as the (label, text) rows of a table."""
+    facts = one.facts
+    findings = one.found
     height, width = facts["size"]
-    told = [("size", f"{width}x{height}, {facts['frames']} frames")]
+    table = [("size", f"{width}x{height}, {facts['frames']} frames")]
     if facts["codec"]:
         rate = f"{facts['fps']:g} frames per second" + (
             ", variable" if facts["variable_rate"] else ""
         )
-        told.append(
+        table.append(
             (
                 "stream",
-                f"{facts['codec']} in {facts['container']}, {facts['bit_rate'] / 1000:,.0f} kbit/s, {rate}, {facts['pixels']}",
+                f"{facts['codec']} in {facts['container']}, {facts['bit_rate'] / 1000:,.0f} "
+                f"kbit/s, {rate}, {facts['pixels']}",
             )
         )
-        told.append(("encoder", facts["encoder"] or "unknown"))
-    told.append(("CRF of x264", _text(found["crf"])))
-    told.append(("quantiser", _text(found["quantiser"])))
-    told.append(("blur", _blur(found["blur"])))
-    told.append(("noise", _noise(found["noise"])))
-    told.append(("halos", _halos(found["halos"])))
-    told.append(("JPEG", _text(found["jpeg"], "quality ")))
-    told.append(("enlarged", _enlarged(found["upscaled"])))
-    fields = found["interlaced"]
-    told.append(("fields", _fields(fields)))
-    told.append(("doubled", _list(found["doubled"])))
-    told.append(("cuts", _list(found["cuts"])))
-    borders = {side: lines for side, lines in found["letterbox"].items() if lines}
-    told.append(
+        table.append(("encoder", facts["encoder"] or "unknown"))
+    table.append(("CRF of x264", _text(findings["crf"])))
+    table.append(("quantiser", _text(findings["quantiser"])))
+    table.append(("blur", _blur(findings["blur"])))
+    table.append(("noise", _noise(findings["noise"])))
+    table.append(("halos", _halos(findings["halos"])))
+    table.append(("JPEG", _text(findings["jpeg"], "quality ")))
+    table.append(("enlarged", _enlarged(findings["upscaled"])))
+    fields = findings["interlaced"]
+    table.append(("fields", _fields(fields)))
+    table.append(("doubled", _list(findings["doubled"])))
+    table.append(("cuts", _list(findings["cuts"])))
+    borders = {side: lines for side, lines in findings["letterbox"].items() if lines}
+    table.append(
         ("black borders", ", ".join(f"{side} {lines}" for side, lines in borders.items()) or "none")
     )
-    levels = found["levels"]
-    told.append(
+    levels = findings["levels"]
+    table.append(
         (
             "luma",
-            f"{levels['low']} to {levels['high']}, {levels['black']:.1%} black, {levels['white']:.1%} white",
+            f"{levels['low']} to {levels['high']}, {levels['black']:.1%} black, "
+            f"{levels['white']:.1%} white",
         )
     )
-    return told
+    return table
 
 
 def _text(value: object, before: str = "") -> str:
@@ -90,7 +94,10 @@ def _noise(noise: Noise | Unknown) -> str:
     if isinstance(noise, Unknown):
         return _text(noise)
     kind = "of unknown kind" if isinstance(noise["kind"], Unknown) else noise["kind"]
-    return f"σ {noise['sigma']} levels, {kind}, {'the same in all channels' if noise['grey'] else 'independent in each channel'}"
+    return (
+        f"σ {noise['sigma']} levels, {kind}, "
+        f"{'the same in all channels' if noise['grey'] else 'independent in each channel'}"
+    )
 
 
 def _halos(share: float | Unknown) -> str:

@@ -1,4 +1,4 @@
-"""The interface of an exported network: a call takes one frame and a state, or a clip of fixed length."""
+"""The interface of an exported network: a call takes a frame and a state, or a whole clip."""
 
 from __future__ import annotations
 
@@ -18,10 +18,11 @@ Size = tuple[int, int]
 
 @dataclass(frozen=True)
 class Call:
-    """A module to export, with the names of its positional arguments `inputs` and of its results `outputs`.
+    """A module to export, with the names of its positional `inputs` and of its `outputs`.
 
-    `frames` is the number of frames per call, or None if a call takes a single frame (1, 3, h, w). For networks with a `state`, the last inputs
-    are the state and the last outputs the next state. `first` is then the call for the first frame of a clip, without a state.
+    `frames` is the number of frames per call, or None if a call takes a single frame (1, 3, h, w).
+    For networks with a `state`, the last inputs are the state and the last outputs the next state.
+    `first` is then the call for the first frame of a clip, without a state.
     """
 
     module: nn.Module
@@ -34,14 +35,18 @@ class Call:
     def arguments(
         self, clip: Tensor, priors: Sequence[Tensor], t: int, state: Sequence[Tensor]
     ) -> tuple[Tensor, ...]:
-        """The arguments for frame t of a clip (1, T, 3, h, w) with its priors (1, T, C, h, w)."""
+        """Return this call's inputs for frame `t` of a clip (1, T, 3, h, w).
+
+        They include the priors (1, T, C, h, w) and the state. A call that takes clips gets all
+        frames, whatever `t` is.
+        """
         if self.frames is not None:
             return clip, *priors
         return clip[:, t], *(prior[:, t] for prior in priors), *state
 
 
 class Clip(nn.Module):
-    """Calls a network that takes a clip or a window."""
+    """Wraps a network that takes a clip or a window, with its priors as positional inputs."""
 
     def __init__(self, network: Network, size: Size | None) -> None:
         super().__init__()
@@ -56,7 +61,10 @@ class Clip(nn.Module):
 
 
 class Step(nn.Module):
-    """Calls one step of an online network. The first frame of a clip has no state."""
+    """Wraps one step of an online network, with its priors and state as positional inputs.
+
+    The first frame of a clip has no state.
+    """
 
     def __init__(self, network: OnlineNetwork) -> None:
         super().__init__()
@@ -71,7 +79,7 @@ class Step(nn.Module):
 
 @torch.no_grad()
 def call(network: Network, frames: int, lr: Size, size: Size | None) -> Call:
-    """The call to export for a network.
+    """Wrap a network as the `Call` to export: one step if it is online, else a whole clip.
 
     Args:
         network: in evaluation mode.
@@ -82,7 +90,8 @@ def call(network: Network, frames: int, lr: Size, size: Size | None) -> Call:
     if not isinstance(network, OnlineNetwork):
         length = network.window or (1 if network.causal else frames)
         return Call(Clip(network, size), ("clip", *network.priors), ("restored",), length)
-    step, inputs = Step(network), ("frame", *network.priors)
+    step = Step(network)
+    inputs = ("frame", *network.priors)
     clip, priors = random_clip(network, 1, lr)
     _, *state = step(clip[:, 0], *(prior[:, 0] for prior in priors))
     names = [f"state_{index}" for index in range(len(state))]
@@ -94,7 +103,10 @@ def call(network: Network, frames: int, lr: Size, size: Size | None) -> Call:
 def random_clip(
     network: Network, frames: int, lr: Size, seed: int = 0
 ) -> tuple[Tensor, list[Tensor]]:
-    """A clip of random frames (1, T, 3, h, w) in [0, 1], and random priors (1, T, C, h, w) of the kinds that the network takes."""
+    """Return random inputs for a network: a clip (1, T, 3, h, w) in [0, 1], and its priors.
+
+    The priors are (1, T, C, h, w), one for each kind that the network takes.
+    """
     generator = torch.Generator().manual_seed(seed)
     clip = torch.rand(1, frames, 3, *lr, generator=generator)
     priors = [
@@ -108,7 +120,10 @@ def random_clip(
 
 
 def rendered_clip(network: Network, frames: int, lr: Size) -> tuple[Tensor, list[Tensor]]:
-    """A clip of the embedded corpus rendered at this size, and its exact priors, in the form of `random_clip`. Masks are those of objects."""
+    """Render a clip of the built-in corpus `parallax` at the size `lr`, with its exact priors.
+
+    The result has the form of `random_clip`. Each mask covers one object.
+    """
     from itertools import islice
 
     import numpy as np

@@ -1,4 +1,7 @@
-"""Runs ONNX files on the CPU, in float32, in ONNX Runtime and OpenVINO. Both have telemetry that is on by default, and is kept off here."""
+"""Runs ONNX files on the CPU, in float32, in ONNX Runtime and OpenVINO.
+
+Both have telemetry that is on by default; it is switched off here.
+"""
 
 from __future__ import annotations
 
@@ -14,34 +17,36 @@ from typing import cast
 import numpy as np
 
 Session = Callable[[Mapping[str, np.ndarray]], list[np.ndarray]]
-"""The outputs of a file for its inputs by name; the next call may overwrite them. Inputs that the graph does not use are ignored."""
+"""A function that runs an ONNX file on named inputs and returns its outputs, which the next call
+may overwrite. Inputs that the graph does not use are ignored."""
 
 ONNX_RUNTIME, OPENVINO = "onnxruntime", "OpenVINO"
 
 CONVERTER = "openvino.tools.ovc"
-"""The part of OpenVINO that has its telemetry. It reports its own import, and `import openvino` imports it if it can."""
+"""The module of OpenVINO that sends telemetry, as soon as it is imported. `import openvino` imports
+it if it can."""
 
-# ONNX Runtime reads this as it starts, and torch's exporter may import it before `import_onnxruntime` does.
+# ONNX Runtime reads this as it starts, and torch's exporter may import it before
+# `import_onnxruntime` does.
 os.environ.setdefault("ORT_DISABLE_TELEMETRY", "1")
 
 
 def installed() -> list[str]:
-    """The names of the engines that can be imported."""
+    """Return the names of the ONNX engines (ONNX Runtime, OpenVINO) that are installed."""
     return [name for name in ENGINES if importlib.util.find_spec(name.lower()) is not None]
 
 
 def import_onnxruntime() -> ModuleType:
-    """ONNX Runtime, without its telemetry."""
+    """Import ONNX Runtime, with its telemetry switched off."""
     return importlib.import_module("onnxruntime")
 
 
 def import_openvino() -> ModuleType:
-    """OpenVINO's runtime, without `CONVERTER`."""
+    """Import OpenVINO's runtime without its converter (`CONVERTER`), which sends telemetry."""
     if "openvino" in sys.modules:
         return sys.modules["openvino"]
-    sys.modules[CONVERTER] = cast(
-        ModuleType, None
-    )  # makes its import fail, which OpenVINO allows for
+    # This makes the converter's import fail, which OpenVINO tolerates.
+    sys.modules[CONVERTER] = cast(ModuleType, None)
     try:
         return importlib.import_module("openvino")
     finally:
@@ -53,9 +58,8 @@ def _onnxruntime(file: Path, threads: int) -> Session:
     options = onnxruntime.SessionOptions()
     options.intra_op_num_threads = threads
     options.log_severity_level = 4  # errors are raised as well
-    options.add_session_config_entry(
-        "session.force_spinning_stop", "1"
-    )  # after a call, its threads would slow what runs next
+    # Threads that keep spinning after a call would slow down whatever runs next.
+    options.add_session_config_entry("session.force_spinning_stop", "1")
     session = onnxruntime.InferenceSession(file, options, providers=["CPUExecutionProvider"])
     names = [node.name for node in session.get_inputs()]
     return lambda inputs: session.run(None, {name: inputs[name] for name in names})
@@ -73,12 +77,13 @@ def _openvino(file: Path, threads: int) -> Session:
         .Core()
         .compile_model(file, "CPU", {"PERFORMANCE_HINT": "LATENCY", **options})
     )
-    request, ports = model.create_infer_request(), [port.get_names() for port in model.inputs]
+    request = model.create_infer_request()
+    ports = [port.get_names() for port in model.inputs]
 
     def run(inputs: Mapping[str, np.ndarray]) -> list[np.ndarray]:
         # An input that is also an output has both names.
-        given = [next(inputs[name] for name in names if name in inputs) for names in ports]
-        return list(request.infer(given, share_inputs=True, share_outputs=True).to_tuple())
+        arrays = [next(inputs[name] for name in names if name in inputs) for names in ports]
+        return list(request.infer(arrays, share_inputs=True, share_outputs=True).to_tuple())
 
     return run
 
@@ -87,4 +92,5 @@ ENGINES: dict[str, Callable[[Path, int], Session]] = {
     ONNX_RUNTIME: _onnxruntime,
     OPENVINO: _openvino,
 }
-"""Each opens a file, to run on that many threads. They raise their own errors, which have no common type."""
+"""Functions that open an ONNX file to run on a number of threads, by engine name. The engines raise
+their own errors, which have no common type."""

@@ -1,4 +1,4 @@
-"""Exports a network to ONNX, and compares its output in the engines with that of PyTorch."""
+"""Exports a network to ONNX, and compares its output in ONNX engines with PyTorch's."""
 
 from __future__ import annotations
 
@@ -39,13 +39,16 @@ STEPS = 5
 """Number of frames to compare for online networks."""
 
 OTHER_SIZE = (67, 45)
-"""About the second size at which a free size is checked, (h, w)."""
+"""The approximate second frame size (h, w) at which a free-size export is checked."""
 
 
 @dataclass(frozen=True)
 class Comparison:
-    """An engine compared with PyTorch on some frames of the size `lr`: the maximum difference of values in [0, 1], the PSNR between both in
-    dB, and the milliseconds per call after warm-up."""
+    """The result of comparing an ONNX engine with PyTorch on frames of the size `lr`.
+
+    `frames` names the test clip, `difference` is the maximum difference of values in [0, 1], and
+    `psnr` is between both outputs, in dB. Times are milliseconds per call after warm-up.
+    """
 
     frames: str
     difference: float
@@ -64,7 +67,7 @@ def export(
     size: Size | None = None,
     free_size: bool = False,
 ) -> list[Comparison]:
-    """Export a network.
+    """Export a network to an ONNX file, and verify its output against PyTorch.
 
     Args:
         network: with its parameters.
@@ -75,11 +78,13 @@ def export(
         free_size: let the file take frames of any size. For single-frame and online networks.
 
     Returns:
-        The comparisons on random frames and on frames of the embedded corpus, in onnxruntime. A free size is compared at `lr` and at a second
-        size, and also in OpenVINO if that is installed.
+        The comparisons on random frames and on frames of the embedded corpus, in onnxruntime. A
+        free size is compared at `lr` and at a second size, and also in OpenVINO if that is
+        installed.
 
     Raises:
-        VSRError: a package is missing, the network cannot be exported, or an engine and PyTorch disagree.
+        VSRError: a package is missing, the network cannot be exported, or an engine and PyTorch
+            disagree.
     """
     missing = [
         name
@@ -88,7 +93,8 @@ def export(
     ]
     if missing:
         raise VSRError(
-            f"exporting to ONNX needs {' and '.join(missing)}: run `pip install onnx onnxruntime onnxscript`."
+            f"exporting to ONNX needs {' and '.join(missing)}: run "
+            "`pip install onnx onnxruntime onnxscript`."
         )
     if network.window is None and frames < network.min_frames:
         raise VSRError(
@@ -96,16 +102,19 @@ def export(
         )
     if network.options.get("flow") == "dis":
         raise VSRError(
-            f"{network.name} searches flow with OpenCV, which ONNX does not contain: train it with the option `flow: own` or `flow: given`."
+            f"{network.name} searches flow with OpenCV, which ONNX does not contain: train it with "
+            "the option `flow: own` or `flow: given`."
         )
     if free_size and not isinstance(network, OnlineNetwork):
         raise VSRError(
-            f"{network.name} takes clips, and only single-frame and online networks can have a free size: leave out --free-size."
+            f"{network.name} takes clips, and only single-frame and online networks can have a "
+            "free size: leave out --free-size."
         )
     network = network.eval().cpu()
     try:
         main = call(network, frames, lr, size)
-        # Run it once, so that the network caches what depends only on sizes. The graph then contains it as constants.
+        # Run it once, so that the network caches what depends only on sizes. The graph then
+        # contains it as constants.
         clip, priors = random_clip(network, main.frames or 1, lr)
         with torch.no_grad():
             main.module(*main.arguments(clip, priors, 0, main.state))
@@ -117,27 +126,31 @@ def export(
     try:
         for path, part in files.items():
             write(network, part, drafts[path], lr, size, free_size)
-        found = list(_compare(network, main, list(drafts.values()), lr, free_size))
+        comparisons = list(_compare(network, main, list(drafts.values()), lr, free_size))
         for path in files:
             os.replace(drafts[path], path)
     except OSError as error:
         raise VSRError(
-            f"{target} cannot be written ({error.strerror}): free some space or choose another path."
+            f"{target} cannot be written ({error.strerror}): free some space or choose another "
+            "path."
         ) from error
     finally:
         for path in files:
             drafts[path].unlink(missing_ok=True)
-    return found
+    return comparisons
 
 
 def first_file(target: Path) -> Path:
-    """The second file of an online network, for the first frame of a clip."""
+    """Return the path of an online network's extra ONNX file for the first frame of a clip."""
     return target.with_name(f"{target.stem}.first{target.suffix}")
 
 
 def other_size(lr: Size) -> Size:
-    """The second size to check. Its sides are odd where those of `lr` are even and the other way round, so that they are padded and pooled
-    in another way."""
+    """Return a second frame size at which to check a free-size export.
+
+    Its sides are odd where those of `lr` are even and vice versa, so that they are padded and
+    pooled differently.
+    """
     return OTHER_SIZE[0] + lr[0] % 2, OTHER_SIZE[1] + lr[1] % 2
 
 
@@ -149,7 +162,9 @@ def write(
     size: Size | None = None,
     free_size: bool = False,
 ) -> None:
-    """Write one call of a network as an ONNX file, without checking it. See `export` for the arguments.
+    """Write one `Call` of a network as an ONNX file, without verifying it.
+
+    See `export` for the arguments.
 
     Raises:
         VSRError: torch's exporter fails.
@@ -182,7 +197,8 @@ def write(
         if free_size:
             raise _not_free(network, f"torch's exporter fails with {_reason(error)}") from error
         raise VSRError(
-            f"{network.name} cannot be exported, because torch's exporter fails with {_reason(error)}: use PyTorch."
+            f"{network.name} cannot be exported, because torch's exporter fails with "
+            f"{_reason(error)}: use PyTorch."
         ) from error
     assert graph is not None
     if free_size:
@@ -198,14 +214,18 @@ def write(
 
 
 def _trace_free(call: Call, arguments: tuple[Tensor, ...]) -> torch.export.ExportedProgram:
-    """Trace a step with symbols for the height and width of all inputs. It fails if the network makes a constant of one."""
+    """Trace a step with symbolic height and width for all inputs.
+
+    It fails if the network's code turns either into a constant.
+    """
     shapes = torch.export.ShapesCollection()
     arguments = tuple(
         argument.clone(memory_format=torch.contiguous_format) for argument in arguments
     )
     for argument in arguments:
         shapes[argument] = dict.fromkeys((2, 3), torch.export.Dim.DYNAMIC)
-    # Otherwise a side that is 1 in this example, such as that of a pooled level, is taken to be 1 always.
+    # Otherwise a side that is 1 in this example, such as that of a pooled level, is taken to be 1
+    # always.
     with torch.fx.experimental._config.patch(backed_size_oblivious=True):  # type: ignore[attr-defined]
         return torch.export.export(
             call.module,
@@ -217,14 +237,15 @@ def _trace_free(call: Call, arguments: tuple[Tensor, ...]) -> torch.export.Expor
 
 def _not_free(network: Network, reason: str) -> VSRError:
     return VSRError(
-        f"{network.name} cannot have a free size, because {reason}: leave out --free-size to fix the size to --lr."
+        f"{network.name} cannot have a free size, because {reason}: leave out --free-size to fix "
+        "the size to --lr."
     )
 
 
 def _compare(
     network: Network, main: Call, files: Sequence[Path], lr: Size, free_size: bool
 ) -> Iterator[Comparison]:
-    """Run the files in the engines and the network in PyTorch on the same frames.
+    """Run the ONNX files and the PyTorch network on the same frames, and yield comparisons.
 
     Raises:
         VSRError: an engine fails, or differs by more than `TOLERANCE`.
@@ -238,10 +259,8 @@ def _compare(
         )
 
     def by_engine(engine: str, call: Call, *arguments: Tensor) -> list[Tensor]:
-        file, inputs = (
-            files[call is main.first],
-            {name: part.numpy() for name, part in zip(call.inputs, arguments, strict=True)},
-        )
+        file = files[call is main.first]
+        inputs = {name: part.numpy() for name, part in zip(call.inputs, arguments, strict=True)}
         try:
             if (engine, file) not in sessions:
                 sessions[engine, file] = engines.ENGINES[engine](file, torch.get_num_threads())
@@ -261,17 +280,18 @@ def _compare(
             clip, priors = make_clip(network, main.frames or STEPS, (height, width))
             expected, torch_ms = _run(by_torch, main, clip, priors)
             for engine in engines.installed() if free_size else [engines.ONNX_RUNTIME]:
-                found, onnx_ms = _run(partial(by_engine, engine), main, clip, priors)
+                actual, onnx_ms = _run(partial(by_engine, engine), main, clip, priors)
                 output = f"the output of {network.name} in {engine}" + (
                     f" for {height}x{width}" if free_size else ""
                 )
-                if found.shape != expected.shape:
+                if actual.shape != expected.shape:
                     raise refusal(f"{output} has another size than in PyTorch")
-                difference = (expected - found).double()
+                difference = (expected - actual).double()
                 largest, error = float(difference.abs().max()), float(difference.square().mean())
                 if not largest <= TOLERANCE:  # also true for NaN
                     raise refusal(
-                        f"{output} differs from PyTorch by up to {largest:.2g}, more than the tolerance {TOLERANCE:g}"
+                        f"{output} differs from PyTorch by up to {largest:.2g}, more than the "
+                        f"tolerance {TOLERANCE:g}"
                     )
                 psnr = -10 * math.log10(error) if error else math.inf
                 yield Comparison(name, largest, psnr, torch_ms, onnx_ms, engine, (height, width))
@@ -281,14 +301,17 @@ def _compare(
 def _run(
     step: Callable[..., list[Tensor]], main: Call, clip: Tensor, priors: Sequence[Tensor]
 ) -> tuple[Tensor, float]:
-    """Restore a clip; returns the frames, and the milliseconds per call without the first call of each file."""
+    """Restore a clip with `step`; return the frames and the mean milliseconds per call.
+
+    The first call of each file is warm-up, and is left out of the mean.
+    """
     restored, times = [], []
     state: Sequence[Tensor] = ()
     for t in [0, 0] if main.frames else range(clip.shape[1]):
         call = main.first if main.first and t == 0 else main
-        began = time.perf_counter()
+        start_time = time.perf_counter()
         frame, *state = step(call, *call.arguments(clip, priors, t, state))
-        times.append(1e3 * (time.perf_counter() - began))
+        times.append(1e3 * (time.perf_counter() - start_time))
         restored.append(frame)
     warm = times[1:] if main.first is None else times[2:]
     return torch.stack(restored), sum(warm) / len(warm)
@@ -297,18 +320,18 @@ def _run(
 @contextlib.contextmanager
 def _quiet() -> Iterator[None]:
     """Silence the messages of torch's exporter."""
-    before = logging.root.manager.disable
+    previous_level = logging.root.manager.disable
     logging.disable(logging.WARNING)
     try:
         with warnings.catch_warnings(), contextlib.redirect_stdout(io.StringIO()):
             warnings.simplefilter("ignore")
             yield
     finally:
-        logging.disable(before)
+        logging.disable(previous_level)
 
 
 def _reason(error: BaseException) -> str:
-    """The first line of the original error."""
+    """Summarise an exception's root cause as its type and the first line of its message."""
     while error.__cause__ is not None:
         error = error.__cause__
     line = next((line.strip() for line in str(error).splitlines() if line.strip()), "")

@@ -1,10 +1,12 @@
-"""ONNX translations of operators that torch's exporter does not support, for constant sizes (`TABLE`) and for free ones (`FREE_TABLE`).
+"""ONNX translations of the operators that torch's exporter does not support.
+
+`TABLE` has those for constant frame sizes, and `FREE_TABLE` those for free ones.
 
 Specification: ONNX, operators of opset 20 (DeformConv, MatMul, Gather, ReduceMax, Resize).
 """
 
-# onnxscript declares its operators on types of tensors, but the exporter passes them values of a graph.
-# mypy: disable-error-code="type-var, arg-type, return-value"
+# onnxscript declares its operators on types of tensors, but the exporter passes them values of a
+# graph. mypy: disable-error-code="type-var, arg-type, return-value"
 
 from __future__ import annotations
 
@@ -43,7 +45,7 @@ def deform_conv2d(
     offset_groups: int,
     use_mask: bool,
 ) -> onnx_ir.Value:
-    """torchvision's deformable convolution, which equals ONNX's DeformConv."""
+    """Translate torchvision's deformable convolution to ONNX's equivalent DeformConv."""
     return op.DeformConv(
         x,
         weight,
@@ -59,12 +61,13 @@ def deform_conv2d(
 
 
 def imresize(x: onnx_ir.Value, scales: Sequence[float], size: Sequence[int]) -> onnx_ir.Value:
-    """`models.common.resize.imresize` as a product of three matrices: row weights, image, column weights."""
+    """Translate `models.common.resize.imresize` to ONNX, for a fixed size.
+
+    The result is a product of three matrices: row weights, image, column weights.
+    """
     height, width = _size(x)
-    rows, columns = (
-        weight_matrix(height, scales[0], size[0]),
-        weight_matrix(width, scales[1], size[1]).T,
-    )
+    rows = weight_matrix(height, scales[0], size[0])
+    columns = weight_matrix(width, scales[1], size[1]).T
     return op.MatMul(
         op.MatMul(_constant(rows.astype(np.float32)), x), _constant(columns.astype(np.float32))
     )
@@ -73,16 +76,18 @@ def imresize(x: onnx_ir.Value, scales: Sequence[float], size: Sequence[int]) -> 
 def adaptive_max_pool2d(
     x: onnx_ir.Value, size: Sequence[int]
 ) -> tuple[onnx_ir.Value, onnx_ir.Value]:
-    """The maximum of every area. Along an axis, area i reaches from floor(i h / H) to ceil((i + 1) h / H). The second result stands for the
-    indices of the maxima, which no network uses."""
+    """Translate adaptive max pooling to ONNX, for a fixed size.
+
+    Along an axis, window i reaches from floor(i h / H) to ceil((i + 1) h / H). The second result is
+    a placeholder for the indices of the maxima, which no network uses.
+    """
     for axis, length, side in zip((2, 3), _size(x), size, strict=True):
         begins, ends = np.arange(side) * length // side, -(-(np.arange(side) + 1) * length // side)
         reach = np.arange((ends - begins).max())
-        seen = np.minimum(
-            begins[:, None] + reach, ends[:, None] - 1
-        )  # shorter areas repeat their last pixel
+        # Shorter windows repeat their last pixel.
+        indices = np.minimum(begins[:, None] + reach, ends[:, None] - 1)
         x = op.ReduceMax(
-            op.Gather(x, _constant(seen.astype(np.int64)), axis=axis),
+            op.Gather(x, _constant(indices.astype(np.int64)), axis=axis),
             _constant(np.array([axis + 1])),
             keepdims=0,
         )
@@ -90,7 +95,10 @@ def adaptive_max_pool2d(
 
 
 def free_imresize(x: onnx_ir.Value, scales: Sequence[float], size: Sequence[Side]) -> onnx_ir.Value:
-    """`models.common.resize.imresize` of (N, C, h, w) by a whole factor. Resize has the same kernel, but does not mirror the borders.
+    """Translate `models.common.resize.imresize` to ONNX, for a free size and an integer factor.
+
+    `x` is (N, C, h, w). ONNX's Resize has the same kernel but does not mirror the borders, so they
+    are padded first.
 
     Raises:
         ValueError: the factor is not a whole number.
@@ -99,16 +107,14 @@ def free_imresize(x: onnx_ir.Value, scales: Sequence[float], size: Sequence[Side
         raise ValueError(f"bicubic resizing by {scales[0]:g} needs a fixed size")
     for axis in (2, 3):
         length = _length(x, axis)
-        places = op.Range(_integer(-MARGIN), op.Add(length, _integer(MARGIN)), _integer(1))
+        positions = op.Range(_integer(-MARGIN), op.Add(length, _integer(MARGIN)), _integer(1))
         mirrored = op.Min(
-            op.Max(places, op.Sub(_integer(-1), places)),
-            op.Sub(op.Add(length, length), op.Add(places, _integer(1))),
+            op.Max(positions, op.Sub(_integer(-1), positions)),
+            op.Sub(op.Add(length, length), op.Add(positions, _integer(1))),
         )
         x = op.Gather(x, mirrored, axis=axis)
-    factors, margins = (
-        _constant(np.array([1, 1, *scales], np.float32)),
-        MARGIN * np.array(scales, np.int64),
-    )
+    factors = _constant(np.array([1, 1, *scales], np.float32))
+    margins = MARGIN * np.array(scales, np.int64)
     large = op.Resize(
         x,
         None,
@@ -121,26 +127,28 @@ def free_imresize(x: onnx_ir.Value, scales: Sequence[float], size: Sequence[Side
 
 
 def free_adaptive_max_pool(x: onnx_ir.Value, size: Sequence[Side]) -> onnx_ir.Value:
-    """`adaptive_max_pool2d`, with the areas computed in the graph."""
+    """Translate adaptive max pooling to ONNX, for a free size: the graph computes the windows."""
     zero, one = _integer(0), _integer(1)
     for axis, side in zip((2, 3), map(_integer, size), strict=True):
-        length, areas = (
-            _length(x, axis),
-            op.Unsqueeze(op.Range(zero, side, one), _constant(np.array([1]))),
-        )
+        length = _length(x, axis)
+        areas = op.Unsqueeze(op.Range(zero, side, one), _constant(np.array([1])))
         begins = op.Div(op.Mul(areas, length), side)
         lasts = op.Div(op.Sub(op.Mul(op.Add(areas, one), length), one), side)
         reach = op.Range(zero, op.Add(op.ReduceMax(op.Sub(lasts, begins), keepdims=0), one), one)
-        seen = op.Min(op.Add(begins, reach), lasts)
-        x = op.ReduceMax(op.Gather(x, seen, axis=axis), _constant(np.array([axis + 1])), keepdims=0)
+        indices = op.Min(op.Add(begins, reach), lasts)
+        x = op.ReduceMax(
+            op.Gather(x, indices, axis=axis), _constant(np.array([axis + 1])), keepdims=0
+        )
     return x
 
 
 def free_nearest(
     x: onnx_ir.Value, size: Sequence[Side] | None, scales: Sequence[float] | None
 ) -> onnx_ir.Value:
-    """Resizing by the nearest neighbour, with PyTorch's float32 arithmetic. Resize rounds in another way, and at some sizes takes the row
-    next to PyTorch's."""
+    """Translate nearest-neighbour resizing to ONNX, with PyTorch's float32 index arithmetic.
+
+    ONNX's Resize rounds differently, and at some sizes takes the row next to PyTorch's.
+    """
     if size is None:
         factors = _constant(np.array([1, 1, *(scales or ())], np.float32))
         return op.Resize(
@@ -151,12 +159,11 @@ def free_nearest(
             nearest_mode="floor",
             coordinate_transformation_mode="asymmetric",
         )
-    for axis, side in zip(
-        (3, 2), map(_integer, reversed(size)), strict=True
-    ):  # columns are slower, so while there are fewer
-        places = op.Range(_integer(0), side, _integer(1))
+    # Gathering columns is slower, so do it first, while there are fewer rows.
+    for axis, side in zip((3, 2), map(_integer, reversed(size)), strict=True):
+        positions = op.Range(_integer(0), side, _integer(1))
         length, count, targets = (
-            op.Cast(each, to=onnx_ir.DataType.FLOAT) for each in (_length(x, axis), side, places)
+            op.Cast(each, to=onnx_ir.DataType.FLOAT) for each in (_length(x, axis), side, positions)
         )
         x = op.Gather(
             x,
@@ -167,8 +174,11 @@ def free_nearest(
 
 
 def _quotient(length: onnx_ir.Value, count: onnx_ir.Value) -> onnx_ir.Value:
-    """`length / count` in float32, correctly rounded for whole numbers below 2^13. OpenVINO's Div multiplies by the reciprocal, which can be
-    one bit off. So this is a long division, exact but for its last and smallest term."""
+    """Compute `length / count` in the graph, correctly rounded in float32.
+
+    That holds for whole numbers below 2^13. OpenVINO's Div multiplies by the reciprocal, which can
+    be one bit off, so this is a long division, exact but for its last and smallest term.
+    """
     digits, rest = [], length
     for unit in (_constant(np.array(2.0**-bits, np.float32)) for bits in (10, 20)):
         digits.append(op.Mul(op.Floor(op.Div(op.Div(rest, count), unit)), unit))
@@ -181,12 +191,12 @@ def _length(x: onnx_ir.Value, axis: int) -> onnx_ir.Value:
 
 
 def _integer(number: Side) -> onnx_ir.Value:
-    """As a scalar of the graph."""
+    """Convert a constant or computed integer to a scalar in the graph."""
     return _constant(np.array(number, np.int64)) if isinstance(number, int) else op.Squeeze(number)
 
 
 def _size(x: onnx_ir.Value) -> list[int]:
-    """Height and width, which are fixed in the graph."""
+    """Return the height and width of a tensor whose size is fixed in the graph."""
     assert x.shape is not None
     return [int(side) for side in x.shape[-2:]]
 

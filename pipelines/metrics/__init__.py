@@ -39,7 +39,7 @@ EXTRAS = {"iqa": "pyiqa"}
 
 
 def get(name: str) -> Metric:
-    """A metric by name.
+    """Look up a metric by name.
 
     Raises:
         VSRError: there is no metric of that name.
@@ -50,7 +50,7 @@ def get(name: str) -> Metric:
 
 
 def unavailable(metric: Metric) -> str | None:
-    """Why a metric cannot be computed on this machine and how to fix that, or None if it can.
+    """Return why a metric cannot be computed here and how to fix that, or None if it can.
 
     Scoring downloads nothing, so weights have to be on the machine. The reason is a phrase such as
     "needs …", without paths, so that results are the same on every machine.
@@ -59,7 +59,10 @@ def unavailable(metric: Metric) -> str | None:
         VSRError: a file of weights differs from the published one.
     """
     if metric.extra and not importlib.util.find_spec(EXTRAS[metric.extra]):
-        return f"needs {EXTRAS[metric.extra]}, which is not installed: `pip install {EXTRAS[metric.extra]}`"
+        return (
+            f"needs {EXTRAS[metric.extra]}, which is not installed: "
+            f"`pip install {EXTRAS[metric.extra]}`"
+        )
     if metric.lacks and (reason := metric.lacks()):
         return reason
     missing = next((name for name in metric.weights if weights.local(name) is None), None)

@@ -1,7 +1,8 @@
 """Consistency with LR: restored frames are degraded again and compared with the LR frames.
 
-The metric reveals detail that a method hallucinates, however good it looks. The manifest of the LR clips holds the drawn recipe,
-so redegrading the true frames gives the LR frames to the bit, including noise and compression.
+The metric reveals detail that a method hallucinates, however good it looks. The manifest of the LR
+clips holds the recipe's sampled values, so degrading the ground truth again gives the LR frames bit
+for bit, including noise and compression.
 """
 
 from __future__ import annotations
@@ -14,10 +15,10 @@ from pipelines.metrics.metric import Metric
 
 
 def unavailable(parameters: Mapping[str, object]) -> str | None:
-    """Why restored frames cannot be degraded as their LR clip was, or None if they can.
+    """Return why the consistency metric cannot repeat an LR clip's degradation; None if it can.
 
     Args:
-        parameters: of the LR clip, from its manifest.
+        parameters: the LR clip's degradation parameters, from its manifest.
     """
     if "steps" not in parameters:
         return "needs LR clips made by a recipe, but these came with the corpus"
@@ -38,7 +39,8 @@ METRICS = (
         channel="rgb",
         reference=False,
         licence="Apache-2.0",
-        source="PSNR between LR frames and restored frames degraded by the same drawn recipe; equal frames count as 100 dB",
+        source="PSNR between LR frames and restored frames degraded by the same drawn recipe; "
+        "equal frames count as 100 dB",
         build=lambda device: Framewise(psnr),
         degraded=True,
     ),

@@ -1,7 +1,7 @@
 """PSNR, SSIM and MS-SSIM as computed in the super-resolution literature.
 
-Frames are float64 in 8-bit levels, (H, W) for luma or (H, W, 3) for RGB. Restored frames have already been rounded to 8 bits,
-see `levels.quantise`.
+Frames are float64 in 8-bit levels, (H, W) for luma or (H, W, 3) for RGB. Restored frames have
+already been rounded to 8 bits, see `levels.quantise`.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from pipelines.metrics.metric import Metric
 
 PEAK = 255.0
 PSNR_CAP = 100.0
-"""The PSNR in dB of a frame that equals the truth. Its PSNR would be infinite, and so would the mean of the clip."""
+"""The PSNR in dB of a frame that equals the ground truth. Its PSNR would be infinite, and so would
+the mean of the clip."""
 
 WINDOW = 11
 """Side length of the Gaussian window of SSIM, pixels."""
@@ -37,31 +38,36 @@ def luma(rgb: np.ndarray) -> np.ndarray:
 
 
 def psnr(restored: np.ndarray, truth: np.ndarray) -> float:
-    """Peak signal-to-noise ratio in dB, from the mean squared error over all pixels and channels; at most `PSNR_CAP`."""
+    """Peak signal-to-noise ratio in dB, at most `PSNR_CAP`.
+
+    It is computed from the mean squared error over all pixels and channels.
+    """
     error = np.mean(np.square(restored - truth))
     return PSNR_CAP if error == 0 else min(PSNR_CAP, float(10 * np.log10(PEAK**2 / error)))
 
 
 def ssim(restored: np.ndarray, truth: np.ndarray) -> float:
-    """Mean structural similarity over all channels and all pixels whose window lies inside the frame.
+    """Mean structural similarity (SSIM) over all channels and all windows inside the frame.
 
-    Source: Wang et al., "Image Quality Assessment: From Error Visibility to Structural Similarity", IEEE TIP 13(4), 2004,
-    eq. (13), with a Gaussian window of 11x11 pixels and sigma 1.5, K1 = 0.01 and K2 = 0.03 as there.
+    Source: Wang et al., "Image Quality Assessment: From Error Visibility to Structural Similarity",
+    IEEE TIP 13(4), 2004, eq. (13), with a Gaussian window of 11x11 pixels and sigma 1.5, K1 = 0.01
+    and K2 = 0.03 as there.
     """
     luminance, contrast_structure = _similarity(restored, truth)
     return float(np.mean(luminance * contrast_structure))
 
 
 def ms_ssim(restored: np.ndarray, truth: np.ndarray) -> float:
-    """Multi-scale structural similarity over five scales, each with half the resolution of the one before.
+    """Multi-scale structural similarity (MS-SSIM) over five scales, halving the size each time.
 
-    Contrast and structure are compared at every scale, luminance only at the coarsest. Each term is averaged over pixels and
-    channels before its exponent is applied; a negative mean counts as 0. Between scales, 2x2 pixels are averaged, without an odd
-    last row or column. As in the authors' code, windows stay inside the frame. Other implementations differ slightly:
-    torchmetrics mirrors the frame at the coarsest scale, and pytorch-msssim applies the exponents per channel.
+    Contrast and structure are compared at every scale, luminance only at the coarsest. Each term is
+    averaged over pixels and channels before its exponent is applied; a negative mean counts as 0.
+    Between scales, 2x2 pixels are averaged, without an odd last row or column. As in the authors'
+    code, windows stay inside the frame. Other implementations differ slightly: torchmetrics mirrors
+    the frame at the coarsest scale, and pytorch-msssim applies the exponents per channel.
 
-    Source: Wang, Simoncelli and Bovik, "Multi-scale Structural Similarity for Image Quality Assessment", Asilomar 2003, eq. (7)
-    with the exponents of Sec. 3.2.
+    Source: Wang, Simoncelli and Bovik, "Multi-scale Structural Similarity for Image Quality
+    Assessment", Asilomar 2003, eq. (7) with the exponents of Sec. 3.2.
     """
     value = 1.0
     for scale, exponent in enumerate(EXPONENTS, start=1):
@@ -73,7 +79,10 @@ def ms_ssim(restored: np.ndarray, truth: np.ndarray) -> float:
 
 
 def _similarity(restored: np.ndarray, truth: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
-    """The luminance term, and the product of the contrast and structure terms (Wang et al., 2004, eqs. (6), (9), (10))."""
+    """Return SSIM's luminance map, and the product of its contrast and structure maps.
+
+    Source: Wang et al., 2004, eqs. (6), (9), (10).
+    """
     c1, c2 = (0.01 * PEAK) ** 2, (0.03 * PEAK) ** 2
     mean_x, mean_y = _blur(restored), _blur(truth)
     square, product = mean_x**2 + mean_y**2, mean_x * mean_y
@@ -91,7 +100,7 @@ def _blur(frame: np.ndarray) -> np.ndarray:
 
 
 def _halved(frame: np.ndarray) -> np.ndarray:
-    """Average 2x2 pixels."""
+    """Halve a frame's size by averaging 2x2 pixels; an odd last row or column is dropped."""
     height, width = (side // 2 * 2 for side in frame.shape[:2])
     rows = (frame[0:height:2] + frame[1:height:2]) / 2
     return (rows[:, 0:width:2] + rows[:, 1:width:2]) / 2
@@ -109,7 +118,8 @@ METRICS = (
         channel="protocol",
         reference=True,
         licence="Apache-2.0",
-        source="mean squared error of 8-bit values against a peak of 255; frames equal to the ground truth count as 100 dB",
+        source="mean squared error of 8-bit values against a peak of 255; frames equal to the "
+        "ground truth count as 100 dB",
         build=lambda device: Framewise(psnr),
     ),
     Metric(

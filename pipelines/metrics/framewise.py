@@ -8,14 +8,14 @@ import numpy as np
 
 
 class Framewise:
-    """Measures every frame by a function of (restored, truth)."""
+    """A `Measure` that applies a function of (restored, truth) to each frame on its own."""
 
     def __init__(self, function: Callable[[np.ndarray, np.ndarray], float]) -> None:
         self._function = function
 
     def add(self, restored: np.ndarray, truth: np.ndarray) -> float:
-        """The value of the next frame."""
+        """Return the metric's value for one restored frame and its ground truth."""
         return self._function(restored, truth)
 
     def finish(self) -> None:
-        """None: the clip has no value of its own."""
+        """Return None, which means that the clip's score is the mean over its frames."""

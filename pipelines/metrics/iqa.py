@@ -1,7 +1,8 @@
 """No-reference image quality metrics of pyiqa, the optional extra `iqa`.
 
-pyiqa and most of its networks may not be used commercially. It is imported only when one of these metrics measures a clip. It
-then downloads the weights of its networks, without a checksum, to the caches of PyTorch and Hugging Face.
+pyiqa and most of its networks may not be used commercially. It is imported only when one of these
+metrics measures a clip. It then downloads the weights of its networks, without a checksum, to the
+caches of PyTorch and Hugging Face.
 
 DOVER is not among these metrics: it rates whole videos, and pyiqa only images.
 """
@@ -26,7 +27,7 @@ LICENCE = (
 
 @functools.cache
 def score(name: str, device: str = "cpu") -> Callable[[np.ndarray, np.ndarray], float]:
-    """A metric of pyiqa as a function of (restored, truth) that ignores the truth.
+    """Load a no-reference metric of pyiqa, as a function of (restored, truth) that ignores `truth`.
 
     Args:
         name: its name in pyiqa.
@@ -44,14 +45,16 @@ def score(name: str, device: str = "cpu") -> Callable[[np.ndarray, np.ndarray], 
         import pyiqa
     except ImportError as error:
         raise VSRError(
-            f"the metric {name!r} needs pyiqa, which is not installed: `pip install pyiqa` (for non-commercial use only)."
+            f"the metric {name!r} needs pyiqa, which is not installed: `pip install pyiqa` (for "
+            "non-commercial use only)."
         ) from error
     try:
         metric = pyiqa.create_metric(name, device=torch.device(device))
     except OSError as error:
         raise VSRError(
-            f"pyiqa cannot download the weights of {name!r} ({error}): measure a frame on a machine with internet access, and copy "
-            "its folders TORCH_HOME (~/.cache/torch) and HF_HOME (~/.cache/huggingface) to this machine."
+            f"pyiqa cannot download the weights of {name!r} ({error}): measure a frame on a "
+            "machine with internet access, and copy its folders TORCH_HOME (~/.cache/torch) and "
+            "HF_HOME (~/.cache/huggingface) to this machine."
         ) from error
 
     @without_tf32()

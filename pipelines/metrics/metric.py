@@ -17,7 +17,7 @@ class Measure(Protocol):
 
         Args:
             restored: (H, W) luma or (H, W, 3) RGB, see `Metric.channel`; float64 in 8-bit levels.
-            truth: the true frame, of the same shape.
+            truth: the ground-truth frame, of the same shape.
 
         Returns:
             The value of the frame, or None if it has none.
@@ -25,14 +25,17 @@ class Measure(Protocol):
         ...
 
     def finish(self) -> Any:
-        """The value of the clip, or None if that is the mean of its frames. A metric of whole test sets returns what
-        `Metric.combine` needs of the clip; it should be small and has to be picklable."""
+        """Return the clip's score, or None if that is the mean over its frames.
+
+        A metric of whole test sets instead returns this clip's input to `Metric.combine`, which
+        should be small and must be picklable.
+        """
         ...
 
 
 @dataclass(frozen=True)
 class Metric:
-    """A metric of restored clips."""
+    """The definition of a metric: how it is shown, what it needs, and how to start measuring."""
 
     name: str
     label: str
@@ -46,15 +49,18 @@ class Metric:
     high: float
     """The largest possible value."""
     channel: Literal["protocol", "rgb", "luma"]
-    """What it compares inside the border of the protocol: the protocol's channel, or always RGB or luma."""
+    """The channel that it compares, after the protocol's border is cropped: the protocol's own, or
+    always RGB or luma."""
     reference: bool
-    """Whether it compares with the truth."""
+    """Whether it needs ground truth."""
     licence: str
     source: str
     build: Callable[[str], Measure]
-    """Starts the measurement of one clip on a device, `cpu` or `cuda`. Loaded weights are cached for the next clip."""
+    """Starts the measurement of one clip on a device, `cpu` or `cuda`. Loaded weights are cached
+    for the next clip."""
     combine: Callable[[Sequence[Any]], float] | None = None
-    """For a metric of whole test sets: computes its value from the results of `Measure.finish`, one per clip."""
+    """For a metric of whole test sets: computes its value from the results of `Measure.finish`, one
+    per clip."""
     weights: tuple[str, ...] = ()
     """Names of the published weights that it needs."""
     extra: str | None = None
@@ -62,6 +68,7 @@ class Metric:
     smallest: int = 1
     """The minimum side length of a frame, pixels."""
     degraded: bool = False
-    """Whether it compares redegraded frames with LR frames instead of restored frames with true ones."""
+    """Whether it compares restored frames, degraded again, with the LR frames instead of using the
+    ground truth."""
     lacks: Callable[[], str | None] | None = None
     """Checks further requirements: returns "needs …", without paths, or None if they are met."""

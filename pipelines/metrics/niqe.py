@@ -1,6 +1,7 @@
-"""NIQE: the distance between the local statistics of a frame and those of sharp photographs, without a reference.
+"""NIQE, a no-reference metric: how far a frame's statistics are from those of sharp photos.
 
-There are two variants, which give different values for the same frame because they convert it to grey differently:
+There are two variants, which give different values for the same frame because they convert it to
+grey differently:
 
 ============= =====================================================================
 metric        grey value, rounded to 8 bits
@@ -9,13 +10,14 @@ metric        grey value, rounded to 8 bits
 `niqe_matlab` BT.601 luma in full range, MATLAB's `rgb2gray`, as in the authors' release
 ============= =====================================================================
 
-The rest is common to both. Blocks have 96x96 pixels and do not overlap; the remainder of the frame at the right and bottom is
-ignored. The 7x7 window replicates the border. The second scale has half the resolution, by MATLAB's antialiased bicubic,
-neither rounded nor clipped; older versions of BasicSR used OpenCV's bilinear, without antialiasing, and give other values.
-All blocks count: only the pristine model was made from a selection of the sharpest ones.
+The rest is common to both. Blocks have 96x96 pixels and do not overlap; the remainder of the frame
+at the right and bottom is ignored. The 7x7 window replicates the border. The second scale has half
+the resolution, by MATLAB's antialiased bicubic, neither rounded nor clipped; older versions of
+BasicSR used OpenCV's bilinear, without antialiasing, and give other values. All blocks count: only
+the pristine model was made from a selection of the sharpest ones.
 
-Source: Mittal, Soundararajan and Bovik, "Making a 'Completely Blind' Image Quality Analyzer", IEEE Signal Processing
-Letters 20(3), 2013. The pristine model is the authors', as BasicSR publishes it.
+Source: Mittal, Soundararajan and Bovik, "Making a 'Completely Blind' Image Quality Analyzer", IEEE
+Signal Processing Letters 20(3), 2013. The pristine model is the authors', as BasicSR publishes it.
 """
 
 from __future__ import annotations
@@ -35,12 +37,13 @@ from pipelines.support.errors import VSRError
 
 BLOCK = 96
 NEIGHBOURS = ((0, 1), (1, 0), (1, 1), (1, -1))
-"""Offsets (rows, columns) of the neighbours that a coefficient is multiplied with: horizontal, vertical, and both diagonals."""
+"""Offsets (rows, columns) of the neighbours that a coefficient is multiplied with: horizontal,
+vertical, and both diagonals."""
 
 
 @dataclass(frozen=True)
 class Pristine:
-    """The statistics of sharp photographs."""
+    """NIQE's pristine model: the feature statistics of sharp photographs."""
 
     mean: np.ndarray
     """Mean of the features of their blocks, (36,)."""
@@ -51,7 +54,7 @@ class Pristine:
 
 
 def niqe(grey: np.ndarray, pristine: Pristine) -> float:
-    """Distance between a frame and the pristine model, eq. (10). 0 is natural, higher is worse.
+    """Return a frame's NIQE, its distance from the pristine model (eq. 10); lower is better.
 
     Args:
         grey: (H, W) float64 in 8-bit levels.
@@ -62,29 +65,34 @@ def niqe(grey: np.ndarray, pristine: Pristine) -> float:
     """
     height, width = (side // BLOCK * BLOCK for side in grey.shape)
     plane = grey[:height, :width]
-    found = np.concatenate(
+    block_features = np.concatenate(
         [
             features(plane, pristine.window, BLOCK),
             features(_half_size(plane), pristine.window, BLOCK // 2),
         ],
         axis=1,
     )
-    defined = found[np.isfinite(found).all(axis=1)]
+    defined = block_features[np.isfinite(block_features).all(axis=1)]
     if len(defined) < 2:
         raise VSRError(
-            f"NIQE needs two blocks of {BLOCK}x{BLOCK} pixels with texture, but the frame has {len(defined)}: leave niqe out."
+            f"NIQE needs two blocks of {BLOCK}x{BLOCK} pixels with texture, but the frame has "
+            f"{len(defined)}: leave niqe out."
         )
-    # Some features of a flat block are undefined. The others count in the mean, as with MATLAB's `nanmean` and `nancov`.
-    difference = pristine.mean - np.nanmean(np.where(np.isfinite(found), found, np.nan), axis=0)
+    # Some features of a flat block are undefined. The others count in the mean, as with MATLAB's
+    # `nanmean` and `nancov`.
+    difference = pristine.mean - np.nanmean(
+        np.where(np.isfinite(block_features), block_features, np.nan), axis=0
+    )
     pooled = (pristine.covariance + np.cov(defined, rowvar=False)) / 2
     return float(np.sqrt(difference @ np.linalg.pinv(pooled, hermitian=True) @ difference))
 
 
 def features(plane: np.ndarray, window: np.ndarray, side: int) -> np.ndarray:
-    """The 18 features of every block at one scale.
+    """Compute the 18 NIQE features of every block of a plane, at one scale.
 
-    They are the shape and scale of the distribution of normalised coefficients (eq. 1), and for each direction the shape, mean
-    and both scales of the products of neighbouring coefficients (eqs. 7, 8).
+    They are the shape and scale of the distribution of normalised coefficients (eq. 1), and for
+    each direction the shape, mean and both scales of the products of neighbouring coefficients
+    (eqs. 7, 8).
 
     Args:
         plane: (H, W), multiples of `side`.
@@ -114,13 +122,15 @@ def fit(blocks: np.ndarray) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
 
     The shape parameter is the best of 0.2, 0.201, … 10.
 
-    Source: Lasmar, Stitou and Berthoumieu, "Multiscale Skewed Heavy Tailed Model for Texture Analysis", ICIP 2009.
+    Source: Lasmar, Stitou and Berthoumieu, "Multiscale Skewed Heavy Tailed Model for Texture
+    Analysis", ICIP 2009.
 
     Args:
         blocks: (B, side, side).
 
     Returns:
-        Shape, left scale and right scale, (B,) each; not finite for a block without negative or without positive values.
+        Shape, left scale and right scale, (B,) each; not finite for a block without negative or
+        without positive values.
     """
     with np.errstate(divide="ignore", invalid="ignore"):
         square = np.square(blocks)
@@ -140,7 +150,10 @@ def fit(blocks: np.ndarray) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
 
 @lru_cache(maxsize=1)
 def _shape_table() -> tuple[np.ndarray, np.ndarray]:
-    """Shape parameters in ascending order, and the ratio (E|x|)² / E(x²) of a generalised Gaussian for each."""
+    """Return a lookup table for the shape parameter of a generalised Gaussian.
+
+    It has the shapes in ascending order, and the ratio (E|x|)² / E(x²) for each.
+    """
     shapes = np.arange(0.2, 10.001, 0.001)
     return shapes, _gamma(2 / shapes) ** 2 / (_gamma(1 / shapes) * _gamma(3 / shapes))
 
@@ -168,14 +181,14 @@ def _half_size(plane: np.ndarray) -> np.ndarray:
 
 @lru_cache(maxsize=1)
 def pristine() -> Pristine:
-    """The authors' model.
+    """Load the pristine model that NIQE's authors published.
 
     Raises:
         VSRError: its file is missing or differs from the published one.
     """
-    with np.load(weights.resolve("niqe"), allow_pickle=False) as found:
+    with np.load(weights.resolve("niqe"), allow_pickle=False) as arrays:
         return Pristine(
-            found["mu_pris_param"][0], found["cov_pris_param"], found["gaussian_window"]
+            arrays["mu_pris_param"][0], arrays["cov_pris_param"], arrays["gaussian_window"]
         )
 
 
@@ -234,7 +247,8 @@ METRICS = (
         name="niqe_matlab",
         label="NIQE (MATLAB)",
         channel="rgb",
-        source="Mittal, Soundararajan and Bovik, IEEE SPL 20(3), 2013, on grey as in MATLAB's rgb2gray",
+        source="Mittal, Soundararajan and Bovik, IEEE SPL 20(3), 2013, on grey as in MATLAB's "
+        "rgb2gray",
         build=partial(_build, niqe_matlab),
         **_SHARED,
     ),

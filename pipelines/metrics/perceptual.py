@@ -1,8 +1,8 @@
-"""Perceptual metrics: LPIPS and DISTS compare frames, FID compares the set of restored frames with the set of true ones.
+"""Perceptual metrics: LPIPS and DISTS compare frames, FID compares sets of frames.
 
-All three compare features of networks trained on ImageNet. The calibration weights of LPIPS and DISTS come with torchmetrics,
-the backbones from `pipelines.weights`, which only uses files on this machine. The classes of torchmetrics are not used, because
-they download the backbones.
+All three compare features of networks trained on ImageNet. The calibration weights of LPIPS and
+DISTS come with torchmetrics, the backbones from `pipelines.weights`, which only uses files on this
+machine. The classes of torchmetrics are not used, because they download the backbones.
 """
 
 from __future__ import annotations
@@ -35,7 +35,8 @@ TAPS = {
     "alexnet": (1, 4, 7, 9, 11),
     "vgg16": (3, 8, 15, 22, 29),
 }
-"""Indices of the layers in torchvision's `features` whose outputs are compared: ReLUs, or Fire modules that end in ReLUs."""
+"""Indices of the layers in torchvision's `features` whose outputs are compared: ReLUs, or Fire
+modules that end in ReLUs."""
 POOLS = (4, 9, 16, 23)
 """The max-pooling layers of VGG16, which DISTS replaces by L2 pooling."""
 INCEPTION_FEATURES = 2048
@@ -45,10 +46,11 @@ INCEPTION_FEATURES = 2048
 def lpips(net: Net, backbone: Path, device: str = "cpu") -> Distance:
     """Learned perceptual image patch similarity (LPIPS), version 0.1.
 
-    The features of every compared layer are normalised to unit length over channels. The distance is the squared difference,
-    weighted by channel, averaged over pixels and summed over layers.
+    The features of every compared layer are normalised to unit length over channels. The distance
+    is the squared difference, weighted by channel, averaged over pixels and summed over layers.
 
-    Source: Zhang et al., "The Unreasonable Effectiveness of Deep Features as a Perceptual Metric", CVPR 2018, eq. (1).
+    Source: Zhang et al., "The Unreasonable Effectiveness of Deep Features as a Perceptual Metric",
+    CVPR 2018, eq. (1).
 
     Args:
         net: the backbone.
@@ -63,16 +65,16 @@ def lpips(net: Net, backbone: Path, device: str = "cpu") -> Distance:
     """
     import torch
 
-    layers, taps = _backbone(BACKBONES[net], backbone, device), TAPS[BACKBONES[net]]
+    layers = _backbone(BACKBONES[net], backbone, device)
+    taps = TAPS[BACKBONES[net]]
     calibration = torch.load(
         _packaged("lpips_models", f"{net}.pth"), map_location=device, weights_only=True
     )
     channel_weights = [calibration[f"lin{index}.model.1.weight"] for index in range(len(taps))]
-    # Mean and standard deviation of ImageNet for values in [-1, 1], rounded as in the authors' code.
-    mean, deviation = (
-        _channels((-0.030, -0.088, -0.188), device),
-        _channels((0.458, 0.448, 0.450), device),
-    )
+    # Mean and standard deviation of ImageNet for values in [-1, 1], rounded as in the authors'
+    # code.
+    mean = _channels((-0.030, -0.088, -0.188), device)
+    deviation = _channels((0.458, 0.448, 0.450), device)
 
     def features(frame: Tensor) -> Iterator[Tensor]:
         for output in _outputs(layers, (2 * frame - 1 - mean) / deviation, taps):
@@ -82,7 +84,10 @@ def lpips(net: Net, backbone: Path, device: str = "cpu") -> Distance:
         # Both frames advance layer by layer, so memory holds the features of only one layer.
         compared = zip(channel_weights, features(restored), features(truth), strict=True)
         return torch.stack(
-            [(weight * (one - other).square()).sum(1).mean() for weight, one, other in compared]
+            [
+                (weight * (restored_features - truth_features).square()).sum(1).mean()
+                for weight, restored_features, truth_features in compared
+            ]
         ).sum()
 
     return _on_arrays(distance, device)
@@ -92,10 +97,11 @@ def lpips(net: Net, backbone: Path, device: str = "cpu") -> Distance:
 def dists(backbone: Path, device: str = "cpu") -> Distance:
     """Deep image structure and texture similarity (DISTS).
 
-    It compares the pixels and the features of a VGG16 with L2 pooling: the means of every channel (texture) and their
-    covariance (structure), weighted by channel. Frames are not resized.
+    It compares the pixels and the features of a VGG16 with L2 pooling: the means of every channel
+    (texture) and their covariance (structure), weighted by channel. Frames are not resized.
 
-    Source: Ding et al., "Image Quality Assessment: Unifying Structure and Texture Similarity", IEEE TPAMI 44(5), 2022, Sec. 3.
+    Source: Ding et al., "Image Quality Assessment: Unifying Structure and Texture Similarity", IEEE
+    TPAMI 44(5), 2022, Sec. 3.
 
     Args:
         backbone: the file of the published weights of VGG16.
@@ -116,10 +122,8 @@ def dists(backbone: Path, device: str = "cpu") -> Distance:
     alphas, betas = (
         torch.split(calibration[name].flatten() / total, sizes) for name in ("alpha", "beta")
     )
-    mean, deviation = (
-        _channels((0.485, 0.456, 0.406), device),
-        _channels((0.229, 0.224, 0.225), device),
-    )
+    mean = _channels((0.485, 0.456, 0.406), device)
+    deviation = _channels((0.229, 0.224, 0.225), device)
 
     def features(frame: Tensor) -> Iterator[Tensor]:
         yield frame
@@ -127,14 +131,14 @@ def dists(backbone: Path, device: str = "cpu") -> Distance:
 
     def distance(restored: Tensor, truth: Tensor) -> Tensor:
         value = torch.zeros((), device=device)
-        for alpha, beta, one, other in zip(
+        for alpha, beta, x, y in zip(
             alphas, betas, features(restored), features(truth), strict=True
         ):
-            mean_x, mean_y = one.mean((0, 2, 3)), other.mean((0, 2, 3))
-            # One minus the similarities of the paper. As the weights sum to 1, the sum of these terms is the distance, and it
-            # is exactly 0 for equal frames.
+            mean_x, mean_y = x.mean((0, 2, 3)), y.mean((0, 2, 3))
+            # One minus the similarities of the paper. As the weights sum to 1, the sum of these
+            # terms is the distance, and it is exactly 0 for equal frames.
             texture = (mean_x - mean_y).square() / (mean_x.square() + mean_y.square() + 1e-6)
-            structure = _variance(one - other) / (_variance(one) + _variance(other) + 1e-6)
+            structure = _variance(x - y) / (_variance(x) + _variance(y) + 1e-6)
             value = value + (alpha * texture + beta * structure).sum()
         return value
 
@@ -143,21 +147,22 @@ def dists(backbone: Path, device: str = "cpu") -> Distance:
 
 @functools.cache
 def inception(path: Path, device: str = "cpu") -> Callable[[np.ndarray], np.ndarray]:
-    """The pooled features of the Inception network that defines FID, converted from TensorFlow.
+    """Load FID's Inception network (converted from TensorFlow) as a feature extractor.
 
     Args:
         path: the file of its published weights.
         device: where it runs.
 
     Returns:
-        A function from a frame (H, W, 3) RGB in 8-bit levels to features (2048,) float32. It resizes the frame to 299x299,
-        bilinearly and without antialiasing, as the authors' TensorFlow code does.
+        A function from a frame (H, W, 3) RGB in 8-bit levels to features (2048,) float32. It
+        resizes the frame to 299x299, bilinearly and without antialiasing, as the authors'
+        TensorFlow code does.
     """
     import torch
     from torch_fidelity.feature_extractor_inceptionv3 import FeatureExtractorInceptionV3
 
-    # torch-fidelity unpickles any object, so it gets a copy that holds only tensors. Its random initialisation must not advance
-    # the global random generator.
+    # torch-fidelity unpickles any object, so it gets a copy that holds only tensors. Its random
+    # initialisation must not advance the global random generator.
     safe = io.BytesIO()
     torch.save(torch.load(path, map_location="cpu", weights_only=True), safe)
     safe.seek(0)
@@ -179,29 +184,30 @@ def inception(path: Path, device: str = "cpu") -> Callable[[np.ndarray], np.ndar
 
 
 class Moments:
-    """The number, mean and covariance of any number of vectors, in bounded memory.
+    """Accumulates the count, mean and covariance of any number of vectors in bounded memory.
 
-    For `n` vectors x of length `d`, `rows` is the matrix M of rows [1, x], of shape (n, 1 + d). MᵀM determines number, mean and
-    covariance. Once M has more than 2 (1 + d) rows, it is replaced by a smaller matrix R with the same RᵀR.
+    For `n` vectors x of length `d`, `rows` is the matrix M of rows [1, x], of shape (n, 1 + d). MᵀM
+    determines number, mean and covariance. Once M has more than 2 (1 + d) rows, it is replaced by a
+    smaller matrix R with the same RᵀR.
     """
 
     def __init__(self, length: int) -> None:
         self._blocks = [np.empty((0, 1 + length), np.float32)]
 
     def add(self, rows: np.ndarray) -> None:
-        """Add rows [1, x], or the `rows` of other moments."""
+        """Add vectors x as rows [1, x], or merge in the `rows` of another `Moments`."""
         self._blocks.append(rows)
         if sum(map(len, self._blocks)) > 2 * rows.shape[1]:
             self._blocks = [_triangular(self.rows)]
 
     @property
     def rows(self) -> np.ndarray:
-        """The matrix M or R, see the class."""
+        """A matrix M whose MᵀM holds the count, the sum and the second moments of all vectors."""
         return np.concatenate(self._blocks)
 
 
 class Fid:
-    """Collects the features of the restored and true frames of a clip for `frechet_distance`."""
+    """Collects Inception features of a clip's restored and ground-truth frames, for FID."""
 
     def __init__(
         self, features: Callable[[np.ndarray], np.ndarray], length: int = INCEPTION_FEATURES
@@ -210,20 +216,21 @@ class Fid:
         self._restored, self._truth = Moments(length), Moments(length)
 
     def add(self, restored: np.ndarray, truth: np.ndarray) -> None:
-        """Add the next frame."""
+        """Add the features of a restored frame and of its ground truth."""
         for moments, frame in ((self._restored, restored), (self._truth, truth)):
             moments.add(np.append(np.float32(1), self._features(frame))[None])
 
     def finish(self) -> tuple[np.ndarray, np.ndarray]:
-        """The `Moments.rows` of the restored and of the true frames."""
+        """Return the `Moments.rows` of the restored and of the ground-truth frames."""
         return self._restored.rows, self._truth.rows
 
 
 def frechet_distance(clips: Sequence[tuple[np.ndarray, np.ndarray]]) -> float:
-    """The Fréchet distance between two Gaussians, with the means and covariances of the restored and of the true frames.
+    """Compute FID: the Fréchet distance between restored and ground-truth features.
 
-    Source: Heusel et al., "GANs Trained by a Two Time-Scale Update Rule Converge to a Local Nash Equilibrium", NeurIPS 2017,
-    eq. (6). If the covariances are C = AᵀA, the trace of (C₁C₂)^½ is the sum of the singular values of A₁A₂ᵀ.
+    Each set of features is modelled as a Gaussian. Source: Heusel et al., "GANs Trained by a Two
+    Time-Scale Update Rule Converge to a Local Nash Equilibrium", NeurIPS 2017, eq. (6). If the
+    covariances are C = AᵀA, the trace of (C₁C₂)^½ is the sum of the singular values of A₁A₂ᵀ.
 
     Args:
         clips: the results of `Fid.finish`.
@@ -243,17 +250,22 @@ def frechet_distance(clips: Sequence[tuple[np.ndarray, np.ndarray]]) -> float:
 
 
 def _gaussian(clips: Iterable[np.ndarray]) -> tuple[np.ndarray, np.ndarray]:
-    """The mean (d,) of features and a matrix A with their unbiased covariance AᵀA, from the `Moments.rows` of all clips."""
+    """Fit a Gaussian to the features of all clips, given as their `Moments.rows`.
+
+    Returns the mean (d,) and a matrix A for which AᵀA is the unbiased covariance.
+    """
     moments: Moments | None = None
     for rows in clips:
         moments = moments or Moments(rows.shape[1] - 1)
         moments.add(rows)
-    # In the triangular factor of the rows [1, x], the first row is √n [1, mean]. The other rows R give the scatter matrix RᵀR.
+    # In the triangular factor of the rows [1, x], the first row is √n [1, mean]. The other rows R
+    # give the scatter matrix RᵀR.
     factor = _triangular(moments.rows) if moments else np.empty((0, 0))
     count = factor[0, 0] ** 2 if len(factor) else 0.0
     if count < 1.5:
         raise VSRError(
-            f"FID compares sets of frames, but there are only {count:.0f}: score at least 2, better thousands."
+            f"FID compares sets of frames, but there are only {count:.0f}: score at least 2, "
+            "better thousands."
         )
     return factor[0, 1:] / factor[0, 0], factor[1:, 1:] / math.sqrt(count - 1)
 
@@ -265,7 +277,7 @@ def _triangular(rows: np.ndarray) -> np.ndarray:
 
 
 def _on_arrays(distance: Callable[[Tensor, Tensor], Tensor], device: str) -> Distance:
-    """Make a function of frames (H, W, 3) in 8-bit levels from one of tensors (1, 3, H, W) in [0, 1]."""
+    """Adapt a distance of tensors (1, 3, H, W) in [0, 1] to arrays (H, W, 3) in 8-bit levels."""
     import torch
 
     def tensor(frame: np.ndarray) -> Tensor:
@@ -282,7 +294,7 @@ def _on_arrays(distance: Callable[[Tensor, Tensor], Tensor], device: str) -> Dis
 
 
 def _outputs(layers: Layers, x: Tensor, taps: Sequence[int]) -> Iterator[Tensor]:
-    """The outputs of the layers with the indices `taps`, one after the other."""
+    """Run `x` through the layers in order, and yield the outputs at the indices `taps`."""
     for index, layer in enumerate(layers[: taps[-1] + 1]):
         x = layer(x)
         if index in taps:
@@ -317,7 +329,8 @@ def _backbone(name: str, path: Path, device: str) -> Any:
     import torch
     from torchvision import models
 
-    # The meta device skips the initialisation of weights that are replaced anyway, 138 million random numbers for VGG16.
+    # The meta device skips the initialisation of weights that are replaced anyway, 138 million
+    # random numbers for VGG16.
     with torch.device("meta"):
         layers = getattr(models, name)(weights=None).features
     layers.load_state_dict(_load_weights(path), assign=True)
@@ -325,7 +338,7 @@ def _backbone(name: str, path: Path, device: str) -> Any:
 
 
 def _load_weights(path: Path) -> dict[str, Tensor]:
-    """The weights of the convolutional layers, by their names in torchvision without `features.`."""
+    """Load a backbone's convolution weights, keyed by torchvision's names without `features.`."""
     import torch
 
     if path.suffix != ".onnx":
@@ -340,18 +353,18 @@ def _load_weights(path: Path) -> dict[str, Tensor]:
         from onnx import numpy_helper
     except ImportError as error:
         raise VSRError(
-            f"{path} cannot be read without the package onnx: install it (`pip install onnx`), or replace the file by the one "
-            "that torchvision publishes."
+            f"{path} cannot be read without the package onnx: install it (`pip install onnx`), or "
+            "replace the file by the one that torchvision publishes."
         ) from error
     # Names in the ONNX file are core.net.slice<number>.<layer>.<parameter>.
-    found = {
+    initialisers = {
         tensor.name: tensor
         for tensor in onnx.load(path).graph.initializer
         if tensor.name.startswith("core.net.")
     }
     return {
         name.split(".", 3)[3]: torch.from_numpy(numpy_helper.to_array(tensor).copy())
-        for name, tensor in found.items()
+        for name, tensor in initialisers.items()
     }
 
 

@@ -1,15 +1,18 @@
 """Temporal metrics: warping error, tOF, and VMAF, whose features include motion.
 
-Values based on different optical flows are not comparable, so the name of a metric includes the flow:
+Values based on different optical flows are not comparable, so the name of a metric includes the
+flow:
 
-=================== ==========================================================================================
-`…_raft_large`      RAFT, which the papers use; 12 updates at full resolution
-`…_raft_small`      RAFT-small, the same but faster
-`…_dis`             dense inverse search; needs no weights
+===================
+==========================================================================================
+`…_raft_large`      RAFT, which the papers use; 12 updates at full resolution `…_raft_small`
+RAFT-small, the same but faster `…_dis`             dense inverse search; needs no weights
 `…_farneback`       Farnebäck's polynomial expansion, which TecoGAN used for tOF; needs no weights
-=================== ==========================================================================================
+===================
+==========================================================================================
 
-The value of a pair of neighbouring frames belongs to the later frame. The first frame of a clip has no value.
+The value of a pair of neighbouring frames belongs to the later frame. The first frame of a clip has
+no value.
 """
 
 from __future__ import annotations
@@ -43,14 +46,18 @@ VMAF_MODEL = "vmaf_v0.6.1"
 def warping_error(
     frame: np.ndarray, following: np.ndarray, flow: np.ndarray, occluded: np.ndarray
 ) -> float | None:
-    """E*warp of two neighbouring frames: 1000 times the mean of (frame(p) - following(p + flow(p)))², with values in [0, 1].
+    """Return the warping error E*warp between two neighbouring frames.
 
-    The mean is over channels and over the pixels that are visible in both frames. The value of a clip is the mean of its pairs.
+    It is 1000 times the mean of (frame(p) - following(p + flow(p)))², with values in [0, 1]. The
+    mean is over channels and over the pixels that are visible in both frames. The value of a clip
+    is the mean of its pairs.
 
-    Source: Lai et al., "Learning Blind Video Temporal Consistency", ECCV 2018; channels are averaged as in the authors' code.
-    The factor 1000 comes from diffusion-based video super-resolution (Zhou et al., "Upscale-A-Video", CVPR 2024; STAR). Those
-    tables do not state the norm. It is the square here, as in the source: the 2.68 that STAR reports for UDM10 would otherwise
-    mean an average difference of 0.7 8-bit levels, less than the error of the interpolation.
+    Source: Lai et al., "Learning Blind Video Temporal Consistency", ECCV 2018; channels are
+    averaged as in the authors' code. The factor 1000 comes from diffusion-based video
+    super-resolution (Zhou et al., "Upscale-A-Video", CVPR 2024; STAR). Those tables do not state
+    the norm. It is the square here, as in the source: the 2.68 that STAR reports for UDM10 would
+    otherwise mean an average difference of 0.7 8-bit levels, less than the error of the
+    interpolation.
 
     Args:
         frame: (H, W, 3) float64 in 8-bit levels.
@@ -77,35 +84,35 @@ def warping_error(
 
 
 def tof(restored: np.ndarray, truth: np.ndarray) -> float:
-    """tOF of two neighbouring frames: the mean end-point error in pixels between the flow of the restored and of the true frames.
+    """Return tOF: the mean end-point error in pixels between restored and ground-truth flow.
 
-    The paper writes an L1 norm, but the authors' code uses the Euclidean length per pixel, and so does this function. As in that
-    code, only a central window counts. Its sides are the largest multiples of 32 that are at least 16 pixels shorter than
-    those of the frame.
+    The paper writes an L1 norm, but the authors' code uses the Euclidean length per pixel, and so
+    does this function. As in that code, only a central window counts. Its sides are the largest
+    multiples of 32 that are at least 16 pixels shorter than those of the frame.
 
-    Source: Chu et al., "Learning Temporal Coherence via Self-Supervision for GAN-based Video Generation" (TecoGAN), ACM TOG
-    39(4), 2020.
+    Source: Chu et al., "Learning Temporal Coherence via Self-Supervision for GAN-based Video
+    Generation" (TecoGAN), ACM TOG 39(4), 2020.
 
     Args:
         restored: flow (H, W, 2) between the restored frames in pixels; H and W are at least 48.
-        truth: flow between the true frames, of the same shape.
+        truth: flow between the same two ground-truth frames, of the same shape.
     """
     window = tuple(map(_central, truth.shape[:2]))
     return float(np.linalg.norm((restored - truth)[window].astype(np.float64), axis=-1).mean())
 
 
 def _central(side: int) -> slice:
-    """The central window along one axis, see `tof`."""
+    """Return the slice of one axis that `tof` evaluates: a centred multiple of 32 pixels."""
     size = (side - 16) // 32 * 32
     start = (side - size) // 2
     return slice(start, start + size)
 
 
 class _Flow:
-    """Flow and occlusion from one frame to the next.
+    """Estimates flow and occlusion from one frame to the next, with a small cache.
 
-    The last two results are cached, because several metrics of a clip use the flow of the same true frames, and some also that of the
-    restored ones.
+    The last two results are cached, because several metrics of a clip use the flow of the same
+    ground-truth frames, and some also that of the restored ones.
     """
 
     def __init__(self, name: str, device: str) -> None:
@@ -118,12 +125,12 @@ class _Flow:
 
     def __call__(self, frame: np.ndarray, following: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
         """Flow (H, W, 2) in pixels and occlusion (H, W) bool between frames (H, W, 3) uint8."""
-        for one, other, flow, occlusion in self._last:
-            if np.array_equal(frame, one) and np.array_equal(following, other):
+        for first, second, flow, occlusion in self._last:
+            if np.array_equal(frame, first) and np.array_equal(following, second):
                 return flow, occlusion
-        found = next(self._flows.stream([frame, following], (frame.shape[0], frame.shape[1])))
-        self._last.append((frame, following, found["flow_forward"], found["occlusion_forward"]))
-        return found["flow_forward"], found["occlusion_forward"]
+        columns = next(self._flows.stream([frame, following], (frame.shape[0], frame.shape[1])))
+        self._last.append((frame, following, columns["flow_forward"], columns["occlusion_forward"]))
+        return columns["flow_forward"], columns["occlusion_forward"]
 
 
 _flow = lru_cache(maxsize=None)(_Flow)
@@ -142,14 +149,15 @@ _FARNEBACK = {
 def _farneback(frame: np.ndarray, following: np.ndarray) -> np.ndarray:
     """Flow (H, W, 2) in pixels between frames (H, W, 3) uint8, with the settings of TecoGAN's code.
 
-    Source: Farnebäck, "Two-Frame Motion Estimation Based on Polynomial Expansion", SCIA 2003, as implemented by OpenCV.
+    Source: Farnebäck, "Two-Frame Motion Estimation Based on Polynomial Expansion", SCIA 2003, as
+    implemented by OpenCV.
     """
     one, two = (cv2.cvtColor(rgb, cv2.COLOR_RGB2GRAY) for rgb in (frame, following))
     return np.asarray(cv2.calcOpticalFlowFarneback(one, two, None, **_FARNEBACK))  # type: ignore[call-overload]
 
 
 class _WarpingError:
-    """Measures the warping error of restored frames, with the flow of the true frames."""
+    """Measures the warping error of restored frames, using the flow of the ground truth."""
 
     def __init__(self, flow: _Flow) -> None:
         self._flow = flow
@@ -157,17 +165,18 @@ class _WarpingError:
         self._values = 0
 
     def add(self, restored: np.ndarray, truth: np.ndarray) -> float | None:
-        before, self._before = self._before, (restored, _eight_bit(truth))
-        if before is None:
+        previous, self._before = self._before, (restored, _eight_bit(truth))
+        if previous is None:
             return None
-        value = warping_error(before[0], restored, *self._flow(before[1], self._before[1]))
+        value = warping_error(previous[0], restored, *self._flow(previous[1], self._before[1]))
         self._values += value is not None
         return value
 
     def finish(self) -> None:
         if not self._values:
             raise VSRError(
-                "the warping error needs two neighbouring frames of the same scene, but the clip has none: leave the metric out."
+                "the warping error needs two neighbouring frames of the same scene, but the clip "
+                "has none: leave the metric out."
             )
 
     def details(self) -> dict[str, str]:
@@ -176,7 +185,7 @@ class _WarpingError:
 
 
 class _Tof:
-    """Measures tOF, with the flow of a function."""
+    """Measures tOF over a clip, using the given function to estimate flow."""
 
     def __init__(
         self, flow: Callable[[np.ndarray, np.ndarray], np.ndarray], details: dict[str, str]
@@ -187,16 +196,19 @@ class _Tof:
         self._values = 0
 
     def add(self, restored: np.ndarray, truth: np.ndarray) -> float | None:
-        before, self._before = self._before, (_eight_bit(restored), _eight_bit(truth))
-        if before is None:
+        previous, self._before = self._before, (_eight_bit(restored), _eight_bit(truth))
+        if previous is None:
             return None
         self._values += 1
-        return tof(self._flow(before[0], self._before[0]), self._flow(before[1], self._before[1]))
+        return tof(
+            self._flow(previous[0], self._before[0]), self._flow(previous[1], self._before[1])
+        )
 
     def finish(self) -> None:
         if not self._values:
             raise VSRError(
-                "tOF needs two neighbouring frames, but the clip has only one frame: leave the metric out."
+                "tOF needs two neighbouring frames, but the clip has only one frame: leave the "
+                "metric out."
             )
 
     def details(self) -> dict[str, str]:
@@ -306,7 +318,8 @@ METRICS = (
         channel="luma",
         reference=True,
         licence="BSD-2-Clause-Patent",
-        source=f"Netflix, libvmaf, model {VMAF_MODEL}; on BT.601 limited-range luma, rounded to 8 bits",
+        source=f"Netflix, libvmaf, model {VMAF_MODEL}; on BT.601 limited-range luma, rounded to 8 "
+        "bits",
         build=lambda device: _Vmaf(),
         smallest=video.VMAF_SMALLEST,
         lacks=_lacks_vmaf,

@@ -1,7 +1,8 @@
-"""The schema of params.yaml, which holds every choice that a result depends on. It is checked before any work starts.
+"""The schema of params.yaml, which holds every choice that a result depends on.
 
-No default here changes a result: params.yaml states every value that DVC has to track. Map keys become names of stages, folders
-and MLflow tags, so they are lower-case words joined by `_`.
+The file is validated before any work starts. No default here changes a result: params.yaml states
+every value that DVC has to track. Map keys become names of stages, folders and MLflow tags, so they
+are lower-case words joined by `_`.
 """
 
 from __future__ import annotations
@@ -105,18 +106,20 @@ from pipelines.support.errors import VSRError, unknown
 T = TypeVar("T")
 
 VERSION = 3
-"""The version of the format of params.yaml, which its key `version` states. Without that key it is 2, or 1 if it has the `recipes`."""
+"""The current format version of params.yaml, stated by its key `version`. A file without that key
+has version 2, or 1 if it contains the recipes and methods itself."""
 
 FILES = {"recipes": Path("recipes/degradations.yaml"), "methods": Path("recipes/methods.yaml")}
 """The maps of `Params` that have their own files next to params.yaml."""
 
 
 ROOT = checkout.workspace_here() or checkout.SHIPPED
-"""The workspace in which this process started, else the folder with the shipped params.yaml. Stages run here."""
+"""The workspace in which this process started, else the folder with the shipped params.yaml. Stages
+run here."""
 
 
 class Params(Strict):
-    """The content of params.yaml and of `FILES`."""
+    """The validated content of params.yaml and of the recipe files next to it (`FILES`)."""
 
     corpora: dict[Name, Corpus]
     recipes: dict[Name, Recipe]
@@ -135,8 +138,9 @@ class Params(Strict):
     suites: dict[Name, Suite]
 
     def priors_of(self, kinds: Container[str]) -> dict[str, Prior]:
-        """The models that compute any of these kinds of priors, by name."""
-        masks, flow = "masks" in kinds, "flow" in kinds or "occlusion" in kinds
+        """Return the entries of `priors` that compute any of `kinds` (masks, flow, occlusion)."""
+        masks = "masks" in kinds
+        flow = "flow" in kinds or "occlusion" in kinds
         return {
             name: model
             for name, model in self.priors.items()
@@ -149,7 +153,11 @@ class Params(Strict):
         return {**self.baselines, **self.experiments, **self.externals}
 
     def stage(self, group: str, method: str, *keys: str) -> str:
-        """The name of the DVC stage that restores, scores or measures a method: `restore@<method>-<key>-…`."""
+        """Return the name of the DVC stage that restores, scores or measures a method.
+
+        It is `<group>@<method>-<key>-…`, with `_baseline` or `_external` after the group for such
+        methods.
+        """
         suffix = (
             "_baseline"
             if method in self.baselines
@@ -161,15 +169,16 @@ class Params(Strict):
 
 
 def find() -> Path:
-    """The params.yaml of the workspace that the working directory lies in, else the one in `ROOT`."""
+    """Return the path of the current workspace's params.yaml, or else of the one in `ROOT`."""
     return (checkout.workspace_here() or ROOT) / "params.yaml"
 
 
 def workspace() -> Path:
-    """The folder of `find`, to read results from or write to.
+    """Return the root folder of the current workspace, where results are read and written.
 
     Raises:
-        VSRError: there is none, since the project is installed and the working directory lies in no workspace.
+        VSRError: the project is installed as a package and the working directory is not inside a
+            workspace.
     """
     root = find().parent
     if checkout.INSTALLED and root == checkout.SHIPPED:
@@ -180,11 +189,12 @@ def workspace() -> Path:
 
 
 def load(path: Path | None = None) -> Params:
-    """Read and check params.yaml and the files next to it (`FILES`).
+    """Read and validate params.yaml and the recipe files next to it (`FILES`).
 
     Raises:
-        VSRError: a file is missing or not YAML, a key or value is invalid, or a name is not defined. The message has a line for each
-            entry with a fault. It names the key, and for a misspelt one the closest valid one.
+        VSRError: a file is missing or not YAML, a key or value is invalid, or a name is not
+            defined. The message has one line per invalid entry. It names the key, and suggests the
+            closest valid key for a misspelt one.
     """
     path = path or find()
     tree = yaml_files.read(path)
@@ -203,65 +213,82 @@ def load(path: Path | None = None) -> Params:
 
 
 def _check_version(tree: dict[str, object], path: Path) -> None:
-    """Take the key `version` out of the content of params.yaml.
+    """Remove the key `version` from the parsed params.yaml, and check that it is supported.
 
     Raises:
-        VSRError: this release cannot read that version as it is.
+        VSRError: the version is invalid, newer than this release, or needs `vsr migrate`.
     """
     version = tree.pop("version", 1 if FILES.keys() <= tree.keys() else 2)
     version = int(version) if isinstance(version, str) and version.isdecimal() else version
     if version == 1:
         raise VSRError(
-            f"{path} has the format of an earlier release: run `vsr migrate` there, which keeps all that was trained."
+            f"{path} has the format of an earlier release: run `vsr migrate` there, which keeps "
+            "all that was trained."
         )
     if not isinstance(version, int) or version < 1:
         raise VSRError(
-            f"{path.name}: 'version' is {version!r}: set it to {VERSION}, the version of this file's format."
+            f"{path.name}: 'version' is {version!r}: set it to {VERSION}, the version of this "
+            "file's format."
         )
     if version > VERSION:
         raise VSRError(
-            f"{path} has version {version} of its format, and this vsr reads up to {VERSION}: upgrade vsr."
+            f"{path} has version {version} of its format, and this vsr reads up to {VERSION}: "
+            "upgrade vsr."
         )
 
 
 def _check_no_externals(tree: dict[str, Any]) -> None:
-    """Check that no external method stands among the networks, whose stages need a profile and a prior."""
-    for place in ("baselines", "experiments"):
-        for name, chosen in tree[place].items() if isinstance(tree.get(place), dict) else ():
+    """Reject external methods that are listed under `baselines` or `experiments`.
+
+    The stages of those sections need a profile and a prior, which external methods lack.
+    """
+    for section in ("baselines", "experiments"):
+        for name, definition in (
+            tree[section].items() if isinstance(tree.get(section), dict) else ()
+        ):
             if (
-                isinstance(chosen, dict)
-                and chosen.get("method") == EXTERNAL
-                and chosen.keys() & {"results", "command"}
+                isinstance(definition, dict)
+                and definition.get("method") == EXTERNAL
+                and definition.keys() & {"results", "command"}
             ):
                 raise VSRError(
-                    f"params.yaml: {place}.{name} is an external method: move its line under the key `externals`."
+                    f"params.yaml: {section}.{name} is an external method: move its line under the "
+                    "key `externals`."
                 )
 
 
 def _faults(error: ValidationError, path: Path) -> str:
-    """One message for every entry that has a fault, each with the name of its file."""
-    schema, said = Params.model_json_schema(), []
+    """Format a validation error as one line per invalid entry, prefixed with its file name."""
+    schema = Params.model_json_schema()
+    lines = []
     for fault in faults.of_entries(error):
-        place = str(fault["loc"][0]) if fault["loc"] else ""
+        section = str(fault["loc"][0]) if fault["loc"] else ""
         name, location = (
-            (FILES[place], fault["loc"][1:]) if place in FILES else (Path(path.name), fault["loc"])
+            (FILES[section], fault["loc"][1:])
+            if section in FILES
+            else (Path(path.name), fault["loc"])
         )
-        typed = (
+        unquoted = (
             yaml_files.typed(path.parent / name, location)
             if fault["type"] == "string_type"
             else None
         )
         sentence = faults.sentence(fault, schema)
-        if typed:
-            sentence = f"{typed[0]} in line {typed[1]} is not read as text: put it in quotes, '{typed[0]}'."
-        said.append(
-            f"{name}: {sentence.replace(f'{place}.', '', 1) if place in FILES else sentence}"
+        if unquoted:
+            sentence = (
+                f"{unquoted[0]} in line {unquoted[1]} is not read as text: put it in quotes, "
+                f"'{unquoted[0]}'."
+            )
+        lines.append(
+            f"{name}: {sentence.replace(f'{section}.', '', 1) if section in FILES else sentence}"
         )
-    return "\nerror: ".join(dict.fromkeys(said))
+    return "\nerror: ".join(dict.fromkeys(lines))
 
 
 def entry(kind: str, entries: dict[str, T], name: str) -> T:
-    """An entry of a map of params.yaml by name. `kind` is the word for such an entry in the error message.
+    """Return `entries[name]` from a section of params.yaml.
+
+    `kind` names such an entry in the error message, e.g. "corpus".
 
     Raises:
         VSRError: there is no entry of that name; the message suggests the closest one.

@@ -1,4 +1,4 @@
-"""The keys by which an entry says how frames that were made elsewhere match the ground truth."""
+"""The params.yaml keys that align externally produced frames with the ground truth."""
 
 from __future__ import annotations
 
@@ -8,8 +8,11 @@ from pipelines.params.base import Strict, optional
 
 
 class Offset(Strict):
-    """A clip shows everything `frames` later, `down` pixels lower and `right` pixels further right
-    than its ground truth. Pixels are those of the ground truth, and amounts may be negative."""
+    """The shift of a clip in time and space, relative to its ground truth.
+
+    The content appears `frames` later, `down` pixels lower and `right` pixels further right. Pixels
+    are those of the ground truth, and amounts may be negative.
+    """
 
     frames: int | None = None
     down: int | None = None
@@ -17,12 +20,13 @@ class Offset(Strict):
 
 
 class Aligned(Strict):
-    """Clips that another tool made, or that came with a corpus (docs/external.md).
+    """How clips from another tool, or supplied with a corpus, align with the ground truth.
 
     They must have the length and shape of the ground truth, unless `frames` says that they begin
-    with the `first` frame or lie in the `middle`, and `size` that they share its `centre` or its
-    `top_left` corner, or are to be `resized`. `offset` is counted from there, and `offsets` replaces
-    it for single clips. `matrix` and `range` apply to videos without such tags.
+    with its `first` frame or lie in its `middle`, and `size` that they share its `centre` or its
+    `top_left` corner, or are to be `resized`. `offset` is counted from there, and `offsets`
+    overrides it for single clips. `matrix` and `range` apply to videos without such tags. See
+    docs/external.md.
     """
 
     frames: Literal["first", "middle"] | None = optional()
@@ -33,6 +37,6 @@ class Aligned(Strict):
     range: Literal["limited", "full"] | None = optional()
 
     def offset_of(self, clip: str) -> tuple[int, int, int]:
-        """The stated offset of a clip: frames, pixels down and pixels right."""
+        """Return the configured offset of a clip as (frames, pixels down, pixels right)."""
         offset = (self.offsets or {}).get(clip) or self.offset or Offset()
         return offset.frames or 0, offset.down or 0, offset.right or 0

@@ -44,19 +44,22 @@ HUB_NAME = re.compile(
 
 
 def is_path(weights: str) -> bool:
-    """Whether `weights` is a path and not the name of published weights: it contains a `/`, or starts with `.` or `~`.
+    """Whether `weights` is a path rather than the name of published weights.
 
-    Paths are relative to the workspace.
+    A path contains a `/`, or starts with `.` or `~`. It is relative to the workspace.
     """
     return "/" in weights or weights.startswith((".", "~"))
 
 
 class Strict(BaseModel):
-    """A mapping that rejects unknown keys."""
+    """The base class of all schemas: immutable, and rejects unknown keys."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 
 
 def optional() -> Any:
-    """The default of a key that is null unless it is set, and is then left out of model cards too: their bytes do not change with a new key."""
+    """Return a pydantic field that defaults to None and is not serialised while it is None.
+
+    Adding such a key to a schema therefore does not change the bytes of model cards.
+    """
     return Field(default=None, exclude_if=lambda value: value is None)

@@ -1,4 +1,7 @@
-"""Corpora. `source` is a folder, absolute or relative to the workspace, or `s3://bucket/prefix`."""
+"""The schemas of corpora in params.yaml.
+
+`source` is a folder, absolute or relative to the workspace, or `s3://bucket/prefix`.
+"""
 
 from __future__ import annotations
 
@@ -9,28 +12,35 @@ from pydantic import Field, PositiveFloat, PositiveInt
 from pipelines.params.base import Seed, Split, Strict, optional
 
 RENDERED = "rendered"
-"""The name of the degradation, and of the prior, of LR clips that come with a corpus instead of being made by a recipe."""
+"""The degradation name, and the prior name, of LR clips that are rendered with a corpus instead of
+being made by a recipe."""
 
 GIVEN = "given"
-"""The name of the degradation of the LR clips of `Pairs` and `Unpaired`."""
+"""The degradation name of the LR clips that the user supplies with `Pairs` and `Unpaired`."""
 
 PROMPTED = ("star",)  # for programs written against 0.3; networks now subclass `Prompted`
 
 
 class Rendered(Strict):
-    """LR frames and G-buffers rendered at LR resolution, not derived from HR. `scale` is HR size / LR size."""
+    """Settings for LR frames and G-buffers that are rendered directly, not derived from HR.
+
+    `scale` is the HR size divided by the LR size.
+    """
 
     scale: Annotated[float, Field(ge=1)]
 
 
 class Described(Strict):
-    """Any corpus. `prompt` says in words what its clips show, for the networks that are guided by text."""
+    """The base class of corpora. `prompt` describes the clips, for text-guided networks."""
 
     prompt: str | None = None
 
 
 class Embedded(Described):
-    """A corpus that is generated from a seed (`pipelines/clips/parallax`). `clips` is the number of clips per split."""
+    """A synthetic corpus that is generated from a seed (`pipelines/clips/parallax`).
+
+    `clips` is the number of clips per split.
+    """
 
     source: str
     seed: Seed
@@ -41,17 +51,18 @@ class Embedded(Described):
 
 
 class Parallax(Embedded):
-    """Rendered 3D scenes with exact flow. With `rendered`, LR frames are rendered, too."""
+    """A synthetic corpus of 3D scenes with exact flow; `rendered` adds rendered LR frames."""
 
     kind: Literal["parallax"]
     rendered: Rendered | None = None
 
 
 class Collage(Embedded):
-    """Moving layers of photographs and textures, which are quick to generate in the numbers that a training needs.
+    """A synthetic corpus of moving layers of photographs and textures.
 
-    `soft` is the share of the clips that are blurred as a whole, as by a cheap lens. `restless` is the share that move fast and not
-    rigidly, as people and hand-held cameras do. Both are 0 by default.
+    It is quick to generate in the quantity that training needs. `soft` is the fraction of clips
+    that are blurred as a whole, as by a cheap lens. `restless` is the fraction with fast, non-rigid
+    motion, like that of people and hand-held cameras. Both are 0 by default.
     """
 
     kind: Literal["collage"]
@@ -60,12 +71,16 @@ class Collage(Embedded):
 
 
 class Footage(Described):
-    """Your own clips: a folder of video files (`videos`), of folders of PNG frames (`frames`), or of such folders with a G-buffer next
-    to every frame, as EXR or NPZ (`gbuffers`).
+    """A corpus of your own clips.
 
-    `splits` maps names of clips to splits; all others are in `split`. `fps` is the frame rate of PNG frames, 25 by default; videos have their
-    own. `normals` is the coordinate system of the normals in G-buffers: `world`, the default, as Blender writes them, or `camera` (x right,
-    y down, z forward). Only normals in camera coordinates can follow a flipped crop. `exclude` names clips to leave out.
+    `source` is a folder of video files (`videos`), of folders of PNG frames (`frames`), or of such
+    folders with a G-buffer next to every frame, as EXR or NPZ (`gbuffers`).
+
+    `splits` maps names of clips to splits; all others are in `split`. `fps` is the frame rate of
+    PNG frames, 25 by default; videos have their own. `normals` is the coordinate system of the
+    normals in G-buffers: `world`, the default, as Blender writes them, or `camera` (x right, y
+    down, z forward). Only normals in camera coordinates can follow a flipped crop. `exclude` names
+    clips to leave out.
     """
 
     kind: Literal["videos", "frames", "gbuffers"]
@@ -78,9 +93,10 @@ class Footage(Described):
 
 
 class Pairs(Described):
-    """HR clips with their LR clips, in the folders `hr` and `lr` of the source: videos or folders of frames with the same names.
+    """A corpus of HR clips with matching LR clips, in the subfolders `hr` and `lr` of `source`.
 
-    The LR clips are the degradation `given`. `split` is `test` unless it is stated; `splits` and `fps` are as for `Footage`.
+    Both hold videos or folders of frames with the same names. The LR clips are the degradation
+    `given`. `split` is `test` by default; `splits` and `fps` are as for `Footage`.
     """
 
     kind: Literal["pairs"]
@@ -93,8 +109,10 @@ class Pairs(Described):
 
 
 class Unpaired(Described):
-    """Footage without ground truth: videos or folders of frames, to be restored at `scale` under the degradation `given`. All its clips
-    are test clips."""
+    """A corpus of LR footage without ground truth: videos or folders of frames.
+
+    It is restored at `scale`, under the degradation `given`. All its clips are test clips.
+    """
 
     kind: Literal["unpaired"]
     source: str
@@ -103,8 +121,11 @@ class Unpaired(Described):
 
 
 class Reds(Described):
-    """REDS. `partition` selects the test clips: `reds4`, four clips of the original training set, which leaves 266 clips for training; or
-    `official`, the publisher's validation set, which leaves 240."""
+    """The REDS data set.
+
+    `partition` selects the test clips: `reds4`, four clips of the original training set, which
+    leaves 266 clips for training; or `official`, the publisher's validation set, which leaves 240.
+    """
 
     kind: Literal["reds"]
     source: str
@@ -112,7 +133,10 @@ class Reds(Described):
 
 
 class Vimeo90k(Described):
-    """The septuplets of Vimeo-90K, with the publisher's splits. `exclude` names training septuplets to leave out."""
+    """The Vimeo-90K septuplets, with the publisher's splits.
+
+    `exclude` names training septuplets to leave out.
+    """
 
     kind: Literal["vimeo90k"]
     source: str

@@ -50,17 +50,17 @@ Drawn = float | Range
 
 
 def low(value: Drawn) -> float:
-    """The smallest possible value."""
+    """Return the lower bound of a range, or a fixed number itself."""
     return value.low if isinstance(value, Range) else value
 
 
 def high(value: Drawn) -> float:
-    """The largest possible value."""
+    """Return the upper bound of a range, or a fixed number itself."""
     return value.high if isinstance(value, Range) else value
 
 
 def middle(value: Drawn) -> float:
-    """The mean of the smallest and the largest possible value."""
+    """Return the midpoint of a range, or a fixed number itself."""
     return (low(value) + high(value)) / 2
 
 
@@ -116,7 +116,7 @@ class Step(Strict):
     op: str
 
     def scale_range(self) -> Range | None:
-        """The range from which a training draws this step's scale; None if the scale is fixed."""
+        """The range from which training samples this step's scale; None if the scale is fixed."""
         return None
 
     @classmethod
@@ -151,7 +151,7 @@ Recipe = Annotated[list[Step], Field(min_length=1)]
 
 
 def scale_range(recipe: list[Step]) -> Range | None:
-    """The range from which a training draws the scale of a recipe; None if the scale is fixed."""
+    """The range from which training samples a recipe's scale; None if the scale is fixed."""
     return next(filter(None, (step.scale_range() for step in recipe)), None)
 
 
@@ -213,11 +213,14 @@ def _any_step() -> TypeAdapter[Step]:
     return TypeAdapter(union)
 
 
-_RELEASED = "anisotropic bicubic blur fit gaussian gaussian_noise jpeg mpeg4 poisson_noise resize sharpen temporal x264"
+_RELEASED = (
+    "anisotropic bicubic blur fit gaussian gaussian_noise jpeg mpeg4 poisson_noise resize sharpen "
+    "temporal x264"
+)
 
 
 def __getattr__(name: str) -> Any:
-    """The steps that were defined in this module up to release 0.3, such as `Blur`."""
+    """Import on demand the step classes that this module had up to release 0.3, such as `Blur`."""
     for op in _RELEASED.split():
         if name == op.title().replace("_", ""):
             return getattr(importlib.import_module(f"{STEPS}.{op}", __package__), name)

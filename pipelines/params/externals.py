@@ -10,19 +10,21 @@ from pipelines.params.alignment import Aligned
 from pipelines.params.base import Name
 
 EXTERNAL = "external"
-"""The method, and in results the network, of all external methods."""
+"""The value of `method` for all external methods. Results also give it as their network."""
 
 
 class External(Aligned):
-    """The `results` that a tool made, or the `command` that makes those of one clip (docs/external.md).
+    """Another tool as a method: its existing `results`, or a `command` that restores one clip.
 
-    `results` is a folder with a video or a folder of frames for every test clip; `{corpus}` and `{degradation}` in it stand for those of
-    the pair. `corpus` and `degradation` restrict the method to the pairs that have them.
+    `results` is a folder with a video or a folder of frames for every test clip; `{corpus}` and
+    `{degradation}` in the path stand for those of the tested pair. `corpus` and `degradation`
+    restrict the method to matching pairs.
 
-    `command` is a program with its arguments, which no shell reads. It runs in `folder`, by default the workspace, gets the LR clip as
-    `frames` or, with `input: video`, as a lossless video, and is stopped after `timeout` seconds, by default an hour.
+    `command` is a program with its arguments, run without a shell. It runs in `folder`, by default
+    the workspace, gets the LR clip as `frames` or, with `input: video`, as a lossless video, and is
+    stopped after `timeout` seconds, by default an hour.
 
-    `Aligned` has the keys that say how the results match the ground truth.
+    The keys of `Aligned` say how the results align with the ground truth. See docs/external.md.
     """
 
     method: Literal["external"] | None = None
@@ -50,9 +52,9 @@ class External(Aligned):
 
     @property
     def words(self) -> list[str]:
-        """The command as text; empty for `results`."""
+        """The command's arguments as strings; empty if the method has `results` instead."""
         return [str(word) for word in self.command or []]
 
     def applies_to(self, corpus: str, degradation: str) -> bool:
-        """Whether it is tested on a pair."""
+        """Whether this method is tested on a corpus under a degradation."""
         return self.corpus in (None, corpus) and self.degradation in (None, degradation)

@@ -16,30 +16,32 @@ MAX_SHOWN = 20
 
 
 def most_important(error: ValidationError) -> ErrorDetails:
-    """The fault to report first.
+    """Return the pydantic validation error that should be reported first.
 
-    An unknown key comes first, since a misspelt key is also reported as a missing one. A violated rule comes next, before
-    the other types that a union would have accepted.
+    An unknown key comes first, since a misspelt key is also reported as a missing one. A violated
+    rule comes next, before the other types that a union would have accepted.
     """
     return min(error.errors(), key=_rank)
 
 
 def of_entries(error: ValidationError) -> list[ErrorDetails]:
-    """The most important fault of each of the first `MAX_SHOWN` entries. A value that aliases repeat counts once."""
-    found: dict[object, ErrorDetails] = {}
-    faults, seen = sorted(error.errors(), key=_rank), set()
+    """Return the most important validation error of each invalid entry, at most `MAX_SHOWN`.
+
+    An invalid value that YAML aliases repeat is reported once.
+    """
+    by_entry: dict[object, ErrorDetails] = {}
+    faults = sorted(error.errors(), key=_rank)
+    seen = set()
     misspelt = {fault["loc"][:-1] for fault in faults if fault["type"] == "extra_forbidden"}
     for fault in faults:
-        place, same = (
-            fault["loc"],
-            (fault["type"], fault["loc"][0], fault["loc"][-1], id(fault["input"])),
-        )
-        entry = place[:3] if place[:2] == ("tests", "corpora") else place[:2]
-        aliased = place[0] in ("methods", "recipes") and same in seen
-        seen.add(same)
-        if not (fault["type"] == "missing" and place[:-1] in misspelt):
-            found.setdefault(entry, next(iter(found.values())) if aliased else fault)
-    return list({id(fault): fault for fault in found.values()}.values())[:MAX_SHOWN]
+        location = fault["loc"]
+        identity = (fault["type"], fault["loc"][0], fault["loc"][-1], id(fault["input"]))
+        entry = location[:3] if location[:2] == ("tests", "corpora") else location[:2]
+        aliased = location[0] in ("methods", "recipes") and identity in seen
+        seen.add(identity)
+        if not (fault["type"] == "missing" and location[:-1] in misspelt):
+            by_entry.setdefault(entry, next(iter(by_entry.values())) if aliased else fault)
+    return list({id(fault): fault for fault in by_entry.values()}.values())[:MAX_SHOWN]
 
 
 def _rank(fault: ErrorDetails) -> int:
@@ -48,7 +50,7 @@ def _rank(fault: ErrorDetails) -> int:
 
 
 def sentence(fault: ErrorDetails, schema: Schema) -> str:
-    """The message for a fault.
+    """Turn one pydantic validation error into a sentence that names the key in params.yaml.
 
     Args:
         fault: from `of_entries` or `most_important`.
@@ -75,7 +77,10 @@ def sentence(fault: ErrorDetails, schema: Schema) -> str:
         known = [tag.strip().strip("'") for tag in str(fault["ctx"]["expected_tags"]).split(",")]
         return f"{where}: {unknown(tag, fault['ctx']['tag'], known)}"
     if fault["type"] == "union_tag_not_found":
-        return f"the key '{where}.{str(fault['ctx']['discriminator']).strip(chr(39))}' is missing: add it."
+        return (
+            f"the key '{where}.{str(fault['ctx']['discriminator']).strip(chr(39))}' is missing: "
+            "add it."
+        )
     if fault["type"] == "missing":
         return f"the key {where!r} is missing: add it."
     message = fault["msg"].removeprefix("Value error, ")
@@ -83,9 +88,10 @@ def sentence(fault: ErrorDetails, schema: Schema) -> str:
 
 
 def _follow(schema: Schema, location: tuple[int | str, ...]) -> tuple[list[str], list[Schema]]:
-    """Resolve a location of pydantic to the keys in the file, and to the schemas at that place.
+    """Resolve a pydantic error location to the keys in the file and the schemas at that place.
 
-    For unions, pydantic adds the name of the member to the location; such parts are not keys of the file.
+    For unions, pydantic adds the name of the member to the location; such parts are not keys of the
+    file.
     """
     keys, nodes = [], [schema]
     for part in location:
@@ -107,7 +113,7 @@ def _options(schema: Schema, node: Schema) -> list[Schema]:
         return _options(schema, schema["$defs"][node["$ref"].rsplit("/", 1)[1]])
     options = node.get("oneOf") or node.get("anyOf")
     return (
-        [found for option in options for found in _options(schema, option)] if options else [node]
+        [member for option in options for member in _options(schema, option)] if options else [node]
     )
 
 

@@ -12,7 +12,10 @@ Precision = Literal["float32", "tf32", "bfloat16", "float16"]
 
 
 class Optimiser(Strict):
-    """Adam; AdamW, with decoupled weight decay; or Muon (`pipelines/training/optimisation/muon.py`)."""
+    """The optimiser: Adam, AdamW (with decoupled weight decay) or Muon.
+
+    `decay` is the weight decay. For Muon, see `pipelines/training/optimisation/muon.py`.
+    """
 
     kind: Literal["adam", "adamw", "muon"]
     betas: tuple[Annotated[float, Field(ge=0, lt=1)], Annotated[float, Field(ge=0, lt=1)]]
@@ -20,19 +23,23 @@ class Optimiser(Strict):
 
 
 class Period(Strict):
-    """One half period of a cosine schedule: it lasts `iterations` and starts at `weight` times the learning rate."""
+    """One segment of a cosine learning-rate schedule with restarts.
+
+    It lasts `iterations` and starts at `weight` times the learning rate.
+    """
 
     iterations: Annotated[int, Field(gt=0)]
     weight: Annotated[float, Field(gt=0, le=1)]
 
 
 class Learning(Strict):
-    """The optimisation of one network.
+    """The optimiser and learning-rate schedule of one network.
 
-    The learning rate falls from `rate` to `final_rate` along a cosine. With `periods` it restarts at each, and their iterations must sum to
-    those of the training. `clip_gradients` is the maximum norm of the gradient, null for no clipping. `ema` is the decay of the exponential
-    moving average of the weights, which is validated and saved; null for none. During the first `warmup` iterations, the rate is multiplied by
-    a factor that rises linearly to 1.
+    The learning rate falls from `rate` to `final_rate` along a cosine. With `periods` it restarts
+    at each, and their iterations must sum to those of the training. `clip_gradients` is the maximum
+    norm of the gradient, null for no clipping. `ema` is the decay of the exponential moving average
+    of the weights, which is validated and saved; null for none. During the first `warmup`
+    iterations, the learning rate is multiplied by a factor that rises linearly to 1.
     """
 
     optimiser: Optimiser
@@ -44,21 +51,23 @@ class Learning(Strict):
     ema: Annotated[float, Field(gt=0, lt=1)] | None
 
     def check_periods(self, iterations: int) -> None:
-        """Check that the periods cover the training.
+        """Check that the periods of the schedule, if any, add up to `iterations`.
 
         Raises:
-            ValueError: they have more or fewer iterations.
+            ValueError: they add up to more or fewer iterations.
         """
         if self.periods and sum(period.iterations for period in self.periods) != iterations:
             raise ValueError(
-                f"the periods sum to {sum(period.iterations for period in self.periods)} iterations, but the training has {iterations}"
+                f"the periods sum to {sum(period.iterations for period in self.periods)} "
+                f"iterations, but the training has {iterations}"
             )
 
 
 class Discriminator(Learning):
     """The discriminator of adversarial training.
 
-    Its `network` takes frames (N, 3, H, W) in [0, 1] and returns one logit per frame, patch or pixel.
+    Its `network` takes frames (N, 3, H, W) in [0, 1] and returns one logit per frame, patch or
+    pixel.
     """
 
     network: Name
@@ -72,14 +81,17 @@ class Weighted(Strict):
 
 
 class OutputLoss(Weighted):
-    """A loss between HR and the restored frames, or another output of the network by its name `of`. For smaller outputs, HR is
-    downsampled by area averaging."""
+    """A loss between the ground truth and the restored frames.
+
+    `of` names another output of the network to use instead. For smaller outputs, the ground truth
+    is downscaled by area averaging.
+    """
 
     of: str | None = None
 
 
 class Charbonnier(OutputLoss):
-    """Charbonnier loss, a smooth absolute difference. `reduction` is the mean or the sum over a batch."""
+    """Charbonnier loss, a smooth absolute difference, as the mean or the sum over a batch."""
 
     kind: Literal["charbonnier"]
     reduction: Literal["mean", "sum"]
@@ -98,7 +110,10 @@ class Mse(OutputLoss):
 
 
 class Psnr(OutputLoss):
-    """Minus the PSNR of each clip in dB, so that easy and hard clips count alike, as they do in a table of results."""
+    """The negative PSNR of each clip in dB.
+
+    Easy and hard clips then count equally, as they do in a table of results.
+    """
 
     kind: Literal["psnr"]
 
@@ -117,14 +132,20 @@ class Fft(OutputLoss):
 
 
 class FrameDifference(OutputLoss):
-    """Mean absolute difference between the temporal differences of neighbouring frames; with `squared`, the mean squared one."""
+    """Mean absolute error of the differences between neighbouring frames.
+
+    With `squared`, it is the mean squared error.
+    """
 
     kind: Literal["frame_difference"]
     squared: bool = False
 
 
 class Perceptual(OutputLoss):
-    """Mean absolute difference of VGG features before their ReLU. `layers` maps layers such as `conv3_4` to their weights."""
+    """Mean absolute difference of VGG features before their ReLU.
+
+    `layers` maps layers such as `conv3_4` to their weights in the loss.
+    """
 
     kind: Literal["perceptual"]
     weights: Literal["vgg16", "vgg19"]
@@ -140,7 +161,7 @@ class Adversarial(Weighted):
 
 
 class NetworkLoss(Weighted):
-    """A loss that the network computes itself, by its name `of`."""
+    """A loss that the network computes itself; `of` is its name."""
 
     kind: Literal["own"]
     of: str

@@ -10,16 +10,19 @@ from pydantic import AfterValidator, Field, PositiveFloat, PositiveInt
 from pipelines.params.base import Name, Strict
 
 Masks = Annotated[int, Field(ge=1, le=64)]
-"""Maximum number of masks per frame. Networks have 64 channels for them, see `MASK_CHANNELS` in `models.common.priors`."""
+"""Maximum number of masks per frame. Networks have 64 channels for them, see `MASK_CHANNELS` in
+`models.common.priors`."""
 
 
 class Sam(Strict):
     """Masks by Segment Anything (SAM) or SAM 2, through transformers.
 
-    The network is prompted with a grid of points. Of the masks that pass the thresholds, the `max_masks` largest are kept. `weights` is the
-    name of published weights, or a local folder in the format of transformers. `masks_per_point` is 3, parts of different size as in the
-    authors' generator, or 1, the mask for an unambiguous prompt. `batch` is the number of points per pass of the mask decoder.
-    `side` is the side of the square that frames are resized to, by default the published 1024; SAM 2 also works on smaller ones, faster.
+    The network is prompted with a grid of points. Of the masks that pass the thresholds, the
+    `max_masks` largest are kept. `weights` is the name of published weights, or a local folder in
+    the format of transformers. `masks_per_point` is 3, parts of different size as in the authors'
+    generator, or 1, the mask for an unambiguous prompt. `batch` is the number of points per pass of
+    the mask decoder. `side` is the side of the square that frames are resized to, by default the
+    published 1024; SAM 2 also works on smaller ones, faster.
     """
 
     backend: Literal["sam", "sam2"]
@@ -45,14 +48,16 @@ class Felzenszwalb(Strict):
 
 
 Enlarge = Annotated[int, Field(ge=1, le=8)]
-"""The factor by which frames are upsampled before flow is computed. The flow is scaled back to the size of the frames."""
+"""The factor by which frames are upsampled before flow is computed. The flow is scaled back to the
+size of the frames."""
 
 
 class Raft(Strict):
     """Optical flow by RAFT, through torchvision.
 
-    RAFT computes features at 1/8 resolution, which is too coarse for small frames: upsample them by `enlarge`. `updates` is the number of
-    iterations, `batch` the number of frame pairs per pass of the network.
+    RAFT computes features at 1/8 resolution, which is too coarse for small frames: upsample them by
+    `enlarge`. `updates` is the number of iterations, `batch` the number of frame pairs per pass of
+    the network.
     """
 
     backend: Literal["raft"]
@@ -77,7 +82,10 @@ def _check_frames(frames: str) -> str:
 
 
 class FramesPrior(Strict):
-    """The name of a model in `priors`, and the frames that it computes the prior of: `lr/<corpus>/<degradation>` or `hr/<corpus>`."""
+    """A prior to compute: the name of a model in `priors`, and the frames to run it on.
+
+    `frames` is `lr/<corpus>/<degradation>` or `hr/<corpus>`.
+    """
 
     prior: Name
     frames: Annotated[str, AfterValidator(_check_frames)]

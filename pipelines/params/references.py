@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from pipelines.params import Params
 
 SCRATCH = "scratch"
-"""The start of experiments that begin with random weights."""
+"""The `start` of experiments that begin with random weights."""
 
 IN_STEP = "in_step"
 """The degradation of experiments that degrade HR crops in every training step."""
@@ -25,12 +25,13 @@ NO_PRIOR = "none"
 
 
 def check(params: Params) -> None:
-    """Check all names.
+    """Check that every name that params.yaml refers to is defined and fits its use.
 
     Raises:
-        VSRError: a name is not defined, belongs to two networks, or does not fit where it is used; has a line for each entry.
+        VSRError: a name is not defined, belongs to two networks, or does not fit where it is used.
+            The message has one line per invalid entry.
     """
-    found: list[str] = []
+    errors: list[str] = []
     for part in (
         _check_recipes,
         _check_priors,
@@ -42,40 +43,44 @@ def check(params: Params) -> None:
         _check_tests,
         _check_externals,
     ):
-        with _collected(found):
-            part(params, found)
-    if found:
-        raise VSRError("\nerror: ".join(dict.fromkeys(found)))
+        with _collected(errors):
+            part(params, errors)
+    if errors:
+        raise VSRError("\nerror: ".join(dict.fromkeys(errors)))
 
 
 @contextmanager
-def _collected(found: list[str]) -> Iterator[None]:
-    """Add the error of a block to `found`, and go on after it."""
+def _collected(errors: list[str]) -> Iterator[None]:
+    """Catch a `VSRError` in the block and append its message to `errors`."""
     try:
         yield
     except VSRError as error:
-        found.append(str(error))
+        errors.append(str(error))
     except KeyError:
-        if not found:  # else it follows from an unknown name that is already there
+        # After an earlier error, a KeyError only follows from an unknown name that was reported.
+        if not errors:
             raise
 
 
-def _check_recipes(params: Params, found: list[str]) -> None:
+def _check_recipes(params: Params, errors: list[str]) -> None:
     for name in sorted(params.recipes.keys() & {RENDERED, GIVEN}):
         raise VSRError(
-            f"params.yaml: recipes.{name}: {name!r} is reserved for LR clips that come with a corpus: rename the recipe."
+            f"params.yaml: recipes.{name}: {name!r} is reserved for LR clips that come with a "
+            "corpus: rename the recipe."
         )
     for name in sorted({*params.degradations} & {RENDERED, GIVEN}):
         raise VSRError(
-            f"params.yaml: degradations: no recipe makes {name!r}: list it only under tests.degradations."
+            f"params.yaml: degradations: no recipe makes {name!r}: list it only under "
+            "tests.degradations."
         )
     for degradation in params.degradations:
-        with _collected(found):
+        with _collected(errors):
             _known("recipe", degradation, params.recipes, "degradations")
     for name, recipe in params.recipes.items():
         if scale_range(recipe):
             raise VSRError(
-                f"params.yaml: recipes.{name}: only the `degradation` of a training can have a range of scales: give the bicubic step one."
+                f"params.yaml: recipes.{name}: only the `degradation` of a training can have a "
+                "range of scales: give the bicubic step one."
             )
 
 
@@ -86,12 +91,13 @@ def _known(kind: str, name: str, names: Iterable[str], user: str) -> None:
 
 
 def _known_degradation(params: Params, corpus: str, degradation: str, user: str) -> None:
-    """Check that LR clips of a corpus under a degradation are made, or come with the corpus."""
+    """Check that a corpus has LR clips under a degradation, from a recipe or of its own."""
     source = params.corpora[corpus]
     if degradation == GIVEN:
         if not isinstance(source, Pairs | Unpaired):
             raise VSRError(
-                f"params.yaml: {user}: the corpus {corpus} has no LR clips of its own: use another degradation."
+                f"params.yaml: {user}: the corpus {corpus} has no LR clips of its own: use another "
+                "degradation."
             )
         return None
     if degradation != RENDERED:
@@ -100,12 +106,13 @@ def _known_degradation(params: Params, corpus: str, degradation: str, user: str)
         isinstance(source, Footage) and source.kind == "gbuffers"
     ):
         raise VSRError(
-            f"params.yaml: {user}: the corpus {corpus} has no rendered LR clips: use another degradation."
+            f"params.yaml: {user}: the corpus {corpus} has no rendered LR clips: use another "
+            "degradation."
         )
 
 
 def _network_maps(params: Params) -> dict[str, Mapping[str, object]]:
-    """The maps whose entries make networks, by name."""
+    """Return the sections of params.yaml whose entries are networks, keyed by section name."""
     return {
         "starts": params.starts,
         "joins": params.joins,
@@ -115,7 +122,7 @@ def _network_maps(params: Params) -> dict[str, Mapping[str, object]]:
     }
 
 
-def _check_priors(params: Params, found: list[str]) -> None:
+def _check_priors(params: Params, errors: list[str]) -> None:
     """Check that priors have valid names and frames, and that none is computed twice."""
     for reserved, use in (
         (NO_PRIOR, "methods without a prior"),
@@ -123,7 +130,8 @@ def _check_priors(params: Params, found: list[str]) -> None:
     ):
         if reserved in params.priors:
             raise VSRError(
-                f"params.yaml: priors.{reserved}: {reserved!r} is reserved for {use}: rename the prior."
+                f"params.yaml: priors.{reserved}: {reserved!r} is reserved for {use}: rename the "
+                "prior."
             )
     kinds: dict[str, tuple[Mapping[str, FramesPrior], Any]] = {
         "masks": (params.masks, MaskModel),
@@ -133,7 +141,7 @@ def _check_priors(params: Params, found: list[str]) -> None:
     for kind, (entries, models) in kinds.items():
         fitting = [name for name, model in params.priors.items() if isinstance(model, models)]
         for key, entry in entries.items():
-            with _collected(found):
+            with _collected(errors):
                 user = f"{kind}.{key}"
                 _known(f"prior that computes {kind}", entry.prior, fitting, user)
                 _known("corpus", entry.corpus, params.corpora, user)
@@ -141,19 +149,21 @@ def _check_priors(params: Params, found: list[str]) -> None:
                     _known_degradation(params, entry.corpus, entry.degradation, user)
                 if (entry.prior, entry.frames) in places:
                     raise VSRError(
-                        f"params.yaml: {user} and {places[entry.prior, entry.frames]} are the same: remove one."
+                        f"params.yaml: {user} and {places[entry.prior, entry.frames]} are the "
+                        "same: remove one."
                     )
                 places[entry.prior, entry.frames] = user
 
 
-def _check_networks(params: Params, found: list[str]) -> None:
+def _check_networks(params: Params, errors: list[str]) -> None:
     """Check that no two networks have the same name: all are saved in one folder."""
     places: dict[str, str] = {}
     for place, names in {**_network_maps(params), "externals": params.externals}.items():
         for name in names:
             if name == SCRATCH:
                 raise VSRError(
-                    f"params.yaml: {place}.{name}: {SCRATCH!r} is reserved for training from random weights: rename it."
+                    f"params.yaml: {place}.{name}: {SCRATCH!r} is reserved for training from "
+                    "random weights: rename it."
                 )
             if name in places:
                 raise VSRError(
@@ -162,31 +172,29 @@ def _check_networks(params: Params, found: list[str]) -> None:
             places[name] = place
 
 
-def _check_methods(params: Params, found: list[str]) -> None:
+def _check_methods(params: Params, errors: list[str]) -> None:
     users = {
         f"{place}.{key}": value
         for place in ("experiments", "baselines")
         for key, value in getattr(params, place).items()
     }
-    for user, chosen in users.items():
-        with _collected(found):
-            _known("method", chosen.method, params.methods, user)
-            _known(
-                f"profile of {chosen.method}", chosen.profile, params.methods[chosen.method], user
-            )
-            _known("prior", chosen.prior, {NO_PRIOR, RENDERED, *params.priors}, user)
+    for user, entry in users.items():
+        with _collected(errors):
+            _known("method", entry.method, params.methods, user)
+            _known(f"profile of {entry.method}", entry.profile, params.methods[entry.method], user)
+            _known("prior", entry.prior, {NO_PRIOR, RENDERED, *params.priors}, user)
     for key, start in params.starts.items():
         _known("corpus", start.corpus, params.corpora, f"starts.{key}")
 
 
-def _check_experiments(params: Params, found: list[str]) -> None:
-    """Check that all data exists that experiments are trained on, and that it fits their recipe."""
+def _check_experiments(params: Params, errors: list[str]) -> None:
+    """Check that every experiment's training data exists and fits its profile."""
     computed = {
         (entry.prior, entry.frames) for entry in (*params.masks.values(), *params.flows.values())
     }
     computed |= {(RENDERED, f"lr/{corpus}/{RENDERED}") for corpus in params.corpora}
     for key in params.experiments:
-        with _collected(found):
+        with _collected(errors):
             _check_experiment(params, key, computed)
 
 
@@ -195,7 +203,8 @@ def _check_experiment(params: Params, key: str, computed: Container[tuple[str, s
     _known("corpus", experiment.corpus, params.corpora, user)
     if isinstance(params.corpora[experiment.corpus], Unpaired):
         raise VSRError(
-            f"params.yaml: {user}: the corpus {experiment.corpus} has no ground truth: train on another one."
+            f"params.yaml: {user}: the corpus {experiment.corpus} has no ground truth: train on "
+            "another one."
         )
     if experiment.degradation != IN_STEP:
         _known_degradation(params, experiment.corpus, experiment.degradation, user)
@@ -204,33 +213,35 @@ def _check_experiment(params: Params, key: str, computed: Container[tuple[str, s
     training = profile.training
     if training is None and experiment.start == SCRATCH:
         raise VSRError(
-            f"params.yaml: {user}: methods.{experiment.method}.{experiment.profile} has no `training`: add it, or set `start` to a "
-            "trained network to use as it is."
+            f"params.yaml: {user}: methods.{experiment.method}.{experiment.profile} has no "
+            "`training`: add it, or set `start` to a trained network to use as it is."
         )
     if profile.adaptation is not None and experiment.degradation != IN_STEP:
         raise VSRError(
-            f"params.yaml: {user}: its profile adapts the network to every clip, which needs the code of degradations: set its "
-            f"degradation to {IN_STEP}."
+            f"params.yaml: {user}: its profile adapts the network to every clip, which needs the "
+            f"code of degradations: set its degradation to {IN_STEP}."
         )
     in_step = experiment.degradation == IN_STEP
     if training is not None and (training.degradation is not None) != in_step:
         raise VSRError(
-            f"params.yaml: {user}: {recipe} has no `degradation`: add one, e.g. [{{op: bicubic, scale: {{low: 1, high: 4}}}}]."
+            f"params.yaml: {user}: {recipe} has no `degradation`: add one, e.g. "
+            f"[{{op: bicubic, scale: {{low: 1, high: 4}}}}]."
             if in_step
-            else f"params.yaml: {user}: {recipe} has a `degradation`: set the one of {key} to {IN_STEP}."
+            else f"params.yaml: {user}: {recipe} has a `degradation`: set the one of {key} to "
+            f"{IN_STEP}."
         )
     frames = f"lr/{experiment.corpus}/{experiment.degradation}"
     if experiment.prior != NO_PRIOR and (experiment.prior, frames) not in computed:
         raise VSRError(
-            f"params.yaml: {user} needs the prior {experiment.prior} of {frames}, which nothing computes: "
-            f"add `{{prior: {experiment.prior}, frames: {frames}}}` to masks or flows."
+            f"params.yaml: {user} needs the prior {experiment.prior} of {frames}, which nothing "
+            f"computes: add `{{prior: {experiment.prior}, frames: {frames}}}` to masks or flows."
         )
 
 
-def _check_latents(params: Params, found: list[str]) -> None:
-    """Check that latents are of the pair that the experiments before and after them are trained on."""
+def _check_latents(params: Params, errors: list[str]) -> None:
+    """Check that latents share the corpus and degradation of the experiments around them."""
     for key, latents in params.latents.items():
-        with _collected(found):
+        with _collected(errors):
             _known("experiment", latents.start, params.experiments, f"latents.{key}")
             for name, experiment in params.experiments.items():
                 pair = experiment.corpus, experiment.degradation
@@ -239,17 +250,19 @@ def _check_latents(params: Params, found: list[str]) -> None:
                     latents.degradation,
                 ):
                     raise VSRError(
-                        f"params.yaml: latents.{key} are of {latents.corpus}/{latents.degradation}, but experiments.{name} is trained on "
-                        f"{'/'.join(pair)}: give both the same corpus and degradation."
+                        f"params.yaml: latents.{key} are of "
+                        f"{latents.corpus}/{latents.degradation}, but experiments.{name} is "
+                        f"trained on {'/'.join(pair)}: give both the same corpus and degradation."
                     )
             if latents.degradation == IN_STEP:
                 raise VSRError(
-                    f"params.yaml: latents.{key} need stored LR clips: choose another degradation than {IN_STEP}."
+                    f"params.yaml: latents.{key} need stored LR clips: choose another degradation "
+                    f"than {IN_STEP}."
                 )
 
 
-def _check_starts(params: Params, found: list[str]) -> None:
-    """Check that every start is a network, and that starts form no cycle."""
+def _check_starts(params: Params, errors: list[str]) -> None:
+    """Check that every initial checkpoint names a network, and that they form no cycle."""
     networks = {name for names in _network_maps(params).values() for name in names}
     needs: dict[str, tuple[str, ...]] = {
         key: (latents.start,) for key, latents in params.latents.items()
@@ -268,7 +281,8 @@ def _check_starts(params: Params, found: list[str]) -> None:
         if name in path:
             cycle = " from ".join([*path[path.index(name) :], name])
             raise VSRError(
-                f"params.yaml: the starts form a cycle, {cycle}: give one of them another start, e.g. {SCRATCH}."
+                f"params.yaml: the starts form a cycle, {cycle}: give one of them another start, "
+                f"e.g. {SCRATCH}."
             )
         if name not in done:
             for start in needs.get(name, ()):
@@ -279,14 +293,14 @@ def _check_starts(params: Params, found: list[str]) -> None:
         follow(name, ())
 
 
-def _check_tests(params: Params, found: list[str]) -> None:
+def _check_tests(params: Params, errors: list[str]) -> None:
     for corpus in params.tests.corpora:
         _known("corpus", corpus, params.corpora, "tests.corpora")
     for degradation in params.tests.degradations:
         if degradation not in (RENDERED, GIVEN):
             _known("degradation", degradation, params.degradations, "tests.degradations")
     for key, suite in params.suites.items():
-        with _collected(found):
+        with _collected(errors):
             for method in suite.methods:
                 _known("experiment or baseline", method, params.tested, f"suites.{key}")
             for corpus in suite.corpora:
@@ -297,18 +311,19 @@ def _check_tests(params: Params, found: list[str]) -> None:
                 )
 
 
-def _check_externals(params: Params, found: list[str]) -> None:
-    """Check that it is clear which pair the results of another tool belong to."""
+def _check_externals(params: Params, errors: list[str]) -> None:
+    """Check that each external method's results belong to a definite corpus and degradation."""
     for key, external in params.externals.items():
-        with _collected(found):
+        with _collected(errors):
             for word, tested in (
                 ("corpus", params.tests.corpora),
                 ("degradation", params.tests.degradations),
             ):
-                if chosen := getattr(external, word):
-                    _known(f"tested {word}", chosen, tested, f"externals.{key}")
+                if restriction := getattr(external, word):
+                    _known(f"tested {word}", restriction, tested, f"externals.{key}")
                 elif external.results and f"{{{word}}}" not in external.results and len(tested) > 1:
                     raise VSRError(
-                        f"params.yaml: externals.{key} does not say which {word} its results belong to: add `{word}` with one of "
-                        f"{', '.join(tested)}, or write {{{word}}} in its path."
+                        f"params.yaml: externals.{key} does not say which {word} its results "
+                        f"belong to: add `{word}` with one of {', '.join(tested)}, or write "
+                        f"{{{word}}} in its path."
                     )

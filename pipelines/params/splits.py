@@ -1,4 +1,4 @@
-"""The splits that a corpus has, as far as params.yaml tells."""
+"""The splits of a corpus, as far as params.yaml determines them."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pipelines.params.corpora import Corpus, Embedded, Footage, Pairs, Reds, Vim
 
 
 def splits(corpus: Corpus) -> set[Split]:
-    """The splits that can have clips."""
+    """Return the splits (train, validation, test) in which a corpus can have clips."""
     match corpus:
         case Embedded():
             return set(corpus.clips)

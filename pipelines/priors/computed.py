@@ -16,12 +16,12 @@ Model = params.MaskModel | params.FlowModel
 
 
 def kind_of(model: Model) -> str:
-    """The kind of the prior that a model computes."""
+    """Return the kind of prior that a model computes: `masks` or `flow`."""
     return "masks" if isinstance(model, params.MaskModel) else "flow"
 
 
 def worker(model: Model, device: str) -> masks.Masks | flows.Flows:
-    """The worker that computes a prior, on a device such as `cpu` or `cuda`.
+    """Create the worker that computes a model's prior, on a device such as `cpu` or `cuda`.
 
     Raises:
         VSRError: the weights of the model cannot be used.
@@ -39,16 +39,17 @@ def with_priors(
     frames: Iterable[np.ndarray],
     size: tuple[int, int],
 ) -> tuple[Iterator[np.ndarray], Mapping[str, Iterator[np.ndarray]]]:
-    """Compute the priors of footage while it is read. A network gets the same values as from a store.
+    """Compute priors on the fly while frames are read, with the values that a store would give.
 
     Args:
-        worker: see `worker`.
+        worker: the result of `worker`.
         names: the kinds of priors.
         frames: (H, W, 3) uint8 RGB, read once.
         size: (H, W).
 
     Returns:
-        The frames, and for every kind the planes of each frame, see `kinds.planes`.
+        The frames again, and for each kind an iterator over its per-frame network inputs (see
+        `kinds.planes`).
     """
     frames, input_frames = itertools.tee(frames)
     computed = itertools.tee(map(_as_stored, worker.stream(input_frames, size)), len(names))
@@ -59,7 +60,7 @@ def with_priors(
 
 
 def _as_stored(frame: Frame) -> Frame:
-    """Round the columns as a store does, which keeps flow in fixed steps."""
+    """Quantise a frame's flow columns to the fixed steps in which a store keeps them."""
     steps = flows.SCALES
     return {
         name: np.rint(array / steps[name]).astype(np.float32) * np.float32(steps[name])

@@ -41,13 +41,16 @@ SCALES = {"flow_forward": 1 / 64, "flow_backward": 1 / 64}
 Estimator = Callable[[Tensor], tuple[Tensor, Tensor]]
 """Estimates flow between neighbouring frames in both directions.
 
-Takes P + 1 frames (P + 1, 3, H, W), float32 in 8-bit levels. Returns the flow from each of the first P frames to the next one, and from each
-of the last P frames to the previous one, (P, 2, H, W) float32 in pixels each.
+Takes P + 1 frames (P + 1, 3, H, W), float32 in 8-bit levels. Returns the flow from each of the
+first P frames to the next one, and from each of the last P frames to the previous one, (P, 2, H, W)
+float32 in pixels each.
 """
 
 
 class Flows:
-    """A worker that computes the flow of clips. It loads its weights once and keeps only one batch of frames in memory.
+    """A worker that computes the optical flow and occlusion of clips.
+
+    It loads its weights once and keeps only one batch of frames in memory.
 
     Args:
         model: the flow model.
@@ -67,7 +70,9 @@ class Flows:
         self._store = lru_cache(maxsize=1)(Store)  # opened once for all its clips
 
     def __call__(self, job: tuple[Path | str, str]) -> Iterator[list[Frame] | ClipAttributes]:
-        """Yield the flow of all frames of a clip, then its attributes. `job` is the path of the store and the name of the clip.
+        """Yield the flow of all frames of a clip in batches, then the clip's attributes.
+
+        `job` is the path of the store and the name of the clip.
 
         Raises:
             VSRError: the frames are too small for DIS, or the GPU runs out of memory.
@@ -81,16 +86,22 @@ class Flows:
     @torch.inference_mode()
     @without_tf32()
     def _estimate(self, frames: np.ndarray) -> tuple[Tensor, Tensor]:
-        """Estimate flow on upsampled frames (P + 1, H, W, 3) uint8, and scale it back to their resolution."""
+        """Estimate the forward and backward flow between frames (P + 1, H, W, 3) uint8.
+
+        The frames are upscaled by the model's `enlarge` first, and the flow is scaled back.
+        """
         enlarge = self._model.enlarge
         x = torch.from_numpy(frames).to(self._device).permute(0, 3, 1, 2).float().contiguous()
         forward, backward = self._estimator(imresize(x, enlarge) if enlarge > 1 else x)
         return F.avg_pool2d(forward, enlarge) / enlarge, F.avg_pool2d(backward, enlarge) / enlarge
 
     def stream(self, frames: Iterable[np.ndarray], size: tuple[int, int]) -> Iterator[Frame]:
-        """The columns of every frame of a clip, from frames (H, W, 3) uint8 of one `size`."""
-        none = np.zeros((*size, 2), np.float32), np.ones(size, bool)
-        to_previous = none
+        """Yield each frame's flow and occlusion in both directions, as columns of a store.
+
+        `frames` are (H, W, 3) uint8, all of the size `size`.
+        """
+        no_neighbour = np.zeros((*size, 2), np.float32), np.ones(size, bool)
+        to_previous = no_neighbour
         for run in _overlapping_runs(frames, self._pairs):
             forward, backward = self._estimate(np.stack(run))
             forward_columns = zip(*_arrays(forward, occluded(forward, backward)), strict=True)
@@ -98,14 +109,15 @@ class Flows:
             for to_next, from_next in zip(forward_columns, backward_columns, strict=True):
                 yield _frame(to_next, to_previous)
                 to_previous = from_next
-        yield _frame(none, to_previous)
+        yield _frame(no_neighbour, to_previous)
 
 
 def occluded(flow: Tensor, back: Tensor) -> Tensor:
     """Find pixels that are not visible in the other frame, by forward-backward consistency.
 
-    A pixel p with flow f is occluded if |f + b(p + f)|² > 0.01 (|f|² + |b(p + f)|²) + 0.5, where b is the flow back, or if p + f is
-    outside the frame. Source: Sundaram et al., "Dense Point Trajectories by GPU-Accelerated Large Displacement Optical Flow", ECCV 2010.
+    A pixel p with flow f is occluded if |f + b(p + f)|² > 0.01 (|f|² + |b(p + f)|²) + 0.5, where b
+    is the flow back, or if p + f is outside the frame. Source: Sundaram et al., "Dense Point
+    Trajectories by GPU-Accelerated Large Displacement Optical Flow", ECCV 2010.
 
     Args:
         flow: from these frames to the others, (N, 2, H, W) in pixels.
@@ -115,9 +127,9 @@ def occluded(flow: Tensor, back: Tensor) -> Tensor:
         (N, H, W) bool.
     """
     height, width = flow.shape[-2:]
-    returned = flow_warp(back, flow, padding="border")
-    gap = (flow + returned).square().sum(1)
-    bound = 0.01 * (flow.square().sum(1) + returned.square().sum(1)) + 0.5
+    warped_back = flow_warp(back, flow, padding="border")
+    gap = (flow + warped_back).square().sum(1)
+    bound = 0.01 * (flow.square().sum(1) + warped_back.square().sum(1)) + 0.5
     x = torch.arange(width, device=flow.device) + flow[:, 0]
     y = torch.arange(height, device=flow.device)[:, None] + flow[:, 1]
     outside = (x < -0.5) | (x > width - 0.5) | (y < -0.5) | (y > height - 0.5)
@@ -125,10 +137,11 @@ def occluded(flow: Tensor, back: Tensor) -> Tensor:
 
 
 def summary(store: Store) -> dict[str, float]:
-    """Statistics of the flow in a store, over all pixels and both directions.
+    """Compute statistics of the flow in a store, over all pixels and both directions.
 
-    They are the mean length in pixels (`magnitude`), its 95th percentile, rounded up to the step of the store (`magnitude_p95`), the
-    maximum (`magnitude_max`), and the share of occluded pixels (`occluded`). A histogram of lengths keeps the memory constant.
+    They are the mean length in pixels (`magnitude`), its 95th percentile, rounded up to the step of
+    the store (`magnitude_p95`), the maximum (`magnitude_max`), and the share of occluded pixels
+    (`occluded`). A histogram of lengths keeps the memory constant.
     """
     step = SCALES["flow_forward"]
     counts = np.zeros(1 + int(np.hypot(32767, 32767)), np.int64)
@@ -160,14 +173,14 @@ def summary(store: Store) -> dict[str, float]:
 def endpoint_error(
     store: Store, truth: Store, scale: float | tuple[float, float], *, visible: bool = False
 ) -> float:
-    """The mean endpoint error of flow in pixels, against exact flow.
+    """Return the mean endpoint error, in pixels, of estimated flow against ground-truth flow.
 
     Args:
         store: the flow of HR or LR frames.
-        truth: exact flow at HR resolution, with the same names of clips and columns. The exact LR flow is its mean over blocks of
-            `scale` x `scale` pixels, divided by `scale`.
+        truth: exact flow at HR resolution, with the same names of clips and columns. The exact LR
+            flow is its mean over blocks of `scale` x `scale` pixels, divided by `scale`.
         scale: HR size / size of the frames, 1 for HR; one number, or one each for height and width.
-        visible: ignore pixels that are partly occluded in the truth.
+        visible: ignore pixels that are partly occluded in the ground truth.
 
     Raises:
         VSRError: the two cannot be compared, see `why_incomparable`.
@@ -175,17 +188,17 @@ def endpoint_error(
     reason = why_incomparable(store, truth, scale)
     if reason is not None:
         raise VSRError(reason)
-    down, right = (int(number) for number in _per_axis(scale))
+    scale_y, scale_x = (int(number) for number in _per_axis(scale))
     total, count = 0.0, 0
     for clip in _common(store, truth):
         for index in range(clip.frames):
             for direction in directions(index, clip.frames):
                 flow = store.frame(clip.name, index, f"flow_{direction}")
-                shape = flow.shape[0], down, flow.shape[1], right
+                shape = flow.shape[0], scale_y, flow.shape[1], scale_x
                 exact = _blocks(truth.frame(clip.name, index, f"flow_{direction}"), shape).mean(
                     (1, 3)
                 )
-                distance = np.linalg.norm(flow - exact / (right, down), axis=-1)
+                distance = np.linalg.norm(flow - exact / (scale_x, scale_y), axis=-1)
                 if visible:
                     occlusion = truth.frame(clip.name, index, f"occlusion_{direction}")
                     distance = distance[~_blocks(occlusion, shape).any((1, 3))]
@@ -195,38 +208,50 @@ def endpoint_error(
 
 
 def why_incomparable(store: Store, truth: Store, scale: float | tuple[float, float]) -> str | None:
-    """The reason, as a sentence, why flow cannot be compared with exact flow, or None if it can; arguments as of `endpoint_error`."""
+    """Return why flow cannot be compared with ground-truth flow, or None if it can.
+
+    The arguments are those of `endpoint_error`.
+    """
     if not all(float(number).is_integer() and number >= 1 for number in _per_axis(scale)):
         shown = (
             " x ".join(f"{number:g}" for number in _per_axis(scale))
             if isinstance(scale, tuple)
             else f"{scale:g}"
         )
-        return f"there is no exact flow at scale {shown}: it is averaged over blocks of whole HR pixels, so use an integer scale."
-    down, right = _per_axis(scale)
+        return (
+            f"there is no exact flow at scale {shown}: it is averaged over blocks of whole HR "
+            "pixels, so use an integer scale."
+        )
+    scale_y, scale_x = _per_axis(scale)
     shared = _common(store, truth)
     if not shared:
-        return f"{store.path} and {truth.path} have no clip in common: use the ground truth of the same corpus."
+        return (
+            f"{store.path} and {truth.path} have no clip in common: use the ground truth of the "
+            "same corpus."
+        )
     for clip in shared:
         exact = truth.clips[clip.name]
         if exact.frames != clip.frames:
             return (
-                f"clip {clip.name!r} has {exact.frames} frames in {truth.path}, but {clip.frames} in {store.path}: exact flow is "
-                "between neighbouring HR frames, so use a recipe without a temporal step."
+                f"clip {clip.name!r} has {exact.frames} frames in {truth.path}, but {clip.frames} "
+                f"in {store.path}: exact flow is between neighbouring HR frames, so use a recipe "
+                "without a temporal step."
             )
         hr, lr = exact.attributes, clip.attributes
         if not (
-            0 <= hr.height - lr.height * down < down and 0 <= hr.width - lr.width * right < right
+            0 <= hr.height - lr.height * scale_y < scale_y
+            and 0 <= hr.width - lr.width * scale_x < scale_x
         ):
             return (
-                f"clip {clip.name!r} of {truth.path} is {hr.width}x{hr.height}, which at scale {right:g} does not give "
-                f"{lr.width}x{lr.height}: use the scale of the degradation."
+                f"clip {clip.name!r} of {truth.path} is {hr.width}x{hr.height}, which at scale "
+                f"{scale_x:g} does not give {lr.width}x{lr.height}: use the scale of the "
+                "degradation."
             )
     return None
 
 
 def _common(store: Store, truth: Store) -> list[Clip]:
-    """The clips of a store that are also in the truth and have at least two frames."""
+    """Return the clips of `store` that are also in `truth` and have at least two frames."""
     return [clip for clip in store.clips.values() if clip.name in truth.clips and clip.frames > 1]
 
 
@@ -235,18 +260,21 @@ def _per_axis(scale: float | tuple[float, float]) -> tuple[float, float]:
 
 
 def _blocks(array: np.ndarray, shape: tuple[int, int, int, int]) -> np.ndarray:
-    """Split an HR array (H, W, ...) into blocks, (h, scale, w, scale, ...), without the remainder at the right and bottom."""
+    """Split an HR array (H, W, ...) into blocks, (h, scale, w, scale, ...).
+
+    The remainder at the right and bottom is dropped.
+    """
     height, down, width, right = shape
     return array[: height * down, : width * right].reshape(*shape, *array.shape[2:])
 
 
 def directions(index: int, frames: int) -> list[str]:
-    """The directions, `forward` and `backward`, in which frame `index` of a clip has a neighbour."""
+    """Return the directions (`forward`, `backward`) in which frame `index` has a neighbour."""
     return ["forward"] * (index + 1 < frames) + ["backward"] * (index > 0)
 
 
 def _overlapping_runs(frames: Iterable[np.ndarray], pairs: int) -> Iterator[list[np.ndarray]]:
-    """Split a clip into lists of up to `pairs` + 1 frames. Each list starts with the last frame of the one before."""
+    """Split a clip into lists of up to `pairs` + 1 frames that overlap by one frame."""
     source = iter(frames)
     run = list(islice(source, 1))
     while len(run := run[-1:] + list(islice(source, pairs))) > 1:
@@ -254,7 +282,7 @@ def _overlapping_runs(frames: Iterable[np.ndarray], pairs: int) -> Iterator[list
 
 
 def _arrays(flow: Tensor, occlusion: Tensor) -> tuple[np.ndarray, np.ndarray]:
-    """Flow (P, 2, H, W) as (P, H, W, 2), and occlusion (P, H, W), as arrays."""
+    """Convert flow (P, 2, H, W) and occlusion (P, H, W) to NumPy, with the flow channels last."""
     return flow.permute(0, 2, 3, 1).contiguous().cpu().numpy(), occlusion.cpu().numpy()
 
 
@@ -274,7 +302,8 @@ def _dis(model: params.Dis) -> Estimator:
         height, width = frames.shape[-2:]
         if min(height, width) < 8 or max(height, width) < 12:
             raise VSRError(
-                f"frames of {width}x{height} are too small for DIS flow: use frames of at least 12x8."
+                f"frames of {width}x{height} are too small for DIS flow: use frames of at least "
+                "12x8."
             )
         return dis.search(frames, model.preset)
 

@@ -1,7 +1,8 @@
-"""The kinds of priors: their columns in a store, their channels in a network, and how they change when frames are flipped.
+"""The kinds of priors: their store columns, their network channels, and how they flip.
 
-One store can hold several kinds: `priors/masks.py` writes masks, `priors/flows.py` flow and occlusion, and rendered footage comes
-with flow, occlusion, motion, depth, normals and albedo (`clips/parallax`, `clips/gbuffers.py`).
+One store can hold several kinds: `priors/masks.py` writes masks, `priors/flows.py` flow and
+occlusion, and rendered footage comes with flow, occlusion, motion, depth, normals and albedo
+(`clips/parallax`, `clips/gbuffers.py`).
 """
 
 from __future__ import annotations
@@ -26,19 +27,23 @@ def _identity(planes: np.ndarray) -> np.ndarray:
 
 @dataclass(frozen=True)
 class Kind:
-    """A kind of prior. A network gets it as (N, T, channels, h, w), with the type and resolution of its LR clip.
+    """The layout of one kind of prior, in a store and as a network's input.
+
+    A network gets it as (N, T, channels, h, w), with the dtype and resolution of its LR clip.
 
     Attributes:
         columns: the columns of the store, which are stacked in this order.
         channels: the number of channels of the network's input.
         dtype: type of these channels before they become a tensor.
         axes: axes of the arrays in the store: "HW", "CHW" or "HWC".
-        vectors: pairs of channels (x, y) that are the components of image vectors, to the right and down. Flips change their sign, a
-            transposition swaps them.
+        vectors: pairs of channels (x, y) that are the components of image vectors, to the right and
+            down. Flips change their sign, a transposition swaps them.
         to_next: channels that relate a frame to the next one.
-        to_previous: the same for the previous frame, in the same order. A kind with only these cannot be played backwards.
+        to_previous: the same for the previous frame, in the same order. A kind with only these
+            cannot be played backwards.
         finish: converts the stacked columns (c, h, w) to (channels, h, w).
-        normalise: scale every frame to [0, 1] by the minimum and maximum of the whole frame, even for a crop.
+        normalise: scale every frame to [0, 1] by the minimum and maximum of the whole frame, even
+            for a crop.
     """
 
     columns: tuple[str, ...]
@@ -53,7 +58,7 @@ class Kind:
 
 
 def mask_planes(masks: np.ndarray) -> np.ndarray:
-    """Pad the masks of a frame, (K, H, W) bool, with empty ones to the (MASK_CHANNELS, H, W) of a network's input."""
+    """Pad a frame's masks, (K, H, W) bool, with empty ones to (MASK_CHANNELS, H, W)."""
     return np.pad(masks, ((0, MASK_CHANNELS - len(masks)), (0, 0), (0, 0)))
 
 
@@ -63,9 +68,11 @@ def _from_levels(planes: np.ndarray) -> np.ndarray:
 
 
 KINDS: dict[str, Kind] = {
-    # One channel per segment, 1 inside it and 0 outside, in descending order of area. Unused channels are 0.
+    # One channel per segment, 1 inside it and 0 outside, in descending order of area. Unused
+    # channels are 0.
     "masks": Kind(("masks",), MASK_CHANNELS, np.bool_, "CHW", finish=mask_planes),
-    # Optical flow (dx, dy) in pixels to the next frame, then to the previous one; 0 if there is no such frame.
+    # Optical flow (dx, dy) in pixels to the next frame, then to the previous one; 0 if there is no
+    # such frame.
     "flow": Kind(
         ("flow_forward", "flow_backward"),
         FLOW_CHANNELS,
@@ -82,7 +89,8 @@ KINDS: dict[str, Kind] = {
         to_next=(0,),
         to_previous=(1,),
     ),
-    # Motion vectors in pixels to the previous frame, as renderers write them, but with y down, unlike Blender.
+    # Motion vectors in pixels to the previous frame, as renderers write them, but with y down,
+    # unlike Blender.
     "motion": Kind(("flow_backward",), 2, vectors=((0, 1),), to_previous=(0, 1)),
     # Distance along the optical axis, in scene units.
     "depth": Kind(("depth",), 1, axes="HW"),
@@ -90,15 +98,17 @@ KINDS: dict[str, Kind] = {
     "normals": Kind(("normals",), 3, vectors=((0, 1),)),
     # Reflectance in [0, 1].
     "albedo": Kind(("albedo",), 3, finish=_from_levels),
-    # Depth and albedo as RDG uses them: every frame is scaled to [0, 1] by its own range; a constant frame gives 0.
+    # Depth and albedo as RDG uses them: every frame is scaled to [0, 1] by its own range; a
+    # constant frame gives 0.
     "normalised_depth": Kind(("depth",), 1, axes="HW", normalise=True),
     "normalised_albedo": Kind(("albedo",), 3, normalise=True),
 }
-"""Kinds by name. A network lists the names in `priors` and gets the priors as keyword arguments of these names."""
+"""Kinds by name. A network lists the names in `priors` and gets the priors as keyword arguments of
+these names."""
 
 
 def get(name: str) -> Kind:
-    """A kind by name.
+    """Look up a kind of prior by name.
 
     Raises:
         VSRError: there is no kind of that name.
@@ -109,10 +119,10 @@ def get(name: str) -> Kind:
 
 
 def planes(kind: Kind, frame: Frame, rows: slice = WHOLE, columns: slice = WHOLE) -> np.ndarray:
-    """The prior of one frame as the input of a network.
+    """Convert one frame's prior from store columns to the channels that a network takes.
 
     Args:
-        frame: arrays by name of the column; other columns are ignored.
+        frame: arrays by column name; columns of other kinds are ignored.
         rows, columns: the crop.
 
     Returns:
@@ -124,7 +134,8 @@ def planes(kind: Kind, frame: Frame, rows: slice = WHOLE, columns: slice = WHOLE
     missing = [column for column in kind.columns if column not in frame]
     if missing:
         raise VSRError(
-            f"the prior has only the columns {', '.join(sorted(frame))}, not {' and '.join(missing)}: choose a prior that has them."
+            f"the prior has only the columns {', '.join(sorted(frame))}, not "
+            f"{' and '.join(missing)}: choose a prior that has them."
         )
     parts = [_channels_first(frame[column], kind.axes) for column in kind.columns]
     crops = [(_normalise(part) if kind.normalise else part)[:, rows, columns] for part in parts]
@@ -136,7 +147,7 @@ def planes(kind: Kind, frame: Frame, rows: slice = WHOLE, columns: slice = WHOLE
 def frame_planes(
     kind: Kind, store: Store, clip: str, index: int, rows: slice = WHOLE, columns: slice = WHOLE
 ) -> np.ndarray:
-    """The `planes` of a frame in a store.
+    """Read one frame's prior from a store as network input, (channels, h, w); see `planes`.
 
     Raises:
         VSRError: the store has no such frame or column.
@@ -147,14 +158,17 @@ def frame_planes(
 
 
 def clip_planes(kind: Kind, store: Store, clip: str) -> Iterator[np.ndarray]:
-    """The `planes` of all frames of a clip in a store."""
+    """Yield the prior of each frame of a stored clip as network input; see `planes`."""
     return (frame_planes(kind, store, clip, index) for index in range(store.clips[clip].frames))
 
 
 def flip(
     kind: Kind, planes: np.ndarray, *, horizontal: bool, vertical: bool, transpose: bool
 ) -> np.ndarray:
-    """Flip, then transpose planes (..., channels, H, W) with their frames. Image vectors change their direction accordingly."""
+    """Flip, then transpose a prior (..., channels, H, W), to match frames augmented likewise.
+
+    The components of vectors such as flow change sign and order accordingly.
+    """
     if horizontal:
         planes = np.flip(planes, -1)
     if vertical:
@@ -163,7 +177,8 @@ def flip(
         planes = np.swapaxes(planes, -1, -2)
     if not kind.vectors:
         return planes
-    signs, order = np.ones((kind.channels, 1, 1), np.float32), list(range(kind.channels))
+    signs = np.ones((kind.channels, 1, 1), np.float32)
+    order = list(range(kind.channels))
     for x, y in kind.vectors:
         signs[x], signs[y] = (-1 if horizontal else 1), (-1 if vertical else 1)
         if transpose:
@@ -172,10 +187,10 @@ def flip(
 
 
 def mirror_in_time(name: str, clip: Tensor) -> Tensor:
-    """The prior of a clip that is played forwards and then backwards.
+    """Extend a prior to match its clip played forwards and then backwards.
 
-    In the backward half, the channels for the next and the previous frame are swapped. In the middle the last frame follows
-    itself, without motion or occlusion.
+    In the backward half, the channels for the next and the previous frame are swapped. In the
+    middle the last frame follows itself, without motion or occlusion.
 
     Args:
         name: name of the kind.
@@ -190,20 +205,24 @@ def mirror_in_time(name: str, clip: Tensor) -> Tensor:
     kind = get(name)
     if len(kind.to_next) != len(kind.to_previous):
         raise VSRError(
-            f"the prior {name} only relates frames to the previous one, so clips with it cannot be played backwards: leave `mirror` out."
+            f"the prior {name} only relates frames to the previous one, so clips with it cannot be "
+            "played backwards: leave `mirror` out."
         )
     if not kind.to_next:
         return torch.cat([clip, clip.flip(1)], dim=1)
     forwards = clip.clone()
     forwards[:, -1, list(kind.to_next)] = 0
     order = list(range(kind.channels))
-    for one, other in zip(kind.to_next, kind.to_previous, strict=True):
-        order[one], order[other] = other, one
+    for next_channel, previous_channel in zip(kind.to_next, kind.to_previous, strict=True):
+        order[next_channel], order[previous_channel] = previous_channel, next_channel
     return torch.cat([forwards, forwards.flip(1)[:, :, order]], dim=1)
 
 
 def provenance(store: Store) -> dict[str, object] | None:
-    """The parameters that a prior was computed with, which all its clips share; None for a store without clips."""
+    """Return the parameters with which a store's prior was computed; None if it has no clips.
+
+    All its clips share them.
+    """
     for clip in store.clips.values():
         # Rendered clips also have a `crop`, which differs between them.
         return {key: value for key, value in clip.attributes.parameters.items() if key != "crop"}

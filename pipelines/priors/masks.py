@@ -1,7 +1,8 @@
 """Segmentation masks as a prior, by Segment Anything 1 or 2, or by a classical algorithm.
 
-Columns of the store: `masks` (K, H, W) bool, with K up to `max_masks`, and `scores` (K,) float32, the mask quality (IoU) that SAM
-predicts, or NaN. Masks are in descending order of area, because methods that stack them as channels need a fixed order.
+Columns of the store: `masks` (K, H, W) bool, with K up to `max_masks`, and `scores` (K,) float32,
+the mask quality (IoU) that SAM predicts, or NaN. Masks are in descending order of area, because
+methods that stack them as channels need a fixed order.
 """
 
 from __future__ import annotations
@@ -23,7 +24,10 @@ Model = params.Sam | params.Felzenszwalb
 
 
 class Segmenter(Protocol):
-    """Segments a frame (H, W, 3) uint8. Returns masks (K, H, W) bool in any order, and their scores (K,) float32."""
+    """A function that segments a frame (H, W, 3) uint8.
+
+    It returns masks (K, H, W) bool in any order, and their scores (K,) float32.
+    """
 
     def __call__(self, frame: np.ndarray, /) -> tuple[np.ndarray, np.ndarray]: ...
 
@@ -45,7 +49,10 @@ class Masks:
         self._store = lru_cache(maxsize=1)(Store)  # opened once for all its clips
 
     def __call__(self, job: tuple[Path | str, str]) -> Iterator[list[Frame] | ClipAttributes]:
-        """Yield the masks of all frames of a clip, then its attributes. `job` is the path of the store and the name of the clip."""
+        """Yield the masks of all frames of a clip in batches, then the clip's attributes.
+
+        `job` is the path of the store and the name of the clip.
+        """
         path, clip = job
         store = self._store(path)
         source = store.clips[clip].attributes
@@ -53,20 +60,21 @@ class Masks:
         yield replace(source, parameters=self._provenance)
 
     def stream(self, frames: Iterable[np.ndarray], size: tuple[int, int]) -> Iterator[Frame]:
-        """The columns of every frame of a clip, from frames (H, W, 3) uint8."""
+        """Yield the `masks` and `scores` of each of the frames, (H, W, 3) uint8."""
         return map(self.frame, frames)
 
     def frame(self, frame: np.ndarray) -> Frame:
-        """The columns of one frame (H, W, 3) uint8."""
+        """Segment a frame (H, W, 3) uint8; return its largest `masks` and their `scores`."""
         masks, scores = largest(*self._segment(frame), self._model.max_masks)
         return {"masks": masks, "scores": scores}
 
 
 def largest(masks: np.ndarray, scores: np.ndarray, count: int) -> tuple[np.ndarray, np.ndarray]:
-    """The `count` largest masks (K, H, W) with their scores, in descending order of area, without empty masks.
+    """Return the `count` largest non-empty masks (K, H, W) and their scores, largest first.
 
-    Of two masks with equal area, the one that contains the first pixel, row by row, in which they differ comes first. The score only
-    decides between identical masks: its last digits depend on the device, but the order of the masks must not.
+    Ties in area are broken by the first pixel, row by row, in which two masks differ: the mask that
+    contains it comes first. The score only decides between identical masks, because its last digits
+    depend on the device and the order of the masks must not.
     """
     areas = masks.sum((1, 2))
     # Inverted masks, packed to bytes, sort in that order.
@@ -78,10 +86,10 @@ def largest(masks: np.ndarray, scores: np.ndarray, count: int) -> tuple[np.ndarr
 
 
 def summary(store: Store) -> dict[str, float]:
-    """Statistics over all frames of a store, 0 if there are none.
+    """Compute statistics of the masks over all frames of a store; all 0 if it has no frames.
 
-    They are the number of masks (`masks_mean`, `masks_min`, `masks_max`), the mean share of pixels covered by masks (`coverage`), and
-    the share of frames with fewer than five masks (`few`).
+    They are the number of masks (`masks_mean`, `masks_min`, `masks_max`), the mean share of pixels
+    covered by masks (`coverage`), and the share of frames with fewer than five masks (`few`).
     """
     counts, covered = [], []
     for clip in store.clips:
@@ -100,7 +108,10 @@ def summary(store: Store) -> dict[str, float]:
 
 
 def _felzenszwalb(model: params.Felzenszwalb) -> Segmenter:
-    """Source: Felzenszwalb and Huttenlocher, "Efficient Graph-Based Image Segmentation", IJCV 2004."""
+    """Return a segmenter that uses Felzenszwalb's graph-based algorithm.
+
+    Source: Felzenszwalb and Huttenlocher, "Efficient Graph-Based Image Segmentation", IJCV 2004.
+    """
     from skimage.segmentation import felzenszwalb
 
     def segment(frame: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
@@ -108,7 +119,8 @@ def _felzenszwalb(model: params.Felzenszwalb) -> Segmenter:
             frame, scale=model.scale, sigma=model.sigma, min_size=model.min_size, channel_axis=-1
         )
         areas = np.bincount(labels.ravel())
-        # A textured frame has many segments, of which only the largest are needed. `largest` decides between ties.
+        # A textured frame has many segments, of which only the largest are needed. `largest`
+        # decides between ties.
         smallest = np.sort(areas)[::-1][: model.max_masks][-1]
         kept = np.flatnonzero(areas >= smallest)
         return labels[None] == kept[:, None, None], np.full(len(kept), np.nan, np.float32)

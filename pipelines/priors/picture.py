@@ -1,4 +1,4 @@
-"""Draws priors, for MLflow."""
+"""Visualises masks, flow and occlusion as images for MLflow."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ import numpy as np
 from pipelines.clips.store import Store
 
 MIN_HEIGHT, MAX_HEIGHT = 240, 720
-"""Limits for the height of a picture in pixels, see `resized`."""
+"""Limits for the height of an image in pixels; see `resized`."""
 
 
 def masks_overlay(frame: np.ndarray, masks: np.ndarray, opacity: float = 0.55) -> np.ndarray:
-    """The frame with every mask in its own colour, small masks on top.
+    """Overlay each mask on a frame in its own colour, small masks on top.
 
     Args:
         frame: (H, W, 3) uint8 RGB.
         masks: (K, H, W) bool, large ones first.
-        opacity: of the colours, 0 to 1.
+        opacity: the opacity of the colours, 0 to 1.
 
     Returns:
         (H, W, 3) uint8 RGB.
@@ -33,13 +33,14 @@ def masks_overlay(frame: np.ndarray, masks: np.ndarray, opacity: float = 0.55) -
 
 
 def flow_colours(flow: np.ndarray, longest: float | None = None) -> np.ndarray:
-    """Colour-coded flow: the hue is the direction and the saturation the length.
+    """Colour-code optical flow: the hue shows the direction and the saturation the length.
 
     Source: Baker et al., "A Database and Evaluation Methodology for Optical Flow", IJCV 2011.
 
     Args:
         flow: (H, W, 2) in pixels, channel 0 = dx.
-        longest: the length in pixels that is fully saturated; longer flow is darker. None for the maximum of the frame.
+        longest: the length in pixels that is fully saturated; longer flow is darker. None for the
+            maximum of the frame.
 
     Returns:
         (H, W, 3) uint8 RGB.
@@ -57,7 +58,10 @@ def flow_colours(flow: np.ndarray, longest: float | None = None) -> np.ndarray:
 
 
 def colour_wheel(side: int) -> np.ndarray:
-    """The legend of `flow_colours`, (side, side, 3) uint8 RGB: each point has the colour of the motion from the centre to it."""
+    """Draw the legend of `flow_colours`, (side, side, 3) uint8 RGB.
+
+    Each point has the colour of the motion from the centre to that point.
+    """
     offsets = (np.arange(side) - (side - 1) / 2) / (side / 2)
     flow = np.stack(np.meshgrid(offsets, offsets), -1)
     disc = flow_colours(flow, longest=1.0)
@@ -66,13 +70,16 @@ def colour_wheel(side: int) -> np.ndarray:
 
 
 def occlusion_overlay(frame: np.ndarray, occlusion: np.ndarray) -> np.ndarray:
-    """The frame in grey with occluded pixels, (H, W) bool, in red; (H, W, 3) uint8 RGB."""
+    """Draw a frame in grey with its occluded pixels, (H, W) bool, in red; (H, W, 3) uint8 RGB."""
     grey = np.rint(frame.mean(-1, keepdims=True) * 0.5 + 96).astype(np.uint8)
     return np.where(occlusion[..., None], np.array([225, 30, 45], np.uint8), np.repeat(grey, 3, -1))
 
 
 def resized(image: np.ndarray) -> np.ndarray:
-    """Repeat or drop pixels, by an integer factor, to bring the height to at least `MIN_HEIGHT` and at most `MAX_HEIGHT`."""
+    """Scale an image by an integer factor to a height between `MIN_HEIGHT` and `MAX_HEIGHT`.
+
+    Pixels are repeated or dropped, not interpolated.
+    """
     height = len(image)
     if height < MIN_HEIGHT:
         factor = -(-MIN_HEIGHT // height)
@@ -82,14 +89,14 @@ def resized(image: np.ndarray) -> np.ndarray:
 
 
 def titled(image: np.ndarray, title: str) -> np.ndarray:
-    """The picture with a line of ASCII text above it, cropped to the width of the picture."""
+    """Add a line of ASCII text above an image, cut off at the image's width."""
     strip = np.full((24, image.shape[1], 3), 255, np.uint8)
     cv2.putText(strip, title, (2, 17), cv2.FONT_HERSHEY_SIMPLEX, 0.5, (40, 40, 40), 1, cv2.LINE_AA)
     return np.concatenate([strip, image])
 
 
 def side_by_side(*images: np.ndarray) -> np.ndarray:
-    """Pictures in a row on white, aligned at the top."""
+    """Join images into one row on a white background, aligned at the top."""
     height = max(len(image) for image in images)
     row: list[np.ndarray] = []
     for image in images:
@@ -99,7 +106,7 @@ def side_by_side(*images: np.ndarray) -> np.ndarray:
 
 
 def mask_pictures(frames: Store, priors: Store) -> dict[str, np.ndarray]:
-    """One frame next to its masks, for up to three clips, by name of the clip.
+    """Draw one frame next to its masks for up to three clips; returns images by clip name.
 
     Args:
         frames: a store with the column `rgb`.
@@ -119,9 +126,10 @@ def mask_pictures(frames: Store, priors: Store) -> dict[str, np.ndarray]:
 
 
 def flow_pictures(frames: Store, priors: Store) -> dict[str, np.ndarray]:
-    """One frame next to its flow to the next frame, its occlusion and the colour wheel, for up to three clips, by name of the clip.
+    """Draw the flow of one frame for up to three clips; returns images by clip name.
 
-    All pictures have the same colour scale, which ends at the 99th percentile of the length.
+    Each shows the frame, its flow to the next frame, its occlusion and the colour wheel. All have
+    the same colour scale, which ends at the 99th percentile of the flow's length.
 
     Args:
         frames: a store with the column `rgb`.
@@ -154,15 +162,18 @@ def flow_pictures(frames: Store, priors: Store) -> dict[str, np.ndarray]:
 
 
 def _samples(priors: Store) -> list[tuple[str, int]]:
-    """Up to three clips, evenly spaced among all, with the number of a frame in the middle that has a next one."""
+    """Choose up to three evenly spaced clips; return each name with its middle frame's index."""
     clips = list(priors.clips.values())
-    chosen = np.unique(np.linspace(0, len(clips) - 1, min(3, len(clips))).round().astype(int))
-    return [(clips[index].name, (clips[index].frames - 1) // 2) for index in chosen]
+    indices = np.unique(np.linspace(0, len(clips) - 1, min(3, len(clips))).round().astype(int))
+    return [(clips[index].name, (clips[index].frames - 1) // 2) for index in indices]
 
 
 def _wheel() -> np.ndarray:
-    """The 55 colours of the circle, (55, 3) in [0, 1]. The number of steps between two corners of the RGB hexagon follows the number of
-    hues that the eye can distinguish there."""
+    """Return the 55 colours of the flow colour wheel, (55, 3) in [0, 1].
+
+    The number of steps between two corners of the RGB hexagon follows the number of hues that the
+    eye can distinguish there.
+    """
     red, yellow, green, cyan, blue, magenta = np.array(
         [[1, 0, 0], [1, 1, 0], [0, 1, 0], [0, 1, 1], [0, 0, 1], [1, 0, 1]], float
     )

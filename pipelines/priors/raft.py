@@ -22,7 +22,8 @@ class Correlation(CorrBlock):
     """torchvision's correlation pyramid in half the memory."""
 
     def build_pyramid(self, fmap1: Tensor, fmap2: Tensor) -> None:
-        self.corr_pyramid: list[Tensor] = []  # of the frames before
+        # Free the previous frames' pyramid before the new one is built.
+        self.corr_pyramid: list[Tensor] = []
         super().build_pyramid(fmap1, fmap2)
 
     def _compute_corr_volume(self, fmap1: Tensor, fmap2: Tensor) -> Tensor:
@@ -33,7 +34,7 @@ class Correlation(CorrBlock):
 
 
 def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tensor, Tensor]]:
-    """Load RAFT. Takes and returns what `pipelines.priors.flows.Estimator` does."""
+    """Load RAFT and return a function that estimates flow; see `flows.Estimator`."""
     path = weights.resolve(model.weights)
     network = getattr(optical_flow, model.weights)(weights=None)
     network.load_state_dict(torch.load(path, map_location="cpu", weights_only=True))
@@ -54,8 +55,9 @@ def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tenso
         except torch.OutOfMemoryError as error:
             height, width = frames.shape[-2:]
             raise VSRError(
-                f"{device} runs out of memory for RAFT on {len(frames) - 1} pairs of {width}x{height}, with enlarge {model.enlarge}: "
-                "lower `batch` or `enlarge` of this prior in params.yaml."
+                f"{device} runs out of memory for RAFT on {len(frames) - 1} pairs of "
+                f"{width}x{height}, with enlarge {model.enlarge}: lower `batch` or `enlarge` of "
+                "this prior in params.yaml."
             ) from error
         flows = flows[..., top : flows.shape[-2] - bottom, left : flows.shape[-1] - right]
         forward, backward = flows.chunk(2)
@@ -65,7 +67,10 @@ def estimator(model: params.Raft, device: str) -> Callable[[Tensor], tuple[Tenso
 
 
 def _both_ways(network: optical_flow.RAFT, frames: Tensor, updates: int) -> Tensor:
-    """torchvision's `RAFT.forward`, but every frame is encoded once, and only the last of the refined flows is upsampled.
+    """Run RAFT between neighbouring frames in both directions.
+
+    It equals torchvision's `RAFT.forward`, but encodes every frame once, and upsamples only the
+    last of the refined flows.
 
     Args:
         network: in evaluation mode.
@@ -79,7 +84,8 @@ def _both_ways(network: optical_flow.RAFT, frames: Tensor, updates: int) -> Tens
     network.corr_block.build_pyramid(
         torch.cat([features[:-1], features[1:]]), torch.cat([features[1:], features[:-1]])
     )
-    context, width = torch.cat([context[:-1], context[1:]]), network.update_block.hidden_state_size
+    context = torch.cat([context[:-1], context[1:]])
+    width = network.update_block.hidden_state_size
     hidden, context = context[:, :width].tanh(), context[:, width:].relu()
     grid = make_coords_grid(len(hidden), *hidden.shape[-2:]).to(frames.device)
     positions = grid
@@ -94,8 +100,11 @@ def _both_ways(network: optical_flow.RAFT, frames: Tensor, updates: int) -> Tens
 
 
 def _padding(height: int, width: int) -> tuple[int, int, int, int]:
-    """Padding (left, right, top, bottom) to multiples of 8 and at least 128 pixels, below which the coarsest of RAFT's four correlation
-    levels would be empty."""
+    """Return the padding (left, right, top, bottom) that RAFT needs for a frame size.
+
+    Sides become multiples of 8 and at least 128 pixels, below which the coarsest of RAFT's four
+    correlation levels would be empty.
+    """
     x = max(-width % 8, 128 - width)
     y = max(-height % 8, 128 - height)
     return x // 2, x - x // 2, y // 2, y - y // 2

@@ -19,17 +19,19 @@ from pipelines.support.errors import VSRError
 def segmenter(
     model: params.Sam, device: str
 ) -> Callable[[np.ndarray], tuple[np.ndarray, np.ndarray]]:
-    """A `masks.Segmenter` that works as the authors' generator does without crops.
+    """Load SAM as a `masks.Segmenter` that works like the authors' generator without crops.
 
-    The network is prompted with a grid of points and predicts one or three masks for each. A mask is kept if its predicted IoU is
-    above `pred_iou_threshold` and its stability, |logits > 1| / |logits > -1|, is at least `stability_threshold`. Non-maximum suppression
-    of the bounding boxes, by predicted IoU, removes duplicates.
+    The network is prompted with a grid of points and predicts one or three masks for each. A mask
+    is kept if its predicted IoU is above `pred_iou_threshold` and its stability, |logits > 1| /
+    |logits > -1|, is at least `stability_threshold`. Non-maximum suppression of the bounding boxes,
+    by predicted IoU, removes duplicates.
 
-    The `mask-generation` pipeline of transformers differs: it needs a stability strictly above the threshold, and for SAM 2, which
-    stretches frames to a square, it places the points as if the aspect ratio were kept.
+    The `mask-generation` pipeline of transformers differs: it needs a stability strictly above the
+    threshold, and for SAM 2, which stretches frames to a square, it places the points as if the
+    aspect ratio were kept.
 
-    Sources: Kirillov et al., "Segment Anything", ICCV 2023, Sec. 5 and App. B; Ravi et al., "SAM 2: Segment Anything in Images and
-    Videos", 2024.
+    Sources: Kirillov et al., "Segment Anything", ICCV 2023, Sec. 5 and App. B; Ravi et al., "SAM 2:
+    Segment Anything in Images and Videos", 2024.
     """
     from torchvision.ops import masks_to_boxes, nms
 
@@ -42,7 +44,7 @@ def segmenter(
     def candidates(
         decoder: Decoder, points: Tensor, sizes: dict[str, Tensor]
     ) -> tuple[Tensor, Tensor]:
-        """The masks (K, H, W) bool of points (P, 1, 2) that pass both thresholds, and their predicted IoU."""
+        """Return the masks (K, H, W) for points (P, 1, 2) that pass both thresholds, with IoU."""
         predict = decoder.three_each if model.masks_per_point > 1 else decoder.one_each
         logits, scores = predict(points[None].to(device), model.pred_iou_threshold)
         if not len(scores):
@@ -82,7 +84,7 @@ def segmenter(
 
 
 def _load(model: params.Sam) -> tuple[Any, Any]:
-    """The network in single precision, and its image processor.
+    """Load the SAM network in float32, and its image processor.
 
     Raises:
         VSRError: the weights cannot be read, or are incomplete.
@@ -92,7 +94,9 @@ def _load(model: params.Sam) -> tuple[Any, Any]:
     from transformers.utils import logging
 
     logging.disable_progress_bar()
-    logging.set_verbosity_error()  # SAM 2 is published as a video model; single frames do not need its memory weights
+    # SAM 2 is published as a video model, and single frames do not use its memory weights: silence
+    # the warning about them.
+    logging.set_verbosity_error()
     folder = weights.resolve(model.weights)
     kind: Any = SamModel if model.backend == "sam" else Sam2Model
     options: dict[str, object] = {
@@ -106,12 +110,14 @@ def _load(model: params.Sam) -> tuple[Any, Any]:
     except (OSError, ValueError, RuntimeError, SafetensorError) as error:
         reason = " ".join(str(error).split())[:200]
         raise VSRError(
-            f"the weights in {folder} cannot be read as {kind.__name__} ({reason}): download them again."
+            f"the weights in {folder} cannot be read as {kind.__name__} ({reason}): download them "
+            "again."
         ) from error
     if missing := sorted(loaded["missing_keys"]):
         raise VSRError(
-            f"{folder / 'model.safetensors'} lacks {len(missing)} of the parameters of {kind.__name__}, first {missing[0]}: "
-            "download it again, or use a folder with all parameters."
+            f"{folder / 'model.safetensors'} lacks {len(missing)} of the parameters of "
+            f"{kind.__name__}, first {missing[0]}: download it again, or use a folder with all "
+            "parameters."
         )
     if model.side not in (None, network.config.prompt_encoder_config.image_size):
         network = _for_side(network, model)
@@ -123,9 +129,13 @@ def _load(model: params.Sam) -> tuple[Any, Any]:
 
 
 def _for_side(network: Any, model: params.Sam) -> Any:
-    """The network for frames that are resized to `model.side`. SAM's learnt positions are interpolated, as for any vision transformer
-    (Dosovitskiy et al., ICLR 2021, Sec. 3.2); SAM 2 interpolates its own."""
-    config, side = copy.deepcopy(network.config), model.side
+    """Rebuild the network for input frames of `model.side` pixels per side.
+
+    SAM's learned position embeddings are interpolated, as for any vision transformer (Dosovitskiy
+    et al., ICLR 2021, Sec. 3.2); SAM 2 interpolates its own.
+    """
+    config = copy.deepcopy(network.config)
+    side = model.side
     assert side
     vision, prompts = config.vision_config, config.prompt_encoder_config
     if model.backend == "sam":
@@ -136,17 +146,18 @@ def _for_side(network: Any, model: params.Sam) -> Any:
             for size in vision.backbone_feature_sizes
         ]
     prompts.image_size = side
-    resized, state = type(network)(config), network.state_dict()
-    for name, wanted in resized.state_dict().items():
-        if wanted.shape == state[name].shape:
+    resized = type(network)(config)
+    state = network.state_dict()
+    for name, target in resized.state_dict().items():
+        if target.shape == state[name].shape:
             continue
-        if wanted.dim() == 4:  # absolute positions, (1, H, W, C)
+        if target.dim() == 4:  # absolute positions, (1, H, W, C)
             state[name] = F.interpolate(
-                state[name].movedim(3, 1), wanted.shape[1:3], mode="bicubic", antialias=True
+                state[name].movedim(3, 1), target.shape[1:3], mode="bicubic", antialias=True
             ).movedim(1, 3)
         else:  # relative ones, (2 H - 1, C)
             state[name] = F.interpolate(
-                state[name].T[None], len(wanted), mode="linear", align_corners=True
+                state[name].T[None], len(target), mode="linear", align_corners=True
             )[0].T
     resized.load_state_dict(state)
     return resized

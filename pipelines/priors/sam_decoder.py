@@ -1,7 +1,9 @@
-"""SAM's mask decoder for many points in one frame, with the layers of transformers' `SamModel` or `Sam2Model`.
+"""A faster SAM mask decoder for many point prompts in one frame.
 
-It computes what their forward pass does, in another order. A point has a few tokens and the frame thousands of pixels, so the projections of
-an attention are applied to the tokens instead of the pixels. Features stay channels-last, and only points with a likely mask are upscaled.
+It uses the layers of transformers' `SamModel` or `Sam2Model` and computes what their forward pass
+does, in another order. A point has a few tokens and the frame thousands of pixels, so attention
+projections are applied to the tokens instead of the pixels. Features stay channels-last, and only
+points with a likely mask are upscaled.
 
 Source: Kirillov et al., "Segment Anything", ICCV 2023, App. A, Fig. 14.
 """
@@ -23,16 +25,15 @@ if TYPE_CHECKING:
 class Decoder:
     """Predicts masks for points in one frame, `pixels` (1, 3, side, side).
 
-    Both public methods take points (1, P, 1, 2) as (x, y) in these pixels. They return the logits (K, side / 4, side / 4) of the masks whose
-    predicted IoU is above a threshold, and that IoU (K,) on the CPU.
+    Both public methods take points (1, P, 1, 2) as (x, y) in these pixels. They return the logits
+    (K, side / 4, side / 4) of the masks whose predicted IoU is above a threshold, and that IoU (K,)
+    on the CPU.
     """
 
     def __init__(self, network: SamModel | Sam2Model, pixels: Tensor) -> None:
-        self._network, self._layers, self._embeddings = (
-            network,
-            network.mask_decoder,
-            network.get_image_embeddings(pixels),
-        )
+        self._network = network
+        self._layers = network.mask_decoder
+        self._embeddings = network.get_image_embeddings(pixels)
         *finer, coarse = (
             self._embeddings if isinstance(self._embeddings, list) else [self._embeddings]
         )
@@ -42,7 +43,8 @@ class Decoder:
         )
         self._positions = network.get_image_wide_positional_embeddings()[0].flatten(1).T
         self._projected: dict[nn.Linear, Tensor] = {}
-        # What is added after each upscaling, in the order of `_upscale`. Only SAM 2 has finer features.
+        # What is added after each upscaling, in the order of `_upscale`. Only SAM 2 has finer
+        # features.
         self._added = [
             conv.bias.repeat(4) for conv in (self._layers.upscale_conv1, self._layers.upscale_conv2)
         ]
@@ -60,7 +62,11 @@ class Decoder:
         ]
 
     def one_each(self, points: Tensor, threshold: float) -> tuple[Tensor, Tensor]:
-        """By the network's own forward pass: SAM 2 chooses that mask, and so its IoU, by looking at all of a point's masks."""
+        """Predict one mask per point; return the logits and IoU of those above `threshold`.
+
+        This uses the network's own forward pass, because SAM 2 chooses that mask, and so its IoU,
+        by looking at all of a point's masks.
+        """
         out = self._network(
             image_embeddings=self._embeddings,
             input_points=points,
@@ -71,31 +77,47 @@ class Decoder:
         return out.pred_masks[likely], out.iou_scores[likely].cpu()
 
     def three_each(self, points: Tensor, threshold: float) -> tuple[Tensor, Tensor]:
-        """Of the three masks that the network predicts for an ambiguous prompt."""
+        """Predict three masks per point; return the logits and IoU of those above `threshold`.
+
+        They are the network's answers to an ambiguous prompt.
+        """
         prompts, _ = self._network.prompt_encoder(
             input_points=points, input_labels=_labels(points), input_boxes=None, input_masks=None
         )
-        learnt = torch.cat([token.weight for token in self._learnt]).expand(points.shape[1], -1, -1)
-        tokens, image = self._transform(torch.cat([learnt, prompts[0]], dim=1))
-        first_mask = len(self._learnt) - 1  # which is that of `one_each`
+        learned = torch.cat([token.weight for token in self._learnt]).expand(
+            points.shape[1], -1, -1
+        )
+        tokens, image = self._transform(torch.cat([learned, prompts[0]], dim=1))
+        # The first mask token is the one that `one_each` uses.
+        first_mask = len(self._learnt) - 1
         scores = self._layers.iou_prediction_head(tokens[:, first_mask - 1])[:, 1:].cpu()
         likely = scores > threshold
-        some = likely.any(1)
-        kept, chosen = (
-            mask.flatten().nonzero()[:, 0].to(points.device) for mask in (some, likely[some])
+        has_likely_mask = likely.any(1)
+        kept_points, kept_masks = (
+            mask.flatten().nonzero()[:, 0].to(points.device)
+            for mask in (has_likely_mask, likely[has_likely_mask])
         )
-        if not len(kept):
+        if not len(kept_points):
             return scores[likely].view(0, 1, 1), scores[likely]
         _, *networks = enumerate(self._layers.output_hypernetworks_mlps, first_mask)
-        filters = torch.stack([network(tokens[kept, index]) for index, network in networks], dim=1)
-        logits = (filters @ self._upscale(image.index_select(0, kept)).mT).flatten(0, 1)[chosen]
+        filters = torch.stack(
+            [network(tokens[kept_points, index]) for index, network in networks], dim=1
+        )
+        logits = (filters @ self._upscale(image.index_select(0, kept_points)).mT).flatten(0, 1)[
+            kept_masks
+        ]
         height, width = self._size
         in_rows = logits.view(-1, height, width, 2, 2, 2, 2).permute(0, 1, 3, 5, 2, 4, 6)
         return in_rows.reshape(-1, 4 * height, 4 * width), scores[likely]
 
     def _transform(self, prompts: Tensor) -> tuple[Tensor, Tensor]:
-        """The two-way transformer: from the tokens of each point (P, T, C) to new ones, and its features of the pixels (P, N, C)."""
-        transformer, tokens, image = self._layers.transformer, prompts, self._image
+        """Run SAM's two-way transformer on the tokens of each point, (P, T, C).
+
+        Returns the updated tokens, and each point's image features, (P, N, C) for N pixels.
+        """
+        transformer = self._layers.transformer
+        tokens = prompts
+        image = self._image
         for layer in transformer.layers:
             placed = tokens if layer.skip_first_layer_pe else tokens + prompts
             attended = layer.self_attn(query=placed[None], key=placed[None], value=tokens[None])[0][
@@ -117,7 +139,7 @@ class Decoder:
     def _from_image(
         self, attention: SamAttention | Sam2Attention, queries: Tensor, image: Tensor
     ) -> Tensor:
-        """Tokens (P, T, C) attend to pixels (N, C) or (P, N, C); gives (P, T, C)."""
+        """Cross-attention from tokens (P, T, C) to pixels (N, C) or (P, N, C); gives (P, T, C)."""
         weights = self._similarities(
             attention, attention.q_proj(queries), attention.k_proj, image
         ).softmax(3)
@@ -130,11 +152,12 @@ class Decoder:
     def _from_tokens(
         self, attention: SamAttention | Sam2Attention, keys: Tensor, values: Tensor, image: Tensor
     ) -> Tensor:
-        """Pixels attend to tokens; gives (P, N, C)."""
+        """Cross-attention from pixels to tokens (P, T, C); gives (P, N, C)."""
         weights = self._similarities(
             attention, attention.k_proj(keys), attention.q_proj, image
         ).softmax(2)
-        heads, output = (weights.shape[1], -1), _output(attention)
+        heads = (weights.shape[1], -1)
+        output = _output(attention)
         values = torch.einsum(
             "pthd,chd->phtc",
             attention.v_proj(values).unflatten(2, heads),
@@ -150,7 +173,11 @@ class Decoder:
         projection: nn.Linear,
         image: Tensor,
     ) -> Tensor:
-        """The scaled products (P, heads, T, N) of projected tokens (P, T, D) and `projection(image + positions)`."""
+        """Return attention logits (P, heads, T, N) between tokens and pixels.
+
+        They are the scaled products of the projected tokens (P, T, D) and
+        `projection(image + positions)`.
+        """
         heads = attention.num_attention_heads, -1
         if projection not in self._projected:
             self._projected[projection] = (
@@ -161,8 +188,11 @@ class Decoder:
         return (tokens @ self._projected[projection]).add_(of_image.unflatten(1, heads))
 
     def _upscale(self, image: Tensor) -> Tensor:
-        """Two transposed convolutions of stride 2, from (P, N, C) to (P, 16 N, C / 8). The four pixels that each makes of one follow one
-        another, so they are matrix products."""
+        """Upscale image features 4x per side, from (P, N, C) to (P, 16 N, C / 8).
+
+        The two transposed convolutions of stride 2 are computed as matrix products, so the four
+        pixels that each makes from one are consecutive in the result.
+        """
         layers, norm = self._layers, self._layers.upscale_layer_norm
         first, second = (
             conv.weight.permute(0, 2, 3, 1).flatten(1)
@@ -176,10 +206,10 @@ class Decoder:
 
 
 def _output(attention: SamAttention | Sam2Attention) -> nn.Linear:
-    """The last projection, which SAM and SAM 2 name differently."""
+    """Return an attention layer's output projection, which SAM and SAM 2 name differently."""
     return attention.o_proj if hasattr(attention, "o_proj") else attention.out_proj
 
 
 def _labels(points: Tensor) -> Tensor:
-    """All points lie on what they ask for."""
+    """Return SAM's prompt labels that mark every point as foreground."""
     return torch.ones(points.shape[:3], dtype=torch.int64, device=points.device)

@@ -16,8 +16,7 @@ if TYPE_CHECKING:
 
 
 class Anisotropic(BaseStep):
-    """Anisotropic Gaussian blur, drawn for every clip, then decimation at the centre of each block
-    of HR pixels.
+    """Anisotropic Gaussian blur, drawn per clip, then decimation at the centres of HR blocks.
 
     `sigma_x` and `sigma_y` are the standard deviations along the kernel's axes, which are rotated
     by `theta` radians. `size` is the side length of the kernel.

@@ -63,7 +63,8 @@ class Bicubic(BaseStep):
     def _factors(self) -> Scale:
         if isinstance(self.scale, Range):
             raise VSRError(
-                "only a training can draw the bicubic scale from a range: give the bicubic step one scale."
+                "only a training can draw the bicubic scale from a range: give the bicubic step "
+                "one scale."
             )
         return self.scale if isinstance(self.scale, tuple) else (self.scale, self.scale)
 

@@ -14,8 +14,10 @@ if TYPE_CHECKING:
 
 
 class PoissonNoise(BaseStep):
-    """Poisson (shot) noise, multiplied by `scale`. `grey` is the probability of equal noise in all
-    channels.
+    """Poisson (shot) noise, multiplied by `scale`.
+
+    `grey` is the probability of equal noise in all channels.
+
     """
 
     op: Literal["poisson_noise"]

@@ -67,7 +67,8 @@ def unsharp(clip: Tensor, weight: float, radius: int, threshold: float) -> Tenso
 
     if radius < 1 or radius % 2 == 0:
         raise ValueError(
-            f"the radius of unsharp masking is {radius}: it is the side length of a kernel and has to be an odd number above 0."
+            f"the radius of unsharp masking is {radius}: it is the side length of a kernel and has "
+            "to be an odd number above 0."
         )
     down, across = (_bands(length, radius, clip.device) for length in clip.shape[-2:])
 

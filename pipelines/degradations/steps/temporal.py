@@ -32,11 +32,13 @@ class Temporal(BaseStep):
         centres = range(reach, state.count - reach, self.factor)
         if not centres:
             raise VSRError(
-                f"a clip of {state.count} frames is shorter than the temporal window of {self.window}: use longer clips."
+                f"a clip of {state.count} frames is shorter than the temporal window of "
+                f"{self.window}: use longer clips."
             )
         if len(set(state.sizes)) > 1:
             raise VSRError(
-                "a temporal step cannot average frames of different sizes: put a `fit` step before it."
+                "a temporal step cannot average frames of different sizes: put a `fit` step before "
+                "it."
             )
         state.sizes = [state.sizes[index] for index in centres]
         state.first += state.factor * reach

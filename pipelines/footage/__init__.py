@@ -1,1 +1,1 @@
-"""Restores, degrades and scores footage on disk, outside any workspace. `pipelines.api` and the commands call this."""
+"""Restores, degrades and scores footage outside a workspace, for the commands and the API."""

@@ -1,4 +1,4 @@
-"""Says what a network with frozen parts needs and how long it will take, before the parts are downloaded."""
+"""Prints the estimated cost of a network with frozen parts, before those parts are downloaded."""
 
 from __future__ import annotations
 
@@ -11,10 +11,16 @@ from pipelines.restoring.tiles import Size
 
 
 def announce(model: Model, clips: Sequence[tuple[int, Size]], pieces: Pieces) -> None:
-    """Forecast the work on clips with these frames and (h, w), and then get the parts. Other networks have nothing to announce.
+    """Print the resources and time that restoring will need, then fetch the frozen parts.
+
+    Does nothing for a network without frozen (pretrained, separately stored) parts.
 
     Raises:
-        VSRError: the network cannot restore the clips, or a part cannot be had.
+        VSRError: the network cannot restore the clips, or a part cannot be downloaded.
+
+    Args:
+        clips: the frame count and (height, width) of each clip.
+        pieces: the windows and tiles that the clips are restored in.
     """
     if model.network.frozen and clips:
         from pipelines.restoring import forecast

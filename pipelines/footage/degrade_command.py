@@ -18,11 +18,11 @@ from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
 
 PREVIEWED = 9
-"""Number of frames that a preview degrades. The effects of compression and of changing parameters need several frames."""
+"""Number of frames that a preview degrades: compression and varying parameters need several."""
 
 
 def steps_of(recipe: str) -> params.Recipe:
-    """The steps of a recipe of the workspace, or of a shipped one outside any.
+    """Look up a recipe's steps in the workspace, or among the shipped recipes outside one.
 
     Raises:
         VSRError: there is no such recipe, or this machine lacks a codec that it needs.
@@ -40,12 +40,15 @@ def degrade_files(
     exclude: Iterable[str] | None = None,
     raw: str | None = None,
 ) -> None:
-    """Degrade footage as `vsr degrade` does, whose options the arguments are. Beside each clip, a JSON file has the values that were drawn.
+    """Degrade footage by a recipe, as `vsr degrade` does. The arguments are its options.
+
+    The randomly drawn parameters are saved in a JSON file beside each degraded clip.
 
     Raises:
         VSRError: the recipe is unknown or does not fit a clip, SRC cannot be read, or DST exists.
     """
-    source, destination, steps = Path(source), Path(destination), steps_of(recipe)
+    source, destination = Path(source), Path(destination)
+    steps = steps_of(recipe)
     lossless = media.Writing(
         lossless=True, codec="ffv1" if destination.suffix.lower() == ".mkv" else None
     )
@@ -75,7 +78,10 @@ def degrade_files(
 
 
 def _record_of(target: Path) -> Path:
-    """The path of a degraded clip's record: beside the clip, because a folder of frames must hold only frames."""
+    """The path of the JSON file with a degraded clip's drawn parameters.
+
+    It lies beside the clip, because a folder of frames must hold only frames.
+    """
     return target.with_name(f"{target.name}.json")
 
 
@@ -87,27 +93,32 @@ def preview_file(
     exclude: Iterable[str] | None = None,
     raw: str | None = None,
 ) -> None:
-    """Write an image of a frame of the first clip of SRC after each step of a recipe. Errors as `degrade_files`."""
+    """Write a PNG contact sheet of one frame of SRC's first clip after each step of a recipe.
+
+    Raises:
+        VSRError: DST does not end in .png; or see `degrade_files`.
+    """
     from pipelines.footage.preview import caption, sheet  # matplotlib is slow to import
 
     steps = steps_of(recipe)
     if destination.suffix.lower() != ".png":
         raise VSRError(
-            f"--preview writes one image, and DST is {str(destination)!r}: give a name that ends in .png."
+            f"--preview writes one image, and DST is {str(destination)!r}: give a name that ends "
+            "in .png."
         )
     if destination.exists():
         raise VSRError(f"{destination} already exists: choose another name.")
     clip = next(iter(media.open_source(source, reading=reading("hr", exclude, raw)).values()))
     frames = list(itertools.islice(clip.frames(), PREVIEWED))
     drawn = draw(steps, rng(recipe, clip.name), len(frames), clip.size, float(clip.rate))
-    shown = len(frames) // 2
-    after = [
+    middle = len(frames) // 2
+    stages = [
         (caption(entry), frame)
-        for entry, frame in recipes.intermediate_frames(drawn, frames, shown)
+        for entry, frame in recipes.intermediate_frames(drawn, frames, middle)
     ]
     height, width = drawn["crop"]
     destination.parent.mkdir(parents=True, exist_ok=True)
     write_png(
         destination,
-        sheet([("HR", frames[shown][:height, :width]), *after], f"{recipe} · {clip.name}"),
+        sheet([("HR", frames[middle][:height, :width]), *stages], f"{recipe} · {clip.name}"),
     )

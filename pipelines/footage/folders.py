@@ -1,4 +1,4 @@
-"""The loop over the clips of a folder, and the lines that a command says on the way."""
+"""Runs a command over the clips of a folder, and prints notes for the user."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pipelines.support.progress import Progress
 
 
 def say(line: str) -> None:
-    """Tell the user of a choice or a guess, on standard error."""
+    """Print a note for the user, such as a default that was chosen, on standard error."""
     print(line, file=sys.stderr, flush=True)
 
 
@@ -24,9 +24,18 @@ def each_clip(
     frames: int | None = None,
     unopened: Mapping[str, str] | None = None,
 ) -> None:
-    """Call `work` for every clip, which will write `frames` in total, if that is known. If some fail, the others still finish, and one error
-    lists the failures, after those of the clips that were `unopened`, by name."""
-    new = not destination.exists()
+    """Call `work` for every clip and show the progress. A failing clip does not stop the others.
+
+    Args:
+        destination: DST. Empty folders that failed clips leave behind are removed.
+        frames: the total number of frames that `work` will write, if known.
+        unopened: the reason for each clip that could not be opened, keyed by clip name.
+
+    Raises:
+        VSRError: after all clips were tried, one error that lists those in `unopened` and those
+            that failed. If there is only one clip, its own error.
+    """
+    is_new = not destination.exists()
     failures = dict(unopened or {})
     count = len(clips) + len(failures)
     try:
@@ -36,17 +45,16 @@ def each_clip(
                     work(clip, progress)
                     progress.clip()
                 except VSRError as error:
-                    for folder in Path(name).parents[
-                        :-1
-                    ]:  # of a nested clip, unless they hold others
+                    # Remove the parent folders of a nested clip, unless they hold other clips.
+                    for folder in Path(name).parents[:-1]:
                         with contextlib.suppress(OSError):
                             (destination / folder).rmdir()
                     if count == 1:
                         raise
                     failures[name] = str(error)
     finally:
-        if new:
-            with contextlib.suppress(OSError):  # it fails if DST holds a finished clip, or is one
+        if is_new:
+            with contextlib.suppress(OSError):  # DST holds a finished clip, or is one
                 destination.rmdir()
     if failures:
         reasons = "".join(f"\n  {name}: {reason}" for name, reason in failures.items())

@@ -1,6 +1,6 @@
-"""What a network needs of a clip besides its frames: priors that are computed from them, and adaptation to them.
+"""Prepares a network for a clip: computes the clip's priors, and adapts the network to it.
 
-The schema of params.yaml is imported only where it is needed, since it is slow to import.
+The schema of params.yaml is slow to import, so it is imported only where it is needed.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class Clip(Protocol):
-    """Frames (H, W, 3) RGB that can be read repeatedly: `Footage` on disk, or `InMemory`."""
+    """A clip whose (H, W, 3) RGB frames can be read repeatedly: `Footage` or `InMemory`."""
 
     @property
     def size(self) -> tuple[int, int]: ...
@@ -36,7 +36,7 @@ class Clip(Protocol):
 
 @dataclass(frozen=True)
 class InMemory:
-    """A clip of frames (H, W, 3) RGB in memory; at least one."""
+    """A clip of one or more (H, W, 3) RGB frames in memory."""
 
     images: Sequence[np.ndarray]
 
@@ -59,17 +59,19 @@ Adapting = Callable[[Clip, int], Network]
 def guiding(
     network: Network, weights: Path | None, name: str | None, device: str, masks: str | None = None
 ) -> Guiding:
-    """A function from a clip to the network's inputs: the frames, and their priors by keyword.
+    """Return a function that maps a clip to the network's inputs: frames, and priors by keyword.
 
     Args:
-        network: the one that restores.
-        weights: its parameters; a training record beside them contains the prior that it was trained with.
-        name: a prior of params.yaml, None for the one in the record.
-        device: for computing the prior.
-        masks: instead of `name`, an entry of `masks` in params.yaml or its prior. It need not be the one in the record.
+        network: the restoring network.
+        weights: its checkpoint. A training record beside it names the prior used in training.
+        name: a prior of params.yaml; None for the one in the record.
+        device: the device that computes the prior.
+        masks: instead of `name`, an entry of `masks` in params.yaml, or that entry's prior. It may
+            differ from the prior in the record.
 
     Raises:
-        VSRError: the network uses no prior or another one, or the prior cannot be computed from footage.
+        VSRError: a prior is given but the network uses none or was trained with another; a needed
+            prior is not named; or it cannot be computed from footage.
     """
     from pipelines import params
     from pipelines.priors import computed
@@ -82,58 +84,64 @@ def guiding(
         if name is not None:
             raise VSRError(f"{network.name} uses no prior: omit --prior.")
         return lambda clip: (clip.frames(), {})
-    loaded = params.load()
-    known = loaded.priors_of(network.priors)
-    trained = _trained_prior(weights)
+    config = params.load()
+    usable_priors = config.priors_of(network.priors)
+    trained_prior = _trained_prior(weights)
     if masks is not None:
-        segmenters = {prior: prior for prior in loaded.priors_of(("masks",))}
+        segmenters = {prior: prior for prior in config.priors_of(("masks",))}
         name = params.entry(
-            "masks", segmenters | {key: entry.prior for key, entry in loaded.masks.items()}, masks
+            "masks", segmenters | {key: entry.prior for key, entry in config.masks.items()}, masks
         )
-        trained = None
+        trained_prior = None
     kinds = " and ".join(network.priors)
-    if not known or (trained and trained["kind"] == "rendered"):
+    if not usable_priors or (trained_prior and trained_prior["kind"] == "rendered"):
         raise VSRError(
-            f"{network.name} needs {kinds} from a renderer, which cannot be computed from footage: test it on a rendered corpus."
+            f"{network.name} needs {kinds} from a renderer, which cannot be computed from footage: "
+            "test it on a rendered corpus."
         )
-    if name is None and trained:
-        name = str(trained["name"])
+    if name is None and trained_prior:
+        name = str(trained_prior["name"])
     if name is None:
         raise VSRError(
-            f"{network.name} is guided by {kinds}: choose a prior with --prior, one of {', '.join(known)}."
+            f"{network.name} is guided by {kinds}: choose a prior with --prior, one of "
+            f"{', '.join(usable_priors)}."
         )
-    model = params.entry("prior", known, name)
-    _check_prior(trained, name, model)
+    model = params.entry("prior", usable_priors, name)
+    _check_prior(trained_prior, name, model)
     worker = computed.worker(model, device)
     return lambda clip: computed.with_priors(worker, network.priors, clip.frames(), clip.size)
 
 
 DEFAULT = {"steps": 5, "rate": 1e-4, "optimiser": "adam", "kernel": "estimated"}
-"""How a network adapts to footage if there is no training record: the settings published for `ada_vsr`."""
+"""The adaptation settings if there is no training record: those published for `ada_vsr`."""
 
 
 def adapting(network: Network, weights: Path | None, steps: int | None, device: str) -> Adapting:
-    """A function from a clip, and the maximum number of frames to adapt to, to the network that restores the clip.
+    """Return a function `(clip, max_frames)` that gives the network adapted to that clip.
+
+    It adapts on at most `max_frames` frames. If neither the training record nor `steps` asks for
+    adaptation, it gives the network unchanged.
 
     Args:
-        network: the one that restores.
-        weights: its parameters; a training record beside them contains the settings for the adaptation.
-        steps: replaces the number in the record; 0 for no adaptation.
-        device: for the adaptation. In place of Apple's GPU, which lacks the gradient of deformable convolution, the CPU adapts.
+        network: the restoring network.
+        weights: its checkpoint. A training record beside it holds the adaptation settings.
+        steps: overrides the number of adaptation steps in the record; 0 for no adaptation.
+        device: the device to adapt on. The CPU stands in for Apple's GPU, which lacks the gradient
+            of deformable convolution.
     """
     from pipelines import params
     from pipelines.training import saved_network
 
     record = _record(weights)
-    found = saved_network.adaptation(record) if record else None
+    settings = saved_network.adaptation(record) if record else None
     if steps is not None and steps > 0:
-        found = params.Adaptation.model_validate(
-            {**(found.model_dump() if found else DEFAULT), "steps": steps}
+        settings = params.Adaptation.model_validate(
+            {**(settings.model_dump() if settings else DEFAULT), "steps": steps}
         )
-    if found is None or steps == 0:
+    if settings is None or steps == 0:
         return lambda clip, most: network
-    if found.kernel == "oracle":  # the degradation of footage is unknown
-        found = found.model_copy(update={"kernel": "estimated"})
+    if settings.kernel == "oracle":  # the degradation of footage is unknown
+        settings = settings.model_copy(update={"kernel": "estimated"})
     if device == "mps":
         say("Apple's GPU lacks some gradients: adapting on the CPU, then restoring on the GPU.")
         device = "cpu"
@@ -141,14 +149,16 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
     def adapted_to(clip: Clip, most: int) -> Network:
         from pipelines.restoring.adaptation import adaptation_range, adapted
 
-        seen = adaptation_range(clip.count, most)
-        return adapted(network, list(islice(clip.frames(), seen.start, seen.stop)), found, device)
+        span = adaptation_range(clip.count, most)
+        return adapted(
+            network, list(islice(clip.frames(), span.start, span.stop)), settings, device
+        )
 
     return adapted_to
 
 
 def _record(weights: Path | None) -> Record | None:
-    """The training record beside a file of parameters, None if there is none."""
+    """The training record beside a checkpoint; None if there is none."""
     from pipelines.training import saved_network
 
     if (
@@ -161,7 +171,7 @@ def _record(weights: Path | None) -> Record | None:
 
 
 def _trained_prior(weights: Path | None) -> PriorRecord | None:
-    """The prior in the training record beside a file of parameters, None if there is none."""
+    """The prior that a checkpoint was trained with, from its training record; None if unknown."""
     record = _record(weights)
     return record.get("prior") if record else None
 
@@ -169,20 +179,21 @@ def _trained_prior(weights: Path | None) -> PriorRecord | None:
 def _check_prior(
     trained: PriorRecord | None, name: str, model: params.MaskModel | params.FlowModel
 ) -> None:
-    """Check that a prior is the same as in training, whatever its name.
+    """Check that a prior uses the same model as the one in training; its name may differ.
 
     Raises:
-        VSRError: it is another one.
+        VSRError: the models differ.
     """
     from pipelines import weights
 
-    found = weights.provenance(model)
-    if trained is None or trained["model"] == found:
+    provenance = weights.provenance(model)
+    if trained is None or trained["model"] == provenance:
         return
-    wanted, given = (
+    expected, actual = (
         ", ".join(f"{key} {value}" for key, value in (model or {}).items())
-        for model in (trained["model"], found)
+        for model in (trained["model"], provenance)
     )
     raise VSRError(
-        f"the network was trained with the prior {trained['name']} ({wanted}), but {name} is another one ({given}): choose the first with --prior."
+        f"the network was trained with the prior {trained['name']} ({expected}), but {name} is "
+        f"another one ({actual}): choose the first with --prior."
     )

@@ -1,4 +1,4 @@
-"""Opens SRC by the options of a command, and checks that DST is apart from it."""
+"""Opens the SRC of a command according to its options, and checks that DST lies outside it."""
 
 from __future__ import annotations
 
@@ -17,22 +17,23 @@ from pipelines.support.errors import VSRError
 
 
 def reading(side: Side | None, exclude: Iterable[str] | None, raw: str | None) -> Reading:
-    """What to read of a source, by the options --exclude and --raw."""
+    """Build the `Reading` for the LR or HR side of a source from --exclude and --raw."""
     return Reading(
         side=side, exclude=tuple(exclude or ()), raw=video.raw_format_of(raw) if raw else None
     )
 
 
 def check_apart(source: Path, destination: Path) -> None:
-    """Check that DST is not in SRC."""
+    """Check that DST is not inside the folder SRC, where the next run would read it as input."""
     if source.is_dir() and source.resolve() in destination.resolve().parents:
         raise VSRError(
-            f"DST {destination} lies in SRC {source}, and would be read as a part of it next time: choose another place."
+            f"DST {destination} lies in SRC {source}, and would be read as a part of it next time: "
+            "choose another place."
         )
 
 
 def check_name(destination: Path) -> None:
-    """Check that DST has a name of its own, unlike `.` and `..`, which cannot be replaced by a finished folder."""
+    """Reject a DST such as `.` or `..`, which a finished folder cannot be renamed to."""
     if destination.name in ("", ".."):
         raise VSRError(f"DST is {str(destination)!r}: give the name of a new folder or video.")
 
@@ -45,16 +46,25 @@ def open_lr(
     deep: bool,
     failures: dict[str, str] | None = None,
 ) -> dict[str, Footage]:
-    """The clips of SRC as they are to be restored, with more than 8 bits only if `deep`. Says what is done to them besides.
+    """Open the LR clips of SRC, keyed by name, and apply --from, --to and deinterlacing.
 
-    `failures` receives the reason for every clip of a folder that cannot be opened, by name; without it, the first is raised.
+    Prints what these edits did, and any guess about a video's colours that the options bear on.
+
+    Args:
+        destination: DST, which is only checked.
+        fps: the frame rate of a folder of frames, for times in --from and --to.
+        deep: accept more than 8 bits per channel.
+        failures: receives the reason for each clip of a folder that cannot be opened, keyed by clip
+            name. Without it, the first such error is raised.
     """
     span = edits.position("--from", options.start), edits.position("--to", options.end)
     check_name(destination)
     alpha: Alpha = "refuse" if options.alpha is None else "keep" if options.alpha else "drop"
-    how = reading("lr", options.exclude, options.raw)
-    how = replace(how, deep=deep, alpha=alpha, matrix=options.matrix, range=options.levels)
-    clips = media.open_source(source, failures, how)
+    read_options = reading("lr", options.exclude, options.raw)
+    read_options = replace(
+        read_options, deep=deep, alpha=alpha, matrix=options.matrix, range=options.levels
+    )
+    clips = media.open_source(source, failures, read_options)
     if failures and not clips:
         raise VSRError(next(iter(failures.values())))
     _check_read(source, clips, options.raw, options.matrix, options.levels)
@@ -70,7 +80,10 @@ def _check_read(
     matrix: str | None,
     levels: str | None,
 ) -> None:
-    """Check that the options for reading videos apply to one of the clips, and say where tags overrule them."""
+    """Reject --raw, --matrix and --range if they apply to none of the clips.
+
+    If one of them is in use, also prints which colour settings are guessed or overruled by tags.
+    """
     videos = [(clip.path, clip.info) for clip in clips.values() if clip.info]
     if raw and not any(info.raw for _, info in videos):
         raise VSRError(
@@ -78,7 +91,8 @@ def _check_read(
         )
     if (matrix or levels) and not videos:
         raise VSRError(
-            f"{'--matrix' if matrix else '--range'} applies only to streams and videos, but SRC is {source}: omit it."
+            f"{'--matrix' if matrix else '--range'} applies only to streams and videos, but SRC is "
+            f"{source}: omit it."
         )
     for path, info in videos:
         for note in (
@@ -93,11 +107,11 @@ def _edited(
     fields: str | None,
     fps: Fraction | None,
 ) -> Footage:
-    """A clip after --from, --to and --deinterlace. Says what they did."""
+    """Cut a clip to --from and --to, deinterlace it if asked, and print what was done."""
     if any(span):
-        clip, said = edits.part(clip, *span, fps)
-        say(f"{clip.path.name}: {said}.")
+        clip, note = edits.part(clip, *span, fps)
+        say(f"{clip.path.name}: {note}.")
     if fields:
-        clip, said = edits.progressive(clip, fields)
-        say(f"{clip.path.name}: {said}.")
+        clip, note = edits.progressive(clip, fields)
+        say(f"{clip.path.name}: {note}.")
     return clip

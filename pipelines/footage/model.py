@@ -1,4 +1,4 @@
-"""A network that is ready to restore: chosen by name or file, with its weights, on its device."""
+"""Loads a network for restoring, by name or from a checkpoint, and chooses its device."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ class Model:
     """A network and how to run it.
 
     Attributes:
-        network: the PyTorch module. Restoring moves it to the device and puts native convolutions in, see `speed.accelerate`.
+        network: the PyTorch module. Restoring moves it to the device and swaps in native
+            convolutions, see `speed.accelerate`.
         checkpoint: the file of its weights; None if it has none.
         device: `cpu`, `cuda` or `mps`.
         speed: its precision, and whether it is compiled.
@@ -37,7 +38,8 @@ class Model:
     denoise: float | None = None
 
     def __repr__(self) -> str:
-        return f"Model({self.network.name}, {self.checkpoint or 'no weights'}, {self.device}, {self.speed.precision})"
+        weights = self.checkpoint or "no weights"
+        return f"Model({self.network.name}, {weights}, {self.device}, {self.speed.precision})"
 
 
 def load(
@@ -55,13 +57,17 @@ def load(
     """Load a network. The arguments are the options of `vsr restore`; `compiled` is --compile.
 
     Args:
-        weights: a checkpoint, or the name of pretrained weights, which are downloaded if they are missing. Without it and `method`, a
-            default is taken and named.
-        method: the network that the checkpoint must hold, or one that needs no weights, such as bicubic.
-        denoise: from 0 to 1, the share of `realesr_general_x4v3` in a blend with the weights of its twin, which removes less noise.
+        weights: a checkpoint, or the name of pretrained weights, which are downloaded if they are
+            missing. Without `weights` and `method`, default weights are used and their name is
+            printed.
+        method: the network that the checkpoint must hold, or one that needs no weights, such as
+            bicubic.
+        denoise: from 0 to 1, the share of `realesr_general_x4v3` in a blend with the weights of
+            `realesr_general_wdn_x4v3`, which removes less noise.
 
     Raises:
-        VSRError: the weights cannot be had or read, or this machine lacks the device or the precision.
+        VSRError: the weights cannot be downloaded or read, or this machine lacks the device or the
+            precision.
     """
     device = devices.choose(device)
     speed = _speed(compiled, precision, fast, channels_last, device)
@@ -85,17 +91,19 @@ def load(
 
 
 def _blend_with_twin(network: Network, checkpoint: Path | None, share: float) -> None:
-    """Blend Real-ESRGAN's general network with its weakly denoising twin, in place (Wang et al., "Deep Network Interpolation", CVPR 2019).
+    """Blend the weights of Real-ESRGAN's general network with its weakly denoising twin's.
 
-    The twin is the file beside the checkpoint that has `wdn` in its name, as the publisher names it, or else the registered weights.
+    The network is changed in place and keeps `share` of its own weights (Wang et al., "Deep Network
+    Interpolation", CVPR 2019). The twin is the file beside the checkpoint with `wdn` in its name,
+    as the publisher names it, or else the registered weights.
     """
     if checkpoint is None or network.name != "realesr_general" or "wdn" in checkpoint.name:
         raise VSRError(
             f"--denoise applies only to the weights {_DENOISING}: choose those, or use --strength."
         )
-    beside = checkpoint.with_name(checkpoint.name.replace("general-x4v3", "general-wdn-x4v3"))
+    sibling = checkpoint.with_name(checkpoint.name.replace("general-x4v3", "general-wdn-x4v3"))
     twin = networks.load_as(
-        beside if beside != checkpoint and beside.is_file() else weights_file(_TWIN),
+        sibling if sibling != checkpoint and sibling.is_file() else weights_file(_TWIN),
         network.name,
         network.options,
     )
@@ -103,12 +111,12 @@ def _blend_with_twin(network: Network, checkpoint: Path | None, share: float) ->
 
 
 def weights_file(text: str) -> Path:
-    """The file of a network's parameters: a path, or the name of published ones, which are downloaded if they are missing.
+    """Resolve a path or a name of pretrained weights to a checkpoint, downloading it if needed.
 
     Raises:
-        VSRError: no pretrained weights of a network have this name, or they cannot be downloaded.
+        VSRError: no pretrained network has this name, or its weights cannot be downloaded.
     """
-    from pipelines import weights  # with the schema of params.yaml, which is slow to import
+    from pipelines import weights  # imports the schema of params.yaml, which is slow
 
     path = Path(text)
     return (
@@ -117,16 +125,17 @@ def weights_file(text: str) -> Path:
 
 
 def chosen(method: str | None, weights: Path | None) -> Network:
-    """Create the network that the options choose, with its parameters.
+    """Load the network in the checkpoint `weights`, or else create the untrained `method`.
 
     Raises:
-        VSRError: neither option is given, or the network needs weights.
+        VSRError: neither is given, `method` needs weights, or the checkpoint holds another network.
     """
     if weights is not None:
         return networks.restorer(networks.load(weights, expect=method))
     if method is None:
         raise VSRError(
-            "no network is chosen: give --weights FILE, or a --method that needs none, such as bicubic."
+            "no network is chosen: give --weights FILE, or a --method that needs none, such as "
+            "bicubic."
         )
     network = networks.restorer(networks.create(method))
     if network.needs_weights:
@@ -137,13 +146,14 @@ def chosen(method: str | None, weights: Path | None) -> Network:
 def _speed(
     compiled: bool, precision: str | None, fast: bool, channels_last: bool, device: str
 ) -> Speed:
-    """The options as a `Speed`. Says what --fast chose, and warns of a precision that is slow here."""
+    """Build a `Speed` from the options. Prints what --fast chose, and warns of slow bfloat16."""
     if fast:
         if precision is not None:
             raise VSRError("--fast chooses the precision: leave out either --fast or --precision.")
         precision, reason = fastest_precision(device)
         say(f"--fast: restoring in {precision}, as {reason}.")
-    speed = Speed(compiled, "float32" if precision is None else precision, channels_last)  # type: ignore[arg-type]  # it checks the precision
+    precision = "float32" if precision is None else precision
+    speed = Speed(compiled, precision, channels_last)  # type: ignore[arg-type]  # Speed checks it
     check_precision(speed.precision, device)
     if is_emulated(speed, device):
         say("This device has no instructions for bfloat16: restore faster without --precision.")

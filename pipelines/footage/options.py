@@ -1,4 +1,4 @@
-"""The options of restoring. This module imports nothing slow."""
+"""The options of `vsr restore` as dataclasses. This module has no slow imports."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ class Options:
     """How to restore a clip. Each field is the option of `vsr restore` with that name.
 
     Raises:
-        VSRError: they contradict each other.
+        VSRError: the options contradict each other, or `strength` or `cuts` is invalid.
     """
 
     scale: float | None = None
@@ -33,13 +33,11 @@ class Options:
     strength: float | None = None
 
     def __post_init__(self) -> None:
-        if self.protocol is not None and (self.window, self.overlap, self.tile) != (
-            None,
-            None,
-            None,
-        ):
+        splitting = (self.window, self.overlap, self.tile)
+        if self.protocol is not None and splitting != (None, None, None):
             raise VSRError(
-                "--protocol restores whole clips and frames: leave --window, --overlap and --tile out."
+                "--protocol restores whole clips and frames: leave --window, --overlap and --tile "
+                "out."
             )
         if self.strength is not None and not 0 <= self.strength <= 1:
             raise VSRError(
@@ -51,7 +49,10 @@ class Options:
 
 @dataclass(frozen=True, kw_only=True)
 class FileOptions(Options):
-    """`Options`, and how files are read and written. `start` is --from, `end` is --to, and `levels` is --range."""
+    """`Options` plus the options of `vsr restore` for reading and writing files.
+
+    `start` is --from, `end` is --to, and `levels` is --range.
+    """
 
     raw: str | None = None
     matrix: str | None = None

@@ -1,4 +1,4 @@
-"""Writes a restored clip to its place in DST, and says how it differs from its source."""
+"""Writes a restored clip to DST, and reports how it differs from its source."""
 
 from __future__ import annotations
 
@@ -26,44 +26,55 @@ def write_restored(
     identity: Mapping[str, object],
     progress: Progress,
 ) -> Comparison:
-    """Restore a clip while it is written. Unfinished work of the same `identity` is resumed."""
-    model, cuts = restorer.model, Cuts()
-    divided: Comparison = dict.fromkeys(
-        ("cuts", "window", "tile")
-    )  # unknown if an interrupted run has made all frames
+    """Restore a clip, streaming its frames into DST, and return its entry for --report.
+
+    A partial output is resumed if it was written with the same `identity` (the resume key).
+    """
+    model = restorer.model
+    cuts = Cuts()
+    # These stay None if an interrupted run has already restored all frames.
+    splitting: Comparison = dict.fromkeys(("cuts", "window", "tile"))
 
     def frames(first: int) -> Iterator[np.ndarray]:
         progress.earlier(first)
-        divided["cuts"] = cuts.found
+        splitting["cuts"] = cuts.found
         return progress.counted(
             restorer.frames(
                 clip, sizes, cuts, progress.note, first, clip.alphas if clip.transparent else None
             )
         )
 
-    scale = model.network.time_scale
-    known = {
-        **identity,
-        "cuts": [],
-    }  # as in the work of a release, which looked for cuts beforehand
-    _, made = media.write_like(
-        destination, clip, frames, None, writing, sizes.written, known, progress.note, scale
+    time_scale = model.network.time_scale
+    # An earlier release detected cuts in advance and had them in the key. The empty entry lets
+    # its partial outputs resume.
+    resume_key = {**identity, "cuts": []}
+    _, comparison = media.write_like(
+        destination,
+        clip,
+        frames,
+        None,
+        writing,
+        sizes.written,
+        resume_key,
+        progress.note,
+        time_scale,
     )
     if cuts.found:
         starts = ", ".join(map(str, [0, *cuts.found]))
         progress.note(
             f"{clip.path.name}: scenes begin at frames {starts}; each is restored separately."
         )
-    if scale > 1:
+    if time_scale > 1:
         rate = (
-            f", {float(clip.fps):g} per second became {float(clip.fps * scale):g}"
+            f", {float(clip.fps):g} per second became {float(clip.fps * time_scale):g}"
             if clip.fps
             else ""
         )
         audio = ", and its audio stays in sync" if clip.has_audio else ""
         say(
-            f"{clip.name}: {clip.count} frames became {model.network.output_frames(clip.count)}{rate}{audio}"
+            f"{clip.name}: {clip.count} frames became "
+            f"{model.network.output_frames(clip.count)}{rate}{audio}"
         )
-    if divided["cuts"] is not None and (pieces := restorer.divider.used.get(clip.size)):
-        divided |= {"window": pieces.window, "tile": pieces.tile}
-    return {**made, **divided, "device": model.device, "precision": model.speed.precision}
+    if splitting["cuts"] is not None and (pieces := restorer.divider.used.get(clip.size)):
+        splitting |= {"window": pieces.window, "tile": pieces.tile}
+    return {**comparison, **splitting, "device": model.device, "precision": model.speed.precision}

@@ -20,22 +20,33 @@ from pipelines.support.cpu import free_memory
 from pipelines.support.errors import VSRError
 
 WINDOW, OVERLAP = 30, 5
-"""Frames per pass, unless the network or the memory suggests more, and frames that a pass drops at each inner edge."""
+"""The default frames per pass, and the frames that a pass drops at each inner edge.
+
+A network can declare its own window, and free memory can allow a longer one.
+"""
 
 LONGEST = 100
-"""The most frames per pass that are chosen: the length of the clips of REDS, on which recurrent networks are tested."""
+"""The longest window that is chosen automatically.
+
+It is the length of the REDS clips, on which recurrent networks are tested.
+"""
 
 FRAME_BYTES, PASS_BYTES = 2_000, 25_000
-"""For every LR pixel, what BasicVSR++, the largest recurrent network, keeps per frame of a pass and needs once (docs/performance.md)."""
+"""Bytes per LR pixel that a pass needs for each of its frames, and once.
+
+The figures are those of BasicVSR++, the largest recurrent network (docs/performance.md).
+"""
 
 TILES = (1024, 512, 256, 128)
-"""Sides of the tiles to try where whole frames do not fit into memory."""
+"""The tile sizes to try, in LR pixels, when whole frames do not fit into memory."""
 
 
 @dataclass(frozen=True)
 class Pieces:
-    """How a clip is divided, as the arguments of `restoring.restore.restore`. Without a `window` it is one pass, and without a `tile`
-    its frames stay whole."""
+    """How a clip is split into passes and tiles, as arguments of `restoring.restore.restore`.
+
+    Without a `window` the clip is one pass, and without a `tile` its frames stay whole.
+    """
 
     window: int | None
     overlap: int = 0
@@ -46,17 +57,17 @@ class Pieces:
 
 
 def default_passes(network: Network, window: int | None, overlap: int | None) -> tuple[int, int]:
-    """The window and the overlap, with defaults for None."""
+    """Return (window, overlap) in frames, replacing each None by its default."""
     window = window or network.pass_frames or WINDOW
     return window, min(OVERLAP, (window - 1) // 2) if overlap is None else overlap
 
 
 class Divider:
-    """Chooses what the options leave open.
+    """Chooses the window length and tile size, unless the options set them.
 
     Attributes:
-        asked: the pieces by the options alone.
-        used: by the size of the LR frames, the pieces of the last clip of that size.
+        asked: the pieces that the options and defaults give, regardless of memory.
+        used: the pieces last used for each LR frame size.
     """
 
     def __init__(self, model: Model, options: Options) -> None:
@@ -73,7 +84,7 @@ class Divider:
             )
         self.used: dict[Size, Pieces] = {}
         self._device = model.device
-        # Other lengths would compile the network again.
+        # A compiled network keeps its window, because another length would recompile it.
         self._lengthens = (
             model.network.skips
             and options.window is None
@@ -82,61 +93,72 @@ class Divider:
         )
 
     def window(self, frames: int) -> int:
-        """Frames per pass of a clip of this length, unless memory allows more."""
+        """Frames per pass for a clip of this length, before free memory is taken into account."""
         return self.asked.window or max(frames, 1)
 
     def attempts(
         self, network: Network, clip: Clip, sizes: Sizes, note: Callable[[str], None]
     ) -> Iterator[Pieces]:
-        """The pieces that should fit into memory, and each time that they do not, shorter passes and then smaller tiles. Tiles are not
-        chosen if the user gave tiles or a protocol.
+        """Yield ever smaller pieces to try; the caller takes the next when memory runs out.
+
+        The first is expected to fit. Shorter passes follow, then smaller tiles. No tile size is
+        chosen if the user gave one, or a protocol. `note` receives a line for the user at each
+        fallback.
 
         Raises:
-            VSRError: there are no smaller ones.
+            VSRError: even the smallest pieces did not fit.
         """
         window, tile = self.window(clip.count), self.asked.tile
-        chooses = tile is None and self.asked.window is not None
+        may_tile = tile is None and self.asked.window is not None
         longest = self._longest(clip.size, sizes) if self._lengthens else window
         if clip.size in self.used:
             tile = self.used[clip.size].tile
-        elif chooses and (tile := self._tile(network, clip, sizes, window)):
+        elif may_tile and (tile := self._tile(network, clip, sizes, window)):
             note(
-                f"whole frames do not fit into memory: restoring tiles of {tile} pixels, as with --tile {tile}."
+                f"whole frames do not fit into memory: restoring tiles of {tile} pixels, as with "
+                f"--tile {tile}."
             )
         if tile is None and longest > window:
             yield self._noted(clip.size, longest, None)
             self._lengthens = False
             note(
-                f"out of memory: continuing in passes of {window} frames, as with --window {window}."
+                f"out of memory: continuing in passes of {window} frames, as with --window "
+                f"{window}."
             )
         yield self._noted(clip.size, window, tile)
         for side in TILES:
-            if chooses and side < (tile or max(clip.size)):
+            if may_tile and side < (tile or max(clip.size)):
                 note(f"out of memory: continuing in tiles of {side} pixels, as with --tile {side}.")
                 yield self._noted(clip.size, window, side)
         raise VSRError(
-            f"{getattr(clip, 'path', 'the clip')}: {window} frames of {clip.size[1]}x{clip.size[0]} at once do not fit into "
-            "memory: give a smaller --window or --tile, or another --device."
+            f"{getattr(clip, 'path', 'the clip')}: {window} frames of "
+            f"{clip.size[1]}x{clip.size[0]} at once do not fit into memory: give a smaller "
+            "--window or --tile, or another --device."
         )
 
     def _noted(self, size: Size, window: int, tile: int | None) -> Pieces:
+        """Build the pieces with this window and tile, and remember them in `used`."""
         self.used[size] = replace(self.asked, window=window, tile=tile, short_end=self._lengthens)
         return self.used[size]
 
     def _longest(self, size: Size, sizes: Sizes) -> int:
-        """The most frames per pass that half of the free memory holds."""
+        """The longest window that fits into half of the free memory, at most `LONGEST` frames."""
         pixels = math.prod(size)
-        per_frame = FRAME_BYTES * pixels + 24 * math.prod(
-            sizes.made
-        )  # the restored frames are there twice, in float32
+        # The restored RGB frames are held twice, in float32.
+        per_frame = FRAME_BYTES * pixels + 24 * math.prod(sizes.made)
         return min(LONGEST, int((self._free() / 2 - PASS_BYTES * pixels) / per_frame))
 
     def _tile(self, network: Network, clip: Clip, sizes: Sizes, window: int) -> int | None:
-        """The side of the tiles for frames that cannot fit into memory; None for others. To find out by restoring large ones could take an hour."""
+        """Estimate the tile size that fits into memory; None if whole frames should be tried.
+
+        The estimate comes from a trial on small frames: running out of memory on the real ones
+        could take an hour.
+        """
         from pipelines.restoring.measure import TRIAL, memory_per_pixel
 
         height, width = clip.size
-        # The trial takes at most 1 % of a pass, unless the network pads small frames or loads frozen parts in it.
+        # The trial costs at most 1 % of a pass, unless the network pads small frames or has to
+        # load frozen parts.
         if height * width < 100 * TRIAL**2 or network.frozen:
             return None
         free = self._free()
@@ -149,5 +171,5 @@ class Divider:
         return next((side for side in TILES if side**2 <= pixels), TILES[-1])
 
     def _free(self) -> int:
-        """Bytes of the device's memory. Apple's GPU has none of its own."""
+        """Free bytes on the CUDA device, or else in main memory, which Apple's GPU shares."""
         return torch.cuda.mem_get_info()[0] if self._device == "cuda" else free_memory()

@@ -1,7 +1,10 @@
-"""A contact sheet for a recipe: one frame after each step, whole and as an enlarged detail, with the parameters of the step.
+"""A contact sheet for a recipe: one frame after each step, with the step's parameters.
 
-The font is DejaVu Sans from Matplotlib, because Pillow's own font has no Greek letters. No font or layout engine of the system is used, so
-the same frames and labels give the same pixels on every machine.
+Each frame is shown whole and as a magnified detail.
+
+The font is DejaVu Sans from Matplotlib, because Pillow's own font has no Greek letters. No font or
+layout engine of the system is used, so the same frames and labels give the same pixels on every
+machine.
 """
 
 from __future__ import annotations
@@ -33,7 +36,7 @@ ASPECT = 1.5
 """Preferred width-to-height ratio of a sheet."""
 
 REGIONS = (128, 96, 64, 48, 32, 24)
-"""Possible widths of the enlarged region in HR pixels. They divide `TILE`, so all HR pixels are enlarged equally."""
+"""Possible widths of the detail in HR pixels. They divide `TILE`, so all pixels grow equally."""
 
 GAP, MARGIN, PAD = 28, 32, 8  # between tiles, around the sheet, between the parts of a tile
 BACKGROUND = 255
@@ -70,7 +73,8 @@ Box = tuple[int, int, int, int]
 def caption(step: Entry) -> str:
     """The caption of a drawn step: its name and its parameters, separated by two spaces.
 
-    Sizes and scales are left out, as the images show them, and so are matrices, seeds and unset parameters.
+    Sizes and scales are left out, as the images show them, and so are matrices, seeds and unset
+    parameters.
 
     Args:
         step: an entry of a drawn recipe, for one frame.
@@ -78,9 +82,8 @@ def caption(step: Entry) -> str:
     Returns:
         For example `anisotropic  σx 2.10  σy 0.70  θ 0.30`.
     """
-    hidden = (
-        _HIDDEN if step["op"] == "poisson_noise" else _HIDDEN | {"scale"}
-    )  # its `scale` is the strength of the noise
+    # The `scale` of Poisson noise is its strength, not a size.
+    hidden = _HIDDEN if step["op"] == "poisson_noise" else _HIDDEN | {"scale"}
     order = [*(key for key in _ORDER if key in step), *sorted(step.keys() - {*_ORDER})]
     items = [
         _item(key, step[key])
@@ -100,7 +103,7 @@ def _item(key: str, value: Any) -> str:
 
 
 def _number(value: float) -> str:
-    """A number with three digits, such as 0.30, 2.10, 12.5 or 153; integers in full."""
+    """Format a number with three digits, such as 0.30, 2.10, 12.5 or 153; integers in full."""
     if value == int(value):
         return str(int(value))
     if 0 < abs(value) < 0.1:
@@ -112,12 +115,13 @@ def _number(value: float) -> str:
 
 
 def sheet(stages: Sequence[tuple[str, np.ndarray]], title: str) -> np.ndarray:
-    """The contact sheet.
+    """Draw the contact sheet: a title, a legend, and a grid with one tile per stage.
 
     Args:
-        stages: (label, frame) for HR, cropped to the part that the recipe uses, and after each step. Frames are (H, W, 3) uint8 RGB of
-            any size and show the same scene. The part of a label before two spaces is the heading.
-        title: of the sheet.
+        stages: (label, frame) pairs: first HR, cropped to the part that the recipe uses, then the
+            result of each step. Frames are (H, W, 3) uint8 RGB of any size and show the same scene.
+            The part of a label before two spaces is the tile's heading.
+        title: the heading of the sheet.
 
     Returns:
         (H, W, 3) uint8 RGB, less than 2600 pixels wide.
@@ -139,8 +143,10 @@ def sheet(stages: Sequence[tuple[str, np.ndarray]], title: str) -> np.ndarray:
 
 
 def detail_region(frame: np.ndarray) -> Box:
-    """The region with the most detail, at most 128x85 pixels: the one with the largest sum of squared differences between neighbouring
-    pixels, or the first of several.
+    """The (left, top, width, height) of a frame's most detailed region, at most 128x85 pixels.
+
+    Detail is the sum of squared differences between neighbouring pixels. The first region wins a
+    tie.
 
     Args:
         frame: (H, W, 3) uint8.
@@ -164,7 +170,10 @@ def detail_region(frame: np.ndarray) -> Box:
 
 
 def _columns(count: int, height: int) -> int:
-    """The number of columns that brings the sheet close to `ASPECT` and leaves few gaps in the last row."""
+    """The number of columns for `count` tiles of this height in pixels.
+
+    It brings the sheet close to `ASPECT` and leaves few gaps in the last row.
+    """
 
     def cost(columns: int) -> float:
         rows = math.ceil(count / columns)
@@ -175,7 +184,7 @@ def _columns(count: int, height: int) -> int:
 
 
 def _row(tiles: Sequence[tuple[np.ndarray, np.ndarray]]) -> np.ndarray:
-    """Tiles next to each other, with their images aligned."""
+    """Join (heading, body) tiles side by side, padding the headings so that the bodies align."""
     height = max(len(head) for head, _ in tiles)
     return _join([_join([_pad(head, height, TILE), body], 0, PAD) for head, body in tiles], 1, GAP)
 
@@ -205,7 +214,7 @@ def _pad(image: np.ndarray, height: int, width: int) -> np.ndarray:
 def _tile(
     number: int, label: str, frame: np.ndarray, hr: np.ndarray, region: Box
 ) -> tuple[np.ndarray, np.ndarray]:
-    """The heading of a stage, and the images and text below it."""
+    """Draw one stage as two images: its heading, and its frame, detail and caption."""
     name, _, values = label.partition("  ")
     height, width = frame.shape[:2]
     size = f"{width} × {height}" + (f"  {_fidelity(frame, hr)}" if number else "")
@@ -216,26 +225,27 @@ def _tile(
 
 
 def _fidelity(frame: np.ndarray, hr: np.ndarray) -> str:
+    """The luma PSNR of a frame against HR as a label, after a bicubic resize to HR's size."""
     scale = (frame.shape[0] / hr.shape[0], frame.shape[1] / hr.shape[1])
     planes = torch.from_numpy(frame.copy()).permute(2, 0, 1)[None]
-    enlarged = frame if scale == (1, 1) else quantise(bicubic(planes, scale)[0])
-    value = psnr(luma(enlarged), luma(hr))
+    upscaled = frame if scale == (1, 1) else quantise(bicubic(planes, scale)[0])
+    value = psnr(luma(upscaled), luma(hr))
     return "equals HR" if value == PSNR_CAP else f"{value:.2f} dB"
 
 
 def _whole(frame: np.ndarray, hr: tuple[int, ...], region: Box) -> np.ndarray:
-    """The frame, resized to the size of HR in a tile, with the region marked."""
+    """Resize a frame to fit a tile and outline the region, given in pixels of HR's shape `hr`."""
     height, width = _fit(hr[0], hr[1])
     smaller = height < frame.shape[0] or width < frame.shape[1]
-    picture = cv2.resize(
+    image = cv2.resize(
         frame, (width, height), interpolation=cv2.INTER_AREA if smaller else cv2.INTER_CUBIC
     )
     left, top, across, down = (round(side * width / hr[1]) for side in region)
-    return _marked(picture, (left, top, across, down))
+    return _marked(image, (left, top, across, down))
 
 
 def _detail(frame: np.ndarray, hr: tuple[int, ...], region: Box) -> np.ndarray:
-    """The region, enlarged to the tile by nearest-neighbour interpolation."""
+    """Crop the region, given in HR pixels, and magnify it to a tile by nearest neighbour."""
     left, top, width, height = region
     rows, columns = _fit(height, width)
     # Positions of the pixel centres in the frame, whose corner coincides with that of HR.
@@ -245,13 +255,13 @@ def _detail(frame: np.ndarray, hr: tuple[int, ...], region: Box) -> np.ndarray:
 
 
 def _fit(height: int, width: int) -> tuple[int, int]:
-    """The (height, width) of an image in a tile."""
+    """Scale (height, width) so that the longer side is `TILE`."""
     factor = TILE / max(height, width)
     return max(1, round(height * factor)), max(1, round(width * factor))
 
 
 def _marked(picture: np.ndarray, box: Box) -> np.ndarray:
-    """Draw a rectangle along the inside of a box, between white lines, so that it is visible on any background."""
+    """Outline a box in orange between white lines, so that it shows on any background."""
     left, top, width, height = box
     image = Image.fromarray(picture)
     for inset, colour in enumerate((WHITE, MARK, MARK, WHITE)):
@@ -292,14 +302,17 @@ def _text(
 
 def _clean(text: str) -> str:
     """Replace control characters and invalid characters, and reduce runs of spaces to two."""
-    drawn = re.sub(r"[\s\x00-\x1f\x7f-\x9f]", " ", text.encode(errors="replace").decode())
-    return re.sub(" {3,}", "  ", drawn).strip()
+    printable = re.sub(r"[\s\x00-\x1f\x7f-\x9f]", " ", text.encode(errors="replace").decode())
+    return re.sub(" {3,}", "  ", printable).strip()
 
 
 def _wrap(
     text: str, font: ImageFont.FreeTypeFont, width: int, separators: Sequence[str] = ("  ", " ", "")
 ) -> list[str]:
-    """Break text into lines of at most `width` pixels: between items if possible, else between words, else within words."""
+    """Break text into lines of at most `width` pixels.
+
+    Lines break between items if possible, else between words, else within words.
+    """
     if not separators or font.getlength(text) <= width:
         return [text]
     lines: list[str] = []

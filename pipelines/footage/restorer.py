@@ -1,4 +1,4 @@
-"""Restores the frames of a clip: with its priors, scene by scene, and in smaller pieces if memory runs out."""
+"""Restores a clip with its priors, scene by scene, in smaller pieces if memory runs out."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from pipelines.support.errors import VSRError
 
 
 class Restorer:
-    """A model and the options that it restores clips with.
+    """Restores clips with one model and one set of options.
 
     Raises:
         VSRError: the options do not fit the network, or its prior cannot be computed.
@@ -34,10 +34,12 @@ class Restorer:
 
     def __init__(self, model: Model, options: Options) -> None:
         network, checkpoint = model.network, model.checkpoint
-        self.model, self._strength = model, 1.0 if options.strength is None else options.strength
+        self.model = model
+        self._strength = 1.0 if options.strength is None else options.strength
         if self._strength < 1 and network.time_scale > 1:
             raise VSRError(
-                f"{network.name} adds frames, for which there is no plain resize to blend with: leave --strength out."
+                f"{network.name} adds frames, for which there is no plain resize to blend with: "
+                "leave --strength out."
             )
         self._wanted = Wanted(options.scale, options.size, options.height, options.width)
         self._guided = guidance.guiding(
@@ -62,22 +64,23 @@ class Restorer:
         first: int = 0,
         alphas: Callable[[], Iterator[np.ndarray]] | None = None,
     ) -> Iterator[np.ndarray]:
-        """The restored frames of a clip.
+        """Yield the restored frames of a clip, retrying in smaller pieces if memory runs out.
 
         Args:
             clip: the LR frames.
-            sizes: see `sizes`.
+            sizes: the output sizes, from the method `sizes`.
             cuts: finds the scene cuts of this clip while it is read.
             note: receives lines for the user.
             first: index of the first restored frame to yield.
-            alphas: yields the transparency of every frame as a grey image, if that is to be restored too.
+            alphas: yields the alpha channel of every frame as a grey image, if it is to be restored
+                too.
 
         Raises:
             VSRError: see `restore` and `Divider.attempts`.
         """
         network = self._adapted(clip, self.divider.window(clip.count))
         for pieces in self.divider.attempts(network, clip, sizes, note):
-            how = asdict(pieces) | {
+            arguments = asdict(pieces) | {
                 "begin": first,
                 "size": sizes.asked,
                 "device": self.model.device,
@@ -86,18 +89,21 @@ class Restorer:
             with suppress(TooLarge, MemoryError):
                 frames, priors = self._guided(clip)
                 if self._by_scene:
-                    cuts.find_before(
-                        clip.frames, first // network.time_scale
-                    )  # so that finished scenes are skipped
+                    # Find the cuts before `first`, so that finished scenes are skipped.
+                    cuts.find_before(clip.frames, first // network.time_scale)
                     frames = cuts.watch(frames)
-                made = scenes.restore_scenes(network, frames, cuts.found, priors=priors, **how)
-                made = self._weakened(made, clip.frames, first)
+                restored = scenes.restore_scenes(
+                    network, frames, cuts.found, priors=priors, **arguments
+                )
+                restored = self._weakened(restored, clip.frames, first)
                 if alphas is not None:
-                    grey = scenes.restore_scenes(
-                        network, alphas(), cuts.found, priors=self._guided(clip)[1], **how
+                    restored_alphas = scenes.restore_scenes(
+                        network, alphas(), cuts.found, priors=self._guided(clip)[1], **arguments
                     )
-                    made = transparency.join_alpha(made, self._weakened(grey, alphas, first))
-                for frame in sizes.resized(made):
+                    restored = transparency.join_alpha(
+                        restored, self._weakened(restored_alphas, alphas, first)
+                    )
+                for frame in sizes.resized(restored):
                     first += 1
                     yield frame
                 return
@@ -105,7 +111,10 @@ class Restorer:
     def _weakened(
         self, restored: Iterator[np.ndarray], read: Callable[[], Iterator[np.ndarray]], first: int
     ) -> Iterator[np.ndarray]:
-        """Restored frames, blended by --strength with the bicubic resize of the LR frames that `read` yields, from frame `first` on."""
+        """Blend restored frames with the bicubic upscale of their LR frames, by --strength.
+
+        `read` yields all LR frames of the clip; `restored` begins at index `first`.
+        """
         if self._strength == 1:
             return restored
         return (

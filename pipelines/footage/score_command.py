@@ -1,4 +1,4 @@
-"""Scores footage on disk against its ground truth, or alone."""
+"""Scores footage on disk, against its ground truth or with no-reference metrics."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ from pipelines.support.progress import Progress
 
 @dataclass(frozen=True)
 class Scored:
-    """The scores of the clips that could be scored.
+    """The result of scoring footage: the scores, and the metrics and clips that were left out.
 
     Attributes:
-        scores: one for each of them.
-        skipped: why a metric was not computed, by metric.
-        notes: a sentence for every guess.
-        failures: why a clip was not scored, by clip.
+        scores: one for each clip that could be scored.
+        skipped: the reason for each metric that was not computed, keyed by metric.
+        notes: sentences for the user about guesses, such as a colour matrix or a pairing.
+        failures: the reason for each clip that was not scored, keyed by clip name.
     """
 
     scores: list[ClipScore]
@@ -38,7 +38,7 @@ class Scored:
         """Check that all clips were scored.
 
         Raises:
-            VSRError: with the reason for each that was not.
+            VSRError: some were not; the message gives the reason for each.
         """
         total = len(self.scores) + len(self.failures)
         if self.failures and total == 1:
@@ -63,7 +63,9 @@ def score_files(
     exclude: Iterable[str] | None = None,
     raw: str | None = None,
 ) -> Scored:
-    """Score footage by the protocol `chosen`. The other arguments are the options of `vsr score`.
+    """Score restored footage against the ground truth `truth`, or without one if that is None.
+
+    `chosen` is the protocol. The other arguments are the options of `vsr score`.
 
     Raises:
         VSRError: the options contradict each other, or no clip can be found.
@@ -74,53 +76,62 @@ def score_files(
         raise VSRError(
             "--common, --align and --pair compare with ground truth: give GT, or leave them out."
         )
-    measured, skipped = computable(metrics, truth is not None)
+    metric_names, skipped = computable(metrics, truth is not None)
     failures: dict[str, str] = {}
     partial = common or chosen.frames == "centre"
-    how = replace(
+    read_options = replace(
         reading(None, exclude, raw), deep=True, matrix=matrix, range=levels, partial=partial
     )
     open_clips = (
         media.open_images
-        if restored.is_dir() and media.holds_images(truth or restored, how)
+        if restored.is_dir() and media.holds_images(truth or restored, read_options)
         else media.open_source
     )
-    ours = open_clips(restored, failures, how)
-    theirs = open_clips(truth, failures, replace(how, side="hr")) if truth else {}
+    restored_clips = open_clips(restored, failures, read_options)
+    truth_clips = open_clips(truth, failures, replace(read_options, side="hr")) if truth else {}
     pairs: dict[str, tuple[media.Footage, media.Footage | None]] = {
-        name: (clip, None) for name, clip in ours.items()
+        name: (clip, None) for name, clip in restored_clips.items()
     }
     notes: dict[str, list[str]] = {}
     if truth is not None:
-        paired, said = (
-            pairing.clips(ours, theirs, failures, common) if ours and theirs else ({}, [])
+        paired, pair_notes = (
+            pairing.clips(restored_clips, truth_clips, failures, common)
+            if restored_clips and truth_clips
+            else ({}, [])
         )
-        pairs, notes = dict(paired), {note: [] for note in said}
+        pairs, notes = dict(paired), {note: [] for note in pair_notes}
     scores = []
-    with Progress("score", len(pairs), sum(one.count for one, _ in pairs.values())) as progress:
-        for name, (one, other) in pairs.items():
-            for clip in (one, other):
+    with Progress(
+        "score", len(pairs), sum(output.count for output, _ in pairs.values())
+    ) as progress:
+        for name, (output, reference) in pairs.items():
+            for clip in (output, reference):
                 for note in (
                     video.colour_notes(clip.info, matrix, levels) if clip and clip.info else ()
                 ):
                     notes.setdefault(note, []).append(str(clip and clip.path))
             try:
-                if other is None:
-                    scores.append(score_alone(name, one, chosen, measured, progress.frames))
+                if reference is None:
+                    scores.append(score_alone(name, output, chosen, metric_names, progress.frames))
                 else:
                     frames = pairing.frames(
-                        name, one, other, common=common, by=pair, centre=chosen.frames == "centre"
+                        name,
+                        output,
+                        reference,
+                        common=common,
+                        by=pair,
+                        centre=chosen.frames == "centre",
                     )
-                    scored, said = score_pair(
-                        name, frames, chosen, measured, progress.frames, align
+                    clip_score, pair_notes = score_pair(
+                        name, frames, chosen, metric_names, progress.frames, align
                     )
-                    scores.append(scored)
-                    for note in said:
+                    scores.append(clip_score)
+                    for note in pair_notes:
                         notes.setdefault(note, []).append(name)
                 progress.clip()
             except VSRError as error:
                 failures[name] = str(error)
-    if failures:  # a metric of the whole set, such as FID, means nothing without a part of it
+    if failures:  # a metric of the whole set, such as FID, is meaningless if clips are missing
         scores = [replace(score, set_parts={}) for score in scores]
     sentences = [
         f"{listed(clips, 3)}: {note}." if clips else f"{note}." for note, clips in notes.items()
@@ -129,48 +140,55 @@ def score_files(
 
 
 def computable(names: Sequence[str] | None, has_truth: bool) -> tuple[list[str], dict[str, str]]:
-    """The metrics to compute, and the reason for every one that is skipped.
+    """Return the metrics that can be computed, and the reason for each one that is skipped.
+
+    Without `names`, the defaults are PSNR and SSIM, or NIQE if there is no ground truth.
 
     Raises:
         VSRError: a metric is unknown or not available on this machine, or none applies.
     """
-    wanted = (("psnr", "ssim") if has_truth else ("niqe",)) if names is None else names
-    lacking = {
+    requested = (("psnr", "ssim") if has_truth else ("niqe",)) if names is None else names
+    need_truth = {
         name: "needs ground truth"
-        for name in wanted
+        for name in requested
         if not has_truth and all_metrics.get(name).reference
     }
-    if lacking.keys() == set(wanted):
+    if need_truth.keys() == set(requested):
         raise VSRError(
-            f"{' and '.join(lacking)} cannot be computed without ground truth: give GT, or choose --metrics niqe."
+            f"{' and '.join(need_truth)} cannot be computed without ground truth: give GT, or "
+            "choose --metrics niqe."
         )
-    measured, skipped = available(
-        [name for name in wanted if name not in lacking],
+    usable, skipped = available(
+        [name for name in requested if name not in need_truth],
         "needs the LR clips of a tested pair and the recipe that made them",
     )
-    return measured, skipped | lacking
+    return usable, skipped | need_truth
 
 
 def protocol_of(
     name: str | None, channel: str | None, crop: int | None, skip: int | None
 ) -> protocols.Protocol:
-    """The protocol of that name, or one from the other options.
+    """Look up the protocol `name`, or without a name build one from --channel, --crop and --skip.
 
     Raises:
-        VSRError: both are given, or the protocol needs information that footage does not have.
+        VSRError: a name is combined with those options, or the protocol selects clips by motion,
+            which footage does not record.
     """
     options = {"--channel": channel, "--crop": crop, "--skip": skip}
     if name is None:
-        return protocols.Protocol("score", channel or "y", crop or 0, skip or 0)  # type: ignore[arg-type]  # it checks the channel
-    found = protocols.get(name)
-    given = [option for option, value in options.items() if value is not None]
-    if given:
+        channel = channel or "y"  # Protocol checks it
+        return protocols.Protocol("score", channel, crop or 0, skip or 0)  # type: ignore[arg-type]
+    protocol = protocols.get(name)
+    conflicting = [option for option, value in options.items() if value is not None]
+    if conflicting:
         raise VSRError(
-            f"{' and '.join(given)} cannot be combined with --protocol {name}, which already sets it: omit one of them."
+            f"{' and '.join(conflicting)} cannot be combined with --protocol {name}, which already "
+            "sets it: omit one of them."
         )
-    if found.motion is not None:
+    if protocol.motion is not None:
         raise VSRError(
-            f"the protocol {name!r} applies only to clips with {found.motion} motion, which `vsr score` cannot select: "
-            f"score only these clips, with --protocol {'vimeo90k_t' if found.channel == 'y' else 'vimeo90k_rgb'}."
+            f"the protocol {name!r} applies only to clips with {protocol.motion} motion, which "
+            "`vsr score` cannot select: score only these clips, with --protocol "
+            f"{'vimeo90k_t' if protocol.channel == 'y' else 'vimeo90k_rgb'}."
         )
-    return found
+    return protocol

@@ -1,4 +1,4 @@
-"""Restores a few seconds of a clip with several networks, for the player of `vsr preview` and `vsr tune`."""
+"""Restores an excerpt with several networks, for the player of `vsr preview` and `vsr tune`."""
 
 from __future__ import annotations
 
@@ -31,16 +31,26 @@ from pipelines.support.progress import Progress, format_clock
 
 FRAMES = 60
 REGION = (144, 224)
-"""Height and width of the part of the LR frames that is restored, at most."""
+"""The largest (height, width) of the LR crop that is restored."""
 _SAMPLE = 150
-"""Frames of a clip that are looked at."""
+"""The most frames in a `Sample`."""
 _SKIPPED_SECONDS = 60
-"""A long clip is sampled after its titles, and not in its middle: all frames before the sample have to be decoded."""
+"""The latest start of a sample.
+
+That is past a long clip's opening titles. Its middle would be slow to reach, because all frames
+before the sample have to be decoded.
+"""
 
 
 @dataclass(frozen=True)
 class Sample:
-    """A `whole` clip, and the `part` of it that stands for it, deinterlaced if it shows fields. `first` is the index of that part."""
+    """A clip and a short run of its frames that represents it.
+
+    Attributes:
+        whole: the clip.
+        part: the run of frames, deinterlaced if it is interlaced.
+        first: the index in `whole` of the run's first frame.
+    """
 
     whole: Footage
     part: Footage
@@ -48,7 +58,7 @@ class Sample:
 
 
 def open_sample(path: Path) -> Sample:
-    """Open one clip, and choose the frames to look at.
+    """Open one clip and sample up to 150 frames from its middle, starting at most 60 s in.
 
     Raises:
         VSRError: the path cannot be read, or holds several clips.
@@ -56,7 +66,8 @@ def open_sample(path: Path) -> Sample:
     clips = media.open_source(path, reading=media.Reading(deep=True, alpha="drop", side="lr"))
     if len(clips) > 1:
         raise VSRError(
-            f"{path} contains {len(clips)} clips: give one of them, such as {next(iter(clips.values())).path}."
+            f"{path} contains {len(clips)} clips: give one of them, such as "
+            f"{next(iter(clips.values())).path}."
         )
     (clip,) = clips.values()
     count = min(clip.count, _SAMPLE)
@@ -70,7 +81,7 @@ def open_sample(path: Path) -> Sample:
 
 
 def made_from(sample: Sample, models: Mapping[str, Model], scale: float) -> str:
-    """A hash of all that a preview depends on."""
+    """The SHA-256 of a preview's inputs: the clip's file stamps, the weights and the scale."""
     weights = {
         name: model.checkpoint and sha256(model.checkpoint) for name, model in models.items()
     }
@@ -81,26 +92,28 @@ def made_from(sample: Sample, models: Mapping[str, Model], scale: float) -> str:
 def restore_excerpt(
     sample: Sample, models: Mapping[str, Model], scale: float, folder: Path
 ) -> Preview:
-    """Restore the most detailed region of the first frames of a sample with every model, and write the frames for the player.
+    """Restore a crop of a sample with every model, and write JPEG frames for the player.
+
+    The crop is the most detailed region of the sample's first frames.
 
     Args:
-        models: by the names to show, in the order of the tracks.
-        scale: of the restored frames. Networks of another scale are followed by a resize.
+        models: keyed by display name, in the order of the player's tracks.
+        scale: the upscaling factor. The output of a network with another scale is resized.
         folder: receives a folder of frames for each model.
 
     Raises:
         VSRError: a model cannot restore the clip.
     """
-    clip, whole = _excerpt(sample.part), sample.whole
+    clip = _excerpt(sample.part)
+    whole = sample.whole
     share = clip.count * clip.size[0] * clip.size[1] / (whole.count * whole.size[0] * whole.size[1])
     tracks = []
     with Progress("preview", len(models)) as progress:
         for index, (name, model) in enumerate(models.items()):
             restorer = Restorer(model, Options(scale=scale))
             sizes = restorer.sizes(clip)
-            warm_up = InMemory(
-                clip.images[: max(2, model.network.min_frames)]
-            )  # the first call loads code
+            # The first call loads code, which must not be timed.
+            warm_up = InMemory(clip.images[: max(2, model.network.min_frames)])
             list(restorer.frames(warm_up, sizes, Cuts(), progress.note))
             began = time.perf_counter()
             frames = list(progress.counted(restorer.frames(clip, sizes, Cuts(), progress.note)))
@@ -116,7 +129,8 @@ def restore_excerpt(
     region = (
         ""
         if clip.size == whole.size
-        else f", their most detailed {clip.size[1]} × {clip.size[0]} of {whole.size[1]} × {whole.size[0]} pixels"
+        else f", their most detailed {clip.size[1]} × {clip.size[0]} "
+        f"of {whole.size[1]} × {whole.size[0]} pixels"
     )
     return Preview(
         clip=whole.name.encode(errors="replace").decode(),
@@ -124,13 +138,14 @@ def restore_excerpt(
         size=sizes.written,
         frames=clip.count,
         fps=float(sample.part.rate),
-        about=f"{clip.count} of {whole.count} frames from frame {sample.first}{region}, at ×{scale:g}.",
+        about=f"{clip.count} of {whole.count} frames from frame {sample.first}{region}, "
+        f"at ×{scale:g}.",
         tracks=tracks,
     )
 
 
 def _excerpt(clip: Footage) -> InMemory:
-    """At most `FRAMES` frames of at most `REGION` pixels, around the most detailed place of the first frame."""
+    """Crop the first `FRAMES` frames to `REGION`, around the first frame's most detailed place."""
     images: list[np.ndarray] = []
     for frame in map(to_uint8, islice(clip.frames(), FRAMES)):
         if not images:
@@ -141,5 +156,6 @@ def _excerpt(clip: Footage) -> InMemory:
 
 
 def _around(centre: int, most: int, length: int) -> slice:
+    """A slice of at most `most` indices, centred on `centre` as far as 0 and `length` allow."""
     start = max(0, min(centre - most // 2, length - most))
     return slice(start, start + most)

@@ -1,4 +1,4 @@
-"""Restores a part of a clip with a few methods and draws it side by side, for `vsr pick --picture`."""
+"""Restores a crop with a few methods and draws them side by side, for `vsr pick --picture`."""
 
 from __future__ import annotations
 
@@ -27,24 +27,25 @@ from pipelines.support.progress import Progress
 from pipelines.training.saved_network import WEIGHTS
 
 FRAMES = 15
-"""Frames that are restored, from the middle of the clip."""
+"""The number of frames that are restored, from the middle of the clip."""
 
 METHODS = 3
-"""Methods that are compared."""
+"""The number of methods that are compared."""
 
 MARGIN = 32
-"""Pixels around the part that is shown, which are restored too."""
+"""LR pixels of context around the displayed crop, which are restored but not shown."""
 
 
 @dataclass(frozen=True)
 class Trial:
-    """The part as a method restores it.
+    """One method's result on the crop, with its no-reference scores.
 
     Attributes:
-        method: its name.
+        method: the method's name.
         frame: the middle frame, (H, W, 3) uint8 RGB.
-        consistency: PSNR in dB between the clip and the restored frames, blurred and reduced as the clip was.
-        niqe: of the middle frame; None without the weights.
+        consistency: PSNR in dB between the LR frames and the restored frames, after these are
+            blurred and downscaled as the clip was.
+        niqe: NIQE of the middle frame; None if its weights are missing or the frame is too small.
     """
 
     method: str
@@ -61,14 +62,16 @@ class Trial:
 def compare(
     path: Path, clip: Footage, found: Diagnosis, methods: Iterable[str], scale: int
 ) -> list[Trial]:
-    """Restore the most detailed part of a clip with the first three methods that can, and write a picture of them.
+    """Restore a clip's most detailed crop with up to three methods, and draw the results.
+
+    Methods that cannot restore the clip are skipped with a note.
 
     Args:
-        path: of the picture.
-        clip: the clip.
-        found: its diagnosis.
-        methods: of params.yaml, the best first.
-        scale: the factor to restore by.
+        path: the image file to write.
+        clip: the LR clip.
+        found: the clip's diagnosis.
+        methods: names of methods in params.yaml, the best first.
+        scale: the upscaling factor.
 
     Raises:
         VSRError: none of the methods can restore the clip.
@@ -77,14 +80,14 @@ def compare(
     frames = [to_uint8(frame) for frame in islice(clip.frames(), begin, begin + FRAMES)]
     middle = len(frames) // 2
     left, top, width, height = detail_region(frames[middle])
-    around = (
+    with_margin = (
         slice(max(0, top - MARGIN), top + height + MARGIN),
         slice(max(0, left - MARGIN), left + width + MARGIN),
     )
-    part = InMemory([frame[around] for frame in frames])
+    part = InMemory([frame[with_margin] for frame in frames])
     inner = (
-        slice(top - around[0].start, top - around[0].start + height),
-        slice(left - around[1].start, left - around[1].start + width),
+        slice(top - with_margin[0].start, top - with_margin[0].start + height),
+        slice(left - with_margin[1].start, left - with_margin[1].start + width),
     )
     trials: list[Trial] = []
     with Progress("restore", METHODS) as progress:
@@ -110,24 +113,24 @@ def compare(
 
 
 def _restored(method: str, part: InMemory, scale: int) -> Iterator[np.ndarray]:
-    """The part as restored by a method of params.yaml, at the clip's frame rate."""
+    """Restore the crop with a trained method of the workspace, dropping interpolated frames."""
     weights = params.workspace() / "data" / "trained" / method / WEIGHTS
     network = networks.load(weights)
     size = (scale * part.size[0], scale * part.size[1]) if network.any_scale else None
     frames, priors = guiding(network, weights, None, "cpu")(part)
     adapted = adapting(network, weights, None, "cpu")(part, part.count)
     window = max(part.count, network.min_frames)
-    made = restore(adapted, frames, priors=priors, window=window, overlap=0, size=size)
-    return islice(made, 0, None, network.time_scale)
+    restored = restore(adapted, frames, priors=priors, window=window, overlap=0, size=size)
+    return islice(restored, 0, None, network.time_scale)
 
 
 def _measured(
     method: str, restored: Sequence[np.ndarray], part: InMemory, found: Diagnosis, scale: int
 ) -> Trial:
-    """Measure restored frames without a truth."""
-    reduction = TypeAdapter(params.Recipe).validate_python(steps([found], scale)[0][:1])
-    again, _ = recipes.degrade(
-        reduction,
+    """Score restored frames without ground truth: consistency with the LR crop, and NIQE."""
+    downscaling = TypeAdapter(params.Recipe).validate_python(steps([found], scale)[0][:1])
+    downscaled, _ = recipes.degrade(
+        downscaling,
         restored,
         degradation="",
         clip=method,
@@ -135,35 +138,36 @@ def _measured(
         size=restored[0].shape[:2],
         fps=1,
     )
-    values = [
-        psnr(one.astype(float), lr.astype(float))
-        for one, lr in zip(again, part.images, strict=True)
+    psnrs = [
+        psnr(frame.astype(float), lr.astype(float))
+        for frame, lr in zip(downscaled, part.images, strict=True)
     ]
-    middle, niqe = restored[len(restored) // 2], metrics.get("niqe")
-    natural: float | None = None
+    middle = restored[len(restored) // 2]
+    niqe = metrics.get("niqe")
+    niqe_score: float | None = None
     if metrics.unavailable(niqe) is None and min(middle.shape[:2]) >= niqe.smallest:
         grey = luma(middle)
-        natural = niqe.build("cpu").add(grey, grey)
-    return Trial(method, middle, float(np.mean(values)), natural)
+        niqe_score = niqe.build("cpu").add(grey, grey)
+    return Trial(method, middle, float(np.mean(psnrs)), niqe_score)
 
 
 def _draw(path: Path, lr: np.ndarray, trials: Sequence[Trial], shown: Sequence[slice]) -> None:
-    """Write the picture: the clip, then the restored frames."""
+    """Save a figure of the LR crop beside the region `shown` of each method's restored frame."""
     tiles = [
         ("the clip", "", lr),
-        *((one.method, str(one), one.frame[tuple(shown)]) for one in trials),
+        *((trial.method, str(trial), trial.frame[tuple(shown)]) for trial in trials),
     ]
     height, width = lr.shape[:2]
     figure = Figure(figsize=(5 * len(tiles), 5 * height / width + 0.7), layout="constrained")
-    for plot, (name, values, picture) in zip(figure.subplots(1, len(tiles)), tiles, strict=True):
-        plot.imshow(picture, interpolation="nearest")
+    for plot, (name, values, image) in zip(figure.subplots(1, len(tiles)), tiles, strict=True):
+        plot.imshow(image, interpolation="nearest")
         plot.set(title=f"{name}\n{values}", xticks=[], yticks=[])
     save(figure, path)
 
 
 def show(trials: Sequence[Trial]) -> None:
-    """Print the measurements."""
-    width = max(len(one.method) for one in trials)
+    """Print each method's consistency and NIQE, one method per line."""
+    width = max(len(trial.method) for trial in trials)
     print("The clip itself, restored by the first methods, without ground truth:")
-    for one in trials:
-        print(f"  {one.method:<{width}}  {one}")
+    for trial in trials:
+        print(f"  {trial.method:<{width}}  {trial}")

@@ -1,4 +1,4 @@
-"""Limits of what is read and written. They are checked from headers, before any memory or time is spent."""
+"""Size limits for inputs and outputs, checked from headers before memory or time is spent."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ LIST_BYTES = settings.MAX_LIST_BYTES
 
 
 def check_frame(size: tuple[int, int], name: object) -> None:
-    """Check the (height, width) that the header of an image, video or stream states.
+    """Check the (height, width) that the header of the image, video or stream `name` states.
 
     Raises:
-        VSRError: it is above `PIXELS`.
+        VSRError: a frame would have more pixels than `PIXELS` allows.
     """
     PIXELS.check(size[0] * size[1], f"{name} is {size[1]}x{size[0]}")

@@ -1,1 +1,1 @@
-"""Published data sets: where they come from (`registry.py`), and how they get onto this machine and into a workspace."""
+"""Published data sets: their sources (`registry.py`), download, and links into a workspace."""

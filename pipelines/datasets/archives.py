@@ -1,4 +1,4 @@
-"""Unpacks ZIP and TAR files: only files and folders, only into their folder, and only as much as there is room for."""
+"""Unpacks ZIP and TAR files safely: no links, no paths outside the target, and a size limit."""
 
 from __future__ import annotations
 
@@ -22,15 +22,18 @@ MAX_GB = settings.MAX_UNPACKED_GB.default
 
 
 class Damaged(VSRError):
-    """A file is not a whole archive."""
+    """A file is not an intact ZIP or TAR archive."""
 
 
 def unpack(archive: Path, folder: Path, unpacked: Callable[[], None] = lambda: None) -> None:
-    """Unpack an archive into a folder, and call `unpacked` after every file. After an error, the folder has some of the files.
+    """Unpack an archive into a folder, calling `unpacked` after every file.
+
+    After an error, the files unpacked so far remain in the folder.
 
     Raises:
-        Damaged: the file is of another kind, cut off or altered.
-        VSRError: a member is a link or a device or would lie outside the folder, or they are too large.
+        Damaged: the file is not an archive, or is truncated or corrupt.
+        VSRError: a member is a link or a device or points outside the folder, or the content is too
+            large.
     """
     try:
         (_unzip if zipfile.is_zipfile(archive) else _untar)(archive, folder, unpacked)
@@ -65,9 +68,8 @@ def _unzip(archive: Path, folder: Path, unpacked: Callable[[], None]) -> None:
 def _untar(archive: Path, folder: Path, unpacked: Callable[[], None]) -> None:
     total = 0
     with tarfile.open(archive) as opened:
-        for (
-            member
-        ) in opened:  # a TAR file has no index, so each member is checked when it is reached
+        # A TAR file has no index, so each member is checked when it is reached.
+        for member in opened:
             if member.isdir():
                 continue
             target = _target(archive, folder, member.name, member.isfile())
@@ -91,16 +93,18 @@ def _target(archive: Path, folder: Path, name: str, regular: bool) -> Path:
     ):
         fault = "would lie outside its folder" if regular else "is a link or a device"
         raise VSRError(
-            f"{archive} was not unpacked, since its member {name!r} {fault}: get the archive from its publisher."
+            f"{archive} was not unpacked, since its member {name!r} {fault}: get the archive from "
+            "its publisher."
         )
     return folder / path
 
 
 def _check_size(archive: Path, total: int) -> None:
-    most = settings.MAX_UNPACKED_GB.get()
-    if total > most * 1e9:
+    limit = settings.MAX_UNPACKED_GB.get()
+    if total > limit * 1e9:
         raise VSRError(
-            f"{archive} would unpack to at least {format_size(total)}, more than the limit of {most:g} GB: if that is right, raise {LIMIT}."
+            f"{archive} would unpack to at least {format_size(total)}, more than the limit of "
+            f"{limit:g} GB: if that is right, raise {LIMIT}."
         )
 
 

@@ -1,4 +1,4 @@
-"""Downloads, unpacks and checks a data set. Its folder appears only when it is as published."""
+"""Downloads, unpacks and checks a data set. Its folder appears only once it passes the check."""
 
 from __future__ import annotations
 
@@ -18,25 +18,30 @@ from pipelines.support.errors import VSRError
 
 
 def check(dataset: Dataset, folder: Path) -> None:
-    """Check the number of clips in a folder and, as far as they are published, their names, lengths and sizes.
+    """Check that a folder holds the data set as published.
+
+    Compares the number of clips and, where published, their names, lengths and sizes.
 
     Raises:
-        VSRError: it is not the data set.
+        VSRError: the folder differs from the published data set.
     """
     count = len(readers.list_clips(dataset.corpus(str(folder)), folder))
     if count != dataset.clips:
         raise VSRError(
-            f"{folder} has {count:,} clips instead of {dataset.clips:,}: get all of it from {dataset.page}."
+            f"{folder} has {count:,} clips instead of {dataset.clips:,}: get all of it from "
+            f"{dataset.page}."
         )
 
 
 def fetch(dataset: Dataset, home: Path) -> Path:
-    """Make the folder of a data set in `home`, and return it.
+    """Download and unpack a data set into a subfolder of `home`, and return that subfolder.
 
-    Archives that lie in `home` or in `VSR_DATA` are used and stay. Downloaded ones stay until the data set is complete.
+    Archives already in `home` or in `VSR_DATA` are used and kept. Downloaded archives are deleted
+    once the data set is complete.
 
     Raises:
-        VSRError: an archive cannot be downloaded or is not the published one, or see `archives.unpack`.
+        VSRError: an archive cannot be downloaded or is not the published one, or see
+            `archives.unpack`.
     """
     target = home / dataset.folder
     work = temporary_path(target, ".fetching")
@@ -51,7 +56,7 @@ def fetch(dataset: Dataset, home: Path) -> Path:
             ) from None
         try:
             files = [_archive(dataset, archive, home, work) for archive in dataset.archives]
-            shutil.rmtree(unpacked, ignore_errors=True)  # of a command that was killed
+            shutil.rmtree(unpacked, ignore_errors=True)  # left by a killed command
             unpacked.mkdir()
             for file in files:
                 _unpack(file, unpacked, downloaded=file.parent == work)
@@ -64,7 +69,7 @@ def fetch(dataset: Dataset, home: Path) -> Path:
 
 
 def _archive(dataset: Dataset, archive: Archive, home: Path, work: Path) -> Path:
-    """The file of an archive, after its checksum was compared."""
+    """Find or download an archive, verify its checksum if one is known, and return its path."""
     file = next(
         (
             path
@@ -74,19 +79,24 @@ def _archive(dataset: Dataset, archive: Archive, home: Path, work: Path) -> Path
         None,
     )
     if file is None:
-        file, partial = work / archive.file, work / f"{archive.file}.partial"
+        file = work / archive.file
+        partial = work / f"{archive.file}.partial"
         try:
             downloads.fetch(archive.url, partial)
         except downloads.Unreachable as error:
             raise VSRError(
-                f"{archive.url} cannot be downloaded ({error}): run the command again to resume, or get {dataset.folder} from "
-                f"{dataset.page} and put the archive at {home / archive.file}, or the unpacked folder at $VSR_DATA/{dataset.folder}."
+                f"{archive.url} cannot be downloaded ({error}): run the command again to resume, "
+                f"or get {dataset.folder} from {dataset.page} and put the archive at "
+                f"{home / archive.file}, or the unpacked folder at $VSR_DATA/{dataset.folder}."
             ) from error
         partial.rename(file)
     if archive.sha256:
         print(f"comparing the checksum of {archive.file}", file=sys.stderr, flush=True)
         if (actual := digests.sha256(file)) != archive.sha256:
-            fault = f"{file} is not the published archive (its sha256 starts with {actual[:12]}, not {archive.sha256[:12]})"
+            fault = (
+                f"{file} is not the published archive (its sha256 starts with {actual[:12]}, not "
+                f"{archive.sha256[:12]})"
+            )
             raise _refused(file, fault, downloaded=file.parent == work)
     return file
 
@@ -108,7 +118,7 @@ def _unpack(file: Path, folder: Path, downloaded: bool) -> None:
 
 
 def _refused(file: Path, fault: str, downloaded: bool) -> VSRError:
-    """The error for a wrong archive, which is deleted unless it is the user's."""
+    """Build the error for a bad archive, and delete the file if it was downloaded here."""
     if not downloaded:
         return VSRError(f"{fault}: replace it, or move it away to have it downloaded.")
     file.unlink()
@@ -116,19 +126,13 @@ def _refused(file: Path, fault: str, downloaded: bool) -> VSRError:
 
 
 def _top(dataset: Dataset, unpacked: Path, archive: Path) -> Path:
-    """The folder of the data set among those that archives wrap it in."""
+    """Find the data set's own folder inside the wrapper folders of the unpacked archives."""
     nested = [unpacked]
-    while (
-        len(
-            inside := [
-                path
-                for path in nested[-1].iterdir()
-                if path.name[0] != "." and path.name != "__MACOSX"
-            ]
-        )
-        == 1
-    ):
-        if not inside[0].is_dir():
+    while True:
+        inside = [
+            path for path in nested[-1].iterdir() if path.name[0] != "." and path.name != "__MACOSX"
+        ]
+        if len(inside) != 1 or not inside[0].is_dir():
             break
         nested.append(inside[0])
     if dataset.part and (nested[-1] / dataset.part).is_dir():
@@ -148,6 +152,6 @@ def _top(dataset: Dataset, unpacked: Path, archive: Path) -> Path:
         )
     ]
     raise VSRError(
-        f"{archive} does not hold {dataset.folder} as published ({fault}): get it from {dataset.page}, and unpack it as "
-        f"$VSR_DATA/{dataset.folder}."
+        f"{archive} does not hold {dataset.folder} as published ({fault}): get it from "
+        f"{dataset.page}, and unpack it as $VSR_DATA/{dataset.folder}."
     )

@@ -1,6 +1,7 @@
 """Finds data sets on this machine, and links them into a workspace.
 
-params.yaml names a data set as `datasets/<folder>`, which is the same on every machine. The link there says where it lies on this one.
+params.yaml names a data set as `datasets/<folder>` on every machine. That path is a symbolic link
+to the data set's location on this machine.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ def cache() -> Path:
 
 
 def folders() -> list[Path]:
-    """The folders to search, the cache last.
+    """The folders to search for data sets: those in `VSR_DATA`, then the cache.
 
     Raises:
         VSRError: an entry of `VSR_DATA` is not a folder.
@@ -31,14 +32,15 @@ def folders() -> list[Path]:
     for folder in named:
         if not folder.is_dir():
             raise VSRError(
-                f"{VARIABLE}={folder} is not a folder: set it to the folder that holds your data sets, or unset it."
+                f"{VARIABLE}={folder} is not a folder: set it to the folder that holds your data "
+                "sets, or unset it."
             )
     return [*named, cache()]
 
 
 def find(dataset: Dataset) -> Path | None:
-    """The folder of a data set, in any case of its letters; None if there is none. Raises as `folders`."""
-    there = (
+    """Find a data set's folder, ignoring case, or return None. Raises like `folders`."""
+    candidates = (
         path
         for folder in folders()
         if folder.is_dir()
@@ -47,7 +49,7 @@ def find(dataset: Dataset) -> Path | None:
     return next(
         (
             path
-            for path in there
+            for path in candidates
             if path.name.casefold() == dataset.folder.casefold() and path.is_dir()
         ),
         None,
@@ -55,7 +57,7 @@ def find(dataset: Dataset) -> Path | None:
 
 
 def link(root: Path, dataset: Dataset, folder: Path) -> None:
-    """Link a data set into the workspace `root`, unless a folder of the user's is in that place."""
+    """Link a data set's `folder` into the workspace `root`, unless a real folder is in the way."""
     path = root / dataset.source
     if path.exists() and (not path.is_symlink() or path.samefile(folder)):
         return
@@ -66,7 +68,7 @@ def link(root: Path, dataset: Dataset, folder: Path) -> None:
 
 
 def named_by(source: str) -> str | None:
-    """The name of the data set that a `source` of params.yaml stands for, if any."""
+    """The name of the published data set that a `source` in params.yaml refers to, or None."""
     return next(
         (name for name, dataset in DATASETS.items() if Path(source) == Path(LINKS, dataset.folder)),
         None,
@@ -74,7 +76,10 @@ def named_by(source: str) -> str | None:
 
 
 def link_all(root: Path, params: Params) -> None:
-    """Link the data sets that params.yaml names and the workspace lacks, as far as this machine has them. Raises as `folders`."""
+    """Link every data set that params.yaml names, the workspace lacks and this machine has.
+
+    Raises like `folders`.
+    """
     for corpus in params.corpora.values():
         name = named_by(corpus.source)
         if name and not (root / corpus.source).exists() and (folder := find(DATASETS[name])):
@@ -82,10 +87,16 @@ def link_all(root: Path, params: Params) -> None:
 
 
 def how_to_get(source: str) -> str:
-    """What to do about a `source` that does not exist, as the end of a sentence."""
+    """Advice on a corpus `source` that does not exist, worded as the end of an error message."""
     name = named_by(source)
     if source.startswith(("~", "$")):
-        return f"DVC does not expand {source[0]}, so write the full path, {os.path.expandvars(os.path.expanduser(source))}"
+        return (
+            f"DVC does not expand {source[0]}, so write the full path, "
+            f"{os.path.expandvars(os.path.expanduser(source))}"
+        )
     if name is None:
         return "create it, or correct its path in params.yaml"
-    return f"run `vsr fetch {name}`, or set {VARIABLE} to the folder that holds {DATASETS[name].folder}"
+    return (
+        f"run `vsr fetch {name}`, or set {VARIABLE} to the folder that holds "
+        f"{DATASETS[name].folder}"
+    )

@@ -17,7 +17,7 @@ LINKS = PurePosixPath("datasets")
 
 @dataclass(frozen=True)
 class Archive:
-    """A ZIP or TAR file, with the name that it is saved under, and its sha256 if one is known."""
+    """A ZIP or TAR file to download: its URL, its local file name, and its sha256 if known."""
 
     url: str
     file: str
@@ -30,12 +30,12 @@ class Dataset:
 
     Args:
         folder: the name of its folder in `VSR_DATA`.
-        size, licence: for people.
-        page: where a person gets it.
-        archives: unpacked into one folder.
+        size, licence: descriptions to show to the user.
+        page: the web page from which it can be downloaded by hand.
+        archives: the files to download, which are all unpacked into one folder.
         entry: its entry of `corpora` in params.yaml, without `source`.
-        clips: their number.
-        part: the folder of the archives that is the data set, if they have such a folder.
+        clips: the number of clips.
+        part: the subfolder of the archives that holds the data set, if there is one.
     """
 
     folder: str
@@ -49,11 +49,11 @@ class Dataset:
 
     @property
     def source(self) -> str:
-        """The `source` by which a workspace names it."""
+        """The data set's `source` in params.yaml: `datasets/<folder>`."""
         return str(LINKS / self.folder)
 
     def corpus(self, source: str) -> params.Corpus:
-        """The data set as a corpus in a folder."""
+        """Build the corpus parameters for a copy of this data set in the folder `source`."""
         return TypeAdapter(params.Corpus).validate_python({**self.entry, "source": source})
 
 
@@ -159,7 +159,8 @@ DATASETS: dict[str, Dataset] = {
         40,
         part="GT",
     ),
-    # Its authors publish a folder, which cannot be downloaded as a file. This is the archive of DOVE's authors.
+    # VideoLQ is published as a folder, which cannot be downloaded as one file. This archive is
+    # from the authors of DOVE.
     "videolq": Dataset(
         "VideoLQ",
         "50 clips of 33 to 100 frames",

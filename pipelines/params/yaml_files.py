@@ -1,4 +1,4 @@
-"""Reads params.yaml and the files of recipes as YAML."""
+"""Reads params.yaml and recipe files as YAML."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ LIMIT = settings.MAX_YAML_VALUES.variable
 MAX_VALUES = settings.MAX_YAML_VALUES.default
 
 _BYTES_PER_VALUE = 4
-"""A file may have so many bytes for every value that it may have."""
+"""A file's size limit in bytes is this multiple of its limit on the number of values."""
 
 
 class _Loader(yaml.CSafeLoader):
     """A YAML loader that reads 023 as 23, as DVC does.
 
-    It parses by libyaml, ten times as fast as PyYAML's default.
+    It uses libyaml, which is ten times as fast as PyYAML's default parser.
     """
 
     def construct_integer(self, node: yaml.ScalarNode) -> int:
@@ -38,27 +38,30 @@ _Loader.add_constructor("tag:yaml.org,2002:int", _Loader.construct_integer)
 
 
 def read(path: Path) -> dict[str, object]:
-    """The mapping in a file.
+    """Read a YAML file whose top level is a mapping.
 
     Raises:
-        VSRError: it is missing, too large, not UTF-8, not YAML or no mapping.
+        VSRError: the file is missing, too large, not UTF-8, not valid YAML or not a mapping.
     """
-    most = settings.MAX_YAML_VALUES.most
+    max_values = settings.MAX_YAML_VALUES.most
     try:
-        if path.stat().st_size > _BYTES_PER_VALUE * most:
+        if path.stat().st_size > _BYTES_PER_VALUE * max_values:
             raise VSRError(
-                f"{path} has more than {_BYTES_PER_VALUE * most:,} bytes: if that is intended, raise {LIMIT}."
+                f"{path} has more than {_BYTES_PER_VALUE * max_values:,} bytes: if that is "
+                f"intended, raise {LIMIT}."
             )
-        tree = copy.deepcopy(_parse(path.read_text(encoding="utf-8"), path, most))
+        tree = copy.deepcopy(_parse(path.read_text(encoding="utf-8"), path, max_values))
     except FileNotFoundError as error:
         raise VSRError(
-            f"{path} does not exist: restore it, e.g. from a new workspace that `vsr init DIR` makes."
+            f"{path} does not exist: restore it, e.g. from a new workspace that `vsr init DIR` "
+            "makes."
         ) from error
     except UnicodeDecodeError as error:
         line = error.object[: error.start].count(b"\n") + 1
         encoding = "utf-16" if error.object.startswith((b"\xff\xfe", b"\xfe\xff")) else "latin1"
         raise VSRError(
-            f"{path} is not UTF-8 at line {line}: save it as UTF-8, e.g. with `iconv -f {encoding} -t utf-8`."
+            f"{path} is not UTF-8 at line {line}: save it as UTF-8, e.g. with `iconv -f {encoding} "
+            "-t utf-8`."
         ) from error
     except RecursionError as error:
         raise VSRError(
@@ -73,7 +76,8 @@ def read(path: Path) -> dict[str, object]:
         ) from error
     if not isinstance(tree, dict):
         raise VSRError(
-            f"{path} is not a mapping: it needs the same top-level keys as the one that `vsr init` writes."
+            f"{path} is not a mapping: it needs the same top-level keys as the one that `vsr init` "
+            "writes."
         )
     return tree
 
@@ -84,13 +88,17 @@ def _parse(text: str, path: Path, most: int) -> object:
     node = loader.get_single_node()
     if node is not None and _values(node, {}, most) > most:
         raise VSRError(
-            f"{path} has more than {most:,} values with its aliases written out: if that is intended, raise {LIMIT}."
+            f"{path} has more than {most:,} values with its aliases written out: if that is "
+            f"intended, raise {LIMIT}."
         )
     return None if node is None else loader.construct_document(node)
 
 
 def typed(path: Path, location: Sequence[int | str]) -> tuple[str, int] | None:
-    """The text and the line of the scalar at a location of pydantic, as the user typed it; None if it is not found there."""
+    """Return the original text and line number of the scalar at a pydantic error location.
+
+    Returns None if the file has no scalar there.
+    """
     loader = _Loader(path.read_text(encoding="utf-8"))
     key, node = None, loader.get_single_node()
     for part in location:
@@ -113,12 +121,15 @@ def typed(path: Path, location: Sequence[int | str]) -> tuple[str, int] | None:
 
 
 def _remedy(path: Path) -> str | None:
-    """What to do about the first thing in a file that editors and web pages bring in, and that is hard to see."""
+    """Suggest a fix for the first tab indent, no-break space or Markdown fence in a file, if any.
+
+    Editors and web pages introduce these, and they are hard to see.
+    """
     causes = {
         r"^ *\t": "indent line {} with spaces, not tabs",
         "^ *\xa0|:\xa0": "replace the no-break space in line {} by a space",
+        "^```": "remove the Markdown fence in line {}",
     }
-    causes["^```"] = "remove the Markdown fence in line {}"
     for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1):
         for pattern, remedy in causes.items():
             if re.search(pattern, line):
@@ -127,10 +138,10 @@ def _remedy(path: Path) -> str | None:
 
 
 def _values(node: yaml.Node, counted: dict[int, int], most: int) -> int:
-    """The scalars in a node, with aliases written out; any number above `most` if there are more.
+    """Count the values in a node with its aliases expanded, saturating at `most + 1`.
 
     Raises:
-        yaml.YAMLError: a key appears twice, of which PyYAML would silently take the last.
+        yaml.YAMLError: a key appears twice; PyYAML would silently keep the last.
     """
     if isinstance(node, yaml.ScalarNode):
         return 1

@@ -1,4 +1,4 @@
-"""Tries a cluster before long work is given to it: every node, and a short training that is killed and resumed."""
+"""Tests a cluster before long work: every node, then a training that is killed and resumed."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ _LIBRARIES = (
     "imageio-ffmpeg",
     "pydantic",
 )
-"""Those whose versions change results. Ray checks its own and Python's when a node joins."""
+"""Libraries whose versions affect results. Ray checks its own and Python's when a node joins."""
 _NODE_SECONDS = 180
 _FRAMES, _SIDE = 2, 16
 
@@ -65,7 +65,7 @@ _SCHEDULE = Schedule(
 
 
 def try_cluster() -> Iterator[Check]:
-    """Try the cluster at `RAY_ADDRESS`, or a local one, and yield each result as soon as it is known."""
+    """Test the cluster at `RAY_ADDRESS`, or a local one, yielding each check as it finishes."""
     try:
         with connect():
             on_gpus = gpus.available(gpus.wanted() or 1)
@@ -97,7 +97,7 @@ def _network() -> models.Network:
 
 
 def _restored(device: str) -> np.ndarray:
-    """A fixed clip as restored on a device, (T, H, W, 3) in 8-bit levels."""
+    """Restore a fixed random clip on a device; returns (T, H, W, 3) in 8-bit levels."""
     frames = np.random.default_rng(0).integers(0, 256, (_FRAMES, _SIDE, _SIDE, 3), dtype=np.uint8)
     return np.stack(
         list(restore(_network(), frames, window=_FRAMES, overlap=0, device=device))
@@ -105,18 +105,18 @@ def _restored(device: str) -> np.ndarray:
 
 
 def _versions() -> dict[str, str]:
-    """The versions of `_LIBRARIES`, without the build: a head node may have torch without CUDA."""
-    found = {}
+    """The versions of `_LIBRARIES` without build suffixes: a head node's torch may lack CUDA."""
+    versions = {}
     for name in _LIBRARIES:
         try:
-            found[name] = metadata.version(name).partition("+")[0]
+            versions[name] = metadata.version(name).partition("+")[0]
         except metadata.PackageNotFoundError:
-            found[name] = "missing"
-    return found
+            versions[name] = "missing"
+    return versions
 
 
 def _examine_node() -> tuple[str, dict[str, str], np.ndarray]:
-    """The name of this node's device, its versions and its restored clip."""
+    """Return this node's device name, its library versions, and the test clip as restored here."""
     device = gpus.device_here() if ray.get_gpu_ids() else "cpu"
     return (
         torch.cuda.get_device_name() if device == "cuda" else "CPU",
@@ -141,18 +141,21 @@ def _node_check(node: Mapping[str, Any], call: ray.ObjectRef, expected: np.ndarr
         return Check(
             name,
             False,
-            f"no answer within {_NODE_SECONDS} s: if other work has its GPUs, try again when it has ended",
+            f"no answer within {_NODE_SECONDS} s: if other work has its GPUs, try again when it "
+            "has ended",
         )
     except RayError as error:
         cause = error.cause if isinstance(error, RayTaskError) else error
         return Check(name, False, str(cause).strip().rpartition("\n")[2] or type(cause).__name__)
-    others = [
+    mismatches = [
         f"{library} is {versions[library]} instead of {own}"
         for library, own in _versions().items()
         if versions[library] != own
     ]
-    if others:
-        return Check(name, False, f"{', '.join(others)}: install the same versions on all nodes")
+    if mismatches:
+        return Check(
+            name, False, f"{', '.join(mismatches)}: install the same versions on all nodes"
+        )
     levels = int(np.abs(restored - expected).max())
     resources = (
         f"{node['Resources'].get('CPU', 0):g} cores, {node['Resources'].get('GPU', 0):g} GPUs"
@@ -160,12 +163,13 @@ def _node_check(node: Mapping[str, Any], call: ray.ObjectRef, expected: np.ndarr
     return Check(
         name,
         levels <= 1,
-        f"{resources}, the same versions; frames of its {device} differ by at most {levels} of 255 levels",
+        f"{resources}, the same versions; frames of its {device} differ by at most {levels} of 255 "
+        "levels",
     )
 
 
 def _remote_check(nodes: Sequence[Mapping[str, Any]], address: str) -> Check:
-    """Whether every node reaches the DVC remote. One that does not gets its files from the driver, which is slower."""
+    """Check that every node reaches the DVC remote; otherwise it reads slowly from the driver."""
     ask = ray.remote(num_cpus=0)(dvc_remote.fault)
     places = (NodeAffinitySchedulingStrategy(node["NodeID"], soft=False) for node in nodes)
     try:
@@ -186,14 +190,17 @@ def _remote_check(nodes: Sequence[Mapping[str, Any]], address: str) -> Check:
         if fault
     ]
     if failed:
-        found = f"not reached from {', '.join(failed)}, where all files would come from this node: check the network and the keys"
-        return Check("DVC remote", False, found, needed=False)
+        message = (
+            f"not reached from {', '.join(failed)}, where all files would come from this node: "
+            "check the network and the keys"
+        )
+        return Check("DVC remote", False, message, needed=False)
     return Check("DVC remote", True, "every node reaches it", needed=False)
 
 
 def _training(on_gpus: bool) -> Check:
-    most = gpus.present() if on_gpus else min(2, int(ray.cluster_resources().get("CPU", 0)))
-    count = max(1, min(most, gpus.wanted() or most))
+    capacity = gpus.present() if on_gpus else min(2, int(ray.cluster_resources().get("CPU", 0)))
+    count = max(1, min(capacity, gpus.wanted() or capacity))
     workers = trainer.Workers(count, 1, on_gpus, settings.TRAIN_SHARDED.get() is not None)
     if workers.room() < count:  # Ray would wait for more nodes
         return Check(
@@ -201,7 +208,7 @@ def _training(on_gpus: bool) -> Check:
             False,
             f"the cluster has cores for {workers.room()} of {count} workers: give each one",
         )
-    said: list[str] = []
+    messages: list[str] = []
     schedule = _SCHEDULE.model_copy(update={"batch": count})
     # Ray would print a long warning about the worker that is killed on purpose.
     with tempfile.TemporaryDirectory(prefix="vsr-doctor") as folder, redirect_stdout(io.StringIO()):
@@ -212,12 +219,12 @@ def _training(on_gpus: bool) -> Check:
                 name="trial",
                 storage=Path(folder),
                 workers=workers,
-                say=said.append,
+                say=messages.append,
                 copies=False,
             )
         except VSRError as error:
             return Check("training", False, str(error))
-    failures = [line for line in said if line.startswith("a training worker failed")]
+    failures = [line for line in messages if line.startswith("a training worker failed")]
     if len(failures) != 1:
         return Check(
             "training",
@@ -231,7 +238,10 @@ def _training(on_gpus: bool) -> Check:
 
 
 class _Trial:
-    """Trains on noise, see `pipelines.training.loop.Task`. Unless it was resumed, rank 0 kills itself before the last checkpoint."""
+    """A training task on random noise; see `pipelines.training.loop.Task`.
+
+    Unless the training was resumed, rank 0 kills itself before the last checkpoint.
+    """
 
     def __init__(self) -> None:
         self._network = _network()
@@ -262,12 +272,13 @@ class _Trial:
         mean = mean_over_ranks(batch["lr"].new_tensor(rank)).item()
         if abs(mean - (world - 1) / 2) > 1e-3:
             raise VSRError(
-                f"the mean of the ranks 0 to {world - 1} came out as {mean:g}: run again with NCCL_DEBUG=INFO on all nodes."
+                f"the mean of the ranks 0 to {world - 1} came out as {mean:g}: run again with "
+                "NCCL_DEBUG=INFO on all nodes."
             )
         return {"l1": F.l1_loss(self._network(batch["lr"]), batch["hr"])}
 
     def validate(self, network: nn.Module, view: None, device: torch.device) -> None:
-        """There are no views."""
+        """Do nothing: this task has no validation data."""
 
     def summary(self, found: list[None], step: int) -> tuple[Metrics, Images]:
         self._resumed &= step > 0

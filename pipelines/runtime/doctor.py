@@ -18,7 +18,7 @@ from pipelines.support.errors import VSRError
 
 @dataclass(frozen=True)
 class Check:
-    """The result of one check; `needed` is False if only some stages need it."""
+    """The result of one check. `found` is the text to show; `needed` is False if it is optional."""
 
     name: str
     ok: bool
@@ -43,10 +43,8 @@ def examine() -> Iterator[Check]:
     yield _run("MLflow", _mlflow)
     yield _run("Ray", _ray)
     yield _weights()
-    free, memory = (
-        shutil.disk_usage(params.find().parent).free / 2**30,
-        psutil.virtual_memory().total / 2**30,
-    )
+    free = shutil.disk_usage(params.find().parent).free / 2**30
+    memory = psutil.virtual_memory().total / 2**30
     yield Check(
         "disk", free > 5, f"{free:.0f} GiB free" + ("" if free > 5 else ", but the demo needs 5")
     )
@@ -56,17 +54,26 @@ def examine() -> Iterator[Check]:
 
 
 def next_step() -> str:
-    """What to do next on a machine that passes all checks."""
+    """Suggest the command to run next on a machine that passes all checks."""
     root = params.find().parent
     if checkout.INSTALLED and root == checkout.SHIPPED:
-        return "`vsr init DIR` makes a workspace; `vsr restore`, `degrade`, `score` and `diagnose` need none."
+        return (
+            "`vsr init DIR` makes a workspace; `vsr restore`, `degrade`, `score` and `diagnose` "
+            "need none."
+        )
     if root == checkout.CODE and not (root / "results").is_dir():
-        return "`make demo` compares a few small methods in minutes; docs/first-hour.md then shows how to use your own footage."
-    return "`vsr repro --dry` lists outdated stages, `vsr repro` runs them, `vsr report` shows the existing results."
+        return (
+            "`make demo` compares a few small methods in minutes; docs/first-hour.md then shows "
+            "how to use your own footage."
+        )
+    return (
+        "`vsr repro --dry` lists outdated stages, `vsr repro` runs them, `vsr report` shows the "
+        "existing results."
+    )
 
 
 def _run(name: str, check: Callable[[], str]) -> Check:
-    """The result of a function that raises a `VSRError` if its check fails."""
+    """Run a check that returns a description on success and raises `VSRError` on failure."""
     try:
         return Check(name, True, check())
     except VSRError as error:
@@ -75,15 +82,19 @@ def _run(name: str, check: Callable[[], str]) -> Check:
 
 def _torch() -> Check:
     try:
-        found = ", ".join(f"{name} {metadata.version(name)}" for name in ("torch", "torchvision"))
+        versions = ", ".join(
+            f"{name} {metadata.version(name)}" for name in ("torch", "torchvision")
+        )
         import torchvision.ops  # noqa: F401 - fails if the versions do not match
     except metadata.PackageNotFoundError as error:
         return Check("torch", False, f"{error.name} is not installed: run `make setup`")
     except (ImportError, RuntimeError) as error:
         return Check(
-            "torch", False, f"{found} are not compatible ({error}): install them with `make setup`"
+            "torch",
+            False,
+            f"{versions} are not compatible ({error}): install them with `make setup`",
         )
-    return Check("torch", True, found)
+    return Check("torch", True, versions)
 
 
 def _gpu() -> Check:

@@ -1,10 +1,12 @@
-"""The script that a submitted job runs on the cluster. It uses only the standard library, since it checks out the project itself.
+"""The script that a submitted job runs on the cluster, as `python job.py`.
 
-    python job.py        in a folder with job.json, commit.bundle, for uncommitted edits changes.diff, and for a workspace without
-                         code of its own code.zip
+Its folder contains job.json, commit.bundle, changes.diff if there are uncommitted edits, and
+code.zip if the workspace has no code of its own. It uses only the standard library, since it checks
+out the project itself.
 
-It checks out the commit, downloads results that the DVC remote already has, reproduces the rest, uploads the new results, and prints the
-new dvc.lock as its last line. The secrets that this needs are in the environment of the cluster.
+It checks out the commit, downloads results that the DVC remote already has, reproduces the rest,
+uploads the new results, and prints the new dvc.lock as its last line. The secrets that this needs
+are in the environment of the cluster.
 """
 
 from __future__ import annotations
@@ -21,10 +23,10 @@ from pathlib import Path
 from types import FrameType
 
 RESULT = "dvc.lock:"
-"""Start of the last line of a job's log, followed by the compressed dvc.lock."""
+"""The prefix of the last line of a job's log, which carries the compressed dvc.lock."""
 
 CODE = "code.zip"
-"""The packages of the project, if the commit lacks them."""
+"""The archive of this project's packages, sent if the commit does not contain them."""
 _UNPACKED = Path(".vsr/code")
 
 
@@ -54,7 +56,8 @@ def main(package: Path) -> int:
         print("uploading finished results to the DVC remote", flush=True)
         if _run(root, *dvc, "push", "--run-cache", "--quiet"):  # also after a failed run
             print(
-                "error: the results were not uploaded: check the DVC remote and run the same command again. The cluster keeps them."
+                "error: the results were not uploaded: check the DVC remote and run the same "
+                "command again. The cluster keeps them."
             )
             return 1
         print(RESULT, pack((root / "dvc.lock").read_bytes()), flush=True)
@@ -62,17 +65,17 @@ def main(package: Path) -> int:
 
 
 def pack(data: bytes) -> str:
-    """Compress bytes into text without spaces."""
+    """Compress bytes and encode them as base64, to fit on one line of a log."""
     return base64.b64encode(zlib.compress(data, 9)).decode()
 
 
 def unpack(word: str) -> bytes:
-    """The inverse of `pack`."""
+    """Decode and decompress the text that `pack` produced."""
     return zlib.decompress(base64.b64decode(word))
 
 
 def _check_out(package: Path, root: Path, commit: str) -> None:
-    """Check out the commit and apply the edits. The folder appears when it is complete, and later attempts reuse it."""
+    """Check out the commit into `root` atomically, with the edits. Later attempts reuse it."""
     partial = root.with_name(f".{root.name}.partial")
     _call(package, "rm", "-rf", str(partial))
     partial.parent.mkdir(parents=True, exist_ok=True)
@@ -105,7 +108,10 @@ def _call(folder: Path, *command: str) -> None:
 
 
 def _run(root: Path, *command: str) -> int:
-    """Run a command in the checkout; returns its exit status. If the job is stopped, the command ends first."""
+    """Run a command in the checkout and return its exit status.
+
+    If the job is stopped, the command is terminated and awaited first.
+    """
     code = root / _UNPACKED if (root / _UNPACKED).is_dir() else root
     path = os.pathsep.join(filter(None, (str(code), os.environ.get("PYTHONPATH"))))
     process = subprocess.Popen(command, cwd=root, env={**os.environ, "PYTHONPATH": path})
@@ -118,7 +124,7 @@ def _run(root: Path, *command: str) -> int:
 
 
 def _end(number: int, frame: FrameType | None) -> None:
-    """Signal handler."""
+    """Signal handler that exits with status 128 plus the signal's number."""
     sys.exit(128 + number)
 
 

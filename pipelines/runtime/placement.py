@@ -1,4 +1,4 @@
-"""Where the workers of a stage run: on Ray, or in the stage's own process if that is done before Ray would have started them."""
+"""Decides whether a stage works on Ray, or in its own process if that beats Ray's startup time."""
 
 from __future__ import annotations
 
@@ -16,18 +16,24 @@ from pipelines.support.cpu import importing_torch
 
 SMALL = settings.SMALL_SECONDS.name
 
-# Rough costs on a slow core, in seconds. They only choose the place, and results are the same in both.
+# Rough costs on a slow core, in seconds. They only decide where work runs, never its results.
 _FRAME = 0.1
-"""To read or render a frame of unknown size."""
+"""Seconds to read or render a frame of unknown size."""
 PIXEL = 3e-7
-"""To degrade or compress a pixel, to estimate its flow or segment by a classical algorithm, or to score it by one metric."""
+"""Seconds per pixel to degrade, compress, compute classical flow or masks, or score one metric."""
 PARAMETER = 5e-11
-"""To apply one parameter of a network to an LR pixel."""
+"""Seconds per network parameter and LR pixel to run a network."""
 
 
 @dataclass(frozen=True)
 class Place:
-    """`device` is `cpu` or `cuda`, `gpus` the share of a GPU for each worker, and `here` whether the stage's process is the worker."""
+    """Where a stage's workers run.
+
+    Args:
+        device: `cpu` or `cuda`.
+        gpus: the fraction of a GPU for each worker.
+        here: whether the stage's own process is the worker, without Ray.
+    """
 
     device: str
     gpus: float
@@ -38,16 +44,19 @@ class Place:
 def placed(
     seconds: float | None, work: Path | None = None, network: bool = False
 ) -> Iterator[Place]:
-    """Choose the place of a stage's workers, and connect to Ray during the block if they run there. A cluster of the user's and a GPU get
-    all work, however small.
+    """Choose where a stage's workers run, and stay connected to Ray in the block if they use it.
+
+    However small the work is, it goes to Ray if the user has set a cluster or it can use a GPU.
 
     Args:
-        seconds: the estimated work; None if it is not known.
-        work: the run's work folder, to note the device in, see `devices_used`.
-        network: whether the workers run a neural network. Others never take a GPU, which would limit them to one worker per GPU.
+        seconds: the estimated time on one core; None if unknown.
+        work: the run's work folder, in which the device is recorded; see `devices_used`.
+        network: whether the workers run a neural network. Other workers never reserve a GPU, which
+            would limit them to one per GPU.
 
     Raises:
-        VSRError: a variable of the environment is not a number, or as `cluster.connect` and `cluster.gpu_share`.
+        VSRError: an environment variable is invalid, or see `cluster.connect` and
+            `cluster.gpu_share`.
     """
     resources.cores()  # a wrong setting is reported whatever the size of the work
     threshold = settings.SMALL_SECONDS.get()
@@ -64,12 +73,12 @@ def placed(
 
 
 def reading(lengths: Mapping[str, int] | None) -> float | None:
-    """The estimated seconds to read clips with so many frames; None if their lengths are not known."""
+    """Estimate the seconds to read clips with these frame counts; None if they are unknown."""
     return None if lengths is None else _FRAME * sum(lengths.values())
 
 
 def pixels(store: Store, clips: Iterable[str] | None = None) -> int:
-    """About how many pixels these clips of a store have, by default all: only the size of the first is read."""
+    """Estimate the total pixels of a store's clips (by default all), from the first one's size."""
     lengths = store.lengths()
     names = list(lengths if clips is None else clips)
     if not names:

@@ -9,7 +9,7 @@ from pipelines.support import settings
 from pipelines.support.cpu import usable_cores
 
 JOINABLE = "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"
-"""Ray's variable for whether other machines can reach a cluster. Despite its name, it applies on Linux too."""
+"""Ray's variable that lets other machines join a cluster; despite its name, also on Linux."""
 
 OWN_CLUSTER = settings.OWN_CLUSTER.name
 

@@ -1,11 +1,13 @@
-"""`vsr submit`: reproduces the pipeline as a job on a remote Ray cluster and fetches the resulting dvc.lock.
+"""`vsr submit`: runs the pipeline as a job on a remote Ray cluster and fetches its dvc.lock.
 
-A submission has a *key*, a hash of the commit, the uncommitted edits, the targets and the DVC remote. A workspace that is
-no checkout sends the installed code along, which then counts too. Its jobs are named
-`vsr-<commit>-<key>-<attempt>`. If the same work is submitted again, the command attaches to the running or finished job.
+A submission has a *key*: a hash of the commit, the uncommitted edits, the targets and the DVC
+remote. A workspace that is not a checkout also sends the installed code, which then enters the key.
+Jobs are named `vsr-<commit>-<key>-<attempt>`. If the same work is submitted again, the command
+attaches to the running or finished job.
 
-The job gets a git bundle of the commit, a diff and a mapping without secrets. S3 keys and passwords must be in the environment of the
-cluster, because Ray stores the arguments of a job and shows them to everyone who may list jobs.
+The job gets a git bundle of the commit, a diff, and settings without secrets. S3 keys and passwords
+must be in the environment of the cluster, because Ray stores the arguments of a job and shows them
+to everyone who may list jobs.
 """
 
 from __future__ import annotations
@@ -61,7 +63,7 @@ SECRETS = (
 REMOTE_OPTIONS = ("url", "endpointurl", "region")
 """Options of the DVC remote that are sent with a job."""
 NEW_FILES = ("models", "pipelines", "stages", "networks", "recipes", "dvc.lock")
-"""Untracked files that are sent: those here that git does not ignore."""
+"""Paths under which untracked files are sent too, unless git ignores them."""
 STOP_SECONDS = "60"
 """Time that a stopped job has to clean up before Ray kills it."""
 _PREFIX = "vsr-"
@@ -70,18 +72,20 @@ _FINAL_STATES = ("SUCCEEDED", "FAILED", "STOPPED")
 
 @dataclass(frozen=True)
 class Submission:
-    """The work of a remote job.
+    """Everything that a remote job needs to run.
 
     Args:
         root: the local repository.
-        commit: to check out.
+        commit: the commit to check out.
         diff: uncommitted edits of tracked files, and the untracked `NEW_FILES`.
         files: the paths that the diff changes.
-        edited: short hash of the edits, empty if there are none. It ignores dvc.lock, which the diff may contain.
+        edited: short hash of the edits, empty if there are none. It ignores dvc.lock, which the
+            diff may contain.
         targets, jobs: as for `vsr repro`.
         remote: options of the DVC remote, as in `dvc config`.
         variables: environment variables of the job.
-        code: the files of the installed packages by relative path; none for a checkout, whose commit has them.
+        code: the files of the installed packages by relative path; empty for a checkout, whose
+            commit contains them.
     """
 
     root: Path
@@ -97,7 +101,7 @@ class Submission:
 
     @property
     def key(self) -> str:
-        """Identity of the work; it does not depend on the number of parallel stages or workers."""
+        """An identifier of the work, independent of the number of parallel stages or workers."""
         code = [(name, hashlib.sha256(content).hexdigest()) for name, content in self.code.items()]
         identity = json.dumps(
             [self.commit, self.edited, self.targets, dict(self.remote), *code], sort_keys=True
@@ -105,7 +109,7 @@ class Submission:
         return f"{self.commit[:8]}-{hashlib.sha256(identity.encode()).hexdigest()[:8]}"
 
     def description(self) -> str:
-        """The work in a few words."""
+        """A short phrase that names the targets, the commit and any uncommitted edits."""
         what = ", ".join(self.targets) or "the whole pipeline"
         return f"{what} of commit {self.commit[:8]}" + (
             f" with uncommitted edits {self.edited}" if self.edited else ""
@@ -126,20 +130,22 @@ class JobInfo:
 def submission(
     root: Path, targets: Sequence[str], jobs: int, environment: Mapping[str, str] = os.environ
 ) -> Submission:
-    """The submission for the current state of a repository.
+    """Build the submission for the current state of a repository, including uncommitted edits.
 
     Raises:
-        VSRError: it has no commit or no default DVC remote, or an address contains a password.
+        VSRError: the repository has no commit or no default DVC remote, or an address contains a
+            password.
     """
     variables = {name: environment[name] for name in FORWARDED if environment.get(name)}
     for name, value in variables.items():
         if "@" in value:
             raise VSRError(
-                f"{name} contains a password, which would be visible in the list of jobs: set it in the environment of the cluster."
+                f"{name} contains a password, which would be visible in the list of jobs: set it "
+                "in the environment of the cluster."
             )
     commit = _git(root, "rev-parse", "HEAD").decode().strip()
-    diff, own, files = _edits(root)
-    edited = hashlib.sha256(own).hexdigest()[:8] if own else ""
+    diff, diff_without_lock, files = _edits(root)
+    edited = hashlib.sha256(diff_without_lock).hexdigest()[:8] if diff_without_lock else ""
     return Submission(
         root,
         commit,
@@ -155,7 +161,7 @@ def submission(
 
 
 def _installed_code(root: Path) -> dict[str, bytes]:
-    """See `Submission.code`."""
+    """Read the installed packages' files by relative path; empty if `root` has its own code."""
     if not checkout.runs_installed_code(root):
         return {}
     files = sorted(
@@ -172,7 +178,7 @@ def _installed_code(root: Path) -> dict[str, bytes]:
 
 
 def not_forwarded(environment: Mapping[str, str] = os.environ) -> list[str]:
-    """The secrets that are set in this environment but not sent."""
+    """The names of the secret variables that are set in `environment` but are not sent to jobs."""
     return [name for name in SECRETS if environment.get(name)]
 
 
@@ -185,7 +191,8 @@ def connect(address: str | None) -> JobSubmissionClient:
     address = address or os.environ.get("RAY_API_SERVER_ADDRESS")
     if not address:
         raise VSRError(
-            "no cluster is given: set --address or RAY_API_SERVER_ADDRESS to the URL of its dashboard, e.g. http://127.0.0.1:8265."
+            "no cluster is given: set --address or RAY_API_SERVER_ADDRESS to the URL of its "
+            "dashboard, e.g. http://127.0.0.1:8265."
         )
     from ray.job_submission import JobSubmissionClient
 
@@ -194,13 +201,13 @@ def connect(address: str | None) -> JobSubmissionClient:
 
 
 def attach_or_start(client: JobSubmissionClient, wanted: Submission) -> tuple[str, bool]:
-    """Find the job of a submission, or start one if there is none or the last one failed or was stopped.
+    """Find a submission's job, or start one if there is none or the last failed or was stopped.
 
     Returns:
         The id of the job, and whether it is new.
 
     Raises:
-        VSRError: the cluster does not accept it.
+        VSRError: the cluster does not accept the job.
     """
     with _translate_errors(str(client.get_address())):
         attempts = sorted(_attempts(client, wanted.key).items())
@@ -234,10 +241,10 @@ def attach_or_start(client: JobSubmissionClient, wanted: Submission) -> tuple[st
 def follow(
     client: JobSubmissionClient, name: str, root: Path, say: Callable[[str], None] = print
 ) -> tuple[str, Path | None]:
-    """Pass the lines of a job's log to `say` until the job has ended, and save its dvc.lock, see `save_lock`.
+    """Pass a job's log lines to `say` until it ends, then save its dvc.lock with `save_lock`.
 
     Returns:
-        The final state, and the path of the saved dvc.lock, None if the job did not write one.
+        The job's final state, and the path of the saved dvc.lock or None if the job wrote none.
 
     Raises:
         VSRError: the cluster stops answering.
@@ -264,12 +271,15 @@ def follow(
         info = client.get_job_info(name)
         if info.status not in _FINAL_STATES:
             raise VSRError(
-                f"the log of {name} ended before the job did: run the same command again to follow it."
+                f"the log of {name} ended before the job did: run the same command again to follow "
+                "it."
             )
         if info.status == "FAILED" and not locks and info.message:
             say(str(info.message).strip().splitlines()[-1])
-    before = str((info.metadata or {}).get("lock", ""))
-    return str(info.status), save_lock(root, name, before, locks[-1]) if locks else None
+    submitted_lock_hash = str((info.metadata or {}).get("lock", ""))
+    return str(info.status), save_lock(
+        root, name, submitted_lock_hash, locks[-1]
+    ) if locks else None
 
 
 def stop(client: JobSubmissionClient, name: str) -> None:
@@ -280,18 +290,20 @@ def stop(client: JobSubmissionClient, name: str) -> None:
     """
     with _translate_errors(str(client.get_address())):
         client.stop_job(name)
-        while (
-            client.get_job_status(name) not in _FINAL_STATES
-        ):  # the next submission would follow it
+        # Wait, or the next submission would attach to this job.
+        while client.get_job_status(name) not in _FINAL_STATES:
             time.sleep(0.5)
 
 
 def save_lock(root: Path, name: str, before: str, lock: bytes) -> Path:
-    """Write a job's dvc.lock to the repository, or to .vsr/jobs if the local dvc.lock was changed since the job was submitted.
+    """Save a job's dvc.lock in the repository.
+
+    If the local dvc.lock has changed since the job was submitted, it is kept and the job's goes to
+    .vsr/jobs.
 
     Args:
         root: the local repository.
-        name: of the job.
+        name: the name of the job.
         before: the `_lock_hash` when the job was submitted.
         lock: the job's dvc.lock.
 
@@ -319,28 +331,34 @@ def list_jobs(client: JobSubmissionClient) -> list[JobInfo]:
         VSRError: the cluster does not answer.
     """
     with _translate_errors(str(client.get_address())):
-        found = [one for one in client.list_jobs() if str(one.submission_id).startswith(_PREFIX)]
-    found.sort(key=lambda one: one.start_time or 0, reverse=True)
+        jobs = [
+            details
+            for details in client.list_jobs()
+            if str(details.submission_id).startswith(_PREFIX)
+        ]
+    jobs.sort(key=lambda details: details.start_time or 0, reverse=True)
     return [
         JobInfo(
-            id=str(one.submission_id),
-            state=str(one.status),
-            began=datetime.fromtimestamp((one.start_time or 0) / 1000).strftime("%Y-%m-%d %H:%M"),
-            targets=(one.metadata or {}).get("targets") or "the whole pipeline",
-            message=" ".join(str(one.message or "").split()),
+            id=str(details.submission_id),
+            state=str(details.status),
+            began=datetime.fromtimestamp((details.start_time or 0) / 1000).strftime(
+                "%Y-%m-%d %H:%M"
+            ),
+            targets=(details.metadata or {}).get("targets") or "the whole pipeline",
+            message=" ".join(str(details.message or "").split()),
         )
-        for one in found
+        for details in jobs
     ]
 
 
 def _attempts(client: JobSubmissionClient, key: str) -> dict[int, JobDetails]:
-    """The jobs of a key by attempt."""
-    start = f"{_PREFIX}{key}-"
+    """The cluster's jobs for a submission key, by attempt number."""
+    prefix = f"{_PREFIX}{key}-"
     return {
-        int(str(one.submission_id).removeprefix(start)): one
-        for one in client.list_jobs()
-        if str(one.submission_id).startswith(start)
-        and str(one.submission_id).removeprefix(start).isdigit()
+        int(str(details.submission_id).removeprefix(prefix)): details
+        for details in client.list_jobs()
+        if str(details.submission_id).startswith(prefix)
+        and str(details.submission_id).removeprefix(prefix).isdigit()
     }
 
 
@@ -370,7 +388,10 @@ def _packed(wanted: Submission) -> Iterator[Path]:
 
 
 def _edits(root: Path) -> tuple[bytes, bytes, tuple[str, ...]]:
-    """The diff to the commit, with and without dvc.lock, and its files. It uses a temporary index, so git's own stays as it is."""
+    """Return the uncommitted diff, the same diff without dvc.lock, and the changed paths.
+
+    A temporary index is used, so the repository's own index is not touched.
+    """
     with tempfile.TemporaryDirectory(prefix="vsr-index-") as folder:
         index = {"GIT_INDEX_FILE": str(Path(folder) / "index")}
         _git(root, "read-tree", "HEAD", **index)
@@ -400,43 +421,46 @@ def _remote(root: Path) -> dict[str, str]:
     url = options.get(f"remote.{name}.url")
     if name is None or url is None:
         raise VSRError(
-            "there is no default DVC remote, which the job needs to return its results: add one, e.g. with "
-            "`dvc remote add --default store s3://bucket/vsr`."
+            "there is no default DVC remote, which the job needs to return its results: add one, "
+            "e.g. with `dvc remote add --default store s3://bucket/vsr`."
         )
     if "@" in url:
         raise VSRError(
-            f"the address of the DVC remote {name!r} contains a password: set the password with `dvc remote modify --local` instead."
+            f"the address of the DVC remote {name!r} contains a password: set the password with "
+            "`dvc remote modify --local` instead."
         )
-    found = {f"remote.{name}.{option}" for option in REMOTE_OPTIONS}
-    return {option: value for option, value in options.items() if option in {"core.remote", *found}}
+    keys = {f"remote.{name}.{option}" for option in REMOTE_OPTIONS}
+    return {option: value for option, value in options.items() if option in {"core.remote", *keys}}
 
 
 def _git(root: Path, *words: str, **environment: str) -> bytes:
     try:
-        done = subprocess.run(
+        result = subprocess.run(
             ["git", *words], cwd=root, capture_output=True, env={**os.environ, **environment}
         )
     except FileNotFoundError as error:
         raise VSRError(
             "git is not installed, but `vsr submit` sends a commit: install git."
         ) from error
-    if done.returncode:
-        reason = done.stderr.decode(errors="replace").strip().partition("\n")[0]
+    if result.returncode:
+        reason = result.stderr.decode(errors="replace").strip().partition("\n")[0]
         raise VSRError(
-            f"`git {words[0]}` failed in {root} ({reason}): run `vsr submit` in a workspace with at least one commit."
+            f"`git {words[0]}` failed in {root} ({reason}): run `vsr submit` in a workspace with "
+            "at least one commit."
         )
-    return done.stdout
+    return result.stdout
 
 
 def _dvc(root: Path, *words: str) -> str:
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-m", "dvc", *words], cwd=root, capture_output=True, text=True
     )
-    if done.returncode:
+    if result.returncode:
         raise VSRError(
-            f"`dvc {' '.join(words)}` failed in {root}: {done.stderr.replace('ERROR: ', '').strip()}"
+            f"`dvc {' '.join(words)}` failed in {root}: "
+            f"{result.stderr.replace('ERROR: ', '').strip()}"
         )
-    return done.stdout
+    return result.stdout
 
 
 @contextmanager
@@ -458,9 +482,7 @@ def _translate_errors(address: str) -> Iterator[None]:
         ValueError,
     ) as error:
         reason = " ".join(str(error).split())
-        if re.search(
-            r"status code (?!40[13])", reason
-        ):  # an answer, with the traceback of the server
+        if re.search(r"status code (?!40[13])", reason):  # the server answered with a traceback
             last = [line.strip() for line in str(error).splitlines() if line.strip(" .")][-1]
             remedy = (
                 "remove large files from the commit"
@@ -473,9 +495,13 @@ def _translate_errors(address: str) -> Iterator[None]:
         if "401" in reason or "403" in reason or "nauthenticated" in reason:
             raise VSRError(_rejected_token(address)) from error
         raise VSRError(
-            f"the cluster at {address} does not answer ({reason[:300]}): check that its head node is running and that the port is forwarded."
+            f"the cluster at {address} does not answer ({reason[:300]}): check that its head node "
+            "is running and that the port is forwarded."
         ) from error
 
 
 def _rejected_token(address: str) -> str:
-    return f"the cluster at {address} rejects the token: set RAY_AUTH_MODE=token, and RAY_AUTH_TOKEN_PATH to a file with the token of its head node."
+    return (
+        f"the cluster at {address} rejects the token: set RAY_AUTH_MODE=token, and "
+        "RAY_AUTH_TOKEN_PATH to a file with the token of its head node."
+    )

@@ -1,4 +1,7 @@
-"""Workers, which make one clip after another, and how they run in the current process. `ray/pool.py` runs them on a cluster."""
+"""Workers, which process one clip at a time, and a runner for them in the current process.
+
+`ray/pool.py` runs them on a cluster.
+"""
 
 from __future__ import annotations
 
@@ -22,22 +25,22 @@ Result = TypeVar("Result")
 Received = TypeVar("Received", contravariant=True)
 
 Worker = Callable[[Job], Iterator[Result]]
-"""Makes one clip from its job and yields results as they are ready."""
+"""A function that processes one clip's job and yields results as they become ready."""
 
 
 class Sink(Protocol[Received]):
-    """Receives the results on the driver."""
+    """Receives the workers' results on the driver."""
 
     def receive(self, clip: str, value: Received) -> int:
-        """Take one result of a clip; returns the number of frames in it."""
+        """Take one result of a clip, and return the number of frames in it."""
         ...
 
     def done(self, clip: str) -> None:
-        """The clip is finished."""
+        """Mark a clip as finished: all of its results have been received."""
         ...
 
     def drop(self, clip: str) -> None:
-        """The clip failed or starts again: discard its results."""
+        """Discard the results of a clip that failed or will be retried."""
         ...
 
 
@@ -51,16 +54,17 @@ def run_here(
     native: bool = False,
     ahead: bool = False,
 ) -> None:
-    """Make every clip in this process, with the same results, progress lines and errors as `pool.run`, which has the other arguments.
+    """Process every clip in this process, with the results, progress and errors of `pool.run`.
 
-    With `ahead`, the stage's cores make several clips at a time. Their results wait in memory, so they have to be small.
+    With `ahead`, several clips are processed at a time in threads. Their results wait in memory, so
+    they must be small. See `pool.run` for the other arguments.
     """
     if not jobs:
         return
     prepare_process()
     failures: dict[str, str] = {}
     share = max(1, cores() // parallel_stages())
-    begun: dict[str, Future[list[Result]]] = {}
+    futures: dict[str, Future[list[Result]]] = {}
 
     @cache
     def worker() -> Worker[Job, Result]:
@@ -74,10 +78,9 @@ def run_here(
 
     def results(clip: str) -> Iterator[Result]:
         try:
-            yield from begun[clip].result() if begun else worker()(jobs[clip])
-        except (
-            Exception
-        ) as error:  # whereas an `OSError` of the sink, such as a full disk, ends the stage
+            yield from futures[clip].result() if futures else worker()(jobs[clip])
+        except Exception as error:
+            # A worker's error fails one clip; the sink's `OSError` (a full disk) ends the stage.
             raise VSRError(reason(error, traceback.format_exc())) from error
 
     frames = sum(lengths[clip] for clip in jobs) if lengths else None
@@ -85,12 +88,13 @@ def run_here(
         if ahead and share > 1:
             threads = ThreadPoolExecutor(share)
             stack.callback(threads.shutdown, cancel_futures=True)
-            begun |= {
+            futures |= {
                 clip: threads.submit(lambda job: list(factory()(job)), job)
                 for clip, job in jobs.items()
             }
         for clip in jobs:
-            count, received = ClipCount(progress, (lengths or {}).get(clip)), 0
+            count = ClipCount(progress, (lengths or {}).get(clip))
+            received = 0
             try:
                 with listening(count.reach):
                     for value in results(clip):
@@ -108,24 +112,24 @@ def run_here(
 
 
 class ClipCount:
-    """The frames of one clip in the progress lines. `length` is their final number, if it is known."""
+    """Tracks one clip's contribution to a `Progress`. `length` is its frame count, if known."""
 
     def __init__(self, progress: Progress, length: int | None) -> None:
         self._progress, self._length, self._shown = progress, length, 0
 
     def reach(self, frames: int) -> None:
-        """Show that at least so many frames are made."""
+        """Raise the clip's count of finished frames to `frames`, at most to its length."""
         frames = frames if self._length is None else min(frames, self._length)
         if frames > self._shown:
             self._show(frames)
 
     def finish(self, received: int) -> None:
-        """Count the clip, with its length or else the frames that the sink has got."""
+        """Count the clip as finished, with its length or, if unknown, with `received` frames."""
         self._show(received if self._length is None else self._length)
         self._progress.clip()
 
     def drop(self) -> None:
-        """Take back the frames of a clip that failed or starts again."""
+        """Reset the frame count of a clip that failed or will be retried."""
         self._show(0)
 
     def _show(self, frames: int) -> None:
@@ -135,7 +139,10 @@ class ClipCount:
 
 @contextmanager
 def _one_thread() -> Iterator[None]:
-    """Compute as a worker on Ray does. That fixes the order of summation, also in libraries that are imported during the block."""
+    """Limit numerical libraries to one thread during the block, as in a Ray worker.
+
+    This fixes the order of summation, also in libraries that are imported during the block.
+    """
     import cv2
 
     with ExitStack() as stack:
@@ -162,7 +169,7 @@ def reason(error: Exception, trace: str) -> str:
 
 
 def failed(label: str, failures: Mapping[str, str], total: int) -> VSRError:
-    """The error for the clips that failed, given with their reasons, of `total` clips."""
+    """Build the error that reports `failures`, the reason by clip name, out of `total` clips."""
     finished = f"{total - len(failures)} of {total} finished"
     if len(set(failures.values())) == 1:
         clip, why = next(iter(failures.items()))

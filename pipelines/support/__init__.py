@@ -1,1 +1,1 @@
-"""What all other packages use: errors, exits, atomic outputs, files, downloads, threads and progress."""
+"""Utilities for all other packages: errors, settings, files, downloads, threads and progress."""

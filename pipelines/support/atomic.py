@@ -20,7 +20,7 @@ def file_name(name: str) -> str:
 
 
 def shorten(name: str, whole: str) -> str:
-    """A file name, cut to `MAX_NAME_BYTES` if it is longer; a hash of `whole` then keeps it unique."""
+    """Cut a file name to `MAX_NAME_BYTES`. A cut name ends in a hash of `whole` to stay unique."""
     if len(name.encode()) <= MAX_NAME_BYTES:
         return name
     kept = name.encode()[: MAX_NAME_BYTES - 17].decode(errors="ignore")
@@ -28,12 +28,12 @@ def shorten(name: str, whole: str) -> str:
 
 
 def temporary_path(path: Path, suffix: str) -> Path:
-    """A hidden path in the same folder, to write a file or folder before it is renamed to `path`."""
+    """A hidden sibling of `path`, under which a file or folder is built before it is renamed."""
     return path.with_name(f".{shorten(path.name, path.name)}{suffix}")
 
 
 def write(path: Path, data: bytes) -> None:
-    """Write a file, which appears or replaces an older one when it is complete. Only one process at a time may write it."""
+    """Write a file atomically, replacing any older one. Only one process may write it at a time."""
     partial = temporary_path(path, ".partial")
     try:
         partial.write_bytes(data)
@@ -49,15 +49,17 @@ _RECORD = ".made_from"
 def atomic_folder(path: Path, made_from: str | None = None) -> Iterator[Path]:
     """Yield a temporary folder, which replaces `path` if the block ends without an error.
 
-    If `path` is an empty folder that cannot be replaced (a mount point, a link, or in a read-only folder), the files are moved into it.
+    If `path` is an empty folder that cannot be replaced (a mount point, a link, or inside a
+    read-only folder), the files are moved into it instead.
 
     Args:
         path: the new folder.
-        made_from: a description of all inputs, if the block can resume. After an interruption or a full disk, its files then stay, and
-            the next call with the same description yields them again; the last one may be incomplete.
+        made_from: a description of all inputs, to make the block resumable. Its files are then kept
+            after an interruption or a full disk, and the next call with the same description yields
+            the folder with them; the last file written may be incomplete.
     """
-    fixed = _cannot_be_replaced(path)
-    building = path / ".partial" if fixed else temporary_path(path, ".partial")
+    in_place = _cannot_be_replaced(path)
+    building = path / ".partial" if in_place else temporary_path(path, ".partial")
     record = building / _RECORD
     if made_from is None or not record.is_file() or record.read_text() != made_from:
         shutil.rmtree(building, ignore_errors=True)
@@ -67,14 +69,13 @@ def atomic_folder(path: Path, made_from: str | None = None) -> Iterator[Path]:
     try:
         yield building
     except BaseException as error:
-        failed = isinstance(error, Exception) and not isinstance(
-            error, OSError
-        )  # unlike an interruption or a full disk
+        # An interruption or a full disk is not a failure: the work can be resumed.
+        failed = isinstance(error, Exception) and not isinstance(error, OSError)
         if made_from is None or failed or all(file == record for file in building.iterdir()):
             shutil.rmtree(building, ignore_errors=True)
         raise
     record.unlink(missing_ok=True)
-    if fixed:
+    if in_place:
         for file in sorted(building.iterdir()):
             os.replace(file, path / file.name)
         building.rmdir()

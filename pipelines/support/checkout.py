@@ -1,4 +1,4 @@
-"""Where the running code and the workspace lie, and a check that they belong together."""
+"""Locates the running code and the workspace, and checks that they belong together."""
 
 from __future__ import annotations
 
@@ -9,25 +9,34 @@ from pipelines.support import settings
 from pipelines.support.errors import VSRError
 
 CODE = Path(__file__).resolve().parents[2]
-"""The folder with the packages `models`, `pipelines` and `stages`: a checkout, or the site-packages of an environment."""
+"""The folder that contains `models`, `pipelines` and `stages`: a checkout, or site-packages."""
 
 _IN_WHEEL = CODE / "pipelines" / "shipped"
 
 INSTALLED = _IN_WHEEL.is_dir()
-"""Whether the code was installed from a wheel, and so lies in no workspace."""
+"""Whether the code was installed from a wheel rather than run from a checkout."""
 
 SHIPPED = _IN_WHEEL if INSTALLED else CODE
-"""The folder with the shipped params.yaml, dvc.yaml, recipes and studies; pyproject.toml copies them into the wheel."""
+"""The folder with the shipped params.yaml, dvc.yaml, recipes and studies.
+
+pyproject.toml copies them into the wheel.
+"""
 
 PLAIN, SAFE = "python -m", "python -P -m"
-"""How a checkout and any other workspace run a module. -P keeps the user's own folders `models` and `stages` from being imported."""
+"""The commands that run a module in a checkout and in any other workspace.
+
+-P keeps the user's own folders `models` and `stages` from being imported.
+"""
 
 NETWORKS = Path("networks")
 """The folder of a workspace with the user's own networks."""
 
 
 def workspace_here() -> Path | None:
-    """The workspace that the working directory lies in. A DVC project whose stages run other commands is none."""
+    """Find the workspace that contains the working directory, or return None.
+
+    An unrelated DVC project, whose stages run other commands, does not count.
+    """
     here = Path.cwd()
     for folder in (here, *here.parents):
         graph = folder / "dvc.yaml"
@@ -44,7 +53,10 @@ def workspace_here() -> Path | None:
 
 
 def use_networks(folder: Path) -> None:
-    """Let this process, and those that it starts, find the user's own networks in a folder, if it exists; see `models.common.registry`."""
+    """Make the user's networks in `folder` available to this process and its children.
+
+    Does nothing if the folder does not exist. See `models.common.registry`.
+    """
     if folder.is_dir():
         os.environ[settings.NETWORKS.name] = str(folder)
 
@@ -55,24 +67,27 @@ def python(root: Path) -> str:
 
 
 def check() -> None:
-    """Check that the working directory is not in another checkout, such as a second worktree used with the first one's environment.
+    """Check that the working directory is not inside another checkout of this project.
+
+    That happens when a second worktree is used with the first one's virtual environment.
 
     Raises:
-        VSRError: it is, so the code of one checkout would run on the files of the other.
+        VSRError: the code of one checkout would run on the files of the other.
     """
-    here = Path.cwd()
-    there = next(
+    cwd = Path.cwd()
+    project = next(
         (
             folder
-            for folder in (here, *here.parents)
+            for folder in (cwd, *cwd.parents)
             if _is_checkout(folder) or runs_installed_code(folder)
         ),
         CODE,
     )
-    if there != CODE and not runs_installed_code(there):
+    if project != CODE and not runs_installed_code(project):
         raise VSRError(
-            f"this `vsr` runs the code of {CODE}, but the working directory is in another checkout, {there}: "
-            f"run `make setup` and `source .venv/bin/activate` in {there}, or `vsr migrate` to use this `vsr` there."
+            f"this `vsr` runs the code of {CODE}, but the working directory is in another "
+            f"checkout, {project}: run `make setup` and `source .venv/bin/activate` in {project}, "
+            "or `vsr migrate` to use this `vsr` there."
         )
 
 
@@ -81,6 +96,6 @@ def _is_checkout(folder: Path) -> bool:
 
 
 def runs_installed_code(folder: Path) -> bool:
-    """Whether a folder is a workspace whose stages run the installed package, and not code of its own."""
+    """Whether a folder is a workspace whose stages run the installed package, not its own code."""
     graph = folder / "dvc.yaml"
     return graph.is_file() and f"{SAFE} stages.".encode() in graph.read_bytes()

@@ -1,4 +1,4 @@
-"""Threads and memory of processes that run networks or change frames."""
+"""Thread and memory settings for processes that run networks or process frames."""
 
 from __future__ import annotations
 
@@ -14,11 +14,13 @@ from pathlib import Path
 ENVIRONMENT = {"OMP_WAIT_POLICY": "PASSIVE", "GOMP_SPINCOUNT": "2000", "THP_MEM_ALLOC_ENABLE": "1"}
 """Environment variables to set before torch is imported.
 
-The first two make its threads sleep while they wait for each other. By default waiting threads spin. If other programs run too, the thread
-that they wait for then gets no processor time, which can make the work ten times slower. With these settings threads spin for some
-microseconds, which is enough for most small operations, and then sleep.
+The first two make torch's threads sleep while they wait for each other. By default they spin, so on
+a busy machine the thread that they wait for gets no processor time, which can make the work ten
+times slower. With these settings they spin for a few microseconds, enough for most small
+operations, and then sleep.
 
-The third asks the system for pages of 2 MB for large tensors. To provide and clear pages of 4 kB can take longer than computing a tensor.
+The third requests 2 MB pages for large tensors. Allocating and clearing 4 kB pages can take longer
+than computing the tensor.
 """
 
 M_TRIM_THRESHOLD, M_MMAP_THRESHOLD = -1, -3
@@ -26,20 +28,23 @@ M_TRIM_THRESHOLD, M_MMAP_THRESHOLD = -1, -3
 
 
 def prepare_process() -> None:
-    """Set `ENVIRONMENT`, unless the user chose other values, and keep freed memory; call this before torch is imported."""
+    """Apply `ENVIRONMENT` and `keep_freed_memory`. Call this before torch is imported.
+
+    Variables that the user has set keep their values.
+    """
     for name, value in ENVIRONMENT.items():
         os.environ.setdefault(name, value)
     keep_freed_memory()
 
 
 def keep_freed_memory(most: int = 256 * 2**20) -> None:
-    """Let this process and its forks reuse freed memory for the next tensors, in blocks of up to 32 MB.
+    """Make glibc keep freed blocks of up to 32 MB for reuse, in this process and its forks.
 
-    By default, glibc may return it to the system at once, which then has to provide and clear every page again. Other C libraries have no
-    such setting.
+    By default it may return them to the system at once, which then has to allocate and clear every
+    page again for the next tensor. Does nothing with other C libraries.
 
     Args:
-        most: bytes to keep at the end of the heap.
+        most: the maximum number of free bytes to keep at the end of the heap.
     """
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
     if mallopt is not None:
@@ -49,7 +54,11 @@ def keep_freed_memory(most: int = 256 * 2**20) -> None:
 
 @contextlib.contextmanager
 def importing_torch() -> Iterator[None]:
-    """A block of imports that the garbage collector ignores for good, if they are the first of torch. That saves a fifth of their time."""
+    """Pause garbage collection during a block of imports, which saves a fifth of their time.
+
+    If torch was not imported before the block, all objects that exist at its end are exempted from
+    later collections.
+    """
     first = "torch" not in sys.modules
     gc.disable()
     try:
@@ -61,21 +70,22 @@ def importing_torch() -> Iterator[None]:
 
 
 def free_memory() -> int:
-    """Bytes of memory that this process can still get."""
+    """The bytes of memory and swap that this process can still allocate, within its cgroup."""
     import psutil  # imported here to keep the start of `vsr` short
 
     free = int(psutil.virtual_memory().available + psutil.swap_memory().free)
     with contextlib.suppress(OSError, ValueError):  # there is no cgroup, or it has no limit
         group = Path("/sys/fs/cgroup")
-        used = dict(line.split() for line in (group / "memory.stat").read_text().splitlines())
-        free = min(free, int((group / "memory.max").read_text()) - int(used["anon"]))
+        usage = dict(line.split() for line in (group / "memory.stat").read_text().splitlines())
+        free = min(free, int((group / "memory.max").read_text()) - int(usage["anon"]))
     return free
 
 
 def limit_memory() -> None:
-    """Let allocations fail when the machine's memory runs out. Otherwise Linux kills the process, which then cannot say why.
+    """Limit this process to the memory that is free now, so that larger allocations fail.
 
-    Has no effect on other systems.
+    Otherwise Linux would kill the process, which then could not report why. Has no effect on other
+    systems.
     """
     status = Path("/proc/self/status")
     if not status.exists():
@@ -86,23 +96,25 @@ def limit_memory() -> None:
         if line.startswith("VmData:")
     )
     _, hard = resource.getrlimit(resource.RLIMIT_DATA)
-    most = allocated + free_memory()
+    limit = allocated + free_memory()
     resource.setrlimit(
-        resource.RLIMIT_DATA, (most if hard == resource.RLIM_INFINITY else min(most, hard), hard)
+        resource.RLIMIT_DATA, (limit if hard == resource.RLIM_INFINITY else min(limit, hard), hard)
     )
 
 
 def usable_cores() -> int:
-    """The number of logical cores that this process may use; all of them on macOS, which cannot confine it."""
+    """The number of logical cores that this process may use; on macOS, all of them."""
     return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
 def all_threads() -> int:
-    """The default of PyTorch: `OMP_NUM_THREADS`, else one thread per physical core that this process may use."""
+    """PyTorch's default thread count: `OMP_NUM_THREADS`, else one per usable physical core."""
     import psutil  # imported here to keep the start of `vsr` short
 
-    chosen = os.environ.get("OMP_NUM_THREADS", "")
+    requested = os.environ.get("OMP_NUM_THREADS", "")
     usable = usable_cores()
     return (
-        int(chosen) if chosen.isdigit() else min(psutil.cpu_count(logical=False) or usable, usable)
+        int(requested)
+        if requested.isdigit()
+        else min(psutil.cpu_count(logical=False) or usable, usable)
     )

@@ -1,4 +1,7 @@
-"""Whether PyTorch can really run on this machine's NVIDIA GPU. Ray and the driver also count GPUs that it cannot use."""
+"""Checks whether PyTorch can use this machine's NVIDIA GPU.
+
+Ray and the NVIDIA driver also count GPUs that PyTorch cannot use.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +13,15 @@ from contextlib import contextmanager
 from functools import cache
 
 _OLDEST_DRIVER = {"12": 525, "13": 580}
-"""The oldest driver of NVIDIA for each major version of CUDA."""
+"""The oldest NVIDIA driver that supports each major version of CUDA."""
 _OTHER_TORCH = "install a build of torch that fits, as in `make setup TORCH=cu126`"
 
 
 def usable() -> bool:
-    """Whether networks can run on `cuda`. If a GPU is there and cannot be used, one line on standard error says why. Imports torch."""
+    """Whether networks can run on `cuda`. Imports torch.
+
+    If a GPU is present but unusable, the reason is printed once to standard error.
+    """
     import torch
 
     if reason := fault():
@@ -24,33 +30,47 @@ def usable() -> bool:
 
 
 def fault() -> str | None:
-    """Why PyTorch cannot use the NVIDIA GPU of this machine, and what to do; None if it can, or if there is none."""
+    """Explain why PyTorch cannot use this machine's NVIDIA GPU, and what to do about it.
+
+    Returns None if the GPU is usable, or if there is none.
+    """
     import torch
 
     if torch.cuda.is_available():
         gpus = range(torch.cuda.device_count())
-        built = [
+        supported = [
             divmod(int(number), 10)
             for number in re.findall(r"sm_(\d+)", " ".join(torch.cuda.get_arch_list()))
         ]
         for index in gpus:
-            if built and (capability := torch.cuda.get_device_capability(index)) < min(built):
-                has, needs = (".".join(map(str, each)) for each in (capability, min(built)))
-                return f"{torch.cuda.get_device_name(index)} has compute capability {has}, but this torch needs {needs}: {_OTHER_TORCH}"
+            if supported and (capability := torch.cuda.get_device_capability(index)) < min(
+                supported
+            ):
+                actual, required = (
+                    ".".join(map(str, each)) for each in (capability, min(supported))
+                )
+                return (
+                    f"{torch.cuda.get_device_name(index)} has compute capability {actual}, but "
+                    f"this torch needs {required}: {_OTHER_TORCH}"
+                )
         return None
-    driver, cuda = driver_version(), torch.version.cuda
+    driver = driver_version()
+    cuda = torch.version.cuda
     if driver is None:
         return None
     if cuda is None:
         return f"this torch is built without CUDA: {_OTHER_TORCH}"
     if int(driver.partition(".")[0]) < (oldest := _OLDEST_DRIVER.get(cuda.partition(".")[0], 0)):
-        return f"the driver is {driver}, but CUDA {cuda} needs {oldest} or newer: update it, or {_OTHER_TORCH}"
+        return (
+            f"the driver is {driver}, but CUDA {cuda} needs {oldest} or newer: update it, or "
+            f"{_OTHER_TORCH}"
+        )
     return None
 
 
 @contextmanager
 def without_tf32() -> Iterator[None]:
-    """Context, or decorator, in which the convolutions of this process compute in full float32.
+    """Make convolutions compute in full float32; use as a context manager or a decorator.
 
     By default, cuDNN rounds their inputs to TF32, which has a mantissa of 10 bits.
     """
@@ -72,13 +92,13 @@ def driver_version() -> str | None:
     """The version of NVIDIA's driver, e.g. `580.65.06`; None if there is no driver with a GPU."""
     try:
         command = ["nvidia-smi", "--query-gpu=driver_version", "--format=csv,noheader"]
-        listed = subprocess.run(
+        output = subprocess.run(
             command, capture_output=True, text=True, timeout=60, check=True
         ).stdout
     except (OSError, subprocess.SubprocessError):
         return None
-    found = re.match(r"\d+\.[\d.]+", listed)
-    return found[0] if found else None
+    version = re.match(r"\d+\.[\d.]+", output)
+    return version[0] if version else None
 
 
 @cache

@@ -1,4 +1,4 @@
-"""The SHA-256 of files, computed once while their size and time of modification stay the same."""
+"""SHA-256 hashes of files, cached while a file's size and modification time stay the same."""
 
 from __future__ import annotations
 
@@ -34,14 +34,18 @@ def _of_content(path: Path) -> str:
 
 @contextmanager
 def remembered(memory: Path) -> Iterator[Callable[[Path], str]]:
-    """Yield `sha256` with a memory that outlasts the process. The file `memory` only saves time, so it may be damaged or unwritable."""
+    """Yield a function like `sha256` whose cache persists in the JSON file `memory`.
+
+    The cache only saves time, so a damaged or unwritable file is ignored.
+    """
     known: dict[str, list[int | str]] = {}
     with suppress(OSError, ValueError, TypeError):
         known = dict(json.loads(memory.read_text()))
     new: dict[str, list[int | str]] = {}
 
     def digest(path: Path) -> str:
-        status, key = path.stat(), str(path.absolute())
+        status = path.stat()
+        key = str(path.absolute())
         state: list[int | str] = [status.st_size, status.st_mtime_ns, status.st_ctime_ns]
         if known.get(key, [])[:-1] != state:
             known[key] = new[key] = [*state, _of_content(path)]
@@ -51,9 +55,8 @@ def remembered(memory: Path) -> Iterator[Callable[[Path], str]]:
     if new:
         with suppress(OSError):
             memory.parent.mkdir(parents=True, exist_ok=True)
-            partial = memory.with_name(
-                f".{memory.name}.{os.getpid()}"
-            )  # several processes may write at once
+            # Several processes may write at once.
+            partial = memory.with_name(f".{memory.name}.{os.getpid()}")
             partial.write_text(
                 json.dumps({key: value for key, value in known.items() if os.path.exists(key)})
             )
@@ -61,17 +64,20 @@ def remembered(memory: Path) -> Iterator[Callable[[Path], str]]:
 
 
 def files_below(folder: Path) -> Iterator[Path]:
-    """The files at any depth in a folder, sorted, without hidden ones. Links are followed, to each folder once."""
+    """Yield all files in a folder and its subfolders, sorted, skipping hidden ones.
+
+    Symbolic links are followed, but not into a folder that was already visited.
+    """
     seen = set()
-    for place, folders, names in os.walk(folder, followlinks=True):
-        seen.add(os.path.realpath(place))
+    for parent, folders, names in os.walk(folder, followlinks=True):
+        seen.add(os.path.realpath(parent))
         folders[:] = sorted(
             name
             for name in folders
-            if name[0] != "." and os.path.realpath(Path(place, name)) not in seen
+            if name[0] != "." and os.path.realpath(Path(parent, name)) not in seen
         )
         yield from (
             path
             for name in sorted(names)
-            if name[0] != "." and (path := Path(place, name)).is_file()
+            if name[0] != "." and (path := Path(parent, name)).is_file()
         )

@@ -1,4 +1,4 @@
-"""Downloads a file over HTTP: with progress, from where an earlier attempt ended, and past Google Drive's confirmation page."""
+"""Resumable HTTP downloads that show progress and pass Google Drive's confirmation page."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ OFFLINE = settings.OFFLINE.name
 _CHUNK = 2**16
 _TIMEOUT = 30.0
 _PAGE = 2**20
-"""Bytes of a web page that are read."""
+"""The maximum number of bytes to read of a web page."""
 _INTERVAL = 10.0
-"""Seconds between lines of progress where there is no terminal."""
+"""Seconds between progress lines when there is no terminal."""
 
 
 class Unreachable(Exception):
@@ -40,12 +40,14 @@ def cache() -> Path:
 
 
 def fetch(url: str, file: Path) -> None:
-    """Download to a file. What it already has counts as the beginning, and stays after an error.
+    """Download `url` to `file`, resuming after the bytes that the file already contains.
 
-    A connection that breaks is taken up again as long as every attempt gets further.
+    A broken connection is retried as long as each attempt makes progress. After an error, the
+    partial file is kept.
 
     Raises:
-        Unreachable: there is no such file, the answer is a web page, or the connection fails.
+        Unreachable: the server has no such file or answers with a web page, the connection fails,
+            or `VSR_OFFLINE` forbids the download.
         VSRError: the disk has no room for the file.
     """
     import requests
@@ -55,49 +57,50 @@ def fetch(url: str, file: Path) -> None:
     file.touch()
     with requests.Session() as session:
         while True:
-            before = file.stat().st_size
+            previous_size = file.stat().st_size
             try:
                 return _attempt(session, url, file, confirm=True)
             except requests.RequestException as error:
-                if file.stat().st_size <= before:
+                if file.stat().st_size <= previous_size:
                     raise Unreachable(_reason(error)) from error
 
 
 def format_size(count: float) -> str:
-    """Bytes as `25 MB` or `34.3 GB`."""
+    """Format a number of bytes, e.g. as `25 MB` or `34.3 GB`."""
     return (
         f"{count / 1e9:.1f} GB" if count >= 1e9 else f"{count / 1e6:.{1 if count < 1e7 else 0}f} MB"
     )
 
 
 def check_room(folder: Path, count: int, what: str) -> None:
-    """Check that the disk of a folder has room for `count` bytes of `what`.
+    """Check that the disk of `folder` has `count` bytes free. `what` names the need in the error.
 
     Raises:
-        VSRError: it has not.
+        VSRError: there is too little free space.
     """
     if count > (free := shutil.disk_usage(folder).free):
         raise VSRError(
-            f"{what} needs {format_size(count)}, but the disk of {folder} has {format_size(free)} free: free some space or choose "
-            "another disk, and run the command again."
+            f"{what} needs {format_size(count)}, but the disk of {folder} has {format_size(free)} "
+            "free: free some space or choose another disk, and run the command again."
         )
 
 
 def _attempt(session: requests.Session, url: str, file: Path, confirm: bool) -> None:
-    there = file.stat().st_size
-    headers = {"Accept-Encoding": "identity"} | ({"Range": f"bytes={there}-"} if there else {})
+    downloaded = file.stat().st_size
+    headers = {"Accept-Encoding": "identity"} | (
+        {"Range": f"bytes={downloaded}-"} if downloaded else {}
+    )
     with session.get(url, headers=headers, stream=True, timeout=_TIMEOUT) as response:
-        covered = response.headers.get("Content-Range", "")
-        if (
-            response.status_code == 416 and there
-        ):  # nothing is left, or the file on the server is shorter
-            if covered != f"bytes */{there}":
+        content_range = response.headers.get("Content-Range", "")
+        # Status 416: the download is complete, or the file on the server is shorter.
+        if response.status_code == 416 and downloaded:
+            if content_range != f"bytes */{downloaded}":
                 file.write_bytes(b"")
                 _attempt(session, url, file, confirm)
             return None
         response.raise_for_status()
-        start = there if response.status_code == 206 else 0
-        if start and not covered.startswith(f"bytes {start}-"):
+        start = downloaded if response.status_code == 206 else 0
+        if start and not content_range.startswith(f"bytes {start}-"):
             raise Unreachable("the server resumes at another place than it was asked to")
         chunks = response.iter_content(_CHUNK)
         first = next(chunks, b"")
@@ -108,11 +111,12 @@ def _attempt(session: requests.Session, url: str, file: Path, confirm: bool) -> 
             if confirm and (confirmed := page.confirmation(response.url)):
                 return _attempt(session, confirmed, file, confirm=False)
             raise Unreachable(
-                f"the answer is a web page{page.title and f' with the title {page.title!r}'}, not a file"
+                f"the answer is a web page{page.title and f' with the title {page.title!r}'}, not "
+                "a file"
             )
         length = response.headers.get("Content-Length", "")
         total = start + int(length) if length.isdecimal() else None
-        check_room(file.parent, (total or 0) - there, url)
+        check_room(file.parent, (total or 0) - downloaded, url)
         size = (
             f" ({format_size(total)}{f', from {format_size(start)} on' if start else ''})"
             if total
@@ -124,7 +128,7 @@ def _attempt(session: requests.Session, url: str, file: Path, confirm: bool) -> 
 
 
 def _shown(chunks: Iterable[bytes], done: int, total: int | None) -> Iterator[bytes]:
-    """Yield the chunks, with a bar on a terminal and otherwise a line now and then."""
+    """Pass the chunks through, showing a progress bar on a terminal, else periodic lines."""
     from rich.console import Console
     from rich.progress import (
         BarColumn,
@@ -135,15 +139,16 @@ def _shown(chunks: Iterable[bytes], done: int, total: int | None) -> Iterator[by
     )
 
     columns = BarColumn(), DownloadColumn(), TransferSpeedColumn(), TimeRemainingColumn()
-    terminal, said = sys.stderr.isatty(), time.monotonic()
+    terminal = sys.stderr.isatty()
+    last_printed = time.monotonic()
     with Progress(*columns, console=Console(file=sys.stderr), disable=not terminal) as bar:
         task = bar.add_task("", total=total, completed=done)
         for chunk in chunks:
             yield chunk
             done += len(chunk)
             bar.update(task, completed=done)
-            if not terminal and time.monotonic() - said > _INTERVAL:
-                said = time.monotonic()
+            if not terminal and time.monotonic() - last_printed > _INTERVAL:
+                last_printed = time.monotonic()
                 print(
                     f"  {format_size(done)}{f' of {format_size(total)}' if total else ''}",
                     file=sys.stderr,
@@ -155,15 +160,14 @@ def _reason(error: requests.RequestException) -> str:
     if error.response is not None:
         return f"HTTP {error.response.status_code}"
     cause: BaseException = error
-    while (
-        cause.__context__ is not None
-    ):  # the first error, e.g. of the socket, has the clearest message
+    # The original error, e.g. that of the socket, has the clearest message.
+    while cause.__context__ is not None:
         cause = cause.__context__
     return str(cause) or type(cause).__name__
 
 
 class _Page(HTMLParser):
-    """The title of a web page, and the form with which Google Drive asks whether to download a file that it did not scan."""
+    """Extracts a web page's title, and Google Drive's form for confirming an unscanned download."""
 
     def __init__(self, content: bytes) -> None:
         super().__init__()
@@ -173,7 +177,8 @@ class _Page(HTMLParser):
         self.feed(content.decode(errors="replace"))
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        values, self._tag = {key: value or "" for key, value in attrs}, tag
+        values = {key: value or "" for key, value in attrs}
+        self._tag = tag
         if tag == "form":
             self._in_form = values.get("id") == "download-form"
             self._action = values.get("action", "") if self._in_form else self._action
@@ -185,14 +190,17 @@ class _Page(HTMLParser):
             self.title = " ".join(data.split())[:80]
 
     def confirmation(self, url: str) -> str | None:
-        """The address that the form leads to, if that is on the host of the page at `url` or on one of Google's."""
+        """The URL that submits the confirmation form of the page at `url`.
+
+        Returns None if there is no form, or if it leads to neither the page's host nor Google.
+        """
         action = urljoin(url, self._action)
-        there = urlsplit(action)
-        trusted = there[:2] == urlsplit(url)[:2] or (
-            there.scheme == "https" and there.netloc.endswith(".google.com")
+        target = urlsplit(action)
+        trusted = target[:2] == urlsplit(url)[:2] or (
+            target.scheme == "https" and target.netloc.endswith(".google.com")
         )
         return (
-            f"{action}{'&' if there.query else '?'}{urlencode(self._fields)}"
+            f"{action}{'&' if target.query else '?'}{urlencode(self._fields)}"
             if self._action and trusted
             else None
         )

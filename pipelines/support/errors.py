@@ -15,16 +15,17 @@ class VSRError(Exception):
 
 
 MAX_LISTED, MAX_BESIDE_NEAR = 60, 12
-"""Number of valid names that a message lists in full, if none is similar and if one is; of more, it lists only the closest."""
+"""The maximum number of valid names that a message lists, without and with a close match.
+
+A longer list is cut to five names, the closest if there are any.
+"""
 
 
 def unknown(kind: str, name: str, known: Iterable[str]) -> VSRError:
-    """The error for a misspelt name, with the closest valid one and a list of the others."""
+    """Build the error for a misspelt name, suggesting the closest valid one and listing others."""
     names = sorted(known)
     near = difflib.get_close_matches(name, names, n=5, cutoff=0.5)
-    near.sort(
-        key=lambda other: sorted(other) != sorted(name)
-    )  # first those with the same letters in another order
+    near.sort(key=lambda other: sorted(other) != sorted(name))  # transposed letters first
     hint = f"did you mean {near[0]!r}?" if near else "no known name is similar."
     listed = (
         names
@@ -35,34 +36,38 @@ def unknown(kind: str, name: str, known: Iterable[str]) -> VSRError:
 
 
 def check_version(what: str, where: object, found: object, known: int) -> None:
-    """Check that a stored file is not of a newer format than this release reads.
+    """Check that this release can read the format version of a stored file.
 
     Args:
         what: the kind of file, e.g. `clip store`.
-        where: its path.
-        found: the version that it states; None if it states none, as the files of the first releases.
+        where: the path of the file.
+        found: the version that the file states; None if it states none, as in the first releases.
         known: the newest version that the caller reads.
 
     Raises:
-        VSRError: it is newer.
+        VSRError: the version is newer than `known`, or invalid.
     """
     if found is not None and found not in range(1, known + 1):
         raise VSRError(
-            f"the {what} {where} has format version {found!r}, and this vsr reads up to version {known}: upgrade vsr."
+            f"the {what} {where} has format version {found!r}, and this vsr reads up to version "
+            f"{known}: upgrade vsr."
         )
 
 
 def mistake(error: Exception, traceback: str) -> str:
-    """An error in the code in one line, with the last line of its traceback outside of installed packages, if there is one:
-    `IndexError: tuple index out of range (models/x.py, line 7)`."""
-    said = f"{type(error).__name__}: {' '.join(str(error).split())}"
+    """Summarise an unexpected exception in one line, with the place where it was raised.
+
+    The place is the last frame of `traceback` outside site-packages, if there is one: `IndexError:
+    tuple index out of range (models/x.py, line 7)`.
+    """
+    message = f"{type(error).__name__}: {' '.join(str(error).split())}"
     lines = [
         line
         for line in re.findall(r'File "([^"]+)", line (\d+)', traceback)
         if "site-packages" not in line[0]
     ]
     if not lines:
-        return said
+        return message
     file, number = lines[-1]
-    within = re.search(r"/((?:models|pipelines|stages)/.+)", file)
-    return f"{said} ({within[1] if within else file}, line {number})"
+    relative = re.search(r"/((?:models|pipelines|stages)/.+)", file)
+    return f"{message} ({relative[1] if relative else file}, line {number})"

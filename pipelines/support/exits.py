@@ -1,4 +1,4 @@
-"""How a stage or command exits: with one sentence and an exit status instead of a traceback, if the user can fix the error."""
+"""Ends a stage or command with one sentence, not a traceback, if the user can fix the error."""
 
 from __future__ import annotations
 
@@ -34,13 +34,15 @@ _INTERRUPTED = "interrupted: finished work is kept; run the same command again t
 
 @contextmanager
 def translate_errors() -> Iterator[None]:
-    """Exit with one sentence instead of a traceback if the block raises an error that the user can fix.
+    """Exit with one sentence instead of a traceback on errors that the user can fix.
 
-    `kill` and a closed terminal interrupt the block as Ctrl-C does, so that it removes incomplete files.
+    `kill` and a closed terminal interrupt the block as Ctrl-C does, so that incomplete files are
+    removed.
 
     Raises:
-        SystemExit: with status 1 and a message for a `VSRError`, a lack of memory or an error of the operating system, or with status 128 plus
-            the number of the signal that interrupted the block. Other exceptions pass through.
+        SystemExit: with status 1 and a message for a `VSRError`, a `MemoryError` or a fixable
+            `OSError`; or with status 128 plus the number of the signal that interrupted the block.
+            Other exceptions pass through.
     """
     _ensure_user_name()
     with _interrupted_by_signals(), _lost_signals_repeated():
@@ -57,7 +59,8 @@ def translate_errors() -> Iterator[None]:
             raise SystemExit(f"error: {error}") from error
         except MemoryError as error:
             raise SystemExit(
-                "error: this machine has too little free memory: close other programs, or use smaller frames."
+                "error: this machine has too little free memory: close other programs, or use "
+                "smaller frames."
             ) from error
         except OSError as error:
             message = _message(error)
@@ -69,7 +72,7 @@ def translate_errors() -> Iterator[None]:
 def _excepthook(
     kind: type[BaseException], error: BaseException, trace: TracebackType | None
 ) -> None:
-    """A `sys.excepthook` that applies `translate_errors` to exceptions raised while modules are imported."""
+    """A `sys.excepthook` that applies `translate_errors` to exceptions raised during imports."""
     try:
         with translate_errors():
             raise error.with_traceback(trace)
@@ -80,8 +83,10 @@ def _excepthook(
 
 
 def _unraisablehook(dropped: sys.UnraisableHookArgs) -> None:
-    """A `sys.unraisablehook` that repeats a signal which arrived in a `__del__` method or a callback from C: Python drops the exception that
-    it raises there."""
+    """A `sys.unraisablehook` that resends a signal whose exception Python has dropped.
+
+    That happens when the signal arrives in a `__del__` method or in a callback from C.
+    """
     error = dropped.exc_value
     if isinstance(error, KeyboardInterrupt):
         start_new_thread(_repeat, (signal.SIGINT,))
@@ -92,7 +97,10 @@ def _unraisablehook(dropped: sys.UnraisableHookArgs) -> None:
 
 
 def set_hooks() -> None:
-    """Report errors and interruptions as `translate_errors` does from now on, while modules are imported."""
+    """Install hooks that report errors and interruptions as `translate_errors` does.
+
+    They cover the imports that run before a `translate_errors` block is entered.
+    """
     sys.excepthook, sys.unraisablehook = _excepthook, _unraisablehook
 
 
@@ -100,9 +108,15 @@ def _message(error: OSError) -> str | None:
     """The message for an error of the operating system, None if the user cannot fix it."""
     where = str(error.filename) if error.filename else None
     if error.errno in _DISK_FULL:
-        return f"the disk is full ({where or 'while writing'}): free some space and run the command again to resume."
+        return (
+            f"the disk is full ({where or 'while writing'}): free some space and run the command "
+            "again to resume."
+        )
     if error.errno in _TOO_MANY_FILES:
-        return f"too many files are open ({where or error.strerror}): raise the limit, e.g. with `ulimit -n 65536`, and run the command again."
+        return (
+            f"too many files are open ({where or error.strerror}): raise the limit, e.g. with "
+            "`ulimit -n 65536`, and run the command again."
+        )
     if "AF_UNIX path" in str(error):
         return (
             f"the path of a socket is too long ({str(error).rpartition(' ')[2]}): "
@@ -113,17 +127,20 @@ def _message(error: OSError) -> str | None:
         at_home = home in (where, os.path.dirname(where)) or (
             home != os.sep and where.startswith(home + os.sep)
         )
-        mend = (
+        remedy = (
             f"set HOME, which is {home}, to a folder that you own"
             if at_home
             else "check its path and permissions"
         )
-        return f"{where} cannot be used ({error.strerror}): {mend}, and run the command again to resume."
+        return (
+            f"{where} cannot be used ({error.strerror}): {remedy}, and run the command again to "
+            "resume."
+        )
     return None
 
 
 def _ensure_user_name() -> None:
-    """Set a user name if the system has none, as in a container that runs under an arbitrary user id: DVC needs it."""
+    """Set `USER` if the user id has no name, as in some containers, because DVC needs one."""
     try:
         pwd.getpwuid(os.getuid())
     except KeyError:
@@ -132,10 +149,11 @@ def _ensure_user_name() -> None:
 
 @contextmanager
 def _interrupted_by_signals() -> Iterator[None]:
-    """Raise SystemExit in the block on SIGTERM and SIGHUP, unless they are ignored, as under nohup.
+    """Raise SystemExit in the block on SIGTERM and SIGHUP, unless they are ignored (nohup).
 
-    The background commands of a script ignore SIGINT. During the block, they do so by a handler, which child processes do not inherit:
-    otherwise `vsr repro` could not interrupt its stages.
+    A script's background commands ignore SIGINT. During the block, it is ignored through a no-op
+    handler instead, which child processes do not inherit; otherwise `vsr repro` could not interrupt
+    its stages.
     """
 
     def end(number: int, frame: object) -> None:
@@ -144,16 +162,16 @@ def _interrupted_by_signals() -> Iterator[None]:
     def ignore(number: int, frame: object) -> None:
         pass
 
-    before = {
+    previous = {
         number: signal.getsignal(number)
         for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT)
     }
     handlers = {
         number: end
         for number in (signal.SIGTERM, signal.SIGHUP)
-        if before[number] == signal.SIG_DFL
+        if previous[number] == signal.SIG_DFL
     }
-    if before[signal.SIGINT] == signal.SIG_IGN:
+    if previous[signal.SIGINT] == signal.SIG_IGN:
         handlers[signal.SIGINT] = ignore
     if threading.current_thread() is not threading.main_thread():
         handlers = {}
@@ -163,19 +181,19 @@ def _interrupted_by_signals() -> Iterator[None]:
         yield
     finally:
         for number in handlers:
-            signal.signal(number, before[number])
+            signal.signal(number, previous[number])
         # Ctrl-C at exit would only add tracebacks of libraries that clean up.
         atexit.register(signal.signal, signal.SIGINT, signal.SIG_IGN)
 
 
 @contextmanager
 def _lost_signals_repeated() -> Iterator[None]:
-    """Apply `_unraisablehook` in the block."""
-    before, sys.unraisablehook = sys.unraisablehook, _unraisablehook
+    """Resend signals whose exceptions Python drops during the block; see `_unraisablehook`."""
+    previous, sys.unraisablehook = sys.unraisablehook, _unraisablehook
     try:
         yield
     finally:
-        sys.unraisablehook = before
+        sys.unraisablehook = previous
 
 
 def _repeat(number: signal.Signals) -> None:

@@ -1,7 +1,7 @@
 """Access to the driver's files from any node.
 
-On the driver's node, and without a cluster, a path is used as it is. On another node, which does not see the driver's disk, the runtime
-sets where files are copied from.
+On the driver's node, and without a cluster, paths are used directly. Other nodes cannot see the
+driver's disk, so the runtime installs a `Remote` there that copies the files.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ class Remote(Protocol):
     """Access to the files of another node."""
 
     def local(self, path: Path) -> Path:
-        """A local copy of a file or of a whole folder; the path itself if it does not exist there."""
+        """Return a local copy of a file or folder, or `path` itself if the other node lacks it."""
         ...
 
     def head(self, path: Path, count: int) -> bytes:
-        """The first bytes of a file."""
+        """Read the first `count` bytes of a file."""
         ...
 
 
@@ -26,7 +26,7 @@ _remote: Remote | None = None
 
 
 def use_remote(remote: Remote) -> None:
-    """Resolve all paths on another node from now on."""
+    """Make `local` and `head` read all files through `remote` from now on."""
     global _remote
     _remote = remote
 
@@ -37,16 +37,18 @@ def is_remote() -> bool:
 
 
 def local(path: Path) -> Path:
-    """A local path to a file, or to a folder with all of its files. Open it at once: a copy may be removed to make room for others.
+    """Return a local path to one of the driver's files or folders, copying it here if necessary.
+
+    Open it at once: a copy may be evicted to make room for others.
 
     Raises:
-        VSRError: it cannot be copied to this node.
+        VSRError: the file or folder cannot be copied to this node.
     """
     return path if _remote is None else _remote.local(path)
 
 
 def head(path: Path, count: int) -> bytes:
-    """The first `count` bytes of a file, or all of it if `count` is -1, without keeping a copy on this node.
+    """Read the first `count` bytes of a file (all if -1) without keeping a copy on this node.
 
     Raises:
         OSError: the file cannot be read.

@@ -17,18 +17,18 @@ from rich.progress import Progress as Bar
 Item = TypeVar("Item")
 
 _INTERVAL = 5.0
-"""Seconds between lines; in a long run a twentieth of its duration, as a log of hundreds of lines helps nobody."""
+"""Minimum seconds between lines. Long runs wait a twentieth of the elapsed time, for short logs."""
 
 _listeners: list[Callable[[int], None]] = []
 
 
 class Progress:
-    """Counts the clips and frames of a task; use it as a context manager.
+    """Shows how many clips and frames of a task are finished; use it as a context manager.
 
     Args:
-        label: of the task, e.g. `degrade parallax bi_x4`.
-        clips: their number.
-        frames: their total number of frames, if it is known. The time that is left is estimated from it.
+        label: the name of the task, e.g. `degrade parallax bi_x4`.
+        clips: the total number of clips.
+        frames: the total number of frames, if known, from which the remaining time is estimated.
     """
 
     def __init__(self, label: str, clips: int, frames: int | None = None) -> None:
@@ -80,12 +80,12 @@ class Progress:
         self._update()
 
     def earlier(self, count: int) -> None:
-        """Count frames that an earlier run has finished."""
+        """Count frames that an earlier run finished, leaving them out of the speed estimate."""
         self._earlier += count
         self.frames(count)
 
     def counted(self, items: Iterable[Item]) -> Iterator[Item]:
-        """Yield the frames and count them."""
+        """Pass the items through, counting each as one finished frame."""
         for item in items:
             yield item
             self.frames(1)
@@ -109,11 +109,12 @@ class Progress:
         return f"{self._done}/{self._clips} clips, {self._frames}{of_all} frames"
 
     def _left(self) -> str:
-        """The time that is left at the speed so far; empty if it is unknown."""
-        now = self._frames - self._earlier
-        if not self._total or not 0 < now < self._total - self._earlier:
+        """The remaining time at the average speed so far, as text; empty if unknown."""
+        new_frames = self._frames - self._earlier
+        if not self._total or not 0 < new_frames < self._total - self._earlier:
             return ""
-        return f"{format_clock((time.monotonic() - self._start) * (self._total - self._frames) / now)} left"
+        elapsed = time.monotonic() - self._start
+        return f"{format_clock(elapsed * (self._total - self._frames) / new_frames)} left"
 
     def _print_regularly(self) -> None:
         while not self._ended.wait(max(_INTERVAL, (time.monotonic() - self._start) / 20)):
@@ -122,22 +123,26 @@ class Progress:
     def _print(self) -> None:
         left = self._left()
         print(
-            f"{self._label}: {self._counts()}, {time.monotonic() - self._start:.0f} s{left and f'  {left}'}",
+            f"{self._label}: {self._counts()}, {time.monotonic() - self._start:.0f} "
+            f"s{left and f'  {left}'}",
             file=sys.stderr,
             flush=True,
         )
 
 
 def made(frames: int) -> None:
-    """Report that so many frames of the clip in progress are made, before they are handed on. Several parts of the code may report the
-    same frames; the highest number counts. Outside of `listening`, it does nothing."""
+    """Report that `frames` frames of the current clip are computed, even if not yet returned.
+
+    Several parts of the code may report the same frames; the highest number counts. Does nothing
+    outside a `listening` block.
+    """
     for listener in _listeners:
         listener(frames)
 
 
 @contextmanager
 def listening(listener: Callable[[int], None]) -> Iterator[None]:
-    """Call a function with every number that `made` gets in this process during the block."""
+    """During the block, call `listener` with every frame count that is reported to `made`."""
     _listeners.append(listener)
     try:
         yield
@@ -146,7 +151,7 @@ def listening(listener: Callable[[int], None]) -> Iterator[None]:
 
 
 def format_clock(seconds: float) -> str:
-    """A duration such as `0:09` or `1:02:03`."""
+    """Format a duration, e.g. as `0:09` or `1:02:03`."""
     minutes, rest = divmod(round(seconds), 60)
     return (
         f"{minutes}:{rest:02d}"

@@ -1,4 +1,4 @@
-"""Keeps names in CSV files from being formulas in a spreadsheet."""
+"""Keeps spreadsheets from interpreting names in CSV files as formulas."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ _NUMBER = re.compile(r"[+-]?\d+(\.\d*)?([eE][+-]?\d+)?")
 
 
 def as_text(value: T) -> T | str:
-    """A value for a cell: text that would be read as a formula gets an apostrophe in front (OWASP, "CSV Injection"); all else stays."""
+    """Prefix an apostrophe to text that a spreadsheet would read as a formula.
+
+    Numbers and all other values are returned unchanged. See OWASP, "CSV Injection".
+    """
     return (
         f"'{value}"
         if isinstance(value, str) and _FORMULA.match(value) and not _NUMBER.fullmatch(value)

@@ -1,7 +1,8 @@
-"""Finds weights by the name of published ones, or by the path of your own file or folder.
+"""Finds published weights by name, and the user's own weights by path.
 
-Published weights are searched in the folders of `VSR_WEIGHTS`, then in the cache `$XDG_CACHE_HOME/vsr` (`~/.cache/vsr`). If they are in
-neither, they are downloaded from the publisher to the cache. A file is used only if its sha256 is the published one.
+Published weights are looked up in the folders of `VSR_WEIGHTS`, then in the cache
+`$XDG_CACHE_HOME/vsr` (`~/.cache/vsr`), and are otherwise downloaded from the publisher to the
+cache. A file is used only if its sha256 is the published one.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Downloads and verifies files. A file appears under its name only when it is complete and correct."""
+"""Downloads and verifies files. A file gets its final name only when it is complete and correct."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def download(name: str, url: str, target: Path, sha256: str) -> None:
         name: name of the weights, for the error message.
         url: address of the file.
         target: path to save it to.
-        sha256: the first digits of its sha256.
+        sha256: the expected sha256, or its first digits.
 
     Raises:
         WrongChecksum: the downloaded file is not the published one.
@@ -38,8 +38,9 @@ def download(name: str, url: str, target: Path, sha256: str) -> None:
         actual = digest(partial)
         if not actual.startswith(sha256):
             raise WrongChecksum(
-                f"{url} is not the published {name} (its sha256 starts with {actual[:12]}, not {sha256[:12]}) and was deleted: "
-                "check whether a proxy replaces downloads, then try again."
+                f"{url} is not the published {name} (its sha256 starts with {actual[:12]}, not "
+                f"{sha256[:12]}) and was deleted: check whether a proxy replaces downloads, then "
+                "try again."
             )
         partial.chmod(0o644)
         partial.replace(target)

@@ -22,7 +22,7 @@ _SEARCHED = range(2**10, 2**30)
 
 
 class Missing(VSRError):
-    """Published weights are not on this machine and cannot be downloaded. `brief` says so in few words."""
+    """Published weights are neither on this machine nor downloadable. `brief` is a short reason."""
 
     def __init__(self, message: str, brief: str = "") -> None:
         super().__init__(message)
@@ -30,21 +30,25 @@ class Missing(VSRError):
 
 
 def resolve(name: str) -> Path:
-    """The verified file of published weights, or the folder of a transformers model. Downloads published weights if necessary.
+    """Return the verified path of published weights, or of a transformers model's folder.
+
+    Downloads published weights if necessary.
 
     Args:
-        name: name of published weights, or the path (see `is_path`) of a folder with `config.json` and `model.safetensors`.
+        name: name of published weights, or the path (see `is_path`) of a folder with `config.json`
+            and `model.safetensors`.
 
     Raises:
-        VSRError: the name is unknown, a file is not the published one, or it is missing and cannot be downloaded; or the folder
-            lacks a file or has pickled weights.
+        VSRError: the name is unknown, a file is not the published one, or it is missing and cannot
+            be downloaded; or the folder lacks a file or has pickled weights.
     """
     if is_path(name):
         return _model_folder(name)
-    found = local(name)
-    if found is not None:
-        return found
-    weights, cache = find(name), downloads.cache()
+    path = local(name)
+    if path is not None:
+        return path
+    weights = find(name)
+    cache = downloads.cache()
     target = cache / name if weights.folder else cache
     for file, sha256 in weights.files.items():
         if not (target / file).exists():
@@ -57,44 +61,47 @@ def resolve(name: str) -> Path:
                     str(error),
                     f"needs {weights.address(file)}, whose download has a wrong checksum",
                 ) from error
-    found = _find(cache, name, weights)
-    assert found is not None
-    return found
+    path = _find(cache, name, weights)
+    assert path is not None
+    return path
 
 
 def checkpoint(name: str, sha256: str | None = None) -> Path:
-    """The file with the weights of a network.
+    """Return the checkpoint file of a network, downloading published weights if necessary.
 
     Args:
         name: name of published weights, or the path of your own file, see `is_path`.
         sha256: the expected first digits of the sha256 of your own file, or None for no check.
 
     Raises:
-        VSRError: as `resolve`; or your own file is missing or has another sha256.
+        VSRError: see `resolve`; or your own file is missing or has a different sha256.
     """
     if not is_path(name):
         if find(name).folder:
             raise VSRError(
-                f"the weights {name!r} belong to a prior: choose those of a network, whose names start with the name of the network."
+                f"the weights {name!r} belong to a prior: choose those of a network, whose names "
+                "start with the name of the network."
             )
         return resolve(name)
     path = files.local(params.ROOT / Path(name).expanduser())
     if not path.is_file():
         raise VSRError(
-            f"weights {name!r}: the file {path} does not exist: use the path of a checkpoint, or the name of published weights."
+            f"weights {name!r}: the file {path} does not exist: use the path of a checkpoint, or "
+            "the name of published weights."
         )
     if sha256 is not None and not (actual := digests.sha256(path)).startswith(sha256):
         raise VSRError(
-            f"weights {name!r}: the sha256 of {path} is {actual}, but params.yaml has {sha256}: update params.yaml to use this file, or "
-            "restore the old file."
+            f"weights {name!r}: the sha256 of {path} is {actual}, but params.yaml has {sha256}: "
+            "update params.yaml to use this file, or restore the old file."
         )
     return path
 
 
 def local(name: str) -> Path | None:
-    """The verified file or folder of published weights on this machine, or None if they are missing.
+    """Find and verify published weights on this machine without downloading; None if missing.
 
-    A file is also recognised by its sha256, under any name and at any depth in the folders of `VSR_WEIGHTS`.
+    A file is also recognised by its sha256, under any name and at any depth in the folders of
+    `VSR_WEIGHTS`.
 
     Raises:
         VSRError: the name is unknown, or a file is not the published one.
@@ -102,8 +109,8 @@ def local(name: str) -> Path | None:
     weights = find(name)
     if weights.shipped:
         return _shipped(name, weights)
-    found = (_find(folder, name, weights) for folder in folders())
-    return next((path for path in found if path is not None), None) or _renamed(weights)
+    candidates = (_find(folder, name, weights) for folder in folders())
+    return next((path for path in candidates if path is not None), None) or _renamed(weights)
 
 
 def _shipped(name: str, weights: Weights) -> Path:
@@ -111,13 +118,17 @@ def _shipped(name: str, weights: Weights) -> Path:
     path = checkout.CODE / weights.url / file
     if not path.is_file() or digests.sha256(path) != sha256:
         raise VSRError(
-            f"the weights {name!r} come with the package, but {path} is missing or damaged: install the package again."
+            f"the weights {name!r} come with the package, but {path} is missing or damaged: "
+            "install the package again."
         )
     return path
 
 
 def _renamed(weights: Weights) -> Path | None:
-    """The file of weights under another name; a node cannot search the folders of the driver."""
+    """Find weights by their sha256 under any file name in the folders of `VSR_WEIGHTS`.
+
+    Returns None on other nodes than the driver's, which cannot search those folders.
+    """
     if weights.folder or files.is_remote():
         return None
     wanted = (*weights.files.values(), *weights.ports.values())
@@ -140,23 +151,35 @@ def _candidates(folder: Path) -> Iterator[Path]:
 
 
 def identify(name: str, path: Path) -> str:
-    """The name of published weights if the file at `path` is theirs, else `name`, the value of `weights` in params.yaml."""
+    """Return the published name of the checkpoint at `path` if its sha256 is known, else `name`.
+
+    `name` is the value of `weights` in params.yaml.
+    """
     return (recognise(digest(path)) if is_path(name) else None) or name
 
 
 def how_to_get(name: str) -> str:
-    """How to get missing published weights, as a phrase "needs …" that is the same on every machine."""
+    """Say how to get missing published weights, as a machine-independent phrase "needs …"."""
     weights = find(name)
     files = " and ".join(f"{name}/{file}" if weights.folder else file for file in weights.files)
-    return f"needs the weights {name!r}: put {files} from {weights.url} into the folder that VSR_WEIGHTS names"
+    return (
+        f"needs the weights {name!r}: put {files} from {weights.url} into the folder that "
+        "VSR_WEIGHTS names"
+    )
 
 
 def describe(name: str, path: Path | None = None) -> str:
-    """Weights as text, without the folder of a file. `path` is the file that `checkpoint` returned, if it is known."""
+    """Describe weights for the user, by their published name or by the bare name of their file.
+
+    `path` is the file that `checkpoint` returned, if known.
+    """
     if path is not None:
         name = identify(name, path)
         if digest(path) == COPIES.get(name):
-            return f"{name} from a repacked copy, which has not been compared with the publisher's file"
+            return (
+                f"{name} from a repacked copy, which has not been compared with the publisher's "
+                "file"
+            )
     return (
         f"parameters of the file {Path(name).name}"
         if is_path(name)
@@ -165,7 +188,9 @@ def describe(name: str, path: Path | None = None) -> str:
 
 
 def record(name: str, path: Path) -> dict[str, str]:
-    """The entries for weights in the record of a network: their name, or that of their file, and their sha256.
+    """Return the fields `weights` and `weights_sha256` for a network's record.
+
+    `weights` is the published name, or else `./` and the name of the file.
 
     Args:
         name: the value of `weights` in params.yaml.
@@ -181,13 +206,17 @@ def digest(path: Path) -> str:
 
 
 def _model_folder(name: str) -> Path:
-    """The folder at a path, if it holds a transformers model in the safetensors format."""
+    """Return the folder at the path `name`, checking that it has a transformers model to load.
+
+    Only the safetensors format is accepted.
+    """
     folder = files.local(params.ROOT / Path(name).expanduser())
     if not folder.is_dir():
         fault = "is a file, not a folder" if folder.exists() else "does not exist"
         raise VSRError(
-            f"weights {name!r}: {folder} {fault}: use a folder with config.json and model.safetensors, "
-            f"or the name of published weights such as {next(key for key, known in REGISTRY.items() if known.folder)!r}."
+            f"weights {name!r}: {folder} {fault}: use a folder with config.json and "
+            "model.safetensors, or the name of published weights such as "
+            f"{next(key for key, known in REGISTRY.items() if known.folder)!r}."
         )
     absent = [
         file for file in ("config.json", "model.safetensors") if not (folder / file).is_file()
@@ -196,17 +225,18 @@ def _model_folder(name: str) -> Path:
         return folder
     if pickled := sorted(path.name for path in folder.iterdir() if path.suffix in _PICKLED):
         raise VSRError(
-            f"weights {name!r}: {folder} has {pickled[0]} but no {' and no '.join(absent)}: pickled files are not loaded, because they "
-            "can run code; save the model again with transformers' `save_pretrained`."
+            f"weights {name!r}: {folder} has {pickled[0]} but no {' and no '.join(absent)}: "
+            "pickled files are not loaded, because they can run code; save the model again with "
+            "transformers' `save_pretrained`."
         )
     raise VSRError(
-        f"weights {name!r}: {folder} has no {' and no '.join(absent)}: use a folder written by transformers' `save_pretrained`, "
-        "with the weights in one file."
+        f"weights {name!r}: {folder} has no {' and no '.join(absent)}: use a folder written by "
+        "transformers' `save_pretrained`, with the weights in one file."
     )
 
 
 def folders() -> list[Path]:
-    """The folders to search for published weights, the cache last.
+    """The folders to search for published weights: those in `VSR_WEIGHTS`, then the cache.
 
     Raises:
         VSRError: an entry of `VSR_WEIGHTS` is not a folder.
@@ -223,13 +253,13 @@ def folders() -> list[Path]:
 def _find(folder: Path, name: str, weights: Weights) -> Path | None:
     """The verified weights in a folder, or None if any file is missing."""
     if weights.folder:
-        whole = files.local(folder / name)
-        parts = {whole / file: sha256 for file, sha256 in weights.files.items()}
+        model_folder = files.local(folder / name)
+        parts = {model_folder / file: sha256 for file, sha256 in weights.files.items()}
         if not all(path.is_file() for path in parts):
             return None
         for path, sha256 in parts.items():
             _verify(name, path, sha256)
-        return whole
+        return model_folder
     for file, sha256 in (*weights.files.items(), *weights.ports.items()):
         path = files.local(folder / file)
         if path.is_file():
@@ -243,10 +273,12 @@ def _not_found(name: str, file: str, reason: Unreachable) -> Missing:
     """The error for weights that are neither on this machine nor downloadable."""
     weights = find(name)
     searched = ", ".join(map(str, folders()))
-    url, relative = weights.address(file), f"{name}/{file}" if weights.folder else file
+    url = weights.address(file)
+    relative = f"{name}/{file}" if weights.folder else file
     return Missing(
-        f"the weights {name!r} are not in {searched}, and {url} cannot be downloaded ({reason}): download it on a machine with internet "
-        f"access (`curl -L -o {file} '{url}'`), put it into a folder as {relative} and set VSR_WEIGHTS to that folder.",
+        f"the weights {name!r} are not in {searched}, and {url} cannot be downloaded ({reason}): "
+        f"download it on a machine with internet access (`curl -L -o {file} '{url}'`), put it into "
+        f"a folder as {relative} and set VSR_WEIGHTS to that folder.",
         f"needs {url}, which cannot be downloaded ({reason})",
     )
 
@@ -254,6 +286,6 @@ def _not_found(name: str, file: str, reason: Unreachable) -> Missing:
 def _verify(name: str, path: Path, sha256: str) -> None:
     if not (actual := digests.sha256(path)).startswith(sha256):
         raise VSRError(
-            f"{path} is not the published {name}, its sha256 starts with {actual[:12]}, not {sha256[:12]}: "
-            "move it away, and it is downloaded again."
+            f"{path} is not the published {name}, its sha256 starts with {actual[:12]}, not "
+            f"{sha256[:12]}: move it away, and it is downloaded again."
         )

@@ -11,20 +11,21 @@ from pipelines.support.errors import VSRError
 from pipelines.weights.files import digest, resolve
 
 _TYPES = {"sam": ("sam",), "sam2": ("sam2", "sam2_video")}
-"""The model types of transformers that each backend can load. SAM 2 is published as a video model."""
+"""The transformers model types that each backend can load. SAM 2 is published as a video model."""
 
 
 def provenance(
     model: params.Sam | params.Felzenszwalb | params.Raft | params.Dis,
 ) -> dict[str, object]:
-    """The settings of the model that computes a prior, and the sha256 of its weights if it has any.
+    """Return the settings of a prior's model, with the sha256 of its weights if it has any.
 
-    A local folder is identified by its content, not by its path: `weights` is `local`, and `model_type` comes from its `config.json`.
+    A local folder is identified by its content, not by its path: `weights` is `local`, and
+    `model_type` comes from its `config.json`.
 
     This finds the weights and downloads them if necessary, so call it before the work starts.
 
     Raises:
-        VSRError: the weights are missing, or belong to another network than that of the backend.
+        VSRError: the weights are missing, or the backend cannot load their model type.
     """
     if not isinstance(model, params.Sam | params.Raft):
         return model.model_dump()
@@ -34,9 +35,10 @@ def provenance(
         model_type = _model_type(path)
         if model_type not in _TYPES[model.backend]:
             raise VSRError(
-                f"weights {model.weights!r}: {path / 'config.json'} has the model_type {model_type!r}, which the backend "
-                f"{model.backend!r} cannot load: use weights of type {' or '.join(map(repr, _TYPES[model.backend]))}, or "
-                f"another backend ({', '.join(_TYPES)})."
+                f"weights {model.weights!r}: {path / 'config.json'} has the model_type "
+                f"{model_type!r}, which the backend {model.backend!r} cannot load: use weights of "
+                f"type {' or '.join(map(repr, _TYPES[model.backend]))}, or another backend "
+                f"({', '.join(_TYPES)})."
             )
         if is_path(model.weights):
             settings |= {"weights": "local", "model_type": model_type}
@@ -49,5 +51,6 @@ def _model_type(folder: Path) -> str:
         return str(json.loads((folder / "config.json").read_text())["model_type"])
     except (ValueError, KeyError, TypeError) as error:
         raise VSRError(
-            f"{folder / 'config.json'} has no model_type, so it is not a configuration of transformers: replace it by the published one."
+            f"{folder / 'config.json'} has no model_type, so it is not a configuration of "
+            "transformers: replace it by the published one."
         ) from error

@@ -1,4 +1,8 @@
-"""The registry of published weights: those of priors and metrics are here, those of networks next to each network in `models/`."""
+"""The registry of published weights.
+
+Weights of priors and metrics are listed here, and those of networks next to each network in
+`models/`.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +22,14 @@ class Weights:
     """Weights that are published under one name."""
 
     url: str
-    """The address of the file. If it ends in a slash, names of files are appended."""
+    """The URL of the file. If it ends in a slash, each file's name is appended."""
     files: Mapping[str, str]
-    """The sha256 by name of the file: 64 hex digits, or the 8 in the publisher's file name if no more are known."""
+    """The sha256 by file name: 64 hex digits, or the 8 in the publisher's name if that is all."""
     licence: str
     folder: bool = False
-    """Whether the files form a folder, a transformers model, with the name of the weights. Otherwise there is one file."""
+    """Whether the files form a transformers folder named after the weights, not a single file."""
     ports: Mapping[str, str] = field(default_factory=dict)
-    """Other files with the same weights that this project can load, with their sha256. They are used if present, but never downloaded."""
+    """The sha256 by name of other loadable files with these weights, which are never downloaded."""
     trained_on: str | None = None
     """Only for networks, as are the fields below; see `models.common.weights.Published`."""
     differs: str | None = None
@@ -36,13 +40,12 @@ class Weights:
 
     @property
     def shipped(self) -> bool:
-        """Whether the file comes with the package; `url` is then its folder there."""
-        return (
-            self.url == "models/shipped/"
-        )  # `models.common.weights.SHIPPED`, whose import takes that of torch
+        """Whether the file ships with the package; `url` is then its folder in the package."""
+        # The value of `models.common.weights.SHIPPED`; importing that would import torch.
+        return self.url == "models/shipped/"
 
     def address(self, file: str) -> str:
-        """The address of one of the files."""
+        """The download URL of one of the files."""
         return self.url + file if self.url.endswith("/") else self.url
 
 
@@ -66,8 +69,8 @@ def _sam(model: str, revision: str, sha256: str, config: str) -> Weights:
 
 
 REGISTRY: dict[str, Weights] = {
-    # RAFT-small, trained on FlyingChairs and FlyingThings3D by torchvision. The port has the weights of the original authors,
-    # trained on the same data, with torchvision's key names.
+    # RAFT-small, trained on FlyingChairs and FlyingThings3D by torchvision. The port has the
+    # weights of the original authors, trained on the same data, with torchvision's key names.
     "raft_small": _torchvision(
         "raft_small_C_T_V2-01064c6d.pth",
         "01064c6dba73b0fc9fc8edf772248560a00a3acfd62ac6677e9eeebad9680e27",
@@ -119,8 +122,8 @@ REGISTRY: dict[str, Weights] = {
         "dc407dce21301fd94abb395c5099b4f2c455fdc8a8f261ac3d0ea6d4cd197230",
         "00446988cf4d617118d2d347eabe2c46aebed744628facdd540508be30b69ec3",
     ),
-    # NIQE's pristine model from the MATLAB release, as converted by BasicSR. The publisher gives no checksum; this one is of the
-    # copy that the tests use.
+    # NIQE's pristine model from the MATLAB release, as converted by BasicSR. The publisher gives no
+    # checksum; this one is of the copy that the tests use.
     "niqe": Weights(
         "https://raw.githubusercontent.com/XPixelGroup/BasicSR/master/basicsr/metrics/",
         {
@@ -128,7 +131,8 @@ REGISTRY: dict[str, Weights] = {
         },
         "Apache-2.0",
     ),
-    # Backbones of LPIPS, DISTS and FID, trained on ImageNet. The port is the complete LPIPS with SqueezeNet as an ONNX file.
+    # Backbones of LPIPS, DISTS and FID, trained on ImageNet. The port is the complete LPIPS with
+    # SqueezeNet as an ONNX file.
     "squeezenet1_1": Weights(
         _TORCHVISION,
         {
@@ -160,12 +164,14 @@ REGISTRY: dict[str, Weights] = {
 COPIES = {
     "realesr_animevideo_v3": "4e1e09ba96d08bd4b8455e8897c3242a3501e3766f359941ea894122e158a932"
 }
-"""The sha256 of repacked copies of a network's file, which are used if they are present. Their tensors have not been compared with the
-publisher's, and results say so."""
+"""The sha256 of repacked copies of published checkpoints, which are used if present.
+
+Their tensors have not been compared with the publisher's, and results say so.
+"""
 
 
 def published(name: str) -> Weights | None:
-    """Published weights by name, or None. Imports only the network whose name `name` starts with."""
+    """Look up published weights, or return None. Imports only the network that prefixes `name`."""
     if name in REGISTRY:
         return REGISTRY[name]
     import models
@@ -176,34 +182,34 @@ def published(name: str) -> Weights | None:
         key=len,
         default=None,
     )
-    found = registry.weights(network).get(name) if network else None
-    if found is None:
+    entry = registry.weights(network).get(name) if network else None
+    if entry is None:
         return None
-    facts = {
-        key: getattr(found, key)
+    fields = {
+        key: getattr(entry, key)
         for key in ("trained_on", "differs", "options", "source", "reported")
     }
-    facts["ports"] = {found.file: COPIES[name]} if name in COPIES else {}
-    return Weights(found.url, {found.file: found.sha256}, found.licence, network=network, **facts)
+    fields["ports"] = {entry.file: COPIES[name]} if name in COPIES else {}
+    return Weights(entry.url, {entry.file: entry.sha256}, entry.licence, network=network, **fields)
 
 
 def recognise(sha256: str) -> str | None:
-    """The name of the pretrained network whose file has this sha256, or None. Imports all networks."""
+    """The name of the published network weights with this sha256, or None. Imports all networks."""
     return next(
         (name for name, known in network_weights().items() if sha256.startswith(known.sha256)), None
     )
 
 
 def find(name: str) -> Weights:
-    """Published weights by name.
+    """Look up published weights by name.
 
     Raises:
-        VSRError: there are none of that name.
+        VSRError: the name is unknown.
     """
-    found = published(name)
-    if found is None:
+    weights = published(name)
+    if weights is None:
         raise unknown("weights", name, {**REGISTRY, **network_weights()})
-    return found
+    return weights
 
 
 @functools.cache

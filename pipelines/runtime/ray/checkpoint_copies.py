@@ -1,4 +1,4 @@
-"""Copies of checkpoints in object storage, from which a training resumes on another machine if the driver's disk is lost."""
+"""Copies checkpoints to object storage, so that a training survives losing the driver's disk."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ _SECONDS = 5.0
 
 @contextmanager
 def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
-    """Copy a checkpoint whenever it has changed during the block. If there is none yet, start with its copy.
+    """Upload a checkpoint to `VSR_CHECKPOINTS` whenever it changes during the block.
 
-    The copy is named after the checkpoint and its folder, and is not deleted.
+    If the local file is missing, an earlier copy is downloaded first. The copy is named after the
+    checkpoint and its folder, and is never deleted. Does nothing if the variable is unset.
 
     Args:
         say: prints a message if a checkpoint cannot be copied; this does not end the training.
@@ -32,14 +33,12 @@ def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
     if not address:
         yield
         return
-    from pyarrow import fs  # imported here because few need it
+    from pyarrow import fs  # imported here because most runs do not need it
 
-    shown = address.rpartition("@")[2]  # without keys
+    shown = address.rpartition("@")[2]  # without credentials
     try:
         store, folder = fs.FileSystem.from_uri(address)
-        store.create_dir(
-            f"{folder}/{checkpoint.parent.name}"
-        )  # fails now if nothing can be written
+        store.create_dir(f"{folder}/{checkpoint.parent.name}")  # fails early without write access
         copy = f"{folder}/{checkpoint.parent.name}/{checkpoint.name}"
         if not checkpoint.is_file() and store.get_file_info(copy).type == fs.FileType.File:
             partial = checkpoint.with_name(checkpoint.name + ".partial")
@@ -53,14 +52,14 @@ def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
             say(f"fetched the checkpoint from {shown}")
     except (OSError, ValueError) as error:  # ValueError: not an address
         raise VSRError(
-            f"{VARIABLE} is {shown!r}, which cannot be used ({_reason(error)}): set it to an address such as s3://bucket/prefix, and check "
-            "its keys."
+            f"{VARIABLE} is {shown!r}, which cannot be used ({_reason(error)}): set it to an "
+            "address such as s3://bucket/prefix, and check its keys."
         ) from error
 
     uploaded = _version(checkpoint)
 
     def upload() -> None:
-        """Copy the checkpoint if it is a new one."""
+        """Upload the checkpoint if it has changed since the last attempt."""
         nonlocal uploaded
         if (version := _version(checkpoint)) == uploaded:
             return
@@ -73,7 +72,8 @@ def copying(checkpoint: Path, say: Callable[[str], None]) -> Iterator[None]:
             )
         except OSError as error:
             say(
-                f"the checkpoint cannot be copied to {shown} ({_reason(error)}); the training continues"
+                f"the checkpoint cannot be copied to {shown} ({_reason(error)}); the training "
+                "continues"
             )
         uploaded = version
 

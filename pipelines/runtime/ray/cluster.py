@@ -23,9 +23,7 @@ from pipelines.runtime.ray import gpus
 from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.ray.loopback import on_loopback
 from pipelines.runtime.resources import cores
-from pipelines.runtime.resources import (
-    parallel_stages as parallel_stages,  # offered here by earlier releases
-)
+from pipelines.runtime.resources import parallel_stages as parallel_stages  # released import path
 from pipelines.runtime.resources import positive_integer as positive_integer
 from pipelines.runtime.shortcuts.fork_server import ADDRESS as FORK_SERVER
 from pipelines.runtime.shortcuts.fork_server import forked_workers
@@ -40,18 +38,19 @@ _SERVICES = ("raylet", "gcs_server")
 
 # CPU tasks keep CUDA_VISIBLE_DEVICES, the default of future Ray versions.
 os.environ.setdefault("RAY_ACCEL_ENV_VAR_OVERRIDE_ON_ZERO", "0")
-os.environ.setdefault(
-    "RAY_agent_register_timeout_ms", "120000"
-)  # a busy machine needs more than 30 seconds
+# A busy machine needs more than the default of 30 seconds.
+os.environ.setdefault("RAY_agent_register_timeout_ms", "120000")
 
 
 @contextmanager
 def connect() -> Iterator[None]:
-    """Connect to the cluster at `RAY_ADDRESS`, or run a local one on 127.0.0.1 during the block, with the number of cores in `VSR_WORKERS`.
+    """Connect to the Ray cluster at `RAY_ADDRESS`, or run a local one, during the block.
+
+    A local cluster listens on 127.0.0.1 and has `VSR_WORKERS` cores.
 
     Raises:
-        VSRError: the cluster at `RAY_ADDRESS` does not answer, a local one does not start, `VSR_WORKERS` is not a number, or
-            the cluster fails during the block.
+        VSRError: the cluster at `RAY_ADDRESS` does not answer, a local one does not start,
+            `VSR_WORKERS` is not a number, or the cluster fails during the block.
     """
     address = os.environ.get("RAY_ADDRESS")
     preflight()
@@ -83,22 +82,27 @@ def connect() -> Iterator[None]:
         except RayError as error:
             reason = str(error).strip().partition("\n")[0]
             raise VSRError(
-                f"the Ray cluster failed ({type(error).__name__}: {reason}): run the command again to resume; finished work is kept."
+                f"the Ray cluster failed ({type(error).__name__}: {reason}): run the command again "
+                "to resume; finished work is kept."
             ) from error
         finally:
             ray.shutdown()
 
 
 def _code() -> dict[str, object]:
-    """Runtime environment with the packages of this project, for nodes that do not have them. Ray uploads each version once."""
+    """A Ray runtime environment that sends this project's packages to nodes that lack them.
+
+    Ray uploads each version once.
+    """
     packages = [str(CODE / name) for name in ("models", "pipelines", "stages")]
     return {"py_modules": packages, "excludes": ["__pycache__"]}
 
 
 @contextmanager
 def _watched() -> Iterator[None]:
-    """Watch the services of a local cluster and interrupt the block if one dies. Ray itself waits forever for a dead `raylet`, and
-    exits without a message if `gcs_server` is dead.
+    """Interrupt the block if a service of the local cluster dies.
+
+    Ray itself waits forever for a dead `raylet`, and exits without a message if `gcs_server` dies.
 
     Raises:
         VSRError: a service died; the other processes of the cluster are killed.
@@ -109,40 +113,39 @@ def _watched() -> Iterator[None]:
     processes = psutil.Process().children(recursive=True)
     services = {process: process.name() for process in processes if process.name() in _SERVICES}
     dead: list[str] = []
-    over = threading.Event()
+    finished = threading.Event()
 
     def watch() -> None:
-        while not over.wait(1.0):
+        while not finished.wait(1.0):
             dead.extend(name for process, name in services.items() if not _is_running(process))
             if dead:
-                os.kill(
-                    os.getpid(), signal.SIGUSR2
-                )  # repeated until the block ends, since Ray may swallow an exception
+                # Repeated until the block ends, since Ray may swallow the exception.
+                os.kill(os.getpid(), signal.SIGUSR2)
 
     def end(number: int, frame: FrameType | None) -> None:
-        if not over.is_set():
+        if not finished.is_set():
             raise KeyboardInterrupt  # the only exception that ends Ray's waiting
 
-    before = signal.signal(signal.SIGUSR2, end)
+    previous_handler = signal.signal(signal.SIGUSR2, end)
     watcher = threading.Thread(target=watch, daemon=True)
     watcher.start()
     try:
         yield
     except BaseException as error:
-        over.set()
+        finished.set()
         if not dead:
             raise
         for process in processes:
             with suppress(psutil.NoSuchProcess):
                 process.kill()
         raise VSRError(
-            f"Ray's process {dead[0]} died on this machine, killed by someone or because memory ran out: run the command again to resume; "
-            "finished work is kept."
+            f"Ray's process {dead[0]} died on this machine, killed by someone or because memory "
+            "ran out: run the command again to resume; finished work is kept."
         ) from error
     finally:
-        over.set()
+        finished.set()
         watcher.join()
-        signal.signal(signal.SIGUSR2, before)
+        signal.signal(signal.SIGUSR2, previous_handler)
 
 
 def _is_running(process: psutil.Process) -> bool:
@@ -153,18 +156,17 @@ def _is_running(process: psutil.Process) -> bool:
 
 
 def _init(options: dict[str, Any]) -> None:
-    """Call `ray.init` and restore the handler of SIGTERM: with Ray's, the process would exit without cleaning up."""
+    """Call `ray.init`, then restore the SIGTERM handler: Ray's would exit without cleaning up."""
     address = options["address"]
     handler = signal.getsignal(signal.SIGTERM)
     try:
-        # Ray puts the working directory first on the path of every worker, where the user's own `models` would hide this project's.
+        # Ray puts the working directory first on the path of every worker, where the user's own
+        # `models` would hide this project's.
         with chdir(CODE if Path.cwd() == CODE else sys.prefix), _shortcuts(address):
             ray.init(**options)
-    except Exception as error:  # Ray raises plain ones
-        if isinstance(error, OSError) and not isinstance(
-            error, ConnectionError
-        ):  # `translate_errors` names its file
-            raise
+    except Exception as error:  # Ray raises plain `Exception`s
+        if isinstance(error, OSError) and not isinstance(error, ConnectionError):
+            raise  # `translate_errors` reports it with the file's name
         raise (
             _not_started(error) if address == "local" else _not_joined(address, error)
         ) from error
@@ -184,23 +186,25 @@ def _shortcuts(address: str) -> AbstractContextManager[None]:
 def _not_started(error: Exception) -> VSRError:
     reason = str(error).strip().partition("\n")[0]
     return VSRError(
-        f"Ray does not start ({reason}): check that there is free disk space in RAY_TMPDIR or /tmp and that the limits of open files "
-        "and processes (`ulimit -n`, `ulimit -u`) are high enough, then run the command again to resume."
+        f"Ray does not start ({reason}): check that there is free disk space in RAY_TMPDIR or /tmp "
+        "and that the limits of open files and processes (`ulimit -n`, `ulimit -u`) are high "
+        "enough, then run the command again to resume."
     )
 
 
 def _not_joined(address: str, error: Exception) -> VSRError:
     return VSRError(
-        f"cannot join the Ray cluster at RAY_ADDRESS={address} ({' '.join(str(error).split())}): check that it runs with the versions of "
-        "Ray and Python of this environment, and that RAY_AUTH_MODE and the token here are those of its head node."
+        f"cannot join the Ray cluster at RAY_ADDRESS={address} ({' '.join(str(error).split())}): "
+        "check that it runs with the versions of Ray and Python of this environment, and that "
+        "RAY_AUTH_MODE and the token here are those of its head node."
     )
 
 
 def preflight() -> None:
-    """Check that a server listens at `RAY_ADDRESS`, if it is set: Ray would retry for minutes and then exit.
+    """Check that a server listens at `RAY_ADDRESS`, if set. Ray would retry for minutes and exit.
 
     Raises:
-        VSRError: no server does.
+        VSRError: no server answers there.
     """
     address = os.environ.get("RAY_ADDRESS", "")
     host, _, port = address.removeprefix("ray://").rpartition(":")
@@ -210,26 +214,31 @@ def preflight() -> None:
         socket.create_connection((host.strip("[]"), int(port)), timeout=5).close()
     except (OSError, OverflowError) as error:
         raise VSRError(
-            f"no Ray cluster answers at RAY_ADDRESS={address} ({error}): start it, or unset RAY_ADDRESS to run on this machine."
+            f"no Ray cluster answers at RAY_ADDRESS={address} ({error}): start it, or unset "
+            "RAY_ADDRESS to run on this machine."
         ) from error
 
 
 def gpu_share() -> float:
-    """Share of a GPU for each worker of a pool that runs a network: `VSR_GPU_SHARE`, 1 by default; 0 if networks run on the CPU. Waits
-    for the first GPU if `VSR_GPUS` wants some. Requires a connection to Ray.
+    """The fraction of a GPU for each pool worker that runs a network; 0 if it runs on the CPU.
+
+    The fraction is `VSR_GPU_SHARE`, 1 by default. Waits for the first GPU if `VSR_GPUS` requests
+    any. Requires a connection to Ray.
 
     Raises:
-        VSRError: `VSR_GPU_SHARE` is not in (0, 1], or as `gpus.available`.
+        VSRError: `VSR_GPU_SHARE` is not in (0, 1], or see `gpus.available`.
     """
     share = settings.GPU_SHARE.get()
     return share if gpus.available() else 0.0
 
 
 def on_gpu(function: Callable[[], T]) -> T:
-    """Call a function in a Ray task with a GPU of the cluster at `RAY_ADDRESS`; in this process if there is no such cluster or GPU.
+    """Call a function in a Ray task with a GPU on the cluster at `RAY_ADDRESS`.
+
+    If there is no such cluster or it has no GPU, the function is called in this process.
 
     Raises:
-        VSRError: as `connect` and `gpus.available`. Errors of the function are raised as they are.
+        VSRError: see `connect` and `gpus.available`. The function's own errors pass through.
     """
     if os.environ.get("RAY_ADDRESS"):
         with connect():

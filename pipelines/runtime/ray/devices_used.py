@@ -1,4 +1,4 @@
-"""The devices that have worked on the outputs of a run, kept in its work folder: a run may be resumed on another one."""
+"""Records in a run's work folder which devices it used, since it may be resumed on another one."""
 
 from __future__ import annotations
 
@@ -8,12 +8,15 @@ _PREFIX = "ran-on-"
 
 
 def note(work: Path, device: str) -> None:
-    """Remember that a device, `cpu` or `cuda`, works on the run."""
+    """Record in the work folder that the run uses `device`, which is `cpu` or `cuda`."""
     (work / f"{_PREFIX}{device}").touch()
 
 
 def of(work: Path) -> str | None:
-    """`cpu`, `cuda` or `cpu+cuda`; None if all the work was done by a release that did not note its device."""
+    """Return the devices that a run used: `cpu`, `cuda` or `cpu+cuda`.
+
+    Returns None if all the work was done by an older release, which did not record its device.
+    """
     return (
         "+".join(sorted(path.name.removeprefix(_PREFIX) for path in work.glob(f"{_PREFIX}*")))
         or None

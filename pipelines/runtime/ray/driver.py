@@ -1,8 +1,8 @@
 """The driver process of a stage, as its workers see it.
 
-Only the driver's node has to see the workspace. Workers on other nodes download its files from the DVC remote (`dvc_remote.py`), or read
-them through Ray's object store, and cache them (`file_cache.py`). What they have to write is written by a function that runs on the
-driver's node.
+Only the driver's node has to see the workspace. Workers on other nodes download its files from the
+DVC remote (`dvc_remote.py`) or read them through Ray's object store, and cache them
+(`file_cache.py`). To write a file, they call a function on the driver's node.
 """
 
 from __future__ import annotations
@@ -30,15 +30,15 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 _MAX_CHUNKS = 3
-"""Chunks of a file that are in transit to a worker at the same time."""
+"""The maximum number of chunks of a file in transit to a worker at a time."""
 
 _MAX_CALLS = 8
-"""Calls from other nodes that the driver's node serves at the same time."""
+"""The maximum number of calls from other nodes that the driver's node serves at a time."""
 
 
 @dataclass(frozen=True)
 class Driver:
-    """Where the driver runs and what its paths mean; sent to the workers.
+    """A handle through which workers reach the driver's node and its files.
 
     Args:
         node: Ray's id of the node.
@@ -52,7 +52,7 @@ class Driver:
 
     @staticmethod
     def this() -> Driver:
-        """The current process, which must be connected to Ray."""
+        """Create the handle with this process as the driver. Requires a connection to Ray."""
         if sum(node["Alive"] for node in ray.nodes()) > 1:
             _server(_job(), _node())  # starts while the workers do
         return Driver(_node(), params.ROOT, tuple(folder.absolute() for folder in folders()))
@@ -63,7 +63,7 @@ class Driver:
         return self.node == _node()
 
     def join(self) -> None:
-        """Make the driver's files available to the current process, a worker, under their own paths, and the user's networks."""
+        """Set up this worker process to use the driver's workspace, weights and user networks."""
         if not self.here:
             files.use_remote(_DriverFiles(self, Cache.of_this_node()))
         params.ROOT = self.root
@@ -83,7 +83,7 @@ class Driver:
         )
 
     def read(self, path: Path, size: int, start: int = 0) -> Iterator[bytes]:
-        """Read a file of `size` bytes on the driver's node, in chunks, from byte `start` on.
+        """Yield the chunks of a file of `size` bytes on the driver's node, from byte `start`.
 
         Raises:
             VSRError: the node is lost.
@@ -110,30 +110,30 @@ class Driver:
             if isinstance(error, RayActorError):  # the next call starts a new server
                 _server.cache_clear()
             raise VSRError(
-                f"the node of the stage's driver does not answer ({type(error).__name__}): run the command again to resume; "
-                "finished work is kept."
+                f"the node of the stage's driver does not answer ({type(error).__name__}): run the "
+                "command again to resume; finished work is kept."
             ) from error
 
 
 @dataclass
 class _DriverFiles:
-    """The driver's files on another node, see `files.Remote`."""
+    """Gives a worker on another node access to the driver's files; see `files.Remote`."""
 
     driver: Driver
     cache: Cache
     download: bool = True
-    """Whether to try the DVC remote, until it does not answer."""
+    """Whether to try the DVC remote first. Becomes False once the remote fails to answer."""
 
     def local(self, path: Path) -> Path:
         path = Path(os.path.abspath(path))
-        found = self.driver.call(inspect, path)
-        return path if found is None else self.cache.get(found, self._fetch)
+        remote = self.driver.call(inspect, path)
+        return path if remote is None else self.cache.get(remote, self._fetch)
 
     def head(self, path: Path, count: int) -> bytes:
         return self.driver.call(files.head, path, count)
 
     def _fetch(self, path: Path, size: int) -> Iterator[bytes]:
-        """Read a file from the DVC remote, and what is missing there from the driver's node."""
+        """Yield a file's chunks from the DVC remote, falling back to the driver's node."""
         received = 0
         if self.download and size > CHUNK_BYTES:
             address = self.driver.call(dvc_remote.signed_address, path, self.driver.root)
@@ -141,7 +141,7 @@ class _DriverFiles:
                 for chunk in dvc_remote.download(address, size) if address else ():
                     received += len(chunk)
                     yield chunk
-            except HTTPError:  # it has no such file
+            except HTTPError:  # the remote lacks the file
                 pass
             except OSError:
                 self.download = False
@@ -149,7 +149,10 @@ class _DriverFiles:
 
 
 def inspect(path: Path) -> RemoteFiles | None:
-    """The file, or the folder with all of its files, at a path; None if there is nothing."""
+    """List the size, modification time and inode of a file or of all files in a folder.
+
+    Returns None if the path does not exist.
+    """
     if path.is_dir():
         inside = [each for each in sorted(path.rglob("*")) if each.is_file()]
         return RemoteFiles(path, {str(each.relative_to(path)): _state(each) for each in inside})
@@ -178,7 +181,7 @@ class _Server:
 
 @cache
 def _server(job: str, node: str) -> Any:
-    """The server of a Ray job, started by whoever needs it first."""
+    """Get the `_Server` actor of a Ray job, starting it on `node` if it does not exist yet."""
     server: Any = ray.remote(_Server).options(
         name=f"driver-{job}",
         get_if_exists=True,

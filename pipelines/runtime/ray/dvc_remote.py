@@ -1,7 +1,8 @@
-"""The default DVC remote as a source of the driver's files for other nodes.
+"""Lets other nodes download the driver's files from the default DVC remote.
 
-A cluster of many nodes would wait for the network of the driver's node, while a bucket serves all of them at once. DVC names the objects of
-a remote by their hash, so an object has exactly the bytes of the file.
+The driver's network link would be the bottleneck of a large cluster, whereas a bucket serves all
+nodes at once. DVC names the objects of a remote by their hash, so an object has exactly the bytes
+of the file.
 """
 
 from __future__ import annotations
@@ -22,31 +23,38 @@ _CONNECTIONS = 8
 
 
 def signed_address(path: Path, root: Path) -> str | None:
-    """A web address where anyone can download a file for an hour. It contains a signature, but no secret.
+    """Return a presigned URL from which anyone can download a file for an hour.
+
+    The URL contains a signature, but no secret.
 
     Args:
-        path: a file that DVC has hashed. The remote may still lack it: the address is made without asking the remote.
+        path: a file that DVC has hashed. The remote may still lack it: the address is made without
+            asking the remote.
         root: the repository.
 
     Returns:
-        None if there is no remote that can sign addresses, no access to it, or no hash of the file as it is now.
+        The URL, or None if there is no remote that can sign URLs, no credentials for it, or no hash
+        of the file's current content.
     """
-    found = _remote(root)
-    if found is None:
+    remote = _remote(root)
+    if remote is None:
         return None
-    repo, objects = found
+    repo, objects = remote
     _, digest = repo.state.get(str(path), repo.fs)
     return None if digest is None else _signed(objects, digest.value)
 
 
 def trial_address(root: Path) -> str | None:
-    """`signed_address` of an object that no remote has, for `fault`."""
-    found = _remote(root)
-    return None if found is None else _signed(found[1], "0" * 32)
+    """Return a presigned URL of a nonexistent object, with which `fault` tests access.
+
+    Returns None if the remote cannot sign URLs, or there is none.
+    """
+    remote = _remote(root)
+    return None if remote is None else _signed(remote[1], "0" * 32)
 
 
 def fault(address: str) -> str | None:
-    """Why this node cannot download from the remote of a `trial_address`; None if it can."""
+    """Request a `trial_address`, and return why this node cannot reach the remote, or None."""
     try:
         _get(address, 0, 1)
     except OSError as error:
@@ -59,12 +67,12 @@ def _signed(objects: Any, digest: str) -> str | None:
 
     try:
         return str(objects.fs.sign(objects.oid_to_path(digest), expiration=_SECONDS_VALID))
-    except (BotoCoreError, NotImplementedError):  # no credentials; a folder as remote
+    except (BotoCoreError, NotImplementedError):  # no credentials, or the remote is a folder
         return None
 
 
 def download(address: str, size: int) -> Iterator[bytes]:
-    """A file of `size` bytes in chunks, several of which are requested at the same time.
+    """Yield a file of `size` bytes in chunks, requesting several chunks in parallel.
 
     Raises:
         OSError: the server lacks the file, does not answer or breaks off.
@@ -92,7 +100,7 @@ def _get(address: str, start: int, end: int) -> bytes:
 
 @cache
 def _remote(root: Path) -> tuple[Any, Any] | None:
-    """The repository and the objects of its default remote."""
+    """The DVC repository and the object database of its default remote; None if there is none."""
     from dvc.exceptions import DvcException
     from dvc.repo import Repo
 

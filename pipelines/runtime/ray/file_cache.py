@@ -1,4 +1,4 @@
-"""Cache of the driver's files on another node, shared by its workers. The least recently used files are removed to make room."""
+"""A node's least-recently-used cache of the driver's files, shared by the node's workers."""
 
 from __future__ import annotations
 
@@ -22,8 +22,10 @@ T = TypeVar("T")
 VARIABLE = settings.NODE_CACHE.name
 
 _MAX_HELD = 16
-"""Number of entries that a process holds, the last ones that it requested: it may not have opened all of their files yet. An open file
-survives its removal."""
+"""The number of most recently requested entries that a process protects from eviction.
+
+It may not have opened all of their files yet. An open file survives its removal.
+"""
 _DISCARDED = ".discarded"
 _held: deque[int] = deque()
 """File descriptors of the held entries, each with a shared lock."""
@@ -32,11 +34,11 @@ CHUNK_BYTES = 8 * 2**20
 """Size of the chunks in which files travel between nodes."""
 
 Fetch = Callable[[Path, int], Iterable[bytes]]
-"""Reads a file of the given size in bytes, in chunks."""
+"""A function that yields the chunks of a file, given its path and its size in bytes."""
 
 
 def ahead(requests: Iterable[T], count: int) -> Iterator[T]:
-    """Yield requests in order, each only when `count` of them have been started, so that those after it are in transit."""
+    """Yield lazily started requests in order, keeping up to `count` of them in flight."""
     started: deque[T] = deque()
     for request in requests:
         started.append(request)
@@ -50,8 +52,9 @@ class RemoteFiles:
     """A file or folder on the driver's node.
 
     Args:
-        path: of the file or folder.
-        files: (size in bytes, modification time, inode) of each file by its path within the folder, `""` for a single file.
+        path: the path on the driver's node.
+        files: (size in bytes, modification time, inode) of each file by its path within the folder,
+            `""` for a single file.
     """
 
     path: Path
@@ -59,7 +62,7 @@ class RemoteFiles:
 
     @property
     def bytes(self) -> int:
-        """Total size."""
+        """The total size of the files in bytes."""
         return sum(size for size, *_ in self.files.values())
 
     @property
@@ -72,11 +75,11 @@ class RemoteFiles:
 
 @dataclass(frozen=True)
 class Cache:
-    """A folder with one entry per `RemoteFiles.key`.
+    """A cache folder with one entry per `RemoteFiles.key`.
 
     Args:
         folder: shared by all workers of the node.
-        capacity: in bytes; entries that processes hold may exceed it.
+        capacity: the size limit in bytes. Entries that processes still hold may exceed it.
     """
 
     folder: Path
@@ -84,7 +87,9 @@ class Cache:
 
     @staticmethod
     def of_this_node() -> Cache:
-        """The cache in the folder for temporary files.
+        """Open this node's cache, in the system's temporary folder.
+
+        Its capacity is `VSR_NODE_CACHE` GB, by default half of the disk space available to it.
 
         Raises:
             VSRError: `VSR_NODE_CACHE` is not a positive number.
@@ -100,7 +105,7 @@ class Cache:
         """The local copy of a file or folder, fetched if it is not in the cache.
 
         Raises:
-            VSRError: it does not fit, or a file changes while it is fetched.
+            VSRError: the files do not fit, or one changes while it is fetched.
         """
         entry = self.folder / remote.key
         with _locked(self.folder / f"{remote.key[:2]}.lock"):
@@ -121,13 +126,14 @@ class Cache:
                         file.write(chunk)
                 if target.stat().st_size != size:
                     raise VSRError(
-                        f"{remote.path / name} changed while it was copied to {self.folder}: run the command again."
+                        f"{remote.path / name} changed while it was copied to {self.folder}: run "
+                        "the command again."
                     )
             partial.rename(entry)
         except OSError as error:
             raise VSRError(
-                f"{remote.path} cannot be copied to {self.folder} ({error.strerror or error}): free some disk space there, or set "
-                f"{VARIABLE} on this node to fewer GB."
+                f"{remote.path} cannot be copied to {self.folder} ({error.strerror or error}): "
+                f"free some disk space there, or set {VARIABLE} on this node to fewer GB."
             ) from error
         finally:
             shutil.rmtree(partial, ignore_errors=True)
@@ -136,8 +142,8 @@ class Cache:
         """Remove the least recently used entries until the files fit."""
         if remote.bytes > self.capacity:
             raise VSRError(
-                f"{remote.path} has {remote.bytes / 1e9:.3g} GB, but the file cache of this node holds only {self.capacity / 1e9:.3g} GB: "
-                f"increase {VARIABLE} there."
+                f"{remote.path} has {remote.bytes / 1e9:.3g} GB, but the file cache of this node "
+                f"holds only {self.capacity / 1e9:.3g} GB: increase {VARIABLE} there."
             )
         entries = _entries(self.folder)
         used = sum(size for _, size, _ in entries)
@@ -163,7 +169,10 @@ def _entries(folder: Path) -> list[tuple[float, int, Path]]:
 
 
 def _hold(entry: Path) -> bool:
-    """Keep an entry until this process has requested `_MAX_HELD` others. Returns whether it exists."""
+    """Protect an entry from eviction for this process's next `_MAX_HELD` requests.
+
+    Returns whether the entry exists.
+    """
     try:
         folder = os.open(entry, os.O_RDONLY)
     except FileNotFoundError:
@@ -179,7 +188,7 @@ def _hold(entry: Path) -> bool:
 
 
 def _discard(entry: Path) -> None:
-    """Rename an entry, so that it is never seen partly removed.
+    """Mark an entry for deletion by renaming it, so that it is never seen partly removed.
 
     Raises:
         OSError: a process holds it, or has discarded it.
@@ -194,7 +203,7 @@ def _discard(entry: Path) -> None:
 
 @contextmanager
 def _locked(path: Path) -> Iterator[None]:
-    """Hold a lock among the processes of this node."""
+    """Hold an exclusive lock on a file, against the other processes of this node."""
     with path.open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         yield

@@ -1,4 +1,4 @@
-"""The GPUs that a stage wants: asks the autoscaler for them, waits for them, and checks that PyTorch can use them."""
+"""Requests a stage's GPUs from the autoscaler, waits for them, and checks that they are usable."""
 
 from __future__ import annotations
 
@@ -16,15 +16,18 @@ from pipelines.support import cuda, settings
 from pipelines.support.errors import VSRError
 
 LOCAL = "vsr/local"
-"""The label of the only node of a cluster that a command has started for itself. No other node will join it."""
+"""The node label that marks a command's own single-node cluster, which no other node will join."""
 
 _POLL_SECONDS = 0.5
 _REMINDER_SECONDS = 60.0
 
 
 def present() -> int:
-    """The number of GPUs on the nodes that are alive, busy or not. Those of a local cluster count only if PyTorch can use them: Ray also
-    counts Apple's GPU, and NVIDIA's under a driver that is too old."""
+    """Count the GPUs on all live nodes, busy or not.
+
+    A local cluster's GPUs count only if PyTorch can use them: Ray also counts Apple's GPU, and
+    NVIDIA GPUs whose driver is too old.
+    """
     nodes = [node for node in ray.nodes() if node["Alive"] and node["Resources"].get("GPU")]
     return sum(
         int(node["Resources"]["GPU"])
@@ -38,7 +41,10 @@ def _report(line: str) -> None:
 
 
 def available(count: int = 1, say: Callable[[str], None] = _report) -> bool:
-    """Whether networks run on GPUs. If `VSR_GPUS` wants some, waits for `count` of them first. Raises as `wanted` and `wait_for`."""
+    """Whether networks run on GPUs. If `VSR_GPUS` requests any, first waits for `count` of them.
+
+    Raises like `wanted` and `wait_for`.
+    """
     if wanted() is None:
         return present() > 0
     if wanted():
@@ -47,11 +53,12 @@ def available(count: int = 1, say: Callable[[str], None] = _report) -> bool:
 
 
 def wait_for(count: int, say: Callable[[str], None] = _report) -> None:
-    """Ask the autoscaler for `count` GPUs and wait until the cluster has them, for at most `VSR_GPU_WAIT` seconds. If it has fewer by
-    then, that is reported through `say`.
+    """Ask the autoscaler for `count` GPUs, and wait up to `VSR_GPU_WAIT` seconds for them.
+
+    If the cluster has fewer by then, `say` reports that and the call returns.
 
     Raises:
-        VSRError: it has none, or `VSR_GPU_WAIT` is not a whole number.
+        VSRError: the cluster has no GPU, or `VSR_GPU_WAIT` is not a whole number.
     """
     if present() >= count:
         return
@@ -60,34 +67,41 @@ def wait_for(count: int, say: Callable[[str], None] = _report) -> None:
             raise _none_here()
     else:
         _wait(count, settings.GPU_WAIT.get(), say)
-    if (found := present()) < count:
-        say(f"the cluster has {found} of the {count} GPUs that are wanted: continuing with {found}")
+    if (joined := present()) < count:
+        say(
+            f"the cluster has {joined} of the {count} GPUs that are wanted: continuing with "
+            f"{joined}"
+        )
 
 
 def _wait(count: int, seconds: int, say: Callable[[str], None]) -> None:
     began, reminder = time.monotonic(), 0.0
     with asking(count):
-        while (found := present()) < count and (waited := time.monotonic() - began) < seconds:
+        while (joined := present()) < count and (waited := time.monotonic() - began) < seconds:
             if waited >= reminder:
                 say(
-                    f"waiting for nodes with GPUs: the cluster has {found} of {count}, {seconds - waited:.0f} s left"
+                    f"waiting for nodes with GPUs: the cluster has {joined} of {count}, "
+                    f"{seconds - waited:.0f} s left"
                 )
                 reminder += _REMINDER_SECONDS
             time.sleep(_POLL_SECONDS)
-    if not found:
+    if not joined:
         raise VSRError(
-            f"no node with a GPU joined the Ray cluster within {seconds} s: see `ray status` for the reason, then run the command again, "
-            "with a longer VSR_GPU_WAIT if nodes start slowly, or with VSR_GPUS=0 to use the CPU."
+            f"no node with a GPU joined the Ray cluster within {seconds} s: see `ray status` for "
+            "the reason, then run the command again, with a longer VSR_GPU_WAIT if nodes start "
+            "slowly, or with VSR_GPUS=0 to use the CPU."
         )
 
 
 @contextmanager
 def asking(count: int) -> Iterator[Callable[[], int]]:
-    """Reserve `count` GPUs during the block, which makes an autoscaler add the nodes that are missing. Gives a function that counts
-    those reserved so far.
+    """Reserve `count` GPUs during the block, which makes an autoscaler add the missing nodes.
 
-    Reservations end with their process. A request by `ray.autoscaler.sdk.request_resources` would keep paid nodes running after a kill,
-    and replace the request of a parallel stage. Each GPU has its own, since a cluster may be unable to provide all.
+    Yields a function that counts the GPUs reserved so far. Each GPU has its own reservation, since
+    a cluster may be unable to provide all.
+
+    Reservations end with their process. A request by `ray.autoscaler.sdk.request_resources` would
+    keep paid nodes running after a kill, and would replace the request of a parallel stage.
     """
     groups = [placement_group([{"GPU": 1}]) for _ in range(count)]
     try:
@@ -98,24 +112,27 @@ def asking(count: int) -> Iterator[Callable[[], int]]:
 
 
 def device_here() -> str:
-    """`cuda` or `cpu`: where this process runs networks.
+    """Return the device on which this process runs networks: `cuda` or `cpu`.
 
     Raises:
-        VSRError: Ray has given it a GPU, or `VSR_GPUS` wants one, and PyTorch finds none.
+        VSRError: Ray assigned a GPU to this process or `VSR_GPUS` requests one, but PyTorch cannot
+            use any.
     """
     assigned = ray.is_initialized() and bool(ray.get_gpu_ids())
     if not assigned and wanted() == 0:
         return "cpu"
     if assigned and (fault := cuda.fault()):
         raise VSRError(
-            f"the GPU of the node {socket.gethostname()} cannot be used, because {fault}; or set VSR_GPUS=0 to use the CPU."
+            f"the GPU of the node {socket.gethostname()} cannot be used, because {fault}; or set "
+            "VSR_GPUS=0 to use the CPU."
         )
     if cuda.usable():
         return "cuda"
     if assigned:
         raise VSRError(
-            f"the node {socket.gethostname()} declares a GPU to Ray, but PyTorch finds none there: run `vsr doctor` on it and check that "
-            "its container is started with the GPUs, or set VSR_GPUS=0 to use the CPU."
+            f"the node {socket.gethostname()} declares a GPU to Ray, but PyTorch finds none there: "
+            "run `vsr doctor` on it and check that its container is started with the GPUs, or set "
+            "VSR_GPUS=0 to use the CPU."
         )
     if wanted():
         raise _none_here()
@@ -126,5 +143,6 @@ def _none_here() -> VSRError:
     if fault := cuda.fault():
         return VSRError(f"VSR_GPUS is {wanted()}, but the GPU cannot be used, because {fault}.")
     return VSRError(
-        f"VSR_GPUS is {wanted()}, but this machine has no GPU: set RAY_ADDRESS to a cluster that has one, or VSR_GPUS=0 to use the CPU."
+        f"VSR_GPUS is {wanted()}, but this machine has no GPU: set RAY_ADDRESS to a cluster that "
+        "has one, or VSR_GPUS=0 to use the CPU."
     )

@@ -14,15 +14,17 @@ from pipelines.runtime.resources import JOINABLE
 
 @contextmanager
 def on_loopback() -> Iterator[None]:
-    """During the block, Ray uses the loopback address in this process and in those that it starts, unless the user has set `JOINABLE`."""
+    """Make Ray use the loopback address during the block, in this process and its children.
+
+    Does nothing if the user has set the variable that `JOINABLE` names.
+    """
     if JOINABLE in os.environ:
         yield
         return
     os.environ[JOINABLE] = "0"
     try:
-        with patch.object(
-            ray_constants, "ENABLE_RAY_CLUSTER", False, create=True
-        ):  # this process read the variable at import
+        # In this process, Ray has already read the variable at import.
+        with patch.object(ray_constants, "ENABLE_RAY_CLUSTER", False, create=True):
             yield
     finally:
         del os.environ[JOINABLE]

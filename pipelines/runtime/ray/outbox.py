@@ -1,4 +1,4 @@
-"""Buffer for the metrics and images of a training: while MLflow does not answer, they wait in a folder."""
+"""Buffers a training's metrics and images in a folder while MLflow does not answer."""
 
 from __future__ import annotations
 
@@ -18,16 +18,22 @@ from pipelines.support.errors import VSRError
 
 Kind = Literal["curves", "images"]
 RETRY_SECONDS = 60.0
-"""Pause after a failed request, but at least ten times its duration, so that a training hardly waits for the server."""
+"""The minimum pause after a failed request.
+
+The pause is also at least ten times the request's duration, so that a training hardly waits for the
+server.
+"""
 
 
 @dataclass
 class Outbox:
-    """A tracker that forwards to another one and stores what that does not accept. Only one process at a time may use the folder.
+    """A tracker that forwards data to another tracker, and queues it on disk while that one fails.
+
+    Only one process at a time may use the folder.
 
     Args:
         tracker: receives the metrics and images.
-        folder: for unsent data, in order.
+        folder: holds the unsent data, in order.
         say: prints a message when the tracker stops answering and when it answers again.
     """
 
@@ -37,15 +43,15 @@ class Outbox:
     _retry_at: float | None = None
 
     def curves(self, points: Points) -> None:
-        """See `Tracker`."""
+        """Send metric points to the tracker, or queue them if it does not answer."""
         self._send("curves", points)
 
     def images(self, step: int, images: dict[str, np.ndarray]) -> None:
-        """See `Tracker`."""
+        """Send a step's images to the tracker, or queue them if it does not answer."""
         self._send("images", step, images)
 
     def flush(self) -> None:
-        """Send the stored data.
+        """Send all queued metrics and images to the tracker.
 
         Raises:
             VSRError: the tracker still does not answer.
@@ -56,7 +62,8 @@ class Outbox:
         except VSRError as error:
             left = len(self._stored())
             raise VSRError(
-                f"{left} metrics and images are stored in {self.folder}, as they cannot be sent: {error}"
+                f"{left} metrics and images are stored in {self.folder}, as they cannot be sent: "
+                f"{error}"
             ) from error
         if stored:
             self.say(f"MLflow answers again: sent {stored} stored metrics and images")

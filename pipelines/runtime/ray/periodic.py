@@ -9,7 +9,10 @@ from contextlib import contextmanager
 
 @contextmanager
 def repeating(work: Callable[[], None], seconds: float) -> Iterator[None]:
-    """Call `work` in a thread during the block, with a pause of `seconds` before each call, and once more at the end."""
+    """Call `work` in a thread during the block, `seconds` apart, and once more at the end.
+
+    The first call also comes after a pause of `seconds`.
+    """
     stopped = threading.Event()
 
     def repeat() -> None:

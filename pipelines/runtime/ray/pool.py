@@ -1,9 +1,11 @@
-"""Clip-parallel work on a pool of Ray actors, which stream their results to the driver or write them to its disk.
+"""Processes clips in parallel on a pool of Ray actors.
 
-Each clip either finishes or fails with a reason; a failure does not affect other clips. An actor works on one clip at a time and buffers
-few results, so memory use does not depend on the length of a clip.
+The actors stream their results to the driver or write them to its disk. Each clip either finishes
+or fails with a reason; a failure does not affect other clips. An actor works on one clip at a time
+and buffers few results, so memory use does not depend on the length of a clip.
 
-A dead actor is replaced and its clip is tried again. If Ray killed it because memory ran out, the pool continues with fewer actors.
+A dead actor is replaced and its clip is tried again. If Ray killed it because memory ran out, the
+pool continues with fewer actors.
 """
 
 from __future__ import annotations
@@ -34,61 +36,83 @@ from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress, listening
 
 _MAX_ATTEMPTS = 3
-"""Attempts to make a clip whose actor dies, and to start an actor. An actor that is killed for memory while others run does not count."""
+"""The maximum number of attempts at a clip whose actor dies, and at starting an actor.
+
+An out-of-memory kill does not count while other actors are running.
+"""
 
 _RETRY_SECONDS = 2.0
-"""Pause after the only actor was killed for memory, since other programs may need it for a while. It doubles each time."""
+"""The pause after the only actor ran out of memory, which other programs may soon free.
+
+It doubles with each attempt.
+"""
 
 _MAX_BUFFERED = 4
-"""Results of a clip that wait for the driver."""
+"""The maximum number of results of a clip that wait for the driver."""
 
 _DOUBLING_SECONDS = 1.0
-"""The pool may double in size after each such period: short work is finished before another actor would have started."""
+"""The pool may double in size after each such period, so short work starts no needless actors."""
 
 _SHARING_SECONDS = 10.0
-"""For so long, a pool leaves parallel stages their share of the cores. An actor in a gap between their pools would only cost its start."""
+"""How long a new pool keeps to its share of the cores, leaving the rest to parallel stages.
+
+An actor started in a gap between their pools would only cost its startup time.
+"""
 
 _COUNT_SECONDS = 1.0
-"""How often an actor notes the frames that it has made of its clip, and the driver reads these notes."""
+"""The interval at which actors write their clip's frame count, and the driver reads it."""
 
 
 @dataclass(frozen=True)
 class Direct(Generic[Job, Result]):
-    """How workers that reach the driver's disk make a clip: they write it there and return one small result.
+    """Lets workers with access to the driver's disk write clips there instead of streaming them.
+
+    Such a worker returns one small result per clip.
 
     Args:
-        folder: a new folder of the driver, as an absolute path that no other run uses. A worker reaches the disk if it finds the
-            folder, owns it and may write to it. The pool also keeps files `*.count` there, see `_Count`.
-        factory: builds a function of the clip's name and job, instead of the pool's worker; must be picklable.
+        folder: the absolute path of a new folder on the driver that no other run uses. A worker has
+            access if it finds the folder, owns it and may write to it. The pool also keeps
+            `*.count` files there; see `_Count`.
+        factory: builds the function that replaces the pool's worker and takes a clip's name and
+            job; must be picklable.
     """
 
     folder: Path
     factory: Callable[[], Callable[[str, Job], Result]]
 
     def reached(self) -> bool:
-        """Whether the current process reaches the folder. The driver could not move the files of another user."""
+        """Whether this process owns the folder and may write to it.
+
+        Ownership matters because the driver could not move another user's files.
+        """
         return os.access(self.folder, os.W_OK) and self.folder.stat().st_uid == os.geteuid()
 
 
 class _Count:
-    """Notes in a file on the driver's node how many frames of a clip are made; a worker cannot yield from within a network."""
+    """A progress listener that writes a clip's frame count to a file on the driver's node.
+
+    A file is needed because a worker cannot yield progress from inside a network.
+    """
 
     def __init__(self, path: Path, driver: Driver) -> None:
         self._path, self._driver = path, driver
-        self._frames, self._noted = 0, time.monotonic()
+        self._frames = 0
+        self._noted = time.monotonic()
 
     def __call__(self, frames: int) -> None:
         self._frames = max(self._frames, frames)
         if time.monotonic() - self._noted >= _COUNT_SECONDS:
-            with suppress(
-                OSError, VSRError
-            ):  # a full disk or a lost driver is reported for the clip's results
+            # A full disk or a lost driver is reported when the clip's results are written.
+            with suppress(OSError, VSRError):
                 self._driver.call(write, self._path, str(self._frames).encode())
             self._noted = time.monotonic()
 
 
 class _Actor(Generic[Job, Result]):
-    """Runs one worker, which is built for the first clip, so that an error in building it is reported like any other."""
+    """A Ray actor that runs one worker.
+
+    The worker is built with the first clip, so an error in building it is reported like any other.
+    """
 
     def __init__(
         self,
@@ -107,7 +131,7 @@ class _Actor(Generic[Job, Result]):
         if cores > 1:
             from models.native import routine
 
-            routine.add_threads(cores - 1)  # the bits of native code do not depend on its threads
+            routine.add_threads(cores - 1)  # native code gives the same bits on any thread count
         keep_freed_memory()
         driver.join()
         self._factory, self._direct, self._driver = factory, direct, driver
@@ -115,7 +139,7 @@ class _Actor(Generic[Job, Result]):
         self._writer: Callable[[str, Job], Result] | None = None
 
     def started(self) -> bool:
-        """Returns once the actor has its resources: whether it can `write`."""
+        """Return whether this actor can use `write`. The call completes once the actor runs."""
         return self._direct is not None and self._direct.reached()
 
     def stream(self, job: Job, attempt: int) -> Iterator[Result]:
@@ -126,7 +150,11 @@ class _Actor(Generic[Job, Result]):
             yield from self._worker(job)
 
     def write(self, clip: str, job: Job, attempt: int) -> Result:
-        """Not a generator, because the driver spends twice as long on a stream of one result as on a plain call."""
+        """Process a clip, write it to the driver's disk, and return its one result.
+
+        This is not a generator, because a stream of one result costs the driver twice as much time
+        as a plain call.
+        """
         assert self._direct is not None
         if self._writer is None:
             _check_gpu()
@@ -172,18 +200,22 @@ def run(
     direct: Direct[Job, Result] | None = None,
     native: bool = False,
 ) -> None:
-    """Make every clip of `jobs`.
+    """Process every clip of `jobs` on a pool of Ray actors, passing the results to `sink`.
 
     Args:
-        jobs: the argument of the worker for each clip; keep it small, it is sent to another process.
+        jobs: the argument of the worker for each clip; keep it small, it is sent to another
+            process.
         factory: builds a worker inside an actor, e.g. loads its weights; must be picklable.
         sink: receives the results, in order within a clip.
-        label: of the progress lines.
+        label: the prefix of the progress lines.
         gpus: share of a GPU that each worker takes; 0 for none.
-        lengths: the frames of every clip, if they are known. The longest clips then start first, so that no worker ends long after
-            the others, and the progress lines show the time that is left. A finished clip counts as its length.
-        direct: lets workers write their clips themselves. With it, the frames that any worker reports to `progress.made` are counted.
-        native: whether the workers spend their time in native code on a CPU. If there are fewer clips than cores, it gets the others.
+        lengths: the frame count of every clip, if known. The longest clips then start first, so
+            that no worker ends long after the others, and the progress lines show the remaining
+            time. A finished clip counts as its length.
+        direct: lets workers write their clips themselves. It also enables counting the frames that
+            any worker reports to `progress.made`.
+        native: whether the workers spend their time in native CPU code. If there are fewer clips
+            than cores, that code also uses the spare cores.
 
     Raises:
         VSRError: some clips failed; lists them with their reasons, after all others are finished.
@@ -201,11 +233,11 @@ def run(
             ready, _ = ray.wait(
                 [*pool.starting, *pool.running], num_returns=1, timeout=1.0, fetch_local=True
             )
-            for each in ready:
-                if each in pool.starting:
-                    pool.actor_started(each)
+            for call in ready:
+                if call in pool.starting:
+                    pool.actor_started(call)
                 else:
-                    pool.receive(each)
+                    pool.receive(call)
             pool.read_counts()
     if pool.failures:
         raise failed(label, pool.failures, len(jobs))
@@ -213,14 +245,14 @@ def run(
 
 @dataclass
 class _Attempt:
-    """A clip that an actor is working on.
+    """One attempt of an actor to process a clip.
 
     Args:
         number: unique in the pool.
         writes: whether the actor writes the clip itself.
-        alone: whether the pool has had no other actor meanwhile.
-        count: its frames in the progress lines.
-        received: frames that the sink has got.
+        alone: whether this was the pool's only actor throughout the attempt.
+        count: the clip's frame count in the progress lines.
+        received: the number of frames that the sink has received.
     """
 
     clip: str
@@ -233,9 +265,10 @@ class _Attempt:
 
 
 class _Pool(Generic[Job, Result]):
-    """The waiting clips, the starting actors and the running ones.
+    """Schedules the waiting clips on actors, and tracks the starting and running actors.
 
-    A clip is assigned to an actor only once the actor runs, so no clip waits for an actor that has no core yet.
+    A clip is assigned to an actor only once the actor runs, so no clip waits for an actor that has
+    no core yet.
     """
 
     def __init__(
@@ -259,7 +292,8 @@ class _Pool(Generic[Job, Result]):
         self._actor_class = ray.remote(_Actor).options(
             num_cpus=cores, num_gpus=gpus, max_restarts=0
         )
-        self._driver, self._cores = Driver.this(), cores
+        self._driver = Driver.this()
+        self._cores = cores
         self._max_actors = size
         self._share = max(1, int(ray.cluster_resources().get("CPU", 0)) // parallel_stages())
         self._first_start: float | None = None
@@ -271,7 +305,7 @@ class _Pool(Generic[Job, Result]):
         self._counts_read = time.monotonic()
 
     def start_actors(self) -> None:
-        """Start actors for the waiting clips: two at first, then up to twice as many after each `_DOUBLING_SECONDS`."""
+        """Start actors for waiting clips, up to a limit that doubles from two as time passes."""
         elapsed = 0.0 if self._first_start is None else time.monotonic() - self._first_start
         limit = min(self._max_actors, 2 ** min(1 + int(elapsed / _DOUBLING_SECONDS), 20))
         if elapsed < _SHARING_SECONDS:
@@ -280,7 +314,7 @@ class _Pool(Generic[Job, Result]):
             self._start_actor()
 
     def actor_started(self, start: ObjectRef[bool]) -> None:
-        """Handle an actor that has started or failed to."""
+        """Give a newly started actor its first clip, or handle its failure to start."""
         actor = self.starting.pop(start)
         try:
             writes = ray.get(start)
@@ -322,7 +356,7 @@ class _Pool(Generic[Job, Result]):
                 self.running[call] = attempt
 
     def read_counts(self) -> None:
-        """Count the frames that actors have noted, see `_Count`."""
+        """Update the progress from the frame counts that actors have written; see `_Count`."""
         if self._direct is None or time.monotonic() - self._counts_read < _COUNT_SECONDS:
             return
         self._counts_read = time.monotonic()
@@ -360,7 +394,10 @@ class _Pool(Generic[Job, Result]):
         self.starting[actor.started.remote()] = actor
 
     def _assign(self, actor: _Handle, writes: bool) -> None:
-        """Give the next clip to an actor. Without a clip or room for it, the actor ends, as its last handle is released."""
+        """Give the next waiting clip to an actor.
+
+        If no clip waits or the pool is full, the actor ends, because its last handle is released.
+        """
         if self.waiting and self._actors() < self._max_actors:
             clip = self.waiting.popleft()
             count = ClipCount(self._progress, self._lengths.get(clip))
@@ -387,7 +424,8 @@ class _Pool(Generic[Job, Result]):
             self._deaths[clip] += 1
         if self._deaths[clip] == _MAX_ATTEMPTS:
             self.failures[clip] = (
-                f"its worker died {_MAX_ATTEMPTS} times (last error: {_summary(error)}); is there enough memory?"
+                f"its worker died {_MAX_ATTEMPTS} times (last error: {_summary(error)}); is there "
+                "enough memory?"
             )
         elif self._memory_kills[clip] == _MAX_ATTEMPTS:
             self.failures[clip] = _out_of_memory(str(out_of_memory))
@@ -398,7 +436,8 @@ class _Pool(Generic[Job, Result]):
 
     def _start_failed(self, error: RayError) -> None:
         """Allow another start, or fail all waiting clips if no actor can be started."""
-        out_of_memory, alone = _cause(error, OutOfMemoryError), not self._actors()
+        out_of_memory = _cause(error, OutOfMemoryError)
+        alone = not self._actors()
         if out_of_memory:
             self._shrink()
         if alone or not out_of_memory:
@@ -410,7 +449,9 @@ class _Pool(Generic[Job, Result]):
             why = (
                 _out_of_memory(str(out_of_memory))
                 if out_of_memory
-                else f"{_MAX_ATTEMPTS} workers failed to start; the last error was {_summary(error)}"
+                else (
+                    f"{_MAX_ATTEMPTS} workers failed to start; the last error was {_summary(error)}"
+                )
             )
             self.failures |= dict.fromkeys(self.waiting, why)
             self.waiting.clear()
@@ -418,11 +459,13 @@ class _Pool(Generic[Job, Result]):
             self._max_actors = self._actors()
 
     def _shrink(self) -> None:
-        """Continue with the actors that are left."""
-        before, self._max_actors = self._max_actors, max(1, self._actors())
-        if not self._memory_reported and self._max_actors < before:
+        """Cap the pool at the number of surviving actors, at least one, after memory ran out."""
+        previous_max = self._max_actors
+        self._max_actors = max(1, self._actors())
+        if not self._memory_reported and self._max_actors < previous_max:
             self._progress.note(
-                f"memory is low: continuing with {self._max_actors} instead of {before} workers"
+                f"memory is low: continuing with {self._max_actors} instead of {previous_max} "
+                "workers"
             )
             self._memory_reported = True
 
@@ -430,22 +473,25 @@ class _Pool(Generic[Job, Result]):
 def _pool_size(jobs: int, gpus: float) -> int:
     resources = ray.cluster_resources()
     size = min(jobs, int(resources.get("CPU", 0)))
-    if gpus and (
-        count := wanted()
-    ):  # actors that wait for a GPU make the autoscaler add nodes, which bring their cores
+    if gpus and (count := wanted()):
+        # Actors that wait for a GPU make the autoscaler add nodes, which bring their own cores.
         size = min(jobs, int(count / gpus))
     elif gpus:
         size = min(size, int(resources.get("GPU", 0) / gpus))
     if size < 1:
         raise VSRError(
-            f"the Ray cluster has no room for a worker with 1 CPU and {gpus:g} GPU: add a node, or lower VSR_GPU_SHARE."
+            f"the Ray cluster has no room for a worker with 1 CPU and {gpus:g} GPU: add a node, or "
+            "lower VSR_GPU_SHARE."
         )
     return size
 
 
 def _cores_each(workers: int) -> int:
-    """The most cores that each of so many workers can have on a node, within the stage's share of the cluster. Ray does not say
-    where the busy cores are, so every node is taken to have them all: otherwise a worker might wait for the end of a training."""
+    """The most cores that each of `workers` workers can get within the stage's share of Ray.
+
+    A worker's cores must be on one node. Ray does not say which nodes the busy cores are on, so
+    they are subtracted from every node; otherwise a worker might wait until a training ends.
+    """
     nodes = [int(node["Resources"].get("CPU", 0)) for node in ray.nodes() if node["Alive"]]
     busy = sum(nodes) - int(ray.available_resources().get("CPU", 0))
     within_share = range(sum(nodes) // parallel_stages() // workers, 1, -1)
@@ -460,18 +506,18 @@ def _cores_each(workers: int) -> int:
 
 
 def _raised_by_worker(error: RayError) -> bool:
-    """Whether the worker raised the error, as opposed to Ray having lost the worker, its node or its results."""
+    """Whether the worker's code raised the error, rather than Ray losing a process or a result."""
     return isinstance(error, RayTaskError) and not isinstance(error.cause, RayError)
 
 
 def _cause(error: RayError, kind: type[RayError]) -> RayError | None:
-    """The error itself, or the cause that a task wrapped in it, if it is of that kind."""
+    """Return the error, unwrapped if a task raised it, if it is of type `kind`; else None."""
     cause = error.cause if isinstance(error, RayTaskError) else error
     return cause if isinstance(cause, kind) else None
 
 
 def _summary(error: RayError) -> str:
-    """The name of Ray's error, or what the constructor of an actor raised."""
+    """The type name of a Ray error, or its last line if an actor's constructor failed."""
     died = _cause(error, ActorDiedError)
     lines = [line.strip() for line in str(error).splitlines() if line.strip()]
     return (
@@ -482,12 +528,13 @@ def _summary(error: RayError) -> str:
 
 
 def _out_of_memory(message: str) -> str:
-    """The reason for a clip that does not fit into memory; Ray's `message` contains the numbers."""
-    found = re.search(r"was ([\d.]+) ?GB used / ([\d.]+) ?GB limit", message)
-    usage = f" ({found[1]} of {found[2]} GB were in use)" if found else ""
+    """The failure reason for a clip that ran out of memory, with the figures in Ray's `message`."""
+    figures = re.search(r"was ([\d.]+) ?GB used / ([\d.]+) ?GB limit", message)
+    usage = f" ({figures[1]} of {figures[2]} GB were in use)" if figures else ""
     return (
         f"its worker ran out of memory {_MAX_ATTEMPTS} times with no other worker running{usage}: "
-        "close other programs, run fewer stages in parallel, or use smaller windows, tiles or frames."
+        "close other programs, run fewer stages in parallel, or use smaller windows, tiles or "
+        "frames."
     )
 
 

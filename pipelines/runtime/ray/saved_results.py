@@ -16,8 +16,9 @@ class SavedResults(Generic[T]):
     """Sink of a pool that saves one result per clip in the stage's work folder.
 
     Args:
-        folder: part of the run's own work folder (`lineage.Stage.work`); results that it already contains count as finished.
-        frames: the number of frames that a result covers.
+        folder: part of the run's own work folder (`lineage.Stage.work`); results that it already
+            contains count as finished.
+        frames: returns the number of frames that a result covers.
     """
 
     def __init__(self, folder: Path, frames: Callable[[T], int]) -> None:
@@ -34,16 +35,16 @@ class SavedResults(Generic[T]):
         return [pickle.loads(self._path(clip).read_bytes()) for clip in clips if self.has(clip)]
 
     def receive(self, clip: str, value: T) -> int:
-        """See `workers.Sink`."""
+        """Hold a clip's result in memory until `done`, and return its number of frames."""
         self._received[clip] = value
         return self._frames(value)
 
     def done(self, clip: str) -> None:
-        """See `workers.Sink`."""
+        """Save the received result of a finished clip."""
         write(self._path(clip), pickle.dumps(self._received.pop(clip)))
 
     def drop(self, clip: str) -> None:
-        """See `workers.Sink`."""
+        """Forget the unsaved result of a clip that failed or will be retried."""
         self._received.pop(clip, None)
 
     def _path(self, clip: str) -> Path:

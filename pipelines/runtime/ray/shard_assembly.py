@@ -1,4 +1,4 @@
-"""Joins finished clips to shards on the nodes whose workers have written them."""
+"""Joins finished clips into shard files, on the nodes whose workers wrote the clips."""
 
 from __future__ import annotations
 
@@ -18,18 +18,23 @@ from pipelines.clips.storage import writer
 
 
 def join(shards: writer.Shards, nodes: Sequence[str], drafts: Path, label: str) -> None:
-    """Write shards in Ray tasks, one at a time for each entry of `nodes`. The driver writes them if there is no node, or only one shard.
+    """Write shard files in Ray tasks, running one task at a time per entry of `nodes`.
 
-    The tasks reserve no core: a finished stage would otherwise wait for one behind a training that has taken them meanwhile.
+    The driver writes them itself if no node is available or there is only one shard. The tasks
+    reserve no core; otherwise a finished stage could wait behind a training that has taken all
+    cores in the meantime.
     """
-    waiting, idle = deque(shards), list(nodes) if len(shards) > 1 else []
+    waiting = deque(shards)
+    idle = list(nodes) if len(shards) > 1 else []
     running: dict[ObjectRef[None], tuple[Path, Path, str]] = {}
     task = ray.remote(writer.join)
     while running or (waiting and idle):
         while waiting and idle:
-            shard, draft, node = waiting.popleft(), drafts / f"{uuid4().hex}.arrow", idle.pop()
-            there = NodeAffinitySchedulingStrategy(node, soft=False)
-            call = task.options(num_cpus=0, max_retries=0, scheduling_strategy=there).remote(
+            shard = waiting.popleft()
+            draft = drafts / f"{uuid4().hex}.arrow"
+            node = idle.pop()
+            on_node = NodeAffinitySchedulingStrategy(node, soft=False)
+            call = task.options(num_cpus=0, max_retries=0, scheduling_strategy=on_node).remote(
                 {draft: shards[shard]}
             )
             running[call] = shard, draft, node

@@ -1,8 +1,9 @@
-"""Builds clip stores in parallel, clip by clip, so that an interrupted stage resumes where it stopped.
+"""Builds clip stores in parallel, clip by clip, so that an interrupted stage can resume.
 
-Workers that reach the work folder write their clips and then the shards; the others stream their frames to the driver. A worker writes
-only drafts, under names that no other process writes to, and the driver alone renames them into place. So a worker that was given up
-but still runs changes nothing that is used.
+Workers with access to the work folder write their clips and then the shards; the others stream
+their frames to the driver. A worker writes only drafts, under names that no other process uses, and
+only the driver renames them into place. So an abandoned worker that is still running cannot affect
+the result.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from pipelines.runtime.workers import Job, Worker, run_here
 from pipelines.support import progress
 
 Output = tuple[Path, Sequence[str] | None]
-"""A store and its columns; None stands for all columns that no other output lists."""
+"""A store's path and its columns; None stands for all columns that no other output lists."""
 
 Part = Sequence[Frame] | ClipAttributes
 """What a worker yields: lists of frames, then the attributes of their clip."""
@@ -45,21 +46,22 @@ def build(
     here: bool = False,
     native: bool = False,
 ) -> None:
-    """Make every clip and assemble them into stores, in the order of `jobs`.
+    """Process every clip and assemble the results into clip stores, in the order of `jobs`.
 
     Args:
-        jobs: by clip; clips that are already finished in `work` are not made again.
+        jobs: the worker's argument for each clip. Clips already finished in `work` are skipped.
         factory: builds a worker that yields lists of frames, then a `ClipAttributes`.
         outputs: the stores by short names, which are also their folders in `work`.
         work: the run's own work folder, see `lineage.Stage.work`.
-        label: of the progress lines.
-        lengths: the frames of every clip, if they are known, see `pool.run`.
+        label: the prefix of the progress lines.
+        lengths: the frame count of every clip, if known; see `pool.run`.
         scales: columns stored as scaled integers, see `ClipWriter`.
         gpus: the share of a GPU that each worker takes.
         compress: see `ClipWriter`.
         about: metadata of the stores, see `assemble`.
-        verify: called before the stores are published; raises if they are outdated, see `lineage.verify`.
-        here: make the clips in this process, which then needs no connection to Ray, see `placing`.
+        verify: called before the stores are published; raises if they are outdated, see
+            `lineage.verify`.
+        here: process the clips in this process, without a connection to Ray; see `placement`.
         native: see `pool.run`.
 
     Raises:
@@ -75,7 +77,7 @@ def build(
     }
     drafts = work / _DRAFTS / uuid4().hex
     sink = _StoreSink(stores, work, drafts)
-    shutil.rmtree(drafts.parent, ignore_errors=True)  # of a run that was killed
+    shutil.rmtree(drafts.parent, ignore_errors=True)  # left by a killed run
     try:
         for folder in (drafts, *(work / name for name in outputs)):
             folder.mkdir(parents=True, exist_ok=True)
@@ -124,14 +126,17 @@ class _Stores:
 
     @property
     def main(self) -> str:
-        """The output that has every clip. It is finished last, so a clip that it has is finished in all others too."""
+        """The name of the first output, which contains every clip.
+
+        It is written last, so a clip that is finished there is finished in all outputs.
+        """
         return next(iter(self.columns))
 
 
 class _Writers:
     """Writes each column of one clip to the output that it belongs to, in `folder/<output>`.
 
-    `finished` lists the outputs that have got the whole clip, the main one last.
+    `finished` lists the outputs that have received the whole clip, the main one last.
     """
 
     def __init__(self, stores: _Stores, folder: Path, clip: str) -> None:
@@ -146,7 +151,7 @@ class _Writers:
         }
 
     def take(self, part: Part) -> int:
-        """Write frames or finish the clip; returns the number of frames."""
+        """Write a list of frames, or finish the clip on its attributes; return the frame count."""
         if isinstance(part, ClipAttributes):
             for name, writer in reversed(self._writers.items()):
                 if writer.frames or name == self._stores.main:
@@ -165,14 +170,14 @@ class _Writers:
         return len(part)
 
     def discard(self) -> None:
-        """Remove what is not finished."""
+        """Delete the clip's unfinished files in all outputs."""
         for writer in self._writers.values():
             writer.discard()
 
 
 @dataclass(frozen=True)
 class _Draft:
-    """A clip that a worker on `node` has finished in `<drafts>/<worker>/<output>`, for each of `outputs`."""
+    """A clip that a worker on `node` finished in `<drafts>/<worker>/<output>` for each output."""
 
     worker: str
     node: str
@@ -192,7 +197,11 @@ class _Drafter(Generic[Job]):
         self._name, self._node = uuid4().hex, ray.get_runtime_context().get_node_id()
 
     def __call__(self, clip: str, job: Job) -> _Draft | OSError:
-        """Make a clip. An error in writing is returned, not raised: a full disk ends the stage, whereas a worker's error fails one clip."""
+        """Process a clip and write it as a draft.
+
+        A write error is returned, not raised: a full disk must end the stage, whereas a raised
+        error fails only one clip.
+        """
         try:
             writers = _Writers(self._stores, self._drafts / self._name, clip)
         except OSError as error:
@@ -211,9 +220,9 @@ class _Drafter(Generic[Job]):
 
 
 class _StoreSink:
-    """Sink of a pool that brings clips to the work folder: it renames drafts, and writes the frames that are streamed to it.
+    """A pool's sink that moves drafts, or writes streamed frames, into the work folder.
 
-    `nodes` has the node of every worker that has written a clip itself.
+    `nodes` maps each worker that has written a draft to its node.
     """
 
     def __init__(self, stores: _Stores, work: Path, drafts: Path) -> None:

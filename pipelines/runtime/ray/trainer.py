@@ -1,11 +1,13 @@
-"""Training on Ray Train, with any number of workers, resumed from the last checkpoint after any interruption.
+"""Training on Ray Train with any number of workers, resumed from the last checkpoint.
 
-The name of a run is its identity: a call with the same name resumes the run. If a worker dies, the training is restarted a few times, with
-fewer workers if a node is lost, and with more again once they fit. If a GPU runs out of memory, it is restarted with
-micro-batches of half the size. The batch stays the same. An error that the user can fix ends it at once and is raised here.
+A run is identified by its name: a call with the same name resumes it. If a worker dies, the
+training is restarted a few times, with fewer workers if a node is lost, and with more again once
+they fit. If a GPU runs out of memory, it is restarted with micro-batches of half the size. The
+batch size stays the same. An error that the user can fix ends the training at once and is raised on
+the driver.
 
-Checkpoints are files in the run's folder and not Ray's own checkpoints: Ray registers those seconds later, and a run that is killed in
-between would lose them.
+Checkpoints are files in the run's folder and not Ray's own checkpoints: Ray registers those seconds
+later, and a run that is killed in between would lose them.
 """
 
 from __future__ import annotations
@@ -49,10 +51,12 @@ from pipelines.training.loop import Task, fit
 from pipelines.training.state import State, newest, packed, put, save
 
 _MAX_FAILURES = 3
-"""Failures without a new checkpoint in between after which a training is given up."""
+"""The number of failures without a new checkpoint after which a training is abandoned."""
 _MOST_PIXELS_ON_CPU = 10**9
-"""LR pixels over all steps above which a training needs a GPU, unless the CPU is asked for. The shipped recipes for CPUs have about 10^7 at
-most, those of papers at least 8 * 10^9."""
+"""Total LR pixels above which a training needs a GPU, unless the CPU is explicitly requested.
+
+The shipped recipes for CPUs have at most about 10^7, those of papers at least 8 * 10^9.
+"""
 _CHECKPOINT = "last.pt"
 _FINAL = "final.pt"
 _LOG = "progress.log"
@@ -66,12 +70,19 @@ _ERRORS_IN_CODE = (
     ValueError,
 )
 UNSENT = "unsent"
-"""Folder in the run's folder for data that the tracker has not accepted yet, see `pipelines.runtime.ray.outbox`."""
+"""The subfolder of a run for data that the tracker has not accepted yet; see `outbox.py`."""
 
 
 @dataclass(frozen=True)
 class Workers:
-    """Number of training processes, cores of each, whether each has a GPU, and whether they share the states of the optimisers."""
+    """The processes of a training.
+
+    Args:
+        count: the number of processes.
+        cpus: the cores of each.
+        gpu: whether each has a GPU.
+        sharded: whether the optimiser state is sharded across them.
+    """
 
     count: int
     cpus: int
@@ -80,17 +91,20 @@ class Workers:
 
     @staticmethod
     def from_environment(batch: int, say: Callable[[str], None] = print) -> Workers:
-        """`VSR_TRAIN_WORKERS` workers with `VSR_TRAIN_CPUS` cores each.
+        """Choose a training's workers from the environment variables and the cluster's resources.
 
-        By default there is one worker per GPU, but only as many as shorten a step of `batch` samples, or a single one without GPUs; the
-        workers share the cores of a node, and leave as much to each of the other stages that run in parallel (`VSR_PARALLEL_STAGES`). With
-        `VSR_TRAIN_SHARDED=1`, they share the states of the optimisers.
+        `VSR_TRAIN_WORKERS` sets their number. The default is one per GPU, as long as more workers
+        shorten a step of `batch` samples; without GPUs it is one. `VSR_TRAIN_CPUS` sets the cores
+        of each. By default they divide a node's cores, leaving an equal share to each parallel
+        stage. `VSR_TRAIN_SHARDED=1` shards the optimiser state.
 
-        The GPUs are those of the cluster, or those that `VSR_GPUS` wants. It waits for the latter and reports that through `say`; if only
-        some have come, not all workers fit yet.
+        If `VSR_GPUS` is set, the call waits for the requested GPUs and reports that through `say`;
+        if only some arrive, not all workers fit yet. Otherwise it uses the GPUs that the cluster
+        has.
 
         Raises:
-            VSRError: a variable is not a positive whole number, the cluster is too small, or as `gpus.available`.
+            VSRError: a variable is not a positive whole number, the cluster is too small, or see
+                `gpus.available`.
         """
         wanted = gpus.wanted()
         count = settings.TRAIN_WORKERS.get() or _most_workers(
@@ -107,13 +121,14 @@ class Workers:
         workers = Workers(count, cpus, gpu, settings.TRAIN_SHARDED.get() is not None)
         if (room := workers.room()) < (1 if wanted else count):  # Ray would wait for more nodes
             raise VSRError(
-                f"the training needs {count} workers with {'a GPU and ' if gpu else ''}{cpus} CPU each, but the cluster has room for {room}: "
-                "lower VSR_TRAIN_WORKERS or VSR_TRAIN_CPUS, or add nodes."
+                f"the training needs {count} workers with {'a GPU and ' if gpu else ''}{cpus} CPU "
+                f"each, but the cluster has room for {room}: lower VSR_TRAIN_WORKERS or "
+                "VSR_TRAIN_CPUS, or add nodes."
             )
         return workers
 
     def room(self) -> int:
-        """How many such workers fit on the nodes of the cluster."""
+        """Count how many workers of this size fit on the cluster's live nodes, busy or not."""
 
         def fitting(node: dict[str, float]) -> int:
             by_cores = int(node.get("CPU", 0)) // self.cpus
@@ -122,12 +137,17 @@ class Workers:
         return sum(map(fitting, _alive()))
 
     def remaining(self, batch: int) -> Workers:
-        """As many of these workers as fit on the nodes that are left and shorten a step of `batch` samples, at least one."""
+        """Return a copy with `count` reduced to what fits on the live nodes, but at least one.
+
+        Workers that would not shorten a step of `batch` samples are left out too.
+        """
         return replace(self, count=_most_workers(batch, min(self.count, self.room())))
 
     def more_fit(self, batch: int, running: int, reserved: int = 0) -> bool:
-        """Whether a training with `running` of these workers can continue with more, without waiting for others to finish. It has
-        `reserved` GPUs besides those of its workers."""
+        """Whether a training with `running` workers could get faster by using free resources.
+
+        `reserved` is the number of GPUs that it has reserved besides those of its workers.
+        """
         free = ray.available_resources()
         more = (
             int(free.get("GPU", 0)) + reserved if self.gpu else int(free.get("CPU", 0)) // self.cpus
@@ -136,7 +156,10 @@ class Workers:
 
 
 class _Config(TypedDict):
-    """What every worker gets. With `grows`, the training ends after a checkpoint as soon as more workers fit."""
+    """The configuration that is sent to every training worker.
+
+    With `grows`, the training requests the GPUs that it still lacks, to restart with more workers.
+    """
 
     driver: Driver
     build: Callable[[], Task]
@@ -151,7 +174,7 @@ class _Config(TypedDict):
 
 
 class _MoreWorkersFit(Exception):
-    """Ends the workers of a training after a checkpoint, to resume with more."""
+    """Raised after a checkpoint to stop a training, so that it resumes with more workers."""
 
 
 def _alive() -> list[dict[str, float]]:
@@ -160,31 +183,37 @@ def _alive() -> list[dict[str, float]]:
 
 
 def _most_workers(batch: int, most: int) -> int:
-    """The fewest workers with which a step is as short as with `most`, at least one. A step lasts as long as the largest share of it."""
+    """The fewest workers, at least one, that compute a batch as fast as `most` workers would.
+
+    A step lasts as long as the largest share of the batch.
+    """
     return math.ceil(batch / math.ceil(batch / max(1, most)))
 
 
 def _workers_for(schedule: Schedule, say: Callable[[str], None]) -> Workers:
-    """`Workers.from_environment`, which are on a CPU only if the training is short or `VSR_GPUS` is 0.
+    """Call `Workers.from_environment`, but refuse a long CPU training unless `VSR_GPUS` is 0.
 
     Raises:
-        VSRError: as `Workers.from_environment`, or the training is too long for a CPU.
+        VSRError: see `Workers.from_environment`, or the training is too long for a CPU.
     """
     workers = Workers.from_environment(schedule.batch, say)
     pixels = schedule.iterations * schedule.batch * schedule.clip_length * schedule.crop**2
     if not workers.gpu and gpus.wanted() is None and pixels > _MOST_PIXELS_ON_CPU:
         raise VSRError(
-            f"a training of {schedule.iterations:,} steps with batches of {schedule.batch} is meant for GPUs, and the cluster has none: set "
-            "VSR_GPUS to the number to wait for, choose a smaller profile, or set VSR_GPUS=0 to train on the CPU anyway."
+            f"a training of {schedule.iterations:,} steps with batches of {schedule.batch} is "
+            "meant for GPUs, and the cluster has none: set VSR_GPUS to the number to wait for, "
+            "choose a smaller profile, or set VSR_GPUS=0 to train on the CPU anyway."
         )
     return workers
 
 
 def _check_gpu() -> None:
-    """Check that PyTorch can use a GPU of the cluster. Otherwise the workers would fail while Ray connects them, again and again.
+    """Check that PyTorch can use a GPU of the cluster.
+
+    Otherwise the workers would fail repeatedly while Ray connects them.
 
     Raises:
-        VSRError: as `gpus.device_here`.
+        VSRError: see `gpus.device_here`.
     """
     try:
         ray.get(ray.remote(num_cpus=0, num_gpus=1, max_calls=1)(gpus.device_here).remote())
@@ -203,14 +232,17 @@ def run(
     say: Callable[[str], None] = print,
     copies: bool = True,
 ) -> Path:
-    """Train to the end of `schedule`, resuming an earlier call with the same `name`. Requires a connection to Ray.
+    """Train to the end of `schedule`, resuming an earlier call with the same `name`.
+
+    Requires a connection to Ray.
 
     Args:
         build: creates the task in each worker; must be picklable.
         name: identity of the run, a hash of everything that its result depends on.
         storage: folder for the runs; only the driver's node has to see it.
         workers: by default `Workers.from_environment(schedule.batch)`.
-        tracker: receives metrics and images; if it does not answer, they stay in the folder `UNSENT` of the run.
+        tracker: receives metrics and images; if it does not answer, they stay in the folder
+            `UNSENT` of the run.
         say: receives the progress lines, in this process.
         copies: whether to copy checkpoints to `VSR_CHECKPOINTS`, and to resume from there.
 
@@ -218,7 +250,8 @@ def run(
         The file with the final state, see `pipelines.training.state`.
 
     Raises:
-        VSRError: raised by a worker, the workers died several times without a new checkpoint, or the training needs GPUs and gets none.
+        VSRError: raised by a worker, the workers died several times without a new checkpoint, or
+            the training needs GPUs and gets none.
     """
     folder = storage.resolve() / name
     checkpoint, final = folder / _CHECKPOINT, folder / _FINAL
@@ -253,28 +286,32 @@ def run(
             if config["grows"] and workers.room() < workers.count
             else workers
         )
-        failures, before = 0, None
+        failures = 0
+        previous_mtime = None
         while (failure := _attempt(config, running, name, storage)) is not None:
             _remove_reservations()
-            if isinstance(
-                failure, TooLarge
-            ):  # all workers start anew, because the others may be in the middle of an exchange
+            if isinstance(failure, TooLarge):
+                # All workers restart, because the others may be in the middle of an exchange.
                 config["microbatch"] = half = math.ceil(failure.samples / 2)
                 say(
-                    f"the GPU ran out of memory with {failure.samples} samples at a time: resuming with {half}; the batch stays the same"
+                    f"the GPU ran out of memory with {failure.samples} samples at a time: resuming "
+                    f"with {half}; the batch stays the same"
                 )
                 continue
-            reached = checkpoint.stat().st_mtime_ns if checkpoint.is_file() else None
-            failures, before = 1 if reached != before else failures + 1, reached
+            checkpoint_mtime = checkpoint.stat().st_mtime_ns if checkpoint.is_file() else None
+            failures = 1 if checkpoint_mtime != previous_mtime else failures + 1
+            previous_mtime = checkpoint_mtime
             if failures == _MAX_FAILURES:
                 raise VSRError(
-                    f"the training {name} failed {failures} times without a new checkpoint, the last time with: {_last_line(failure)} "
-                    "Run the command again to resume from the last checkpoint."
+                    f"the training {name} failed {failures} times without a new checkpoint, the "
+                    f"last time with: {_last_line(failure)} Run the command again to resume from "
+                    "the last checkpoint."
                 ) from failure
             _find_dead_nodes()
             if workers.gpu:
                 gpus.wait_for(1, say)
-            stopped, running = running, workers.remaining(schedule.batch)
+            stopped = running
+            running = workers.remaining(schedule.batch)
             failed = f"a training worker failed ({_last_line(failure)})"
             reason = "more workers fit" if isinstance(failure, _MoreWorkersFit) else failed
             change = (
@@ -288,7 +325,7 @@ def run(
 
 
 def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exception | None:
-    """Train once; returns the reason for another attempt, if there is one.
+    """Run the training once; return None if it finished, else the error that calls for a retry.
 
     Raises:
         VSRError: raised by a worker.
@@ -300,7 +337,8 @@ def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exc
             scaling_config=ScalingConfig(
                 num_workers=workers.count, use_gpu=workers.gpu, resources_per_worker=resources
             ),
-            # Retried by `run` and not by Ray, which would also retry errors that only the user can fix.
+            # Retried by `run` and not by Ray, which would also retry errors that only the user can
+            # fix.
             run_config=RunConfig(
                 name=name,
                 storage_path=str(storage.resolve()),
@@ -315,10 +353,11 @@ def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exc
 
 
 def _fit(**options: Any) -> None:
-    """`TorchTrainer(_work, **options).fit()`.
+    """Run `TorchTrainer(_work, **options).fit()` without Ray Train's Ctrl-C handler.
 
-    Ctrl-C raises KeyboardInterrupt as everywhere else, and the workers end with the connection to Ray. Ray Train's own handler would stay
-    after the training, and treat an interrupted one as finished; it is only set in the main thread.
+    That handler would outlive the training, and treat an interrupted one as finished. Ray installs
+    it only in the main thread. Without it, Ctrl-C raises KeyboardInterrupt as usual, and the
+    workers end with the connection to Ray.
     """
     if shortcuts.enabled("ray"):
         from pipelines.runtime.shortcuts.ray_train import LeanTrainer
@@ -338,7 +377,10 @@ def _fit(**options: Any) -> None:
 
 
 def _find_dead_nodes() -> None:
-    """Wait until Ray knows of every node whether it is alive. It can notice a dead node later than the failure of the workers there."""
+    """Ping every node, waiting up to a minute, so that Ray notices the dead ones.
+
+    Ray may otherwise notice a dead node later than the failure of its workers.
+    """
     nodes = [node["NodeID"] for node in ray.nodes() if node["Alive"]]
     if len(nodes) > 1:
         ask = ray.remote(num_cpus=0)(_answer)
@@ -352,22 +394,21 @@ def _find_dead_nodes() -> None:
 
 
 def _answer() -> None:
-    """A task that shows that its node is alive."""
+    """Do nothing; a remote call of this function shows that its node is alive."""
 
 
 def _remove_reservations() -> None:
-    """Release the resources of a dead controller and end its workers."""
+    """Remove this job's placement groups, which ends the workers of a dead Ray Train controller."""
     job = ray.get_runtime_context().get_job_id()
-    for group, found in placement_group_table().items():
-        if (
-            group.endswith(job) and found["state"] != "REMOVED"
-        ):  # the id of a placement group ends with that of its job
+    for group, details in placement_group_table().items():
+        # The id of a placement group ends with that of its job.
+        if group.endswith(job) and details["state"] != "REMOVED":
             remove_placement_group(PlacementGroup(ray.PlacementGroupID(bytes.fromhex(group))))
 
 
-def _work(given: dict[str, object]) -> None:
-    """Train in the worker of one rank."""
-    config = cast(_Config, given)
+def _work(loop_config: dict[str, object]) -> None:
+    """Run the training loop in one Ray Train worker, resuming from the newest checkpoint."""
+    config = cast(_Config, loop_config)
     workers = config["workers"]
     torch.set_num_threads(workers.cpus)
     keep_freed_memory()
@@ -376,7 +417,8 @@ def _work(given: dict[str, object]) -> None:
     context = ray.train.get_context()
     rank, world = context.get_world_rank(), context.get_world_size()
     schedule = config["schedule"]
-    # Under autocast, convolutions that stay in float32 may round to TF32, which has a mantissa of ten bits.
+    # Under autocast, convolutions that stay in float32 may round to TF32, which has a mantissa of
+    # ten bits.
     torch.backends.cudnn.allow_tf32 = schedule.precision != "float32"
     checkpoint = config["checkpoint"]
     append = partial(_append, config["log"])
@@ -403,7 +445,7 @@ def _work(given: dict[str, object]) -> None:
         say(f"training on {world} x {torch.cuda.get_device_name()}")
     if state is not None and rank == 0:
         say(f"resuming at step {state['step']}/{schedule.iterations}")
-    # Asked for here and not by the driver, whose reservations could take the GPUs that these workers were to get.
+    # Reserved here, because the driver's reservations could take the GPUs meant for these workers.
     with gpus.asking(workers.count - world if config["grows"] and rank == 0 else 0) as reserved:
         fit(
             config["build"](),
@@ -423,22 +465,22 @@ def _work(given: dict[str, object]) -> None:
 
 @dataclass
 class _DriverTracker:
-    """A tracker whose outbox runs on the driver's node, where its folder is."""
+    """A tracker that calls an outbox on the driver's node, where the outbox's folder is."""
 
     driver: Driver
     outbox: Outbox
 
     def curves(self, points: Points) -> None:
-        """See `Tracker`."""
+        """Pass metric points to the outbox."""
         self.outbox = self.driver.call(_forward, self.outbox, "curves", points)
 
     def images(self, step: int, images: Images) -> None:
-        """See `Tracker`."""
+        """Pass a step's images to the outbox."""
         self.outbox = self.driver.call(_forward, self.outbox, "images", step, images)
 
 
 def _forward(outbox: Outbox, kind: str, *arguments: object) -> Outbox:
-    """Pass values to an outbox and return it, since it remembers when to try the tracker again."""
+    """Call the outbox's method `kind`, and return the outbox with its updated retry time."""
     getattr(outbox, kind)(*arguments)
     return outbox
 
@@ -468,10 +510,11 @@ def _following(path: Path, say: Callable[[str], None]) -> Iterator[None]:
 
 
 def _worker_error(error: TrainingFailedError) -> Exception:
-    """What a worker raised to end a training, else the error itself.
+    """Return a worker's request to restart (`TooLarge`, `_MoreWorkersFit`), else `error` itself.
 
     Raises:
-        VSRError: raised by a worker, or the code has an error that another attempt would meet again.
+        VSRError: a worker raised one, the GPU ran out of memory outside a step, or the code has a
+            bug that a retry would hit again.
     """
     failures = error.worker_failures.values() if isinstance(error, WorkerGroupError) else ()
     for failure in failures:
@@ -481,8 +524,8 @@ def _worker_error(error: TrainingFailedError) -> Exception:
             raise failure from None
         if is_out_of_memory(failure):
             raise VSRError(
-                "the GPU ran out of memory while the training loaded, validated or saved its networks: end other programs on it, or use a "
-                "larger GPU."
+                "the GPU ran out of memory while the training loaded, validated or saved its "
+                "networks: end other programs on it, or use a larger GPU."
             ) from error
         if isinstance(failure, _ERRORS_IN_CODE):
             raise VSRError(

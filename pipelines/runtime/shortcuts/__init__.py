@@ -1,11 +1,12 @@
-"""The patches of private parts of DVC and Ray that save time. They change no result.
+"""Patches of private parts of DVC and Ray that save time and change no result.
 
-`VSR_SHORTCUTS=0` switches them off. They also switch themselves off on a version of DVC or Ray that they were not written for.
+`VSR_SHORTCUTS=0` switches them off. They also switch themselves off on a version of DVC or Ray that
+they were not written for.
 
 | module | saves |
 |---|---|
 | `dvc_command` | parsing and writing all of dvc.lock for every stage of `vsr repro` |
-| `dvc_reading` | parsing params, reading dvc.lock, and locking and hashing files more than once |
+| `dvc_read_cache` | parsing params, reading dvc.lock, and locking and hashing files repeatedly |
 | `fork_server`, `fork_client` | importing libraries in every worker and stage |
 | `local_ray` | the dashboard, monitors and metrics agent of a local cluster |
 | `ray_train` | two idle processes of every training |
@@ -34,12 +35,13 @@ def enabled(library: str) -> bool:
     return settings.SHORTCUTS.get() and _is_known(library, KNOWN[library])
 
 
-@cache  # so that a process says it once
+@cache  # so that a process prints the note once
 def _is_known(library: str, known: str) -> bool:
     installed = metadata.version(library)
     if installed != known:
         print(
-            f"note: the shortcuts for {library} {known} are off, as {installed} is installed: stages start more slowly.",
+            f"note: the shortcuts for {library} {known} are off, as {installed} is installed: "
+            "stages start more slowly.",
             file=sys.stderr,
         )
     return installed == known

@@ -1,8 +1,9 @@
-"""The command `dvc` for `vsr repro`: DVC with faster access to dvc.lock.
+"""The `dvc` command that `vsr repro` runs: DVC with faster access to dvc.lock.
 
-Before and after every stage, DVC parses all of dvc.lock, and then writes all of it. That takes seconds for the hundred stages of the demo
-and more for the whole pipeline. Here only the entry of the stage is read and written. The file is the same, byte for byte, except that DVC
-writes a value that a stage has twice only once, with an alias.
+Before and after every stage, DVC parses all of dvc.lock, and then writes all of it. That takes
+seconds for the hundred stages of the demo and more for the whole pipeline. Here only the stage's
+own entry is read and written. The file is the same, byte for byte, except that DVC uses a YAML
+alias for a value that occurs twice in a stage.
 """
 
 from __future__ import annotations
@@ -33,8 +34,8 @@ def with_entries(text: str, entries: Mapping[str, object]) -> str | None:
     """Replace the entries of some stages in dvc.lock; new ones are appended.
 
     Args:
-        text: of dvc.lock, empty if there is no such file.
-        entries: by stage.
+        text: the content of dvc.lock, empty if there is no such file.
+        entries: the new entries by stage name.
 
     Returns:
         The new text, or None if `text` is not formatted as DVC formats it.
@@ -49,8 +50,9 @@ def with_entries(text: str, entries: Mapping[str, object]) -> str | None:
 
 
 def _blocks(text: str) -> dict[str, str] | None:
-    """The entries in the text of dvc.lock by their first line, or None if it is not formatted as DVC formats it."""
-    head, body = text[: len(HEADER)] or HEADER, text[len(HEADER) :]
+    """Split dvc.lock into stage entries keyed by their first line; None if not in DVC's format."""
+    head = text[: len(HEADER)] or HEADER
+    body = text[len(HEADER) :]
     if (
         head != HEADER
         or re.search(r"^(?!  \S|   )", body.removesuffix("\n"), re.MULTILINE)
@@ -65,7 +67,10 @@ def _blocks(text: str) -> dict[str, str] | None:
 
 
 def _unshared(value: object) -> object:
-    """A copy in which no two values are the same object, so that YAML needs no alias, whose name could clash with another stage's."""
+    """Copy nested mappings and lists so that no object occurs twice.
+
+    YAML then needs no alias, whose name could clash with another stage's.
+    """
     if isinstance(value, Mapping):
         return {key: _unshared(each) for key, each in value.items()}
     return [_unshared(each) for each in value] if isinstance(value, list) else value
@@ -86,22 +91,21 @@ def _dump_stages(lock: Lockfile, stages: Sequence[object], **options: object) ->
 
 
 def _load_entry(lock: Lockfile, stage: str) -> object:
-    """The contents of dvc.lock with only the entry of `stage`, and others whose names contain its name."""
+    """Parse only those entries of dvc.lock whose stage names contain `stage`."""
     path = Path(lock.path)
     blocks = _blocks(path.read_text()) if path.exists() else None
     if not blocks:
         return _load_all(lock)
-    found = [block for first_line, block in blocks.items() if stage in first_line]
-    return parse_yaml(HEADER + "".join(found), str(path)) if found else {}
+    matching = [block for first_line, block in blocks.items() if stage in first_line]
+    return parse_yaml(HEADER + "".join(matching), str(path)) if matching else {}
 
 
 _dump_all, _load_all = Lockfile.dump_stages, Lockfile.load
 
 if __name__ == "__main__":
     Lockfile.dump_stages = _dump_stages
-    if (
-        "--single-item" in sys.argv and "--pull" not in sys.argv
-    ):  # else other stages are looked up too
+    # In all other cases, DVC looks up other stages too.
+    if "--single-item" in sys.argv and "--pull" not in sys.argv:
         Lockfile.load = partialmethod(_load_entry, sys.argv[-1])
     with cached_params():
         sys.exit(cli.main())

@@ -19,7 +19,10 @@ if TYPE_CHECKING:
 
 @contextmanager
 def cached_params() -> Iterator[None]:
-    """Within the block, DVC parses a YAML file of params only if this process has not seen its text, and not whenever it needs a value."""
+    """Within the block, make DVC cache parsed YAML params files by their text.
+
+    By default DVC parses the file whenever it needs a value.
+    """
     if not shortcuts.enabled("dvc"):
         yield
         return
@@ -37,7 +40,7 @@ def _parse(text: str, path: str) -> object:
 
 
 def defined_stage(name: str, root: Path) -> PipelineStage:
-    """DVC's stage of that name, which may lack its entry of dvc.lock: that file is slow to read."""
+    """Load a DVC stage from dvc.yaml, possibly without its dvc.lock entry (slow to read)."""
     from dvc.repo import Repo
 
     if not shortcuts.enabled("dvc"):
@@ -53,21 +56,24 @@ def defined_stage(name: str, root: Path) -> PipelineStage:
 
 @contextmanager
 def read_at_once(repo: Repo, stages: Iterable[PipelineStage]) -> Iterator[None]:
-    """Within the block, DVC locks the files of all stages together, hashes each of them once, and reads params.yaml once, instead of doing
-    so for every stage."""
+    """Within the block, make DVC lock, hash and parse each file once for all `stages`.
+
+    By default it locks and hashes the files, and reads params.yaml, again for every stage.
+    """
     if not shortcuts.enabled("dvc"):
         yield
         return
     from dvc import rwlock
     from dvc.output import Output
 
-    hashed, hashes = Output.get_hash, {}
+    original_get_hash = Output.get_hash
+    hashes: dict[tuple[str, str], HashInfo] = {}
 
     def get_hash(output: Output) -> HashInfo:
-        place = output.protocol, output.fs_path
-        if place not in hashes:
-            hashes[place] = hashed(output)
-        return hashes[place]
+        key = output.protocol, output.fs_path
+        if key not in hashes:
+            hashes[key] = original_get_hash(output)
+        return hashes[key]
 
     files = {
         file.fs_path

@@ -1,13 +1,13 @@
-"""Requests a process from the fork server (`fork_server.py`), in place of Ray's script for workers or of `python -m MODULE`.
+"""Requests a process from `fork_server.py`, replacing Ray's worker script or `python -m MODULE`.
 
-It runs for every worker and every stage, so it imports very little. If no server answers, it starts the process in the usual, slower way.
+It runs for every worker and every stage, so it imports very little. If no server answers, it starts
+the process in the usual, slower way.
 """
 
 import sys
 
-if (
-    __name__ == "__main__"
-):  # Ctrl-C ends this process without a traceback, also during the next imports
+if __name__ == "__main__":
+    # Ctrl-C ends this process without a traceback, also during the next imports.
     sys.excepthook = lambda kind, *error: (
         None if kind is KeyboardInterrupt else sys.__excepthook__(kind, *error)
     )
@@ -20,19 +20,22 @@ import signal
 import socket
 
 CONTEXT = "--serialized-runtime-env-context"
-"""Option with the runtime environment of a worker."""
+"""Ray's command-line option that carries a worker's runtime environment."""
 
 _PR_SET_PDEATHSIG = 1
 """Option of Linux's `prctl`: the signal that this process gets when its parent dies."""
 
 
 def request_process(arguments: list[str]) -> socket.socket | None:
-    """Send a request; returns its connection, or None if no server answers."""
+    """Ask the fork server to run `arguments` with this process's environment and streams.
+
+    Returns the connection, or None if no server answers.
+    """
     request = json.dumps(
         {"arguments": arguments, "environment": dict(os.environ), "folder": os.getcwd()}
     ).encode()
     try:
-        job = os.environ.get("RAY_JOB_ID", "")  # counted anew in each cluster
+        job = os.environ.get("RAY_JOB_ID", "")  # unique only within one cluster
         server = connect(
             os.environ["VSR_FORK_SERVER"], job and f"{job}-{os.environ.get('RAY_RAYLET_PID', '')}"
         )
@@ -44,18 +47,20 @@ def request_process(arguments: list[str]) -> socket.socket | None:
 
 
 def connect(address: str, job: str) -> socket.socket:
-    """Connect to the fork server of a job, or to the first one if `job` is empty, as it is for stages. The first worker of a job has its
-    server started."""
+    """Connect to the fork server of a Ray job, or to the main server if `job` is empty (stages).
+
+    If the job has no server yet, the main server is asked to start one.
+    """
     server = socket.socket(socket.AF_UNIX)
     try:
         server.connect(address + job)
     except OSError:
         if not job:
             raise
-        with connect(address, "") as first:
-            first.sendall(json.dumps({"job": job, "environment": dict(os.environ)}).encode())
-            first.shutdown(socket.SHUT_WR)
-            first.recv(1)  # until it is closed
+        with connect(address, "") as main_server:
+            main_server.sendall(json.dumps({"job": job, "environment": dict(os.environ)}).encode())
+            main_server.shutdown(socket.SHUT_WR)
+            main_server.recv(1)  # until it is closed
         server.connect(address + job)
     return server
 
@@ -75,10 +80,13 @@ def worker() -> None:
 
 
 def set_variables() -> bool:
-    """Set the environment variables of the worker's runtime environment, which all processes of Ray Train have.
+    """Set the environment variables of the worker's Ray runtime environment.
+
+    All processes of Ray Train have such variables.
 
     Returns:
-        Whether the runtime environment contains nothing else, which only Ray's own script can set up.
+        True if that sufficed. False, with nothing set, if the runtime environment needs more, which
+        only Ray's own script can set up.
     """
     context: dict = next(
         (json.loads(word.partition("=")[2]) for word in sys.argv[1:] if word.startswith(CONTEXT)),
@@ -96,20 +104,18 @@ def set_variables() -> bool:
 
 
 def module() -> None:
-    """Run `python -m MODULE …`: forward signals to it and exit with its status."""
+    """Run `python -m MODULE …` on the fork server, forward signals, and exit with its status."""
     forwarded = [
         number
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
         if signal.getsignal(number) != signal.SIG_IGN
     ]
-    signal.pthread_sigmask(
-        signal.SIG_BLOCK, forwarded
-    )  # until the process that they are forwarded to exists
+    # Block the signals until the process that they are forwarded to exists.
+    signal.pthread_sigmask(signal.SIG_BLOCK, forwarded)
     import ctypes  # takes longer than all other imports, and workers do not need it
 
-    ctypes.CDLL(None).prctl(
-        _PR_SET_PDEATHSIG, signal.SIGINT
-    )  # so that no stage outlives a killed `vsr repro`
+    # No stage may outlive a killed `vsr repro`.
+    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGINT)
     server = request_process(sys.argv[1:])
     replies = server.makefile() if server else None
     process = _read_line(replies)

@@ -1,9 +1,11 @@
-"""Starts Ray workers and the stages of `vsr repro` in a fraction of a second, by forking a process that has already imported the libraries.
+"""Starts Ray workers and stages quickly, by forking a process that has imported the libraries.
 
-Run as a program, this file is the server: it imports `WORKER_MODULES`, then forks a child for each request, which becomes the requested
-program. It imports no module of this project, so each child runs the current code. Ray reads settings and the job's id from the environment
-at import, so there is a second server for each job, forked from the first, that has imported Ray and forks the job's workers.
-`fork_client.py` sends the requests, in place of Ray's script for workers and of `python -m MODULE`.
+Run as a program, this file is the server: it imports `WORKER_MODULES`, then forks a child for each
+request, which becomes the requested program. It imports no module of this project, so each child
+runs the current code. Ray reads settings and the job's id from the environment at import, so there
+is a second server for each job, forked from the first, that has imported Ray and forks the job's
+workers. `fork_client.py` sends the requests, in place of Ray's script for workers and of `python -m
+MODULE`.
 """
 
 from __future__ import annotations
@@ -55,7 +57,7 @@ WORKER_MODULES = (
     "llvmlite.ir",
     "PIL.Image",
 )
-"""Modules of workers and of Ray that are slow to import and start no thread."""
+"""Modules that workers and Ray need, that are slow to import, and that start no thread."""
 
 STAGE_MODULES = (
     "mlflow.store.tracking.sqlalchemy_store",
@@ -79,10 +81,10 @@ STAGE_MODULES = (
     "scmrepo.git",
     "tabulate",
 )
-"""The same of stages and DVC, imported at the latest when the first of them is requested."""
+"""Slow modules that stages and DVC need, preloaded at the latest when the first stage starts."""
 
 TRAINING_MODULES = ("torch._dynamo",)
-"""The same of optimisers, and of counting operations."""
+"""Slow modules that optimisers and the counting of operations need."""
 
 JOB_IDLE_SECONDS = 60.0
 """Time without requests after which the server of a job ends."""
@@ -90,9 +92,10 @@ JOB_IDLE_SECONDS = 60.0
 
 @contextmanager
 def forked_workers() -> Iterator[None]:
-    """Run a fork server during the block, for the workers of a cluster that `ray.init` starts in it. One that already runs is used.
+    """Run a fork server during the block, for the workers of a cluster that is started in it.
 
-    Linux only: on other systems some libraries do not survive a fork, so this does nothing.
+    A server that is already running is reused. Does nothing outside Linux, where some libraries do
+    not survive a fork.
     """
     from pipelines.runtime import shortcuts
 
@@ -103,7 +106,8 @@ def forked_workers() -> Iterator[None]:
     address = os.path.join(folder, "fork")  # a socket's path must be short
     server = _start(address)
     python = Path(folder, "python")
-    client, plain = shlex.join([sys.executable, "-IS", str(CLIENT)]), shlex.quote(sys.executable)
+    client = shlex.join([sys.executable, "-IS", str(CLIENT)])
+    plain = shlex.quote(sys.executable)
     safe = 'test "$1 $2" = "-P -m" && shift && export PYTHONSAFEPATH=1'
     python.write_text(
         f'#!/bin/sh\n{safe}\ntest "$1" = -m && exec {client} "$@"\nexec {plain} "$@"\n'
@@ -120,13 +124,13 @@ def forked_workers() -> Iterator[None]:
 
 
 def forked_python() -> Path | None:
-    """This interpreter, but with `-m MODULE` forked by the server; None if there is no server."""
+    """The path of a `python` wrapper that runs `-m MODULE` on the fork server; None without one."""
     address = os.environ.get(ADDRESS)
     return Path(address).with_name("python") if address else None
 
 
 def preload(modules: Iterable[str]) -> None:
-    """Have the fork server, if there is one, import modules for all processes that it starts from now on."""
+    """Ask the fork server, if there is one, to import modules for all its future children."""
     with socket.socket(socket.AF_UNIX) as server, suppress(KeyError, OSError):
         server.connect(os.environ[ADDRESS])
         server.sendall(json.dumps({"modules": [*modules]}).encode())
@@ -154,10 +158,10 @@ def serve(
     modules: Iterable[str] = WORKER_MODULES,
     idle: float | None = None,
 ) -> None:
-    """Fork a child for each request until standard input is closed, which happens however the parent process ends, or no request has come for
-    `idle` seconds.
+    """Fork a child for each request. Returns only in a child, which then runs the program.
 
-    Returns only in a child, which then runs the requested program.
+    The server exits after `idle` seconds without a request, or when its standard input is closed,
+    which happens however the parent process ends.
     """
     _preload(modules)
     while True:
@@ -167,7 +171,7 @@ def serve(
             os._exit(0)  # the interpreter's teardown would take a second
         if not ready:
             Path(address).unlink(missing_ok=True)
-            if not select.select([listener], [], [], 0)[0]:  # nobody has connected before
+            if not select.select([listener], [], [], 0)[0]:  # no client connected before the unlink
                 os._exit(0)
         connection, _ = listener.accept()
         request, files = _receive(connection)
@@ -175,13 +179,13 @@ def serve(
         if program and "modules" in program:
             _preload(program["modules"])
         elif program and "job" in program:
-            own = address + program["job"]
-            if not os.path.exists(own):  # else another worker was first
-                with _listen(own) as workers:
+            job_address = address + program["job"]
+            if not os.path.exists(job_address):  # else another worker was first
+                with _listen(job_address) as workers:
                     if os.fork() == 0:
                         listener.close()
                         connection.close()
-                        return _serve_job(own, workers, program["environment"])
+                        return _serve_job(job_address, workers, program["environment"])
         elif program:
             if program["arguments"][0] == "-m" and STAGE_MODULES[0] not in sys.modules:
                 _preload(STAGE_MODULES)
@@ -191,7 +195,8 @@ def serve(
         for file in files:
             os.close(file)
     listener.close()
-    weakref.finalize._registry.clear()  # type: ignore[attr-defined]  # what the server has to clean up
+    # The inherited finalizers are the server's to run.
+    weakref.finalize._registry.clear()  # type: ignore[attr-defined]
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     if program["arguments"][0] == "-m":
         _supervise(connection, files)
@@ -204,19 +209,17 @@ def serve(
     os.environ.clear()
     os.environ.update(program["environment"])
     if "ray" in sys.modules:
-        sys.modules["ray"]._raylet.Config.initialize(
-            ""
-        )  # with this environment, not that of the job's first worker
+        # Reread Ray's settings from this environment, not that of the job's first worker.
+        sys.modules["ray"]._raylet.Config.initialize("")
     sys.argv = program["arguments"]
 
 
 def _serve_job(address: str, listener: socket.socket, environment: dict[str, str]) -> None:
-    """Serve the workers of a job; see `serve`."""
+    """Import Ray with a job's environment, then fork that job's workers; see `serve`."""
     os.environ.clear()
     os.environ.update(environment)
-    training = any(
-        name.startswith("RAY_TRAIN_") for name in environment
-    )  # Ray Train has several processes beside its workers
+    # Ray Train has several processes besides its workers.
+    training = any(name.startswith("RAY_TRAIN_") for name in environment)
     with _without_random_ids():
         _preload(["ray.train.torch" if training else "ray"])
     serve(address, listener, [], JOB_IDLE_SECONDS)
@@ -224,8 +227,11 @@ def _serve_job(address: str, listener: socket.socket, environment: dict[str, str
 
 @contextmanager
 def _without_random_ids() -> Iterator[None]:
-    """Leave Ray's generator of random ids untouched while modules with actor classes are imported. Otherwise all workers would inherit its
-    state and draw the same ids, and Ray ends a worker that creates an object with the id of another one's."""
+    """Keep Ray's random id generator uninitialised while modules with actor classes are imported.
+
+    Otherwise all workers would inherit its state and draw the same ids, and Ray kills a worker that
+    creates an object with an id already in use.
+    """
     from unittest.mock import patch
 
     from ray import actor
@@ -238,7 +244,7 @@ def _without_random_ids() -> Iterator[None]:
 
 
 def _listen(address: str) -> socket.socket:
-    """Listen at an address, where requests wait until a server is ready."""
+    """Open a listening Unix socket, at which requests queue until a server accepts them."""
     listener = socket.socket(socket.AF_UNIX)
     listener.bind(address)
     listener.listen(1024)
@@ -246,17 +252,16 @@ def _listen(address: str) -> socket.socket:
 
 
 def _preload(modules: Iterable[str]) -> None:
-    """Import modules for all children to come."""
-    signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # some start a program and wait for it
+    """Import modules in this server process, so that all future children inherit them."""
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # some imports start a program and wait for it
     gc.disable()  # imports leave little garbage
     for name in modules:
         with suppress(ImportError):
             importlib.import_module(name)
     if orm := sys.modules.get("sqlalchemy.orm"):
-        with warnings.catch_warnings(
-            action="ignore", category=DeprecationWarning
-        ):  # they concern MLflow
-            orm.configure_mappers()  # of its tables, which every stage would do at its first query
+        # Map MLflow's tables once, not at every stage's first query. The warnings concern MLflow.
+        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+            orm.configure_mappers()
     gc.freeze()  # otherwise garbage collection would copy the memory into every child
     gc.enable()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # children that end from now on leave no zombies
@@ -266,8 +271,11 @@ def _preload(modules: Iterable[str]) -> None:
 
 
 def _supervise(client: socket.socket, files: list[int]) -> None:
-    """Fork again and return in the child. The parent sends the child's process id and exit status to the client, and kills the child if
-    the client ends first. The system kills it if the parent ends."""
+    """Fork again and return in the child, while the parent stays behind to supervise it.
+
+    The parent sends the child's process id and exit status to the client, and kills the child if
+    the client ends first. The system kills the child if the parent ends.
+    """
     import ctypes  # by now imported with torch
 
     program = os.fork()
@@ -282,7 +290,8 @@ def _supervise(client: socket.socket, files: list[int]) -> None:
     with suppress(PermissionError):  # the child has already done so
         os.setpgid(program, program)
     client.sendall(b"%d\n" % program)
-    ended, poll = _ending_of(program), select.poll()
+    ended = _ending_of(program)
+    poll = select.poll()
     poll.register(ended, select.POLLIN)
     poll.register(client, 0)  # reports that it hung up
     if ended not in dict(poll.poll()):
@@ -294,7 +303,10 @@ def _supervise(client: socket.socket, files: list[int]) -> None:
 
 
 def _ending_of(child: int) -> int:
-    """A file descriptor that becomes readable when a child has ended. Builds of Python such as conda's lack `os.pidfd_open`."""
+    """Return a file descriptor that becomes readable when the process `child` has ended.
+
+    This replaces `os.pidfd_open`, which some builds of Python, such as conda's, lack.
+    """
     ended, writer = os.pipe()
 
     def wait() -> None:
@@ -306,7 +318,7 @@ def _ending_of(child: int) -> int:
 
 
 def _receive(connection: socket.socket) -> tuple[bytes, list[int]]:
-    """A request, and the file descriptors of its standard input, output and error."""
+    """Read a request, and the file descriptors of the client's standard input, output and error."""
     request, files, _, _ = socket.recv_fds(connection, 2**16, 3)
     while more := connection.recv(2**16):
         request += more
@@ -314,7 +326,7 @@ def _receive(connection: socket.socket) -> tuple[bytes, list[int]]:
 
 
 def _run() -> None:
-    """Run the requested program."""
+    """Run the module or script that `sys.argv` names, as `__main__`."""
     if sys.argv[0] == "-m":
         sys.path[:0] = [] if os.environ.get("PYTHONSAFEPATH") else [os.getcwd()]
         name = sys.argv.pop(1)
@@ -326,13 +338,15 @@ def _run() -> None:
 
 
 def _exit(code: object) -> NoReturn:
-    """Like `sys.exit(code)`, but without the interpreter's teardown, which takes half a second, as it copies memory shared with the server."""
+    """Exit like `sys.exit(code)`, but skip the interpreter's teardown.
+
+    The teardown takes half a second, because it copies memory shared with the server.
+    """
     if code is not None and not isinstance(code, int):
         print(code, file=sys.stderr)
         code = 1
-    signal.signal(
-        signal.SIGINT, signal.SIG_IGN
-    )  # a second Ctrl-C would end Ray's shutdown with a traceback
+    # A second Ctrl-C would end Ray's shutdown with a traceback.
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
     threading._shutdown()  # type: ignore[attr-defined]
     atexit._run_exitfuncs()
     for stream in (sys.stdout, sys.stderr):
@@ -342,7 +356,8 @@ def _exit(code: object) -> NoReturn:
 
 
 if __name__ == "__main__":
-    # From Python 3.12 on, the background thread of pyarrow's allocator causes this warning, although jemalloc prepares for forks.
+    # From Python 3.12 on, the background thread of pyarrow's allocator causes this warning,
+    # although jemalloc prepares for forks.
     warnings.filterwarnings(
         "ignore", "This process .* is multi-threaded", DeprecationWarning, "__main__"
     )

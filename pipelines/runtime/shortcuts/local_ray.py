@@ -1,4 +1,4 @@
-"""Starts a local Ray cluster with forked workers and without the services that nothing here uses."""
+"""Starts a local Ray cluster with forked workers and without the services that go unused."""
 
 from __future__ import annotations
 
@@ -23,13 +23,15 @@ UNUSED = (
     _ports.METRICS_EXPORT_PORT_NAME,
     _ports.DASHBOARD_AGENT_LISTEN_PORT_NAME,
 )
-"""Ports of the agent for metrics."""
+"""Ray's names for the ports of the metrics agent, which is not started."""
 
 
 @contextmanager
 def local_ray() -> Iterator[None]:
-    """Within the block, `ray.init` starts no monitors of logs and load, no dashboard and no agent for metrics, and forks workers if
-    there is a fork server."""
+    """Within the block, make `ray.init` skip the dashboard, metrics agent and monitors.
+
+    If a fork server is running, the cluster's workers are forked from it.
+    """
     settings: dict[str, Any] = {
         "include_log_monitor": False,
         "no_monitor": True,
@@ -52,15 +54,18 @@ def local_ray() -> Iterator[None]:
 
 
 def _no_dashboard(*values: object, **named: object) -> tuple[str, None]:
-    """In place of a dashboard's address and process. Ray starts one even without `include_dashboard`, only with fewer pages."""
+    """Stand in for starting Ray's dashboard: return an empty address and no process.
+
+    Ray starts a dashboard even without `include_dashboard`, only with fewer pages.
+    """
     return "", None
 
 
 def _start_raylet(start: Callable[..., object], *values: object, **named: object) -> object:
-    """Start `raylet` as Ray does, but with an idle process as its agent for metrics, and tell it that nobody serves them."""
-    given = inspect.signature(start).bind(*values, **named).arguments
+    """Start `raylet` with an idle process as its metrics agent, whose ports are marked unused."""
+    arguments = inspect.signature(start).bind(*values, **named).arguments
     for name in UNUSED:
-        _ports.persist_port(given["session_dir"], given["node_id"], name, -1)
+        _ports.persist_port(arguments["session_dir"], arguments["node_id"], name, -1)
     with patch.object(
         services, "start_ray_process", partial(_with_idle_agent, services.start_ray_process)
     ):
@@ -70,7 +75,7 @@ def _start_raylet(start: Callable[..., object], *values: object, **named: object
 def _with_idle_agent(
     start: Callable[..., object], command: list[str], *values: object, **named: object
 ) -> object:
-    """Start `raylet` with `cat` as its agent, as it wants one: `cat` waits for its input, which ends with `raylet`."""
+    """Start `raylet` with `cat` as the agent that it requires; `cat` idles until `raylet` ends."""
     option = "--dashboard_agent_command="
     return start(
         [f"{option}cat" if word.startswith(option) else word for word in command], *values, **named

@@ -8,8 +8,11 @@ from ray.train.v2._internal.callbacks.placement_group_callback import PlacementG
 
 
 class LeanTrainer(TorchTrainer):
-    """Without two processes: one for Ray's datasets, and one that cleans up after a dead controller but needs the dashboard for it, which
-    `trainer.py` does instead. And without a handler of Ctrl-C, see `trainer._fit`."""
+    """A `TorchTrainer` without two helper processes and without a Ctrl-C handler.
+
+    One process serves Ray's datasets. The other cleans up after a dead controller but needs the
+    dashboard, so `trainer.py` does that instead. For the handler, see `trainer._fit`.
+    """
 
     def _create_default_callbacks(self) -> list[object]:
         callbacks = super()._create_default_callbacks()  # type: ignore[misc]

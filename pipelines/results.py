@@ -1,15 +1,18 @@
-"""The files that the stages restore, score and measure write, and their types. All code reads and writes them through this module.
+"""Types, readers and writers of the result files of the stages `restore`, `score` and `measure`.
+
+All code accesses these files through this module.
 
 | folder | file | type |
 |---|---|---|
 | `data/restored/<method>/<corpus>/<degradation>` | the store's `about` | `Restored` |
 | `results/<method>/<corpus>/<degradation>` | `metrics.json` | `Result` |
 | | `frames.parquet` | `FRAMES`, a row per `FrameValue` |
-| | `samples/<clip>/` | pictures and a video of the clip, see `pipelines/evaluation/pictures.py` |
+| | `samples/<clip>/` | images and a video of the clip, see `evaluation/pictures.py` |
 | `results/<method>/<corpus>/_measured` | `cost.json` | `Cost` |
 | | `timing.json` | `Timing`, which differs from run to run |
 
-Version 1 had no `_measured`: the cost was a part of `metrics.json`, and `timing.json` lay beside it.
+Version 1 had no `_measured`: the cost was a part of `metrics.json`, and `timing.json` lay beside
+it.
 """
 
 from __future__ import annotations
@@ -31,21 +34,27 @@ if TYPE_CHECKING:
     import pandas as pd
 
 VERSION = 2
-"""Of the format of the JSON files, which state it as `version`."""
+"""The format version of the JSON files, stored in them as `version`."""
 
 METRICS = "metrics.json"
 VALUES = "frames.parquet"
 SAMPLES = "samples"
 VIDEO = "clip.mp4"
 MEASURED = "_measured"
-"""The folder of a measurement. It lies beside the folders of the degradations, whose names never start with `_`."""
+"""The folder of a cost measurement.
+
+It lies beside the folders of the degradations, whose names never start with `_`.
+"""
 COST = "cost.json"
 TIMING = "timing.json"
 UNCOUNTED = "external"
-"""An empty file in the measurement of another tool, which has no cost, and a timing only if it was run here."""
+"""An empty file that marks the measurement of an external tool.
+
+Such a tool has no parameter or GMAC count, and has a timing only if it was run here.
+"""
 
 LOSSY, MISALIGNED = "saved with a lossy codec", "not aligned with the ground truth"
-"""Why the scores of another tool may be too low; tables show it beside the tool's name."""
+"""Reasons why an external tool's scores may be too low; tables show them beside its name."""
 
 WHOLE_CLIP = -1
 """The frame number of a value that belongs to a whole clip."""
@@ -62,7 +71,7 @@ FRAMES = pa.schema(
 
 
 class FrameValue(TypedDict):
-    """The value of a metric by a protocol, for one frame of a clip or for the whole clip (frame `WHOLE_CLIP`)."""
+    """One metric value under one protocol, for a frame or a whole clip (frame `WHOLE_CLIP`)."""
 
     clip: str
     frame: int
@@ -72,7 +81,7 @@ class FrameValue(TypedDict):
 
 
 class Record(BaseModel):
-    """A JSON file. Unknown keys are ignored."""
+    """Base class of the immutable records stored as JSON. Unknown keys are ignored."""
 
     model_config = ConfigDict(extra="ignore", frozen=True)
 
@@ -83,11 +92,11 @@ class ClipScores(Record):
     metrics: dict[str, FiniteFloat]
     frames: int
     lossless: int = 0
-    """Number of frames that equal the truth. Their PSNR would be infinite and counts as `metrics.PSNR_CAP`."""
+    """Number of frames identical to the ground truth; their PSNR counts as `metrics.PSNR_CAP`."""
 
 
 class Scores(ClipScores):
-    """The scores of a test pair by one protocol: means over its clips, and sums of their frame counts."""
+    """The scores of a test pair under one protocol: means over clips, and total frame counts."""
 
     skipped: dict[str, str] = {}
     """Why a metric could not be computed, by metric."""
@@ -95,7 +104,7 @@ class Scores(ClipScores):
 
 
 class Restored(Record):
-    """The record of the clips that a method restored of a test pair."""
+    """Metadata of the clips that one method restored for one test pair."""
 
     method: str
     network: str
@@ -115,21 +124,23 @@ class Restored(Record):
     """Why the method cannot be applied to the pair, as part of a sentence."""
     notes: tuple[str, ...] = ()
     partial: bool = False
-    """Whether the restored frames cover only a part of the ground truth, as those of another tool may."""
+    """Whether the restored frames cover only part of the ground truth (external tools only)."""
     caveats: tuple[str, ...] = Field(default=(), exclude_if=lambda caveats: not caveats)
     """`LOSSY` and `MISALIGNED`, where they apply. `notes` has the details."""
     inputs: dict[str, str] = {}
     """DVC hashes of the input data by path."""
     trained_on: str | None = None
     random: tuple[str, ...] = ()
-    """Parts that are networks of their own and started training from random parameters."""
+    """Sub-networks that were trained from random initialisation, not from pretrained weights."""
     device: str | None = None
-    """Where the frames were restored: `cpu`, `cuda`, or `cpu+cuda` if the stage was resumed on the other one. None if it is unknown, as for
-    other tools."""
+    """Where the frames were restored: `cpu`, `cuda`, or None if unknown, as for external tools.
+
+    It is `cpu+cuda` if the stage was resumed on the other device.
+    """
     training_device: str | None = None
     training_precision: str | None = None
     run_key: str | None = None
-    """Of its training, as is `seed`."""
+    """The run key of the method's training; `seed` is the seed of that training."""
     seed: int | None = None
 
     @model_validator(mode="after")
@@ -148,7 +159,7 @@ class Result(Restored):
     measured_with: dict[str, dict[str, str]] = {}
     """Versions and settings of the tools used, by metric."""
     scoring_device: str | None = None
-    """Where the networks of metrics ran, as `device`; `cpu` if no metric has one."""
+    """Where network-based metrics ran, in the format of `device`; `cpu` if there are none."""
 
     @model_validator(mode="after")
     def _complete(self) -> Result:
@@ -158,13 +169,13 @@ class Result(Restored):
 
     @property
     def lead(self) -> Scores:
-        """The scores by the lead protocol; only of an applicable method."""
+        """The scores under the lead protocol. The method must be applicable."""
         assert self.lead_protocol is not None
         return self.protocols[self.lead_protocol]
 
 
 class Cost(Record):
-    """The number of parameters of a network, and its GMAC per frame for LR frames of (height, width) `lr`.
+    """A network's parameter count, and its GMAC per frame at the LR size `lr` (height, width).
 
     `gmacs_without_deform` leaves out the deformable convolutions themselves.
     """
@@ -178,12 +189,16 @@ class Cost(Record):
 class Timing(Record):
     """The speed and memory of a network, measured while nothing else of this project runs.
 
-    Version 1 timed a network while it was scored. It has None for the percentiles, `frames`, `throughput`, the delays and `fps`.
+    Format version 1 timed a network during scoring. Its records have None for the percentiles,
+    `frames`, `throughput`, the delays and `fps`.
     """
 
     seconds_per_frame: FiniteFloat
-    """Median time of the network alone. `seconds_p95` and `seconds_p99` are percentiles of the same times, None where too few calls
-    were timed for them, and `seconds_max` is the longest."""
+    """Median time of the network alone.
+
+    `seconds_p95` and `seconds_p99` are percentiles of the same times (None if too few calls were
+    timed), and `seconds_max` is the longest.
+    """
     seconds_p95: FiniteFloat | None
     seconds_p99: FiniteFloat | None
     seconds_max: FiniteFloat | None = None
@@ -192,12 +207,12 @@ class Timing(Record):
     throughput: FiniteFloat | None
     """Frames per second from LR frames on disk to restored frames on disk."""
     delay: FiniteFloat | None
-    """Maximum time in seconds from the arrival of a frame, at `fps` frames per second, to the restored frame."""
+    """Maximum seconds from a frame's arrival to its restoration, at an input rate of `fps`."""
     delay_frames: int | None
     """Number of later frames that have to arrive before a frame can be restored."""
     fps: FiniteFloat | None
     peak_memory: int | None
-    """Bytes above what was in use before the network was loaded; None if the machine does not report it."""
+    """Peak bytes above the usage before the network was loaded; None if the machine cannot tell."""
     device: str
     hardware: str
     threads: int
@@ -207,35 +222,47 @@ class Timing(Record):
     lr: tuple[int, int]
     """(height, width) of LR frames."""
     disturbed: bool | None = None
-    """Whether other programs took its cores in every attempt. None if that was not checked: on a GPU, and by earlier releases."""
+    """Whether other programs competed for the cores in every timing attempt.
+
+    None if this was not checked: on a GPU, and by earlier releases.
+    """
 
     @property
     def place(self) -> str:
         """The hardware and settings of the measurement as text."""
         if self.device == "external":
-            return f"{self.hardware}, a command of its own, with its start, {self.window} frames at once"
+            return (
+                f"{self.hardware}, external command including its start-up, "
+                f"{self.window} frames at once"
+            )
         threads = f"{self.threads} thread{'' if self.threads == 1 else 's'}"
         busy = ", while other work ran" if self.frames is None or self.disturbed else ""
-        return f"{self.hardware or self.device}, {threads}, {self.precision}, passes of {self.window}{busy}"
+        return (
+            f"{self.hardware or self.device}, {threads}, {self.precision}, "
+            f"passes of {self.window}{busy}"
+        )
 
 
 class Cell(Result):
-    """The result of a method on a test pair, with the cost of the method if it was measured on LR frames of that size. `folder` holds the
-    frame values and pictures."""
+    """A loaded result of a method on a test pair, with the method's cost and timing.
+
+    `cost` and `timing` are None unless they were measured at the LR size of this pair. `folder`
+    holds the per-frame values and the sample images.
+    """
 
     cost: Cost | None = None
     timing: Timing | None = None
     folder: Path
 
     def frames(self) -> pd.DataFrame:
-        """The values of frames and clips, with the columns of `FRAMES`; empty if there are none."""
+        """Read the per-frame and per-clip values (columns of `FRAMES`); empty if there are none."""
         import pandas as pd
 
         path = self.folder / VALUES
         return pd.read_parquet(path) if path.is_file() else pd.DataFrame(columns=FRAMES.names)
 
     def samples(self) -> dict[str, Path]:
-        """The folders with pictures, by name of the clip."""
+        """Return the folders of this result's sample images, keyed by clip name."""
         return samples(self.folder)
 
 
@@ -243,12 +270,12 @@ T = TypeVar("T", bound=Record)
 
 
 def samples(folder: Path) -> dict[str, Path]:
-    """The folders with pictures in the folder of a result, by name of the clip, sorted."""
+    """Return the folders of sample images inside a result folder, keyed by clip name and sorted."""
     return {urllib.parse.unquote(path.name): path for path in sorted((folder / SAMPLES).glob("*"))}
 
 
 def sample(folder: Path, clip: str) -> Path:
-    """The folder with the pictures of a clip, in the folder of a result."""
+    """Return the folder for one clip's sample images inside a result folder."""
     return folder / SAMPLES / file_name(clip)
 
 
@@ -264,7 +291,7 @@ def write(
         folder: `results/<method>/<corpus>/<degradation>`.
         result: the content of `metrics.json`.
         values: the values of all frames and clips; none for a method that is not applicable.
-        pictures: for every clip, the content of files by their name.
+        pictures: the sample files of each clip, as contents keyed by file name.
     """
     with atomic_folder(folder) as building:
         write_json(building / METRICS, result)
@@ -279,7 +306,10 @@ def write(
 
 
 def write_measured(folder: Path, cost: Cost | None, timing: Timing | None) -> None:
-    """Write the cost of a method, replacing an older measurement atomically. Only external methods lack `cost` or `timing`."""
+    """Write a method's cost and timing, replacing an older measurement atomically.
+
+    Only external methods lack `cost` or `timing`.
+    """
     with atomic_folder(folder) as building:
         if cost:
             write_json(building / COST, cost)
@@ -305,7 +335,7 @@ def load(results: Path) -> list[Cell]:
 
 
 def read_measured(folder: Path) -> tuple[Cost | None, Timing | None]:
-    """The cost of a method on a corpus, from the folder of the measurement; None if it was not measured.
+    """Read a method's cost and timing from a measurement folder; each is None if not measured.
 
     Raises:
         VSRError: a file is damaged or of a newer format.
@@ -313,34 +343,34 @@ def read_measured(folder: Path) -> tuple[Cost | None, Timing | None]:
     if not folder.is_dir():
         return None, None
     if (folder / UNCOUNTED).exists():
-        return None, _parse(Timing, _read(folder, TIMING), folder, TIMING) if (
-            folder / TIMING
-        ).exists() else None
-    return _parse(Cost, _read(folder, COST), folder, COST), _parse(
-        Timing, _read(folder, TIMING), folder, TIMING
-    )
+        timed = (folder / TIMING).exists()
+        return None, _parse(Timing, _read(folder, TIMING), folder, TIMING) if timed else None
+    cost = _parse(Cost, _read(folder, COST), folder, COST)
+    return cost, _parse(Timing, _read(folder, TIMING), folder, TIMING)
 
 
 def read(folder: Path) -> Result:
-    """The result in a folder.
+    """Read the `metrics.json` of a result folder.
 
     Raises:
-        VSRError: its file is missing, damaged or of a newer format.
+        VSRError: the file is missing, damaged or of a newer format.
     """
     return _result(_read(folder, METRICS), folder)
 
 
-def _result(found: dict[str, Any], folder: Path) -> Result:
-    if isinstance(found.get("cost"), dict):  # version 1
-        found = {"lr": found["cost"].get("lr"), **found}
-    if found.get("masks"):  # likewise; it did not name the prior
-        found = {"prior": {"kind": "masks", "name": None, "model": found["masks"]}, **found}
-    return _parse(Result, found, folder, METRICS)
+def _result(content: dict[str, Any], folder: Path) -> Result:
+    if isinstance(content.get("cost"), dict):  # version 1
+        content = {"lr": content["cost"].get("lr"), **content}
+    if content.get("masks"):  # version 1, which did not name the prior
+        content = {"prior": {"kind": "masks", "name": None, "model": content["masks"]}, **content}
+    return _parse(Result, content, folder, METRICS)
 
 
-def _measured_by_version_1(found: Mapping[str, object], folder: Path) -> tuple[Cost, Timing | None]:
-    """The cost in the content of a `metrics.json`, and the timing beside it."""
-    cost = _parse(Cost, found["cost"], folder, METRICS)
+def _measured_by_version_1(
+    content: Mapping[str, object], folder: Path
+) -> tuple[Cost, Timing | None]:
+    """Read the cost from a version 1 `metrics.json`, and the timing from the file beside it."""
+    cost = _parse(Cost, content["cost"], folder, METRICS)
     if not (folder / TIMING).is_file():
         return cost, None
     unknown = dict.fromkeys(
@@ -351,40 +381,43 @@ def _measured_by_version_1(found: Mapping[str, object], folder: Path) -> tuple[C
 
 def _cell(path: Path) -> Cell:
     folder = path.parent
-    found = _read(folder, METRICS)
-    result = _result(found, folder)
+    content = _read(folder, METRICS)
+    result = _result(content, folder)
     place = folder.parts[-3:]
     if place != (result.method, result.corpus, result.degradation):
         raise VSRError(
-            f"{path} is in the wrong folder, it is the result of {result.method} on {result.corpus}/{result.degradation}: "
+            f"{path} is in the wrong folder, "
+            f"it is the result of {result.method} on {result.corpus}/{result.degradation}: "
             f"delete the folder {'/'.join(place)} and run `vsr repro`."
         )
     cost, timing = read_measured(folder.with_name(MEASURED)) if result.applicable else (None, None)
-    if (
-        measured := cost or timing
-    ) and measured.lr != result.lr:  # networks for any scale are measured at one
+    # Arbitrary-scale networks are measured at one scale only.
+    if (measured := cost or timing) and measured.lr != result.lr:
         cost = timing = None
-    if cost is None and found.get("cost"):
-        cost, timing = _measured_by_version_1(found, folder)
+    if cost is None and content.get("cost"):
+        cost, timing = _measured_by_version_1(content, folder)
     return Cell(**result.model_dump(), cost=cost, timing=timing, folder=folder)
 
 
 def _read(folder: Path, name: str) -> dict[str, object]:
     try:
-        found = json.loads((folder / name).read_text(encoding="utf-8"))
+        content = json.loads((folder / name).read_text(encoding="utf-8"))
     except (OSError, ValueError) as error:
         raise _damaged(folder, f"{name}: {error}") from error
-    if not isinstance(found, dict):
+    if not isinstance(content, dict):
         raise _damaged(folder, f"{name} is not a mapping")
     check_version(
-        "result" if name == METRICS else "measurement", folder / name, found.get("version"), VERSION
+        "result" if name == METRICS else "measurement",
+        folder / name,
+        content.get("version"),
+        VERSION,
     )
-    return found
+    return content
 
 
-def _parse(kind: type[T], found: object, folder: Path, name: str) -> T:
+def _parse(kind: type[T], content: object, folder: Path, name: str) -> T:
     try:
-        return kind.model_validate(found)
+        return kind.model_validate(content)
     except ValidationError as error:
         fault = error.errors()[0]
         raise _damaged(

@@ -1,4 +1,4 @@
-"""Scores the restored clips of a method on a test pair, and combines them to its result."""
+"""Scores a method's restored clips on a test pair, and combines the scores into its result."""
 
 from __future__ import annotations
 
@@ -32,7 +32,10 @@ from pipelines.support.errors import VSRError, unknown
 
 @dataclass(frozen=True)
 class ClipResult:
-    """The scores of one clip, by every protocol that applies to it, and its pictures, if any: the content of files by their name."""
+    """The scores of one clip under every protocol that applies to it, and its sample files.
+
+    `pictures` holds the contents of the sample images and video by file name; it may be empty.
+    """
 
     clip: str
     scores: list[ClipScore]
@@ -52,23 +55,24 @@ class Clip:
     """Number of restored frames."""
     fps: float
     row: int | None
-    """The row that the temporal profiles show; None to take no pictures."""
+    """The pixel row that the temporal profiles show; None to save no sample images."""
     time_scale: int = 1
-    """There is an LR frame for every `time_scale`-th restored frame; the frames in between were interpolated."""
+    """Every `time_scale`-th restored frame has an LR frame; those in between were interpolated."""
     filmed: bool = True
-    """Whether its pictures include a video."""
+    """Whether to save a sample video along with the images."""
 
 
 class Score:
     """A worker that scores restored clips by name.
 
     Args:
-        restored, hr, lr: paths of the stores of restored, true and LR frames.
+        restored, hr, lr: paths of the stores of restored, HR and LR frames.
         protocols: names of protocols.
-        metrics: names of metrics that are available on this machine. `metrics_by_protocol` assigns them to the protocols.
+        metrics: names of metrics that are available on this machine. `metrics_by_protocol` assigns
+            them to the protocols.
         device: where neural networks of metrics run, `cpu` or `cuda`.
-        pictured: the clips to take pictures of; None for all.
-        filmed: whether their pictures include the `video`.
+        pictured: the clips to save sample images of; None for all.
+        filmed: whether to save a sample video along with the images.
 
     Raises:
         VSRError: a store cannot be read, or a protocol or metric is unknown.
@@ -114,7 +118,7 @@ class Score:
         yield self._add_lr_metrics(result) if self._lr_metrics and lead_applies else result
 
     def video(self, name: str) -> bytes:
-        """The sample video of a clip, see `ClipPictures.video`."""
+        """Encode the MP4 sample video of the named clip, see `ClipPictures.video`."""
         clip = self._clip(name)
         pictures = ClipPictures(clip.frames, 0)
         for index, frames in enumerate(islice(_aligned(clip), pictures.in_video[-1] + 1)):
@@ -139,10 +143,16 @@ class Score:
         )
 
     def _add_lr_metrics(self, result: ClipResult) -> ClipResult:
-        """Add the metrics that compare redegraded frames with LR frames, by the lead protocol but without its border."""
+        """Add the metrics that compare the restored frames, degraded again, with the LR frames.
+
+        They use the lead protocol without its border. If the result has sample images, the
+        hallucination map of the middle frame is added to them.
+        """
         lead, *others = result.scores
-        lr, clip = self._lr.clips[result.clip], result.clip
-        frames, protocol = lr.frames, replace(registry.get(lead.protocol), border=0)
+        lr = self._lr.clips[result.clip]
+        clip = result.clip
+        frames = lr.frames
+        protocol = replace(registry.get(lead.protocol), border=0)
         pictures = dict(result.pictures)
 
         def redegraded() -> Iterator[np.ndarray]:
@@ -156,7 +166,7 @@ class Score:
                     )
                 yield frame
 
-        found = score_clip(
+        lr_score = score_clip(
             redegraded(),
             self._lr.frames(clip),
             protocol,
@@ -165,7 +175,9 @@ class Score:
             frames=frames,
         )
         lead = replace(
-            lead, measured=[*lead.measured, *found.measured], values={**lead.values, **found.values}
+            lead,
+            measured=[*lead.measured, *lr_score.measured],
+            values={**lead.values, **lr_score.values},
         )
         return replace(result, scores=[lead, *others], pictures=pictures)
 
@@ -180,10 +192,10 @@ def score(
     """Score a restored clip by several protocols in one pass over its frames.
 
     Args:
-        clip: the clip. Its true frames may be larger than the restored ones at the right and bottom: the degradation crops HR
-            to whole LR pixels.
+        clip: the clip. Its ground truth may be larger than the restored frames at the right and
+            bottom, because the degradation crops HR frames to whole LR pixels.
         protocols: the protocols to score by.
-        metrics: names of metrics by name of protocol, see `metrics_by_protocol`.
+        metrics: metric names, keyed by protocol name; see `metrics_by_protocol`.
         device: where neural networks of metrics run, `cpu` or `cuda`.
         lenient: see `Scorer`.
 
@@ -221,11 +233,10 @@ def score(
 
 
 def _aligned(clip: Clip) -> Iterator[tuple[np.ndarray, np.ndarray, np.ndarray]]:
-    """For each restored frame: the LR frame, that frame, and the true one at its size."""
+    """Yield (LR, restored, ground truth) per restored frame, the last cropped to the same size."""
     pairs = frame_pairs(clip.restored, clip.truth, clip.name)
-    lr_frames = (
-        lr for lr in clip.lr for _ in range(clip.time_scale)
-    )  # interpolated frames are shown with the LR frame before
+    # An interpolated frame is paired with the preceding LR frame.
+    lr_frames = (lr for lr in clip.lr for _ in range(clip.time_scale))
     for index, ((restored, truth), lr) in enumerate(
         zip(pairs, lr_frames, strict=clip.time_scale == 1)
     ):
@@ -244,24 +255,25 @@ def combine(
     skipped: Mapping[str, Mapping[str, str]],
     inputs: Mapping[str, str],
 ) -> Result:
-    """The result of a method on a test pair, from its scored clips.
+    """Combine the scored clips of a method on a test pair into its `Result`.
 
     Args:
         restored: the record of the restored clips.
         clips: the scored clips.
-        skipped: for every protocol, the lead protocol first, the metrics that could not be computed, with the reason.
+        skipped: for every protocol, the lead protocol first, the metrics that could not be
+            computed, with the reason.
         inputs: DVC hashes of the data, in addition to those that the clips were restored from.
 
     Raises:
-        VSRError: there are no clips, a protocol has no scores, or a clip is there twice.
+        VSRError: there are no clips, a protocol has no scores, or a clip occurs twice.
     """
-    names = [one.clip for one in clips]
+    names = [clip.clip for clip in clips]
     if not names or len(set(names)) < len(names):
         raise VSRError(
-            f"{restored.method} on {restored.corpus}/{restored.degradation} has no result from the clips {names}: "
-            "score at least one clip, and each only once."
+            f"{restored.method} on {restored.corpus}/{restored.degradation} has no result from "
+            f"the clips {names}: score at least one clip, and each only once."
         )
-    scores = [score for one in clips for score in one.scores]
+    scores = [score for clip in clips for score in clip.scores]
     means = {
         protocol: summarise(
             [score for score in scores if score.protocol == protocol], reasons, lenient=True
@@ -281,12 +293,15 @@ def combine(
 
 
 def _left_out(scores: Sequence[ClipScore], means: Mapping[str, Scores]) -> Iterator[str]:
-    """A note on every metric that could not score some frames, with the first reason."""
+    """Yield a note for each metric that failed on some frames, with their count and first error."""
     for protocol, mean in means.items():
-        own = sorted(
+        clip_scores = sorted(
             (score for score in scores if score.protocol == protocol), key=lambda score: score.clip
         )
-        for name in dict.fromkeys(name for score in own for name in score.left_out):
-            parts = [score.left_out[name] for score in own if name in score.left_out]
+        for name in dict.fromkeys(name for score in clip_scores for name in score.left_out):
+            parts = [score.left_out[name] for score in clip_scores if name in score.left_out]
             count = sum(part.frames for part in parts)
-            yield f"{name} ({protocol}) leaves out {count} of {mean.frames} frames: {parts[0].reason.rstrip('.')}"
+            yield (
+                f"{name} ({protocol}) leaves out {count} of {mean.frames} frames: "
+                f"{parts[0].reason.rstrip('.')}"
+            )

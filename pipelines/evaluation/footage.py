@@ -1,4 +1,4 @@
-"""Scores footage of any origin, as `vsr score` does: what can be scored is, and the rest is counted."""
+"""Scores any footage for `vsr score`. Frames that a metric fails on are skipped and counted."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from pipelines.evaluation.protocols import Protocol
 from pipelines.evaluation.score import ClipScore, Scorer
 
 Done = Callable[[int], None]
-"""Receives a number of frames when they are scored."""
+"""A progress callback, called with the number of frames just scored."""
 
 
 def score_pair(
@@ -26,7 +26,9 @@ def score_pair(
     done: Done,
     align: bool = False,
 ) -> tuple[ClipScore, list[str]]:
-    """The scores of a clip, and notes on how it was paired. With `align`, a shift against the ground truth is undone first.
+    """Score a clip against its ground truth; return the scores and notes on pairing and alignment.
+
+    With `align`, a detected shift against the ground truth is undone before scoring.
 
     Raises:
         VSRError: a file is damaged, or no metric can score the clip.
@@ -64,7 +66,7 @@ def score_pair(
 def score_alone(
     name: str, clip: Footage, protocol: Protocol, metrics: Sequence[str], done: Done
 ) -> ClipScore:
-    """The scores of a clip by metrics that need no ground truth.
+    """Score a clip that has no ground truth with no-reference metrics.
 
     Raises:
         VSRError: see `score_pair`.

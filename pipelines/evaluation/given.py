@@ -1,4 +1,4 @@
-"""Reads the LR clips of supplied pairs, and checks that they show their HR clips."""
+"""Reads the LR clips of user-supplied pairs, and checks that they align with their HR clips."""
 
 from __future__ import annotations
 
@@ -19,8 +19,11 @@ from pipelines.evaluation.shifts import Search
 
 
 class IngestGiven:
-    """A worker like `Ingest` for an LR clip and its HR clip. It reads the former, and compares it
-    with a few frames of the latter. Without an HR clip, it only reads."""
+    """A worker that ingests an LR clip like `Ingest`, and checks its alignment with the HR clip.
+
+    It compares the LR clip with a few HR frames and records any shift or mismatch in the clip's
+    parameters. Without an HR clip, it only ingests.
+    """
 
     def __call__(
         self, pair: tuple[SourceClip, SourceClip | None]
@@ -51,7 +54,7 @@ class IngestGiven:
 def _sampled(
     clip: SourceClip, samples: Sequence[int], count: int
 ) -> Generator[np.ndarray | None, None, None]:
-    """For each of the `count` frames of a clip, the frame if it is among `samples`, or None."""
+    """Yield one item per frame of a clip: the frame if its index is in `samples`, else None."""
     if isinstance(clip.location, Frames):
         names = tuple(clip.location.names[index] for index in samples)
         with open_clip(replace(clip, location=replace(clip.location, names=names))) as opened:

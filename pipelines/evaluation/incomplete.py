@@ -1,4 +1,4 @@
-"""Scores clips whose ground truth is missing, or is covered only in part by what another tool made."""
+"""Scores clips without ground truth, and external results that cover only part of it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from pipelines.evaluation.score import Scorer, metrics_by_protocol
 
 
 def is_incomplete(restored: Store, hr: Store) -> bool:
-    """Whether the restored clips of a pair need `ScoreIncomplete`."""
+    """Whether any restored clip lacks ground truth or covers only part of it.
+
+    Such test pairs are scored by `ScoreIncomplete`.
+    """
     return any(
         clip.attributes.parameters.get(fit.PART) or not fit.has_truth(hr.clip(name))
         for name, clip in restored.clips.items()
@@ -24,8 +27,12 @@ def is_incomplete(restored: Store, hr: Store) -> bool:
 
 
 class ScoreIncomplete:
-    """A worker like `clips.Score`, with the same arguments. Without ground truth, all metrics must be those that need none; on a part,
-    none may degrade the frames again. There are no pictures of a part, since they could not be laid over those of other methods."""
+    """A worker like `clips.Score` for clips that lack ground truth or cover only part of it.
+
+    It takes the same arguments, except `filmed`. Without ground truth, all metrics must be
+    no-reference metrics. For a partial clip, no metric may degrade the frames again, and no sample
+    images are saved, since they would not line up with those of other methods.
+    """
 
     def __init__(
         self,
@@ -39,14 +46,18 @@ class ScoreIncomplete:
     ) -> None:
         self._restored, self._hr, self._lr = Store(restored), Store(hr), Store(lr)
         self._protocols = [registry.get(name) for name in protocols]
-        self._metrics, self._device, self._pictured = metrics, device, pictured
+        self._metrics = metrics
+        self._device = device
+        self._pictured = pictured
 
     def __call__(self, name: str) -> Iterator[ClipResult]:
         """Score the clip of that name; yields one result."""
         clip, hr, lr = (store.clip(name) for store in (self._restored, self._hr, self._lr))
         part = clip.attributes.parameters.get(fit.PART) or {"first": 0, "top": 0, "left": 0}
-        (height, width), time_scale = fit.size(clip), fit.time_factor(lr)
-        # A part may begin with an interpolated frame, so these are not scored separately.
+        (height, width) = fit.size(clip)
+        time_scale = fit.time_factor(lr)
+        # A partial clip may begin with an interpolated frame, so given and interpolated frames
+        # are not scored separately.
         metrics = metrics_by_protocol(self._protocols, self._metrics)
         scorers = [
             Scorer(
@@ -61,21 +72,20 @@ class ScoreIncomplete:
             for protocol in self._protocols
             if protocol.applies_to(hr.attributes.parameters)
         ]
-        shown = (
+        save_images = (
             name in self._pictured
             and not fit.has_truth(hr)
             and not clip.attributes.parameters.get(fit.PART)
         )
         files = {}
         for index, restored in enumerate(self._restored.frames(name)):
-            truth = restored  # metrics without reference ignore it
+            truth = restored  # no-reference metrics ignore it
             if fit.has_truth(hr):
-                truth = self._hr.frame(name, fit.spanned(lr)[part["first"] + index])[
-                    part["top"] :, part["left"] :
-                ][:height, :width]
+                truth = self._hr.frame(name, fit.spanned(lr)[part["first"] + index])
+                truth = truth[part["top"] :, part["left"] :][:height, :width]
             for scorer in scorers:
                 scorer.add(restored, truth)
-            if shown and index == clip.frames // 2:
+            if save_images and index == clip.frames // 2:
                 pictures = ClipPictures(1, 0)
                 pictures.add(0, self._lr.frame(name, index), restored, restored)
                 files = {

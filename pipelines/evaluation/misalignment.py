@@ -1,7 +1,8 @@
-"""Records and reports clips of a stage that do not match their ground truth in content.
+"""Records and reports clips whose content is not aligned with their ground truth.
 
-These are the results of external methods and the LR clips of supplied pairs. What `shifts.Search`
-finds is a parameter of the stored clip, from which the stage's warnings and the tables' notes are made.
+This concerns the results of external methods and the LR clips of supplied pairs. The outcome of
+`shifts.Search` is stored in the clip's parameters, from which the stage's warnings and the tables'
+notes are generated.
 """
 
 from __future__ import annotations
@@ -16,13 +17,13 @@ from pipelines.evaluation.shifts import Search, Shift
 from pipelines.params.alignment import Aligned
 
 SHIFT, FAULT = "shift", "fault"
-"""Parameters of stored clips: a `Shift` that remains, or else the result of `Search.fault`."""
+"""Parameter keys of stored clips: an uncorrected `Shift`, or the result of `Search.fault`."""
 
 
 def found(search: Search, *, swapped: bool = False) -> dict[str, object]:
-    """The parameters for a clip that has passed a search; none if it matches its ground truth.
+    """Return the clip parameters that record a finished search's shift or fault; empty if none.
 
-    `swapped` says that the search was given the ground truth in the place of the restored frames.
+    `swapped` means that the search was given the ground truth in place of the restored frames.
     """
     shift = search.best()
     if fault := search.fault(shift):
@@ -33,14 +34,17 @@ def found(search: Search, *, swapped: bool = False) -> dict[str, object]:
 
 
 def notes(clips: Sequence[Clip], what: str) -> list[str]:
-    """Phrases on the clips that do not match their ground truth. `what` is `results` or `LR frames`."""
+    """Describe the misaligned clips in at most four phrases, grouped by shift or fault.
+
+    `what` names the frames in the phrases: `results` or `LR frames`.
+    """
     names: dict[str, list[str]] = {}
     for clip in clips:
         if fault := clip.attributes.parameters.get(FAULT):
             names.setdefault(fault, []).append(clip.name)
         elif shift := _shift(clip):
             names.setdefault(f"seem to be {shift}", []).append(clip.name)
-    phrases = [f"the {what} of {listed(those, 3)} {fault}" for fault, those in names.items()]
+    phrases = [f"the {what} of {listed(group, 3)} {fault}" for fault, group in names.items()]
     if len(phrases) > 4:
         phrases[3:] = [
             f"the {what} of {sum(map(len, list(names.values())[3:]))} more clips are misaligned"
@@ -49,7 +53,11 @@ def notes(clips: Sequence[Clip], what: str) -> list[str]:
 
 
 def warnings(clips: Sequence[Clip], what: str, entry: Aligned, key: str) -> list[str]:
-    """`notes` as sentences, and one with the offsets that correct the entry `key` of params.yaml."""
+    """Return warning sentences on misaligned clips, with advice on how to correct any shift.
+
+    These are the `notes`, followed by the `offset` or `offsets` to set in `entry`, whose key in
+    params.yaml is `key`.
+    """
     sentences = [f"{note}." for note in notes(clips, what)]
     shifts = {clip.name: shift for clip in clips if (shift := _shift(clip))}
     if not shifts:
@@ -58,16 +66,17 @@ def warnings(clips: Sequence[Clip], what: str, entry: Aligned, key: str) -> list
     if len(shifts) == len(clips) and len(set(offsets.values())) == 1 and not entry.offsets:
         line = f"`offset: {next(iter(offsets.values()))}`"
     else:
-        shown = [
+        items = [
             f"{json.dumps(name, ensure_ascii=False)}: {offset}" for name, offset in offsets.items()
         ]
-        line = f"`offsets: {{{', '.join(shown[:20])}}}`" + f" (for 20 of {len(shown)} clips)" * (
-            len(shown) > 20
+        line = f"`offsets: {{{', '.join(items[:20])}}}`" + f" (for 20 of {len(items)} clips)" * (
+            len(items) > 20
         )
     gain = max(shift.gain for shift in shifts.values())
     return [
         *sentences,
-        f"aligning them gains up to {gain:.1f} dB: unless the shift is intended, set {line} in {key}.",
+        f"aligning them gains up to {gain:.1f} dB: unless the shift is intended, "
+        f"set {line} in {key}.",
     ]
 
 
@@ -77,7 +86,7 @@ def _shift(clip: Clip) -> Shift | None:
 
 
 def _offset(stated: tuple[int, int, int], shift: Shift) -> str:
-    """The sum of a stated offset and the shift that remains, in YAML."""
+    """Add a detected shift to the configured offset, and format the sum as a YAML mapping."""
     amounts = {
         "frames": stated[0] + shift.frames,
         "down": stated[1] + shift.down,

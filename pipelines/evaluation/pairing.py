@@ -1,4 +1,7 @@
-"""Pairs restored footage with its ground truth: clips by name, frames by number, pixels by place. Every guess is noted."""
+"""Pairs restored footage with its ground truth, and records every guess in a note.
+
+Clips are paired by name, frames by number and pixels by position.
+"""
 
 from __future__ import annotations
 
@@ -18,16 +21,19 @@ from pipelines.support.errors import VSRError
 By = Literal["number", "position"]
 
 SCALE = 4
-"""Maximum scale of the degradation. The ground truth may be larger than the restored frames by fewer rows and columns than this, at the
-bottom and right, because they did not fill an LR pixel."""
+"""Maximum scale of the degradation.
+
+The ground truth may exceed the restored frames by fewer than this many rows and columns at the
+bottom and right, because those did not fill an LR pixel.
+"""
 
 MOST_CROPPED = 1.5
-"""Ratio of sides from which two clips differ in scale, not by a border."""
+"""Ratio of side lengths at or above which two clips differ in scale, not by a cropped border."""
 
 
 @dataclass(frozen=True)
 class View:
-    """The frames `indices` of a clip, in ascending order, from the pixel `corner` (top, left) on."""
+    """A part of a clip: the frames `indices` (ascending), cropped at `corner` (top, left)."""
 
     clip: Footage
     indices: Sequence[int]
@@ -53,7 +59,11 @@ class View:
 
 @dataclass(frozen=True)
 class Pair:
-    """What is scored of a clip: `size` pixels of as many restored as true frames. `notes` says what was guessed or left out."""
+    """The matching parts of a restored clip and its ground truth, ready to be scored.
+
+    Both views have the same number of frames and are cropped to `size`. `notes` says what was
+    guessed or left out.
+    """
 
     restored: View
     truth: View
@@ -64,11 +74,15 @@ class Pair:
         return len(self.restored.indices)
 
     def frames(self) -> Iterator[tuple[np.ndarray, np.ndarray]]:
-        """Yield the restored and the true frames, (H, W, 3) uint8 RGB."""
+        """Yield (restored, ground truth) frame pairs, each (H, W, 3) uint8 RGB."""
         return zip(self.restored.frames(self.size), self.truth.frames(self.size), strict=True)
 
     def shifted(self, frames: int, down: int, right: int) -> Pair:
-        """The part that both have, if the restored clip shows everything so many frames later and pixels further than the truth."""
+        """Return the pair realigned to undo a shift, and trimmed to the part that both clips show.
+
+        The restored clip shows its content `frames` frames later, `down` pixels lower and `right`
+        pixels further right than the ground truth.
+        """
 
         def moved(view: View, sign: int) -> View:
             first, top, left = (max(0, sign * amount) for amount in (frames, down, right))
@@ -90,47 +104,56 @@ def clips(
     failed: Iterable[str],
     common: bool,
 ) -> tuple[dict[str, tuple[Footage, Footage]], list[str]]:
-    """Pairs of a restored clip and its ground truth by the name of the latter, and notes on them.
+    """Match restored clips with their ground truth by name, see `matching.by_name`.
 
-    Names are matched by `matching.by_name`. One clip on each side may have any name.
+    If each side has a single clip, the two are paired whatever their names.
 
     Args:
         restored, truth: the clips by name.
         failed: clips that could not be opened, and are left out.
         common: leave out clips that one side lacks.
 
+    Returns:
+        The (restored, ground truth) pairs keyed by ground-truth name, and notes on the matching.
+
     Raises:
         VSRError: a clip exists on one side only.
     """
     failed = set(failed)
     if len(restored) == len(truth) == 1 and not failed:
-        (one,), ((name, other),) = restored.values(), truth.items()
-        return {name: (one, other)}, []
-    found = matching.by_name(restored, truth)
-    if not found:  # results with one image per clip, named after it
+        (restored_clip,) = restored.values()
+        ((name, truth_clip),) = truth.items()
+        return {name: (restored_clip, truth_clip)}, []
+    matches = matching.by_name(restored, truth)
+    if not matches:  # results with one image per clip, named after it
         images = _as_images(restored)
         if by_image := matching.by_name(images, truth):
-            restored, found = images, by_image
-    notes = matching.name_notes(found)
+            restored = images
+            matches = by_image
+    notes = matching.name_notes(matches)
     for lacking, where in (
-        (truth.keys() - found.keys() - failed, "the restored footage"),
-        (restored.keys() - set(found.values()) - failed, "the ground truth"),
+        (truth.keys() - matches.keys() - failed, "the restored footage"),
+        (restored.keys() - set(matches.values()) - failed, "the ground truth"),
     ):
         lacking -= matching.by_name(failed, lacking).keys()
-        if lacking and not (common and found):
-            advice = ", or score those that both have with --common" if found else ""
+        if lacking and not (common and matches):
+            advice = ", or score those that both have with --common" if matches else ""
             raise VSRError(
-                f"{where} lacks the clip {min(lacking)!r}: give folders with the same clips{advice}."
+                f"{where} lacks the clip {min(lacking)!r}: "
+                f"give folders with the same clips{advice}."
             )
         if lacking:
             notes.append(
-                f"{where} lacks {len(lacking)} of the clips, which are left out: {listed(sorted(lacking))}"
+                f"{where} lacks {len(lacking)} of the clips, which are left out: "
+                f"{listed(sorted(lacking))}"
             )
-    return {name: (restored[found[name]], truth[name]) for name in truth if name in found}, notes
+    return {
+        name: (restored[matches[name]], truth[name]) for name in truth if name in matches
+    }, notes
 
 
 def _as_images(restored: Mapping[str, Footage]) -> dict[str, Footage]:
-    """Every frame as a clip of its own."""
+    """Turn every frame file into a single-frame clip, named after the file."""
     return {
         str(PurePosixPath("" if clip.alone else name, file.stem)): replace(
             clip, files=(file,), count=1
@@ -149,24 +172,27 @@ def frames(
     by: By | None = None,
     centre: bool = False,
 ) -> Pair:
-    """Pair the frames and pixels of a clip.
+    """Pair the frames and pixels of a restored clip with those of its ground truth.
 
     Args:
-        name: of the clip, for errors.
-        restored, truth: its two versions.
-        common: take the frames and the centre that both have.
-        by: how to pair frames; by default by number, unless that of one clip begins at 0 and that of the other at 1.
-        centre: only the centre frame is scored, so that a clip may consist of it.
+        name: the clip's name, for error messages.
+        restored, truth: the restored clip and its ground truth.
+        common: if the clips differ, use their common frames and their common centre.
+        by: how to pair frames. The default is by number, unless the frames seem to have been
+            renumbered, e.g. from 1 instead of 0.
+        centre: only the centre frame is scored, so a clip may consist of that frame alone.
 
     Raises:
-        VSRError: the clips differ in length or size, and have no common part or it was not asked for.
+        VSRError: the clips differ in length or size, and `common` is not set or they have no common
+            part.
     """
     ours, theirs, notes = _indices(name, restored, truth, common, by, centre)
     size = (min(restored.size[0], truth.size[0]), min(restored.size[1], truth.size[1]))
     corners = [(0, 0), (0, 0)]
     if restored.size != truth.size and fit.covers(truth.size, restored.size, SCALE):
         notes.append(
-            f"only {_text(size)} pixels of the ground truth are scored, as the rest did not fill an LR pixel"
+            f"only {_text(size)} pixels of the ground truth are scored, "
+            "as the rest did not fill an LR pixel"
         )
     elif restored.size != truth.size:
         border = all(
@@ -175,7 +201,8 @@ def frames(
         )
         if not (common and border):
             raise VSRError(
-                f"clip {name!r}: the restored frame is {_text(restored.size)}, but the true one is {_text(truth.size)}: both must have "
+                f"clip {name!r}: the restored frame is {_text(restored.size)}, "
+                f"but the true one is {_text(truth.size)}: both must have "
                 f"the same size{'; --common scores the centre that both have' if border else ''}."
             )
         rows, columns = (
@@ -184,7 +211,8 @@ def frames(
         )
         corners = [(rows.ours, columns.ours), (rows.truth, columns.truth)]
         notes.append(
-            f"only the central {_text(size)} pixels are scored, of {_text(restored.size)} and {_text(truth.size)}"
+            f"only the central {_text(size)} pixels are scored, "
+            f"of {_text(restored.size)} and {_text(truth.size)}"
         )
     return Pair(
         View(restored, ours, corners[0]), View(truth, theirs, corners[1]), size, tuple(notes)
@@ -194,10 +222,11 @@ def frames(
 def _indices(
     name: str, restored: Footage, truth: Footage, common: bool, by: By | None, centre: bool
 ) -> tuple[Sequence[int], Sequence[int], list[str]]:
-    """The indices of the restored frames and of the true ones that belong to them, and notes."""
+    """Return the matching frame indices of the restored clip and the ground truth, and notes."""
     ours, theirs = (frame_numbers([file.name for file in clip.files]) for clip in (restored, truth))
     shared = sorted(set(ours or ()) & set(theirs or ()))
-    same_count, count = restored.count == truth.count, min(restored.count, truth.count)
+    same_count = restored.count == truth.count
+    count = min(restored.count, truth.count)
     if not same_count and count == 1 and by is None and (centre or (common and not shared)):
         return (
             [restored.count // 2],
@@ -209,7 +238,8 @@ def _indices(
             ("restored", "true") if restored.count < truth.count else ("true", "restored")
         )
         raise VSRError(
-            f"clip {name!r}: the {shorter} clip ends after {count} frames, but the {longer} one has more: both must have the same "
+            f"clip {name!r}: the {shorter} clip ends after {count} frames, "
+            f"but the {longer} one has more: both must have the same "
             "number of frames; --common scores those that both have."
         )
     if by == "number" and not shared:
@@ -220,26 +250,30 @@ def _indices(
         numbers = matching.numbers_text("restored", ours, theirs)
         renumbered = same_count and ({ours[0], theirs[0]} == {0, 1} or _step(ours) != _step(theirs))
         if by == "number" or (by is None and shared and not renumbered):
-            note = f"{numbers}: the {len(shared)} with the same number are scored (--pair position pairs them in order)"
-            places = [
+            note = (
+                f"{numbers}: the {len(shared)} with the same number are scored (--pair position "
+                "pairs them in order)"
+            )
+            positions = [
                 {number: index for index, number in enumerate(side)} for side in (ours, theirs)
             ]
             return (
-                [places[0][number] for number in shared],
-                [places[1][number] for number in shared],
+                [positions[0][number] for number in shared],
+                [positions[1][number] for number in shared],
                 [note],
             )
-        other = " (--pair number pairs equal numbers)" if shared else ""
+        hint = " (--pair number pairs equal numbers)" if shared else ""
         return (
             range(count),
             range(count),
-            [f"{numbers}: the first {count} are paired in order{other}"],
+            [f"{numbers}: the first {count} are paired in order{hint}"],
         )
     notes = (
         []
         if same_count
         else [
-            f"the first {count} frames are scored, of {restored.count} restored and {truth.count} true ones"
+            f"the first {count} frames are scored, "
+            f"of {restored.count} restored and {truth.count} true ones"
         ]
     )
     return range(count), range(count), notes + matching.rate_notes(restored.fps, truth.fps)

@@ -1,4 +1,4 @@
-"""Pictures and a short video of a clip for the report, taken while the clip is scored."""
+"""Sample images and a short video of a clip for the report, collected during scoring."""
 
 from __future__ import annotations
 
@@ -12,29 +12,38 @@ from PIL import Image
 from pipelines.clips import video
 
 PICTURES = ("lr", "bicubic", "restored", "truth", "profile", "profile_truth")
-"""The middle frame in four versions, and the temporal profiles of the restored and true clip."""
+"""Names of the sample images: four versions of the middle frame and two temporal profiles."""
 
 HALLUCINATION_MAP = "invented"
-"""The hallucination map of the middle frame, see `redegrade.hallucination_map`; only where `consistency` is measured."""
+"""Name of the middle frame's `redegrade.hallucination_map`, saved if `consistency` is measured."""
 
 CLIPS = 16
-"""Maximum number of clips of a test pair with pictures. They take 0.8 MB per clip, and test sets have up to thousands of clips."""
+"""Maximum number of clips per test pair that get sample images.
+
+The images take 0.8 MB per clip, and test sets have up to thousands of clips.
+"""
 
 FILMED = 1
-"""Clips of a test pair with a video, the first ones by name. Encoding one takes as long as scoring it, and a report has room for few."""
+"""Number of clips per test pair that get a sample video, the first ones by name.
+
+Encoding a clip takes as long as scoring it, and a report has room for few videos.
+"""
 
 VIDEO_FRAMES = 24
 PANE_HEIGHT, PANE_WIDTH = 240, 320
-"""Maximum size in pixels of each of the three panes of the video. Larger frames are cropped to their centre."""
+"""Maximum size in pixels of each of the video's three panes. Larger frames are centre-cropped."""
 
 
 def pictured(clips: Sequence[str]) -> Sequence[str]:
-    """The clips of a test pair to take pictures of: at most `CLIPS`, evenly spaced, so the same for every method."""
+    """Choose the clips that get sample images: at most `CLIPS`, evenly spaced.
+
+    The choice is the same for every method.
+    """
     return clips[:: -(-len(clips) // CLIPS)]
 
 
 class ClipPictures:
-    """Collects the pictures of a clip frame by frame.
+    """Collects the sample images and video frames of a clip, frame by frame.
 
     Args:
         frames: number of frames of the clip.
@@ -54,7 +63,7 @@ class ClipPictures:
         self._middle_frame: dict[str, np.ndarray] = {}
 
     def add(self, index: int, lr: np.ndarray, restored: np.ndarray, truth: np.ndarray) -> None:
-        """Add frame number `index`: LR (h, w, 3), restored and true (H, W, 3), all uint8."""
+        """Add frame `index`: LR (h, w, 3), restored and ground truth (H, W, 3), all uint8."""
         row = min(self._row, len(restored) - 1)
         for rows, frame in zip(self._rows, (restored, truth), strict=True):
             rows.append(frame[row].copy())
@@ -71,12 +80,14 @@ class ClipPictures:
         self._video.append(np.hstack([_pane(frame) for frame in (bicubic, restored, truth)]))
 
     def pictures(self) -> dict[str, np.ndarray]:
-        """The `PICTURES` by name, after the last frame."""
+        """Return the sample images, keyed by the names in `PICTURES`. Call after the last frame."""
         profile, truth = map(np.stack, self._rows)
         return {**self._middle_frame, "profile": profile, "profile_truth": truth}
 
     def video(self, fps: float) -> bytes:
-        """An MP4 file with bicubic, restored and true frames side by side. The same frames give the same bytes.
+        """Encode an MP4 with the bicubic, restored and ground-truth frames side by side.
+
+        The same frames give the same bytes.
 
         Raises:
             VSRError: libx264 is missing, or frames are smaller than 2x2.
@@ -88,23 +99,26 @@ class ClipPictures:
 
 
 def _upsampled(lr: np.ndarray, size: tuple[int, ...]) -> np.ndarray:
-    """An LR frame enlarged as by the method `bicubic`, (H, W, 3) uint8, but without torch, which takes seconds to import. Pillow has the same
-    kernel, and mirrored edges give it the same border."""
+    """Upscale an LR frame to `size` like the method `bicubic`; returns (H, W, 3) uint8.
+
+    It uses Pillow because torch takes seconds to import. Pillow has the same kernel, and mirrored
+    padding gives it the same border.
+    """
     height, width = lr.shape[:2]
     planes = np.pad(np.moveaxis(lr, 2, 0).astype(np.float32), ((0, 0), (2, 2), (2, 2)), "symmetric")
     box = (2, 2, width + 2, height + 2)
-    enlarged = [
+    upscaled = [
         np.asarray(Image.fromarray(plane).resize((size[1], size[0]), Image.Resampling.BICUBIC, box))
         for plane in planes
     ]
-    return np.stack([(plane + 0.5).clip(0, 255).astype(np.uint8) for plane in enlarged], axis=2)
+    return np.stack([(plane + 0.5).clip(0, 255).astype(np.uint8) for plane in upscaled], axis=2)
 
 
 def _pane(frame: np.ndarray) -> np.ndarray:
-    """The centre of a frame, with even sides as the codec needs them."""
+    """Centre-crop a frame to at most the pane size, with the even sides that the codec needs."""
     height, width = (
-        min(side, most) // 2 * 2
-        for side, most in zip(frame.shape[:2], (PANE_HEIGHT, PANE_WIDTH), strict=True)
+        min(side, limit) // 2 * 2
+        for side, limit in zip(frame.shape[:2], (PANE_HEIGHT, PANE_WIDTH), strict=True)
     )
     top, left = (frame.shape[0] - height) // 2, (frame.shape[1] - width) // 2
     return frame[top : top + height, left : left + width]

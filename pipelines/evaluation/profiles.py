@@ -1,4 +1,8 @@
-"""The row for temporal profiles, which show one row of a clip over time: flicker as ragged lines, steady motion as straight ones."""
+"""Chooses the pixel row for temporal profiles.
+
+A temporal profile shows one row of a clip over time: flicker appears as ragged lines, steady motion
+as straight ones.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +14,10 @@ from pipelines.support.errors import VSRError
 
 
 def most_active_row(frames: Iterable[np.ndarray]) -> int:
-    """The row with the largest sum of absolute differences between neighbouring frames; the upper one of equal rows.
+    """Return the index of the pixel row that changes most over time; the topmost on a tie.
 
-    Called with the true frames, it gives the same row for every method.
+    Change is the sum of absolute differences between consecutive frames. Called with the ground
+    truth, it gives the same row for every method.
 
     Args:
         frames: (H, W, 3) uint8 RGB, all of one size; two are in memory at a time.
@@ -20,20 +25,21 @@ def most_active_row(frames: Iterable[np.ndarray]) -> int:
     Raises:
         VSRError: there are no frames, or they differ in size.
     """
-    before: np.ndarray | None = None
+    previous: np.ndarray | None = None
     change: np.ndarray | None = None
     for index, frame in enumerate(frames):
-        now = frame.astype(np.int16)
-        if before is None or change is None:
-            change = np.zeros(len(now), np.int64)
-        elif now.shape != before.shape:
+        current = frame.astype(np.int16)
+        if previous is None or change is None:
+            change = np.zeros(len(current), np.int64)
+        elif current.shape != previous.shape:
             raise VSRError(
-                f"frame {index} is {now.shape[1]}x{now.shape[0]}, but the frames before it are {before.shape[1]}x{before.shape[0]}: "
+                f"frame {index} is {current.shape[1]}x{current.shape[0]}, "
+                f"but the frames before it are {previous.shape[1]}x{previous.shape[0]}: "
                 "all frames must have the same size."
             )
         else:
-            change += np.abs(now - before).sum((1, 2), dtype=np.int64)
-        before = now
+            change += np.abs(current - previous).sum((1, 2), dtype=np.int64)
+        previous = current
     if change is None:
         raise VSRError("the clip has no frames for a temporal profile: check its source.")
     return int(change.argmax())

@@ -1,7 +1,7 @@
 """Evaluation protocols of papers: which channel, border, frames and clips they score.
 
-Scores of different protocols are not comparable: the border and the skipped frames alone change the PSNR of a Vid4 clip by
-0.8 dB.
+Scores of different protocols are not comparable: the border and the skipped frames alone change the
+PSNR of a Vid4 clip by 0.8 dB.
 """
 
 from __future__ import annotations
@@ -32,11 +32,11 @@ class Protocol:
         channel: "y", unrounded BT.601 luma, or "rgb", all three channels together.
         border: pixels to ignore along every side of a frame.
         skip: frames to ignore at each end of a clip.
-        frames: "all", only the "centre" frame, or, where the method interpolated frames, only those "given" as LR frames or only
-            those "made" in between.
+        frames: "all", or only the "centre" frame. For methods that interpolate frames, "given"
+            selects the frames that have an LR frame and "made" the interpolated ones.
         motion: score only the clips whose HR clip has this parameter `motion`; None for all clips.
         mirrored: networks get the clip forwards and then backwards, see `restore`.
-        source: the papers that score like this.
+        source: the papers that use this protocol.
 
     Raises:
         VSRError: the channel, choice of frames or motion is unknown, or a number is negative.
@@ -60,7 +60,8 @@ class Protocol:
             raise unknown("motion", self.motion, MOTIONS)
         if self.border < 0 or self.skip < 0:
             raise VSRError(
-                f"protocol {self.name!r} has a border of {self.border} px and skips {self.skip} frames: use 0 or more."
+                f"protocol {self.name!r} has a border of {self.border} px and skips {self.skip} "
+                "frames: use 0 or more."
             )
 
     def applies_to(self, parameters: Mapping[str, Any]) -> bool:
@@ -68,11 +69,12 @@ class Protocol:
         return self.motion is None or parameters.get("motion") == self.motion
 
     def scored_frames(self, frames: int, time_scale: int = 2) -> list[int]:
-        """The numbers of the frames that are scored, possibly none.
+        """Return the indices of the frames that the protocol scores, possibly none.
 
         Args:
             frames: number of frames of the clip.
-            time_scale: every `time_scale`-th frame was given as an LR frame, the others were interpolated.
+            time_scale: every `time_scale`-th frame was given as an LR frame, the others were
+                interpolated.
         """
         if self.frames == "centre":
             return list(range(frames // 2, min(frames, frames // 2 + 1)))
@@ -84,7 +86,11 @@ class Protocol:
         ]
 
     def parts(self) -> list[Protocol]:
-        """`<name>_given` and `<name>_made`, which score given and interpolated frames separately; none unless it scores all frames."""
+        """Return the sub-protocols that score given and interpolated frames separately.
+
+        They are named `<name>_given` and `<name>_made`. Only a protocol that scores all frames has
+        them.
+        """
         if self.frames != "all":
             return []
         parts: dict[Frames, str] = {
@@ -101,7 +107,7 @@ class Protocol:
     def select(
         self, frame: np.ndarray, channel: Literal["protocol", "rgb", "luma"] = "protocol"
     ) -> np.ndarray:
-        """The part of a frame that is scored, without the border.
+        """Crop the protocol's border from a frame and convert it to the channel that is scored.
 
         Args:
             frame: (H, W, 3) uint8 RGB.
@@ -119,7 +125,7 @@ class Protocol:
 def _vimeo90k(
     channel: Literal["y", "rgb"], name: str, motion_name: str, source: str
 ) -> Iterator[Protocol]:
-    """The protocols of Vimeo-90K-T: one for all clips, and one for the clips of each motion."""
+    """Yield the Vimeo-90K-T protocols: one for all clips, and one per motion class."""
     shared: dict[str, Any] = {"channel": channel, "frames": "centre", "mirrored": True}
     scored = "the fourth of seven frames, which recurrent networks see forwards and then backwards"
     yield Protocol(f"vimeo90k_{name}", **shared, source=f"Vimeo-90K-T as {source}, {scored}")
@@ -172,16 +178,17 @@ PROTOCOLS = {
         Protocol(
             "space_time",
             "y",
-            source="space-time super-resolution as Zooming Slow-Mo scores it (Xiang et al., CVPR 2020): luma of all restored "
-            "frames, given and interpolated",
+            source="space-time super-resolution as Zooming Slow-Mo scores it (Xiang et al., CVPR "
+            "2020): luma of all restored frames, given and interpolated",
         ),
         *(
             Protocol(
                 f"space_time_{motion}",
                 "y",
                 motion=motion,
-                source=f"the {motion} clips of Vimeo-90K-T as RBPN lists them (Haris et al., CVPR 2019), from frames 1, 3, 5 and 7, as "
-                "Zooming Slow-Mo scores them (Xiang et al., CVPR 2020): luma of all seven frames, but with the few clips that have black "
+                source=f"the {motion} clips of Vimeo-90K-T as RBPN lists them (Haris et al., CVPR "
+                "2019), from frames 1, 3, 5 and 7, as Zooming Slow-Mo scores them (Xiang et al., "
+                "CVPR 2020): luma of all seven frames, but with the few clips that have black "
                 "frames, which it leaves out",
             )
             for motion in MOTIONS
@@ -194,7 +201,7 @@ PROTOCOLS = {
 
 
 def get(name: str) -> Protocol:
-    """A protocol by name, or one of its parts, see `Protocol.parts`.
+    """Look up a protocol by name, including the sub-protocols of `Protocol.parts`.
 
     Raises:
         VSRError: there is no protocol of that name.
@@ -207,19 +214,20 @@ def get(name: str) -> Protocol:
 
 
 def with_parts(protocols: Sequence[Protocol], time_scale: int) -> list[Protocol]:
-    """The protocols, each followed by its parts if the clips have interpolated frames."""
+    """List the protocols, each followed by its `Protocol.parts` if frames were interpolated."""
     return [
-        one
+        variant
         for protocol in protocols
-        for one in (protocol, *(protocol.parts() if time_scale > 1 else []))
+        for variant in (protocol, *(protocol.parts() if time_scale > 1 else []))
     ]
 
 
 def check(params: Params) -> None:
-    """Check that all protocols and metrics named in params.yaml exist, and that the protocols of a test are compatible.
+    """Check that the protocols and metrics in params.yaml exist and suit their tests.
 
     Raises:
-        VSRError: one is not; the message names its entry in params.yaml.
+        VSRError: a name is unknown, the protocols of a test are incompatible, or a corpus without
+            ground truth has no no-reference metric. The message names the entry.
     """
     for corpus, test in params.tests.corpora.items():
         with _prefixed(f"tests.corpora.{corpus}"):
@@ -228,12 +236,12 @@ def check(params: Params) -> None:
                 test.passes.mirrored,
                 f"tests.corpora.{corpus}",
             )
-            blind = [
+            no_reference = [
                 name
                 for name in test.metrics
                 if not metrics.get(name).reference and not metrics.get(name).degraded
             ]
-            if isinstance(params.corpora[corpus], Unpaired) and not blind:
+            if isinstance(params.corpora[corpus], Unpaired) and not no_reference:
                 raise VSRError(
                     "the corpus has no ground truth: add a metric that needs none, such as niqe."
                 )
@@ -253,7 +261,7 @@ def _prefixed(place: str) -> Iterator[None]:
 
 
 def check_mirrored(protocols: Sequence[Protocol], mirrored: bool, test: str) -> None:
-    """Check that the protocols of a test agree on mirrored clips, with each other and with the test.
+    """Check that a test and all its protocols agree on whether clips are restored mirrored.
 
     Args:
         protocols: the protocols of the test.
@@ -266,12 +274,13 @@ def check_mirrored(protocols: Sequence[Protocol], mirrored: bool, test: str) -> 
     names = {protocol.mirrored: protocol.name for protocol in protocols}
     if len(names) > 1:
         raise VSRError(
-            f"the protocols {names[True]!r} and {names[False]!r} cannot score the same restored clips: the first needs clips that "
-            "were restored forwards and then backwards, the second does not; leave one of them out of the test."
+            f"the protocols {names[True]!r} and {names[False]!r} cannot score the same restored "
+            "clips: the first needs clips that were restored forwards and then backwards, the "
+            "second does not; leave one of them out of the test."
         )
     if mirrored not in names:
         needed = "only forwards" if mirrored else "forwards and then backwards"
         raise VSRError(
-            f"the protocol {names[not mirrored]!r} of '{test}' scores clips that were restored {needed}: "
-            f"set its `passes.mirrored` to {str(not mirrored).lower()}."
+            f"the protocol {names[not mirrored]!r} of '{test}' scores clips that were restored "
+            f"{needed}: set its `passes.mirrored` to {str(not mirrored).lower()}."
         )

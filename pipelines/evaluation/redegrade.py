@@ -1,4 +1,4 @@
-"""Degrades restored frames as their LR clip was, for the metric `consistency` and the hallucination map."""
+"""Applies an LR clip's degradation to restored frames, for `consistency` and hallucination maps."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ import numpy as np
 def redegrade(
     parameters: Mapping[str, object], restored: Iterable[np.ndarray]
 ) -> Iterator[np.ndarray]:
-    """Apply the drawn recipe of an LR clip to restored frames.
+    """Degrade restored frames with the same sampled recipe that produced their LR clip.
 
     Args:
-        parameters: of the LR clip, from its manifest.
+        parameters: the LR clip's parameters, from its manifest.
         restored: frames (H, W, 3) uint8 RGB.
 
     Returns:
@@ -27,7 +27,9 @@ def redegrade(
 
 
 def hallucination_map(redegraded: np.ndarray, lr: np.ndarray) -> np.ndarray:
-    """The mean absolute difference over RGB between a redegraded frame and its LR frame, in 8-bit levels.
+    """Return the per-pixel difference between a redegraded frame and its LR frame.
+
+    The value is the absolute difference averaged over RGB, in 8-bit levels.
 
     Returns:
         (h, w, 3) uint8 with three equal channels.

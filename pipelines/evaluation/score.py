@@ -1,6 +1,7 @@
-"""Scores clips frame by frame. The score of a clip is the mean of its frames, that of a test set the mean of its clips.
+"""Scores clips frame by frame.
 
-Some metrics, such as VMAF and FID, give one value per clip or test set instead.
+A clip's score is the mean over its frames, and a test set's the mean over its clips. Some metrics,
+such as VMAF and FID, give one value per clip or test set instead.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ class Detailed(TypingProtocol):
 
 @dataclass(frozen=True)
 class LeftOut:
-    """The number of frames that a metric could not score, and the error at the first."""
+    """The number of frames that a metric could not score, and the first error message."""
 
     frames: int
     reason: str
@@ -42,7 +43,7 @@ class LeftOut:
 
 @dataclass(frozen=True)
 class ClipScore:
-    """The scores of a clip by one protocol."""
+    """The scores of a clip under one protocol."""
 
     clip: str
     protocol: str
@@ -55,15 +56,18 @@ class ClipScore:
     frames: int
     """Number of scored frames."""
     lossless: int
-    """Number of scored frames that equal the truth, so that their PSNR is capped."""
+    """Number of scored frames identical to the ground truth, whose PSNR is capped."""
     details: dict[str, dict[str, str]]
     """Versions and settings of the tools used, by metric."""
     left_out: dict[str, LeftOut] = field(default_factory=dict)
-    """What a lenient `Scorer` left out, by metric. A metric that scored no frame has no value."""
+    """The frames that a lenient `Scorer` skipped, by metric.
+
+    A metric that scored no frame has no entry in `values`.
+    """
 
 
 class Scorer:
-    """Scores a clip by one protocol, frame by frame.
+    """Scores a clip under one protocol, frame by frame.
 
     Args:
         clip: name of the clip, for results and errors.
@@ -71,8 +75,10 @@ class Scorer:
         protocol: the protocol.
         metrics: names of metrics that are available on this machine.
         device: where neural networks of metrics run, `cpu` or `cuda`.
-        time_scale: every `time_scale`-th frame was given as an LR frame, the others were interpolated.
-        lenient: leave out and count what a metric cannot score. It remains an error if no metric can score anything.
+        time_scale: every `time_scale`-th frame was given as an LR frame, the others were
+            interpolated.
+        lenient: skip and count the frames that a metric cannot score, instead of raising. It is
+            still an error if no metric can score any frame.
 
     Raises:
         VSRError: a metric is unknown, or the protocol scores none of the frames.
@@ -100,7 +106,8 @@ class Scorer:
                 else ""
             )
             raise VSRError(
-                f"clip {clip!r} has {frames} frames{skipped}: nothing is left to score, use a longer clip."
+                f"clip {clip!r} has {frames} frames{skipped}: nothing is left to score, "
+                "use a longer clip."
             )
         self._measures = {metric.name: metric.build(device) for metric in self._metrics}
         sides = [metric.smallest for metric in self._metrics] or [1]
@@ -119,7 +126,8 @@ class Scorer:
             truth: (H, W, 3) uint8 RGB.
 
         Raises:
-            VSRError: the sizes differ, the frame is too small for the border and metrics, or a metric has no finite value.
+            VSRError: the sizes differ, the frame is too small for the border and metrics, or a
+                metric has no finite value.
         """
         frame, self._frames = self._frames, self._frames + 1
         where = f"clip {self.clip!r} frame {frame}"
@@ -127,34 +135,37 @@ class Scorer:
         _check(truth, where, "true")
         if restored.shape != truth.shape:
             raise VSRError(
-                f"{where}: the restored frame is {_size(restored)}, but the true one is {_size(truth)}: both must have the same size."
+                f"{where}: the restored frame is {_size(restored)}, "
+                f"but the true one is {_size(truth)}: both must have the same size."
             )
         if min(truth.shape[:2]) < self._smallest:
             names = " and ".join(metric.name for metric in self._metrics)
             raise VSRError(
-                f"{where} is {_size(truth)}, too small for protocol {self.protocol.name!r} with {names}: "
-                f"use frames of at least {self._smallest}x{self._smallest} or a protocol with a smaller border."
+                f"{where} is {_size(truth)}, too small for protocol {self.protocol.name!r} with "
+                f"{names}: use frames of at least {self._smallest}x{self._smallest} or a protocol "
+                "with a smaller border."
             )
         if frame not in self._scored:
             return
         pair = self.protocol.select(restored), self.protocol.select(truth)
         pairs = {"protocol": pair}
         psnr = None
-        for metric in self._going_on():
+        for metric in self._active_metrics():
             if metric.channel not in pairs:
                 pairs[metric.channel] = (
                     self.protocol.select(restored, metric.channel),
                     self.protocol.select(truth, metric.channel),
                 )
-            # A measure with a state cannot go on after an error.
-            with self._leaving_out(
+            # A stateful measure cannot continue after an error, so it loses the whole clip.
+            with self._skip_on_error(
                 metric,
                 1 if isinstance(self._measures[metric.name], Framewise) else len(self._scored),
             ):
                 with _prefixed(where, metric):
                     if min(pair[0].shape[:2]) < metric.smallest:
                         raise VSRError(
-                            f"it needs frames of at least {metric.smallest}x{metric.smallest} inside the border."
+                            f"it needs frames of at least {metric.smallest}x{metric.smallest} "
+                            "inside the border."
                         )
                     value = self._measures[metric.name].add(*pairs[metric.channel])
                 if value is not None:
@@ -166,29 +177,30 @@ class Scorer:
         self._lossless += psnr >= registry.PSNR_CAP
 
     def finish(self) -> ClipScore:
-        """The scores of the clip, after its last frame.
+        """Return the scores of the clip. Call it after the last frame.
 
         Raises:
             VSRError: the number of frames is not the expected one, or a metric has no finite value.
         """
         if self._frames != self._expected:
             raise VSRError(
-                f"clip {self.clip!r} has {self._frames} frames instead of {self._expected}: it is incomplete, make it again from its source."
+                f"clip {self.clip!r} has {self._frames} frames instead of {self._expected}: "
+                "it is incomplete, make it again from its source."
             )
         where = f"clip {self.clip!r}"
         values: dict[str, float] = {}
         set_parts: dict[str, Any] = {}
-        for metric in self._going_on():
-            with self._leaving_out(metric, len(self._scored)):
+        for metric in self._active_metrics():
+            with self._skip_on_error(metric, len(self._scored)):
                 with _prefixed(where, metric):
-                    found = self._measures[metric.name].finish()
+                    clip_value = self._measures[metric.name].finish()
                 if metric.combine is not None:
-                    set_parts[metric.name] = found
-                elif found is not None:
-                    values[metric.name] = self._record(WHOLE_CLIP, metric, found, where)
+                    set_parts[metric.name] = clip_value
+                elif clip_value is not None:
+                    values[metric.name] = self._record(WHOLE_CLIP, metric, clip_value, where)
                 else:
                     values[metric.name] = _mean(
-                        [one["value"] for one in self._measured if one["metric"] == metric.name]
+                        [row["value"] for row in self._measured if row["metric"] == metric.name]
                     )
         finished = values.keys() | set_parts.keys()
         if self._left_out and not finished:
@@ -209,8 +221,8 @@ class Scorer:
             left_out=self._left_out,
         )
 
-    def _going_on(self) -> list[Metric]:
-        """The metrics that have not left out the whole clip."""
+    def _active_metrics(self) -> list[Metric]:
+        """Return the metrics that have not yet failed for the whole clip."""
         given_up = {
             name
             for name, left_out in self._left_out.items()
@@ -219,16 +231,16 @@ class Scorer:
         return [metric for metric in self._metrics if metric.name not in given_up]
 
     @contextmanager
-    def _leaving_out(self, metric: Metric, frames: int) -> Iterator[None]:
-        """If the scorer is lenient, count an error of the block as so many frames that the metric leaves out."""
+    def _skip_on_error(self, metric: Metric, frames: int) -> Iterator[None]:
+        """If lenient, catch a `VSRError` in the block and count `frames` frames as skipped."""
         try:
             yield
         except VSRError as error:
             if not self._lenient:
                 raise
-            before = self._left_out.get(metric.name, LeftOut(0, str(error)))
+            previous = self._left_out.get(metric.name, LeftOut(0, str(error)))
             self._left_out[metric.name] = LeftOut(
-                min(before.frames + frames, len(self._scored)), before.reason
+                min(previous.frames + frames, len(self._scored)), previous.reason
             )
 
     def _record(self, frame: int, metric: Metric, value: float, where: str) -> float:
@@ -252,9 +264,10 @@ class Scorer:
 def metrics_by_protocol(
     protocols: Sequence[Protocol], metrics: Sequence[str]
 ) -> dict[str, list[str]]:
-    """The names of the metrics that each protocol measures, by name of protocol.
+    """Assign metrics to protocols; returns the metric names keyed by protocol name.
 
-    The first protocol measures all metrics, the others only those that depend on the protocol's channel.
+    The first protocol measures all metrics, the others only those that depend on the protocol's
+    channel.
 
     Raises:
         VSRError: a metric is unknown.
@@ -273,31 +286,34 @@ def available(
 
     Args:
         metrics: names of metrics.
-        no_redegrading: why restored frames cannot be degraded as their LR clips were, or None if they can; see
-            `consistency.unavailable`.
+        no_redegrading: why restored frames cannot be degraded as their LR clips were, or None if
+            they can; see `consistency.unavailable`.
 
     Returns:
-        The names of the metrics to compute, and the reason for every other one, a phrase such as "needs …".
+        The names of the metrics to compute, and the reason for every other one, a phrase such as
+        "needs …".
 
     Raises:
-        VSRError: a metric is unknown, its weights, library or tool are not on this machine, or none applies.
+        VSRError: a metric is unknown, its weights, library or tool are not on this machine, or none
+            applies.
     """
-    chosen = {name: registry.get(name) for name in metrics}
+    requested = {name: registry.get(name) for name in metrics}
     missing = [
         f"{name} {reason}"
-        for name, metric in chosen.items()
+        for name, metric in requested.items()
         if (reason := registry.unavailable(metric))
     ]
     if missing:
         raise VSRError(
-            f"not all metrics can be computed here ({'; '.join(missing)}): install what they need, or leave them out."
+            f"not all metrics can be computed here ({'; '.join(missing)}): install what they need, "
+            "or leave them out."
         )
     skipped = {
         name: no_redegrading
-        for name, metric in chosen.items()
+        for name, metric in requested.items()
         if metric.degraded and no_redegrading
     }
-    measured = [name for name in chosen if name not in skipped]
+    measured = [name for name in requested if name not in skipped]
     if not measured:
         raise VSRError(f"{' and '.join(skipped)} {no_redegrading}: choose another metric, too.")
     return measured, skipped
@@ -313,11 +329,11 @@ def score_clip(
     frames: int,
     device: str = "cpu",
 ) -> ClipScore:
-    """Score a clip by one protocol, with one pair of frames in memory at a time.
+    """Score a clip under one protocol, with one pair of frames in memory at a time.
 
     Args:
         restored: frames (H, W, 3) uint8 RGB.
-        truth: the true frames, of the same number and size.
+        truth: the ground-truth frames, of the same number and size.
         protocol: the protocol.
         metrics: names of metrics that are available on this machine.
         clip: name of the clip, for results and errors.
@@ -325,7 +341,8 @@ def score_clip(
         device: where neural networks of metrics run, `cpu` or `cuda`.
 
     Raises:
-        VSRError: frame counts or sizes differ, nothing is left to score, or a metric is unknown or has no finite value.
+        VSRError: frame counts or sizes differ, nothing is left to score, or a metric is unknown or
+            has no finite value.
     """
     scorer = Scorer(clip, frames, protocol, metrics, device)
     for pair in frame_pairs(restored, truth, clip):
@@ -336,33 +353,39 @@ def score_clip(
 def frame_pairs(
     restored: Iterable[np.ndarray], truth: Iterable[np.ndarray], clip: str
 ) -> Iterator[tuple[np.ndarray, np.ndarray]]:
-    """Pairs of restored and true frames.
+    """Yield (restored, ground truth) frame pairs, checking that both clips are equally long.
 
     Raises:
         VSRError: one clip ends before the other.
     """
-    for frame, (one, other) in enumerate(zip_longest(restored, truth)):
-        if one is None or other is None:
-            shorter, longer = ("restored", "true") if one is None else ("true", "restored")
-            raise VSRError(
-                f"clip {clip!r}: the {shorter} clip ends after {frame} frames, but the {longer} one has more: "
-                "both must have the same number of frames."
+    for frame, (restored_frame, truth_frame) in enumerate(zip_longest(restored, truth)):
+        if restored_frame is None or truth_frame is None:
+            shorter, longer = (
+                ("restored", "true") if restored_frame is None else ("true", "restored")
             )
-        yield one, other
+            raise VSRError(
+                f"clip {clip!r}: the {shorter} clip ends after {frame} frames, but the {longer} "
+                "one has more: both must have the same number of frames."
+            )
+        yield restored_frame, truth_frame
 
 
 def summarise(
     scores: Sequence[ClipScore], skipped: Mapping[str, str], lenient: bool = False
 ) -> Scores:
-    """The scores of a test set by one protocol: the mean of its clips, or the value of a metric of whole sets.
+    """Aggregate clip scores under one protocol into the scores of the test set.
+
+    Most metrics are averaged over the clips; set-level metrics such as FID are computed from the
+    contributions of all clips.
 
     Args:
         scores: one per clip. The mean of a metric is over the clips that have it.
         skipped: metrics that could not be computed, with the reason.
-        lenient: skip a metric of whole sets that has no value, if others have one.
+        lenient: skip a set-level metric that fails, provided that another metric has a value.
 
     Raises:
-        VSRError: there are no scores, they have different protocols, or a metric of whole sets has no finite value.
+        VSRError: there are no scores, they have different protocols, or a set-level metric has no
+            finite value.
     """
     protocols = {score.protocol for score in scores}
     if len(protocols) != 1:
@@ -398,7 +421,7 @@ def summarise(
 
 
 def _set_value(name: str, scores: Sequence[ClipScore]) -> float:
-    """The value of a metric of whole test sets."""
+    """Compute a set-level metric such as FID from the contributions of the clips."""
     metric = registry.get(name)
     assert metric.combine is not None
     where = f"the set of {len(scores)} clips"
@@ -425,7 +448,8 @@ def _mean(values: Sequence[float]) -> float:
 def _check(frame: np.ndarray, where: str, kind: str) -> None:
     if frame.dtype != np.uint8 or frame.ndim != 3 or frame.shape[2] != 3:
         raise VSRError(
-            f"{where}: the {kind} frame is {frame.dtype} of shape {frame.shape}: it has to be (H, W, 3) uint8 RGB."
+            f"{where}: the {kind} frame is {frame.dtype} of shape {frame.shape}: "
+            "it has to be (H, W, 3) uint8 RGB."
         )
 
 

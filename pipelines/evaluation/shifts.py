@@ -1,4 +1,4 @@
-"""Compares the content of a clip with its ground truth, and finds a shift in time or space."""
+"""Detects a temporal or spatial shift between a clip and its ground truth."""
 
 from __future__ import annotations
 
@@ -13,44 +13,52 @@ PIXELS, FRAMES = 32, 8
 """The largest shifts that are tried, in each direction."""
 
 GAIN = 0.5
-"""PSNR in dB that a shift of up to `_NEAR_PIXELS` and `_NEAR_FRAMES` must gain to count. A larger
-one must gain twice as much, since one of so many may fit by chance."""
+"""PSNR gain in dB needed to report a shift of up to `_NEAR_PIXELS` and `_NEAR_FRAMES`.
+
+A larger shift must gain twice as much, since one of so many candidates may fit by chance.
+"""
 
 OTHER_CONTENT = "do not seem to show their ground truth"
 DRIFT = "seem to be late or early in a part of the clip, as after a dropped or repeated frame"
-"""Faults that no shift corrects, as phrases about frames."""
+"""Mismatches that no shift corrects, worded to follow a subject such as "the frames".
+
+`OTHER_CONTENT` is for unrelated content, `DRIFT` for a delay in only a part of the clip.
+"""
 
 _UNRELATED = 0.8
 """Correlation of thumbnails below which two clips do not show the same scene."""
 
 _DRIFT_GAIN = 3.0
-"""PSNR in dB by which a single frame must fit another true frame better than its own."""
+"""PSNR in dB by which a frame must match another ground-truth frame better to count as drift."""
 
 _NEAR_PIXELS, _NEAR_FRAMES = 4, 2
 
 _SAMPLES = 5
 _SIDE = 384
-"""The search looks at so many frames, and at a square of this side in their centre."""
+"""The search compares `_SAMPLES` frames, each centre-cropped to a square of this side."""
 
 _COARSE_SIDE = 96
 """Distant frames are first compared at about this size."""
 
 _TIE = 0.1
-"""PSNR in dB by which a large shift must beat a small one that counts, too."""
+"""PSNR in dB by which a large shift must beat a small one that already gains `GAIN`."""
 
 _LEAST_ERROR = 255**2 * 1e-10
-"""The squared error of 100 dB, which stands for equal frames."""
+"""The mean squared error at a PSNR of 100 dB, used for identical frames."""
 
 _Place = tuple[int, int, int]
-"""Where the ground truth has the content of a sampled frame: frames later, pixels lower, pixels right."""
+"""Offset of a sampled frame's content in the ground truth: (frames, pixels down, pixels right)."""
 
 _STILL: _Place = (0, 0, 0)
 
 
 @dataclass(frozen=True)
 class Shift:
-    """The restored clip shows everything `frames` later, `down` pixels lower and `right` pixels further right than the ground truth.
-    Undoing that gains `gain` dB of luma PSNR where the search looked."""
+    """A misalignment of a restored clip against its ground truth.
+
+    The restored clip shows its content `frames` frames later, `down` pixels lower and `right`
+    pixels further right. Undoing the shift gains `gain` dB of luma PSNR on the sampled crops.
+    """
 
     frames: int
     down: int
@@ -75,10 +83,10 @@ class Shift:
 
 
 class Search:
-    """Looks at the frames of a clip as they pass, and keeps only a few.
+    """Searches a stream of frame pairs for a shift, keeping only a few frames in memory.
 
-    Each of the restored frames `samples` is compared with the true frames around it. The other way
-    round, a network whose later frames are better would seem to be late on a still scene.
+    Each restored frame in `samples` is compared with the ground-truth frames around it. With the
+    roles reversed, a network whose later frames are better would appear delayed on a still scene.
 
     Args:
         count: the number of frames.
@@ -105,7 +113,7 @@ class Search:
         self._truth: dict[int, np.ndarray] = {}
 
     def add(self, restored: np.ndarray | None, truth: np.ndarray) -> None:
-        """Look at the next pair of frames, (H, W, 3) uint8 RGB. `restored` is only needed for `samples`."""
+        """Add the next frame pair, (H, W, 3) uint8 RGB. `restored` is needed only at `samples`."""
         if restored is not None and self._seen in self.samples:
             luma = cv2.cvtColor(restored[self._centre], cv2.COLOR_RGB2GRAY)
             self._restored[self._seen] = luma[
@@ -116,15 +124,18 @@ class Search:
         self._seen += 1
 
     def best(self) -> Shift | None:
-        """The shift that gains most, after the last frame; None if none gains enough, see `GAIN`."""
+        """Return the shift with the largest PSNR gain, or None if none gains enough (see `GAIN`).
+
+        Call it after the last frame.
+        """
         near_lags = range(-self._near, self._near + 1)
         lags = [
             lag
             for lag in range(-self._reach, self._reach + 1)
-            if 2 * len(self._having(lag)) >= len(self.samples)
+            if 2 * len(self._samples_at(lag)) >= len(self.samples)
         ]
         far_lags = sorted((lag for lag in lags if lag not in near_lags), key=self._coarse_error)
-        # The sums of `_errors` are rounded, so the best places are measured again.
+        # The sums of `_errors` are rounded, so the best offsets are measured again.
         near = [(lag, 0, 0) for lag in near_lags]
         far = [(lag, 0, 0) for lag in far_lags]
         for lag in (*near_lags, *far_lags[:2]):
@@ -134,70 +145,80 @@ class Search:
                 near.append((lag, *_lowest(errors, min(_NEAR_PIXELS, self._margin))))
         small = self._best_of(near, _STILL)
         large = self._best_of(far, small)
-        counts = self._gain(small, _STILL) > GAIN
-        if self._gain(large, small) > (_TIE if counts else 2 * GAIN):
+        small_suffices = self._gain(small, _STILL) > GAIN
+        if self._gain(large, small) > (_TIE if small_suffices else 2 * GAIN):
             return -Shift(*large, self._gain(large, _STILL))
-        return -Shift(*small, self._gain(small, _STILL)) if counts else None
+        return -Shift(*small, self._gain(small, _STILL)) if small_suffices else None
 
     def fault(self, shift: Shift | None) -> str | None:
-        """`OTHER_CONTENT` or `DRIFT` if undoing `shift`, the result of `best`, does not align the clips."""
+        """Return the mismatch left after undoing `shift`: `OTHER_CONTENT`, `DRIFT` or None.
+
+        `shift` is the result of `best`.
+        """
         place = (-shift.frames, -shift.down, -shift.right) if shift else _STILL
-        if any(self._is_elsewhere(sample, place) for sample in self._having(place[0])):
+        if any(self._is_elsewhere(sample, place) for sample in self._samples_at(place[0])):
             return DRIFT
         return OTHER_CONTENT if self._unrelated(place) else None
 
     def _is_elsewhere(self, sample: int, place: _Place) -> bool:
-        """Whether a sample clearly shows another true frame than the one at a place."""
+        """Whether a sample clearly matches another ground-truth frame than the one at `place`."""
         others = [
             (lag, *place[1:])
             for lag in range(-self._reach, self._reach + 1)
             if sample + lag in self._truth
         ]
         other = min(others, key=lambda other: self._error(other, [sample]))
-        # One level of error is added, since two nearly equal frames may have any ratio of errors.
+        # Add 1 to both errors: between nearly identical frames, their ratio is arbitrary.
         gain = 10 * math.log10(
             (self._error(place, [sample]) + 1) / (self._error(other, [sample]) + 1)
         )
         return gain > _DRIFT_GAIN and not self._unrelated(other, [sample])
 
     def _unrelated(self, place: _Place, samples: Sequence[int] = ()) -> bool:
-        samples = samples or self._having(place[0])
+        samples = samples or self._samples_at(place[0])
         restored = np.stack([_thumbnail(self._restored[sample]) for sample in samples])
         truth = np.stack([_thumbnail(self._window(sample, place)) for sample in samples])
         if max(restored.std(), truth.std()) < 8:  # levels; too flat to tell
             return False
         return bool(np.mean(restored * truth) <= _UNRELATED * restored.std() * truth.std())
 
-    def _having(self, lag: int) -> list[int]:
-        """The samples that have a true frame `lag` frames later."""
+    def _samples_at(self, lag: int) -> list[int]:
+        """Return the samples for which the ground truth has a frame `lag` frames later."""
         return [sample for sample in self.samples if sample + lag in self._truth]
 
     def _errors(self, lag: int, step: int = 1) -> np.ndarray:
-        """The summed squared error at every place in space, of frames that are downscaled `step` times."""
+        """Return the squared error at every spatial offset, summed over the samples.
+
+        The ground truth is taken `lag` frames later, and all frames are downscaled by `step`.
+        """
         planes = [
             cv2.matchTemplate(
                 _centred(self._truth[sample + lag], step),
                 _centred(self._restored[sample], step),
                 cv2.TM_SQDIFF,
             )
-            for sample in self._having(lag)
+            for sample in self._samples_at(lag)
         ]
         return np.asarray(np.sum(planes, axis=0, dtype=np.float64))
 
     def _coarse_error(self, lag: int) -> float:
         step = max(1, min(self._truth[self.samples[0]].shape) // _COARSE_SIDE)
-        return float(self._errors(lag, step).min()) / len(self._having(lag))
+        return float(self._errors(lag, step).min()) / len(self._samples_at(lag))
 
     def _best_of(self, places: Sequence[_Place], baseline: _Place) -> _Place:
-        """The place that gains most over `baseline`; of equal ones, the smallest shift."""
+        """Return the offset that gains most PSNR over `baseline`; the smallest on a tie."""
         return max(
             sorted(set(places), key=lambda place: (sum(map(abs, place)), place)),
             key=lambda place: self._gain(place, baseline),
         )
 
     def _gain(self, place: _Place, baseline: _Place) -> float:
-        """PSNR in dB over all samples together, so that one that is black in both clips does not decide."""
-        samples = self._having(place[0])
+        """Return the PSNR gain in dB of the offset `place` over the offset `baseline`.
+
+        Errors are pooled over the samples, so that a frame that is black in both clips does not
+        dominate.
+        """
+        samples = self._samples_at(place[0])
         return 10 * math.log10(self._error(baseline, samples) / self._error(place, samples))
 
     def _error(self, place: _Place, samples: Sequence[int]) -> float:
@@ -208,7 +229,7 @@ class Search:
         return max(_LEAST_ERROR, float(np.mean(sums)) / self._restored[samples[0]].size)
 
     def _window(self, sample: int, place: _Place) -> np.ndarray:
-        """The luma of the ground truth that a sample covers at a place."""
+        """Return the ground-truth luma crop that a sampled frame covers at the offset `place`."""
         lag, down, right = place
         height, width = self._restored[sample].shape
         return self._truth[sample + lag][self._margin + down :, self._margin + right :][
@@ -217,20 +238,20 @@ class Search:
 
 
 def _lowest(errors: np.ndarray, reach: int) -> tuple[int, int]:
-    """(down, right) from the centre of a square to its lowest value within `reach`."""
+    """Return the (down, right) offset from an error map's centre to its minimum within `reach`."""
     inner = slice(len(errors) // 2 - reach, len(errors) // 2 + reach + 1)
     down, right = divmod(int(errors[inner, inner].argmin()), 2 * reach + 1)
     return down - reach, right - reach
 
 
 def _centred(luma: np.ndarray, step: int) -> np.ndarray:
-    """Luma around 0 as float32, downscaled `step` times."""
+    """Downscale luma by `step` and subtract 128; returns float32."""
     if step > 1:
         luma = cv2.resize(luma, None, fx=1 / step, fy=1 / step, interpolation=cv2.INTER_AREA)
     return luma.astype(np.float32) - 128
 
 
 def _thumbnail(luma: np.ndarray) -> np.ndarray:
-    """(16, 16) float32 with a mean of 0."""
+    """Downscale luma to a (16, 16) float32 thumbnail with zero mean."""
     small = cv2.resize(luma.astype(np.float32), (16, 16), interpolation=cv2.INTER_AREA)
     return np.asarray(small - small.mean())

@@ -1,1 +1,1 @@
-"""Other tools as methods: their results on disk, their commands, and how what they made fits the ground truth."""
+"""External tools as methods: running them, finding their results, matching the ground truth."""

@@ -30,7 +30,7 @@ TIMEOUT = 3600.0
 
 @dataclass(frozen=True)
 class Tool:
-    """The command of the external method `name`, with the folder and the environment that it runs in."""
+    """The command of the external method `name`, with its working folder and environment."""
 
     name: str
     external: External
@@ -40,43 +40,44 @@ class Tool:
     def restore(
         self, frames: Iterable[np.ndarray], fps: float, size: Size, scratch: Path, log: Path
     ) -> tuple[Footage, float]:
-        """Give the tool an LR clip.
+        """Write an LR clip to disk, run the tool on it, and open the clip that the tool writes.
 
         Args:
             frames: (h, w, 3) uint8 RGB.
-            fps: their rate.
-            size: (height, width) that it is asked for.
-            scratch: a folder for its input and output, which is emptied first.
-            log: receives all that it prints.
+            fps: the frame rate.
+            size: the requested output size, (height, width).
+            scratch: a folder for the tool's input and output, which is emptied first.
+            log: the file that receives the tool's stdout and stderr.
 
         Returns:
-            What it made, in `scratch`, and the seconds that it ran.
+            The restored clip, inside `scratch`, and the tool's run time in seconds.
 
         Raises:
-            VSRError: it does not start, fails, takes too long, or leaves no clip or several.
+            VSRError: the tool cannot be started, fails, times out, or does not write exactly one
+                clip.
         """
         shutil.rmtree(scratch, ignore_errors=True)
         inputs, output = scratch / "input", scratch / "output"
         for folder in (inputs, output, log.parent):
             folder.mkdir(parents=True, exist_ok=True)
-        given, lr = self._write(list(frames), fps, inputs)
+        input_path, lr_size = self._write(list(frames), fps, inputs)
         values = {
-            "input": given,
+            "input": input_path,
             "input_folder": inputs,
             "output": output,
             "height": size[0],
             "width": size[1],
         }
-        values |= {"short_side": min(size), "scale": f"{size[0] / lr[0]:g}", "fps": f"{fps:g}"}
+        values |= {"short_side": min(size), "scale": f"{size[0] / lr_size[0]:g}", "fps": f"{fps:g}"}
         pattern = re.compile(rf"\{{({'|'.join(values)})\}}")
         seconds = self._run(
             [
-                pattern.sub(lambda found: str(values[found[1]]), word)
+                pattern.sub(lambda match: str(values[match[1]]), word)
                 for word in self.external.words
             ],
             log,
         )
-        return self._made(output, log), seconds
+        return self._open_output(output, log), seconds
 
     def _write(self, frames: list[np.ndarray], fps: float, folder: Path) -> tuple[Path, Size]:
         """Write the LR clip; returns its path and size."""
@@ -91,7 +92,8 @@ class Tool:
         return path, (frames[0].shape[0], frames[0].shape[1])
 
     def _run(self, words: list[str], log: Path) -> float:
-        limit, began = self.external.timeout or TIMEOUT, time.perf_counter()
+        limit = self.external.timeout or TIMEOUT
+        start_time = time.perf_counter()
         with log.open("wb") as file:
             try:
                 process = subprocess.Popen(
@@ -105,36 +107,39 @@ class Tool:
                 )
             except OSError as error:
                 raise VSRError(
-                    f"{words[0]} does not start in {self.folder} ({error.strerror}): correct `command` or `folder` of externals."
-                    f"{self.name} in params.yaml."
+                    f"{words[0]} does not start in {self.folder} ({error.strerror}): correct "
+                    f"`command` or `folder` of externals.{self.name} in params.yaml."
                 ) from error
             try:
                 status = process.wait(limit)
             except subprocess.TimeoutExpired:
                 raise VSRError(
-                    f"{words[0]} was stopped after {limit:g} s: see {log}, or raise `timeout` of externals.{self.name} in params.yaml."
+                    f"{words[0]} was stopped after {limit:g} s: see {log}, "
+                    f"or raise `timeout` of externals.{self.name} in params.yaml."
                 ) from None
             finally:
                 with suppress(ProcessLookupError, PermissionError):
                     os.killpg(process.pid, signal.SIGKILL)
                 process.wait()
         if status:
-            last = "".join(log.read_text(errors="replace").strip().splitlines()[-1:])[-200:]
+            last_line = "".join(log.read_text(errors="replace").strip().splitlines()[-1:])[-200:]
             raise VSRError(
-                f"{words[0]} ended with status {status}{f' ({last})' if last else ''}: see {log}."
+                f"{words[0]} ended with status {status}{f' ({last_line})' if last_line else ''}: "
+                f"see {log}."
             )
-        return time.perf_counter() - began
+        return time.perf_counter() - start_time
 
-    def _made(self, output: Path, log: Path) -> Footage:
-        """The only clip in the output folder: a video, or the frames of one folder, at any depth."""
+    def _open_output(self, output: Path, log: Path) -> Footage:
+        """Open the only clip in the output folder: a video or a frame folder, at any depth."""
         files = list(files_below(output))
         clips = {file for file in files if file.suffix.lower() in video.READABLE}
         clips |= {file.parent for file in files if file.suffix.lower() in PICTURES}
         if len(clips) != 1:
-            found = ", ".join(sorted(str(clip.relative_to(output.parent)) for clip in clips))
+            names = ", ".join(sorted(str(clip.relative_to(output.parent)) for clip in clips))
             raise VSRError(
-                f"{self.external.words[0]} left {f'several clips ({found})' if clips else 'no video and no frames'} in {{output}}: "
-                f"see {log}, and have it write exactly one."
+                f"{self.external.words[0]} left "
+                f"{f'several clips ({names})' if clips else 'no video and no frames'} in "
+                f"{{output}}: see {log}, and have it write exactly one."
             )
         (clip,) = media.open_source(clips.pop(), reading=reading(self.external)).values()
         return clip

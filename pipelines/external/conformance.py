@@ -1,4 +1,4 @@
-"""Fits what another tool made to the ground truth: it is taken as it is, taken as a part of it, or refused."""
+"""Matches an external tool's output to the ground truth: in full, in part, or not at all."""
 
 from __future__ import annotations
 
@@ -16,21 +16,28 @@ from pipelines.params import External
 from pipelines.support.errors import VSRError
 
 READING = Reading(deep=True)
-"""As `vsr score` reads: more than 8 bits and opaque RGBA are accepted, transparency is not."""
+"""The decoding options of `vsr score`: over 8 bits and opaque RGBA pass, transparency does not."""
 
 
 def reading(external: External) -> Reading:
-    """How the results of an external method are read."""
+    """Return the options for decoding an external method's results, with its matrix and range."""
     return replace(READING, matrix=external.matrix, range=external.range)
 
 
 @dataclass(frozen=True)
 class Fit:
-    """A restored clip of `made` frames of `size`, for ground truth of `frames` frames of `whole`.
+    """Which frames and pixels of an external tool's clip are compared with the ground truth.
 
-    `count` frames are scored: the restored ones from `skipped` on against the true ones from `first` on. They are compared at the size
-    `scored`, from the (top, left) pixel `corner` of the restored frames, after these are `resized`, and `origin` of the true ones.
-    Without these two, the centres are compared. `offset` is the one that the method states.
+    Attributes:
+        made, size: frame count and (height, width) of the restored clip.
+        frames, whole: frame count and (height, width) of the ground truth.
+        count: number of frames that are scored.
+        skipped, first: index of the first scored frame in the restored clip and the ground truth.
+        scored: (height, width) of the scored region.
+        resized: whether the restored frames are first resized to `whole`.
+        corner, origin: (top, left) of the scored region in the restored frames (after resizing)
+            and in the ground truth; None for the centre.
+        offset: the method's configured offset, (frames, down, right).
     """
 
     made: int
@@ -48,7 +55,10 @@ class Fit:
 
     @property
     def part(self) -> dict[str, int] | None:
-        """The `first` frame and the `top` and `left` pixel of the ground truth that are scored; None if all of it is."""
+        """Where the scored part begins in the ground truth; None if all of it is scored.
+
+        The keys are `first` (frame index), `top` and `left` (pixels).
+        """
         if (self.count, self.scored) == (self.frames, self.whole):
             return None
         top, left = self.origin or _centred(self.whole, self.scored)
@@ -64,20 +74,22 @@ def fit(
     whole: Size,
     truth: str = "",
 ) -> Fit:
-    """How a restored clip fits ground truth of `frames` frames of the size `whole`.
+    """Decide which frames and pixels of an external result are scored against the ground truth.
 
     Args:
-        name, external: the method.
-        clip: what it made.
-        what: the clip, for errors.
-        frames, whole: see above.
-        truth: the name of the true clip, for `offsets`.
+        name, external: the method's name and settings.
+        clip: the clip that the tool restored.
+        what: a description of the clip, for error messages.
+        frames, whole: frame count and (height, width) of the ground truth.
+        truth: the name of the ground-truth clip, to look up its entry in `offsets`.
 
     Raises:
-        VSRError: it differs, and the method does not say how to score it.
+        VSRError: the clip differs from the ground truth in length or size, and the method's
+            settings do not resolve the difference.
     """
     late, down, right = offset = external.offset_of(truth)
-    faults, remedies = [], []
+    faults = []
+    remedies = []
     if clip.count != frames and external.frames is None and not late:
         faults.append(f"has {clip.count} frames instead of {frames}")
         remedies.append("`frames: first` or `frames: middle`")
@@ -86,13 +98,14 @@ def fit(
         remedies.append("`size: top_left`, `size: centre` or `size: resized`")
     if faults:
         raise VSRError(
-            f"{what} {' and '.join(faults)}: to score the common part, add {', and '.join(remedies)} to externals.{name} in params.yaml."
+            f"{what} {' and '.join(faults)}: to score the common part, "
+            f"add {', and '.join(remedies)} to externals.{name} in params.yaml."
         )
     resized = external.size == "resized" and clip.size != whole
     if resized and abs(clip.size[0] * whole[1] / (clip.size[1] * whole[0]) - 1) > 0.01:
         raise VSRError(
-            f"{what} is {_text(clip.size)}, another shape than {_text(whole)}, so it cannot be resized: "
-            "if it is cropped or padded, set `size: centre` or `size: top_left`."
+            f"{what} is {_text(clip.size)}, another shape than {_text(whole)}, so it cannot be "
+            "resized: if it is cropped or padded, set `size: centre` or `size: top_left`."
         )
     size = whole if resized else clip.size
     time = matching.overlap(clip.count, frames, external.frames == "middle", late)
@@ -100,7 +113,8 @@ def fit(
     columns = matching.overlap(size[1], whole[1], external.size == "centre", right)
     if min(time.length, rows.length, columns.length) < 1:
         raise VSRError(
-            f"{what} has nothing in common with its ground truth: reduce the offset of externals.{name} in params.yaml."
+            f"{what} has nothing in common with its ground truth: "
+            f"reduce the offset of externals.{name} in params.yaml."
         )
     return Fit(
         made=clip.count,
@@ -119,7 +133,7 @@ def fit(
 
 
 def fitted(clip: Footage, how: Fit) -> Iterator[np.ndarray]:
-    """The frames to score, (H, W, 3) uint8 RGB."""
+    """Yield the frames to score, (H, W, 3) uint8 RGB, trimmed, resized and cropped by `how`."""
     top, left = how.corner or _centred(how.whole if how.resized else how.size, how.scored)
     for frame in map(to_uint8, islice(clip.frames(), how.skipped, how.skipped + how.count)):
         frame = _resized(frame, how.whole) if how.resized else frame
@@ -127,19 +141,19 @@ def fitted(clip: Footage, how: Fit) -> Iterator[np.ndarray]:
 
 
 def notes(fits: Sequence[Fit], external: External) -> list[str]:
-    """What was done to the clips of a pair before they were scored, as phrases for the tables."""
-    said = []
-    if offsets := [one.offset for one in fits if any(one.offset)]:
+    """Describe how a pair's clips were shifted, trimmed, cropped or resized, as table footnotes."""
+    phrases = []
+    if offsets := [clip.offset for clip in fits if any(clip.offset)]:
         amounts = ", ".join(
             f"{key}: {amount}"
             for key, amount in zip(("frames", "down", "right"), offsets[0], strict=True)
             if amount
         )
-        said.append(
+        phrases.append(
             f"scored without the stated offset{', e.g.' * (len(set(offsets)) > 1)} ({amounts})"
         )
     scored, frames, made = (
-        sum(getattr(one, key) for one in fits) for key in ("count", "frames", "made")
+        sum(getattr(clip, key) for clip in fits) for key in ("count", "frames", "made")
     )
     if scored < frames:
         which = (
@@ -147,20 +161,20 @@ def notes(fits: Sequence[Fit], external: External) -> list[str]:
             if external.frames and not any(late for late, *_ in offsets)
             else ""
         )
-        said.append(f"scored on {scored} of {frames} frames{which}")
+        phrases.append(f"scored on {scored} of {frames} frames{which}")
     if scored < made:
-        said.append(f"{made - scored} surplus frames are left out")
-    if other := next((one for one in fits if one.size != one.whole), None):
+        phrases.append(f"{made - scored} surplus frames are left out")
+    if mismatch := next((clip for clip in fits if clip.size != clip.whole), None):
         part = {"centre": "common centre", "top_left": "common top left part"}.get(
             external.size or "", "common part"
         )
-        done = "resized bicubically" if other.resized else f"scored on the {part}"
-        said.append(f"{done}, e.g. {_text(other.size)} for {_text(other.whole)}")
-    return said
+        action = "resized bicubically" if mismatch.resized else f"scored on the {part}"
+        phrases.append(f"{action}, e.g. {_text(mismatch.size)} for {_text(mismatch.whole)}")
+    return phrases
 
 
 def _centred(whole: Size, part: Size) -> Size:
-    """The (top, left) pixel of a part in the centre."""
+    """Return the (top, left) pixel of a crop of size `part` centred in a frame of size `whole`."""
     return (whole[0] - part[0]) // 2, (whole[1] - part[1]) // 2
 
 

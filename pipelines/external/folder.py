@@ -1,4 +1,4 @@
-"""Finds the result of every test clip in the folder that another tool has written."""
+"""Finds the result of every test clip in the folder that an external tool has written."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from pipelines.support.errors import VSRError
 
 @dataclass
 class _Listing:
-    """The clips of a folder, why others cannot be opened, and the one of either for each test clip."""
+    """A folder's clips, the errors of those that cannot be opened, and each test clip's match."""
 
     clips: dict[str, Footage] = field(default_factory=dict)
     failures: dict[str, str] = field(default_factory=dict)
@@ -26,16 +26,16 @@ class _Listing:
 
 
 class Results:
-    """The results in a folder: a video, a folder of frames or an image for every test clip.
+    """An external tool's results in a folder: a video, frame folder or image for every test clip.
 
-    They are named after the clip, or after the name that `vsr export` gave it; see `matching.by_name`.
-    `notes` has the guesses.
+    Each is named after its clip, or after the name that `vsr export` gave the clip; see
+    `matching.by_name`. `notes` lists the matches that were guessed from similar names.
 
     Args:
-        folder: where they are. With a single test clip, it may be that clip's result.
+        folder: the folder of the results. With a single test clip, it may be the result itself.
         external: the method.
         tested: the test clips.
-        corpus: the names of all clips of the corpus, whose results may lie there, too.
+        corpus: the names of all clips of the corpus, whose results may also be in the folder.
 
     Raises:
         VSRError: the folder cannot be read, or has no single result for a test clip.
@@ -46,34 +46,36 @@ class Results:
     ) -> None:
         self._tested = [clip.name for clip in tested]
         self._corpus = list(corpus)
-        how = reading(external)
+        options = reading(external)
         try:
-            listing = self._list(media.open_source, folder, how)
-        except (
-            VSRError
-        ) as error:  # images of several sizes, or with gaps in their numbers, are no clip
-            listing = self._list(media.open_images, folder, how) if folder.is_dir() else _Listing()
+            listing = self._list(media.open_source, folder, options)
+        except VSRError as error:
+            # Images of different sizes, or with gaps in their numbers, do not form a clip.
+            listing = (
+                self._list(media.open_images, folder, options) if folder.is_dir() else _Listing()
+            )
             if not listing.matches:
                 raise error
         alone = next((clip for clip in listing.clips.values() if clip.alone), None)
         if alone and len(tested) == 1 and (alone.count == 1 or tested[0].frames > 1):
             listing.matches = {tested[0].name: alone.name}
         if len(listing.matches) < len(tested) and folder.is_dir():
-            images = self._list(media.open_images, folder, how)
+            images = self._list(media.open_images, folder, options)
             listing = images if len(images.matches) > len(listing.matches) else listing
         if missing := [name for name in self._tested if name not in listing.matches]:
             raise VSRError(
-                f"{folder} has {listed(sorted({*listing.clips, *listing.failures}))}, but no single result for {listed(missing)}: "
-                "name one video, folder or image after each test clip, or test on a corpus of the clips that it has."
+                f"{folder} has {listed(sorted({*listing.clips, *listing.failures}))}, but no "
+                f"single result for {listed(missing)}: name one video, folder or image after each "
+                "test clip, or test on a corpus of the clips that it has."
             )
         self._listing = listing
         self.notes = matching.name_notes(listing.matches)
 
     def made(self, clip: Clip) -> tuple[Footage, str]:
-        """The result of a test clip, and its path for errors.
+        """Return the tool's result for a test clip, and its path for error messages.
 
         Raises:
-            VSRError: it cannot be opened.
+            VSRError: the result cannot be opened.
         """
         name = self._listing.matches[clip.name]
         if name in self._listing.failures:
@@ -84,15 +86,15 @@ class Results:
         self,
         open_clips: Callable[[Path, dict[str, str], Reading], dict[str, Footage]],
         folder: Path,
-        how: Reading,
+        options: Reading,
     ) -> _Listing:
         failures: dict[str, str] = {}
-        clips = open_clips(folder, failures, how)
-        there = clips.keys() | failures.keys()
-        sought = {name: name if name in there else exported_name(name) for name in self._corpus}
-        found = matching.by_name(there, sought.values())
+        clips = open_clips(folder, failures, options)
+        present = clips.keys() | failures.keys()
+        sought = {name: name if name in present else exported_name(name) for name in self._corpus}
+        matches = matching.by_name(present, sought.values())
         return _Listing(
             clips,
             failures,
-            {name: found[sought[name]] for name in self._tested if sought[name] in found},
+            {name: matches[sought[name]] for name in self._tested if sought[name] in matches},
         )

@@ -1,4 +1,4 @@
-"""What the results of an external method depend on besides params.yaml, which DVC cannot see: its folder, or its program."""
+"""Hashes the inputs of an external method that DVC cannot see: its result files or its program."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from pipelines.support.atomic import atomic_folder
 
 GUIDES = Path("data/guides")
 COMMAND = "command.json"
-"""The file beside those of the pairs that measurements depend on."""
+"""The file with the hash of the command, beside the pairs' files. Measurements depend on it."""
 
 _NUMBERS = re.compile(r"\{(?:scale|width|height|short_side|fps)\}")
 """The placeholders of a command that stand for numbers."""
 
 
 def results_folder(external: External, corpus: str, degradation: str, root: Path) -> Path:
-    """The folder with the results on a pair; the method must have `results`."""
+    """Return the folder of an external method's results on a test pair; `results` must be set."""
     assert external.results is not None
     return (
         root
@@ -35,14 +35,18 @@ def results_folder(external: External, corpus: str, degradation: str, root: Path
 
 
 def working_folder(external: External, root: Path) -> Path:
-    """The folder that its command runs in."""
+    """Return the folder that an external method's command runs in."""
     return root / Path(external.folder or ".").expanduser()
 
 
 def record(params: Params, name: str, root: Path) -> None:
-    """Bring `data/guides/<name>` up to date: for every tested pair a file with the sha256 of the results, or of the program and the
-    files and folders that the command names. If nothing has changed, the folder is not touched."""
-    external, texts = params.externals[name], {}
+    """Write hashes of an external method's inputs to `data/guides/<name>`, for DVC to depend on.
+
+    Each tested pair gets a file with the sha256 of the method's results, or of its program and the
+    files and folders that its command names. If nothing has changed, the folder is not touched.
+    """
+    external = params.externals[name]
+    texts = {}
     with digests.remembered(root / ".vsr" / "digests.json") as sha256:
         program = texts[Path(COMMAND)] = _text(_of_command(external, root, sha256))
         for corpus in params.tests.corpora:
@@ -64,18 +68,21 @@ def record(params: Params, name: str, root: Path) -> None:
 
 
 def _of_command(external: External, root: Path, sha256: Callable[[Path], str]) -> dict[str, str]:
-    """The sha256 of the program, and of the files and folders that its arguments name."""
-    folder, found = working_folder(external, root), {}
-    changing = [
-        place.resolve() for place in (root / GUIDES, folder)
-    ]  # with every run, as do the folders above them
+    """Return the sha256 of a command's program and of every file that its arguments name.
+
+    A folder stands for all files below it.
+    """
+    folder = working_folder(external, root)
+    hashes = {}
+    # These folders, and so their parents, change with every run and are not hashed.
+    changing = [place.resolve() for place in (root / GUIDES, folder)]
     for index, word in enumerate(external.words):
         program = shutil.which(word) if index == 0 and "/" not in word else None
         for key, named in [(word, program)] if program else _named(word, folder):
             path = folder / os.path.expanduser(named)
             try:
                 if path.is_file():
-                    found[key] = sha256(path)
+                    hashes[key] = sha256(path)
                 elif path.is_dir() and not any(
                     place.is_relative_to(path.resolve()) for place in changing
                 ):
@@ -84,19 +91,20 @@ def _of_command(external: External, root: Path, sha256: Callable[[Path], str]) -
                         for file in digests.files_below(path)
                         if "__pycache__" not in file.parts
                     )
-                    found |= {
+                    hashes |= {
                         f"{key}/{file.relative_to(path).as_posix()}": sha256(file) for file in files
                     }
-            except OSError:  # an argument that is too long for a name, or a file that the tool itself will report
+            except OSError:
+                # The argument is too long for a file name, or the tool itself will report the file.
                 continue
-    return found
+    return hashes
 
 
 def _named(word: str, folder: Path) -> Iterator[tuple[str, str]]:
-    """The paths that an argument may name, each after a key for its checksum.
+    """Yield (checksum key, path) for every path that a command-line argument may refer to.
 
-    They are the argument itself, the value of `--model=path`, the values in lists such as
-    `model=a,b` or `sr=model=a:scale=2`, and all that `models/x{scale}` can stand for in `folder`.
+    The candidates are the argument itself, the value of `--model=path`, the values in lists such as
+    `model=a,b` or `sr=model=a:scale=2`, and every match of `models/x{scale}` in `folder`.
     """
     whole = word.partition("=")[2] if word.startswith("-") else word
     yield word, whole

@@ -1,4 +1,4 @@
-"""Tells whether the files that another tool wrote have lost a part of what it computed."""
+"""Detects whether an external tool saved its results with a lossy codec."""
 
 from __future__ import annotations
 
@@ -28,17 +28,17 @@ _LOSSLESS = {
     "v210",
     "v410",
 }
-"""Codecs that keep every sample, by ffmpeg's names."""
+"""Lossless codecs, by their ffmpeg names."""
 
 _LOSSLESS_AT_ZERO = {"av1", "h264", "vp9"}
-"""Codecs that do so at the quantiser 0."""
+"""Codecs that are lossless at quantiser 0."""
 
 
 def lossy_codec(clip: Footage) -> str | None:
-    """The lossy coding that a clip went through, such as `h264` or `JPEG`; None if there is none.
+    """Return the lossy codec that a clip was saved with, such as `h264` or `JPEG`, or None.
 
-    Subsampled colour counts as a loss, the rounding between RGB and YCbCr does not. Of a folder of
-    frames, the first file of each suffix is looked at.
+    Chroma subsampling counts as a loss; rounding between RGB and YCbCr does not. In a folder of
+    frames, only the first file of each suffix is checked.
     """
     if clip.info is None:
         first = {file.suffix.lower(): file for file in reversed(clip.files)}
@@ -70,10 +70,8 @@ def _of_image(clip: Footage, name: str) -> str | None:
     if data.startswith(b"RIFF"):
         return "WebP" if b"VP8 " in _chunks(data) else None
     if data.startswith((b"II", b"MM")):
-        with (
-            suppress(OSError),
-            Image.open(io.BytesIO(data)) as image,
-        ):  # Pillow cannot open every TIFF
+        # Pillow cannot open every TIFF.
+        with suppress(OSError), Image.open(io.BytesIO(data)) as image:
             return "JPEG in TIFF" if "jpeg" in str(image.info.get("compression")) else None
     return None
 

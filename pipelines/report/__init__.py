@@ -1,1 +1,1 @@
-"""What the evaluation found, as a page, Markdown, CSV and a table for the terminal."""
+"""The evaluation report, as an HTML page, Markdown, CSV and terminal tables."""

@@ -316,7 +316,7 @@ def test_footage_without_ground_truth(tmp_path, shared_data, shared_weights):
             and cell.timing.lr == (96, 96)
         )
     page = (tmp_path / "report" / "index.html").read_text()
-    assert 'data-method="LR"' in page and 'data-method="truth"' not in page
+    assert 'data-method="LR"' in page and 'data-method="ground truth"' not in page
 
 
 @pytest.mark.long

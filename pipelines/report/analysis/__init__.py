@@ -1,1 +1,1 @@
-"""From results to tables, comparisons and answers."""
+"""Turns results into tables, comparisons and rankings."""

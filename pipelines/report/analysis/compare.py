@@ -1,4 +1,7 @@
-"""Compares methods with a reference on each test pair: paired differences with their interval, and cost, as a table, JSON or CSV."""
+"""Compares methods with a reference on each test pair, as a table, JSON or CSV.
+
+A comparison has the paired differences with their confidence intervals, and the methods' costs.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +27,11 @@ from pipelines.support.spreadsheets import as_text
 
 @dataclass(frozen=True)
 class Value:
-    """The value of a method in one metric. `difference` is from the reference over their common clips; the reference itself and metrics
-    of whole test sets have none. `why` says why a value is missing."""
+    """A method's value of one metric, and its difference from the reference method.
+
+    `difference` is taken over the common clips; it is None for the reference itself and for
+    set-level metrics. `why` explains a missing value.
+    """
 
     value: float | None
     difference: Difference | None = None
@@ -34,7 +40,7 @@ class Value:
 
 @dataclass(frozen=True)
 class Standing:
-    """A method on a test pair: one value per metric, or the reason why it has none."""
+    """A method's row in a comparison: one value per metric, or the reason why it has none."""
 
     method: str
     cell: Cell | None
@@ -44,8 +50,10 @@ class Standing:
 
 @dataclass(frozen=True)
 class Comparison:
-    """Methods on a test pair; the first is the reference. `seeds` has the spread over seeds of repeated experiments, by method and
-    metric."""
+    """Methods compared on one test pair; the first row is the reference.
+
+    `seeds` has the spread over seeds of repeated experiments, by method and metric.
+    """
 
     pair: tables.Pair
     metrics: tuple[tables.Heading, ...]
@@ -71,10 +79,11 @@ def compare(
         methods: experiments and baselines; the first is the reference.
         metrics: names of metrics.
         corpora, degradations: the pairs to compare on; all tested ones if empty.
-        protocol: scores by this protocol; each corpus's first if None.
+        protocol: the protocol whose scores are compared; None for each corpus's first.
 
     Raises:
-        VSRError: a name is unknown, a method has no result on any of these pairs, or two methods have no common clip.
+        VSRError: a name is unknown, a method has no result on any of these pairs, or two methods
+            have no common clip.
     """
     methods = list(dict.fromkeys(methods))
     _check(params, methods, corpora, degradations)
@@ -85,13 +94,15 @@ def compare(
         if pair.corpus in (corpora or [pair.corpus])
         and pair.degradation in (degradations or [pair.degradation])
     ]
-    found = tables.find(cells)
+    cell_index = tables.find(cells)
     for method in methods:
-        own = [
-            cell for pair in pairs if (cell := found.get((method, pair.corpus, pair.degradation)))
+        method_cells = [
+            cell
+            for pair in pairs
+            if (cell := cell_index.get((method, pair.corpus, pair.degradation)))
         ]
-        if not any(cell.applicable for cell in own):
-            raise _no_result(method, pairs, own)
+        if not any(cell.applicable for cell in method_cells):
+            raise _no_result(method, pairs, method_cells)
     repeated = {
         name: names
         for names in statistics.replicates(params).values()
@@ -100,17 +111,17 @@ def compare(
     }
     compared = []
     for pair in pairs:
-        here = [found.get((method, pair.corpus, pair.degradation)) for method in methods]
-        able = [cell for cell in here if cell is None or cell.applicable]
-        if len(able) > 1 and any(able):
+        pair_cells = [cell_index.get((method, pair.corpus, pair.degradation)) for method in methods]
+        applicable = [cell for cell in pair_cells if cell is None or cell.applicable]
+        if len(applicable) > 1 and any(applicable):
             seeds = {
-                method: _over_seeds(repeated[method], found, pair)
+                method: _over_seeds(repeated[method], cell_index, pair)
                 for method in methods
                 if method in repeated
             }
             rows = tuple(
-                _row(method, cell, here[0], heads, pair)
-                for method, cell in zip(methods, here, strict=True)
+                _row(method, cell, pair_cells[0], heads, pair)
+                for method, cell in zip(methods, pair_cells, strict=True)
             )
             compared.append(Comparison(pair, heads, rows, seeds))
     return compared
@@ -122,7 +133,8 @@ def _check(
     """Check that all names are known, and that there are two methods or more."""
     if len(methods) == 1 and methods[0] in params.tested or not methods:
         raise VSRError(
-            f"there is only {methods[0] if methods else 'nothing'} to compare: name at least two experiments or baselines."
+            f"there is only {methods[0] if methods else 'nothing'} to compare: "
+            "name at least two experiments or baselines."
         )
     for kind, names, known in (
         ("experiment or baseline", methods, params.tested),
@@ -135,9 +147,11 @@ def _check(
 
 
 def _over_seeds(
-    names: Sequence[str], found: Mapping[tuple[str, str, str], Cell], pair: tables.Pair
+    names: Sequence[str], cell_index: Mapping[tuple[str, str, str], Cell], pair: tables.Pair
 ) -> dict[str, Spread]:
-    cells = (cell for name in names if (cell := found.get((name, pair.corpus, pair.degradation))))
+    cells = (
+        cell for name in names if (cell := cell_index.get((name, pair.corpus, pair.degradation)))
+    )
     return statistics.over_seeds(cells, pair.protocol)
 
 
@@ -163,15 +177,17 @@ def _row(
     if cell is None or missing:
         return Standing(method, cell, (), missing)
     scores = cell.protocols[pair.protocol]
-    against = (
+    reference_scores = (
         reference.protocols.get(pair.protocol) if reference and reference is not cell else None
     )
-    if reference and against and not scores.clips.keys() & against.clips.keys():
+    if reference and reference_scores and not scores.clips.keys() & reference_scores.clips.keys():
         raise VSRError(
             f"{method} and {reference.method} have no common clip on {pair.label}: "
             f"run `vsr repro {method} {reference.method}` to score both on the same ones."
         )
-    return Standing(method, cell, tuple(_value(metric, scores, against) for metric in metrics))
+    return Standing(
+        method, cell, tuple(_value(metric, scores, reference_scores) for metric in metrics)
+    )
 
 
 def _value(metric: tables.Heading, scores: Scores, against: Scores | None) -> Value:
@@ -204,19 +220,22 @@ COLUMNS = (
 
 
 def records(compared: Iterable[Comparison]) -> list[dict[str, object]]:
-    """One mapping of `COLUMNS` per pair, method and metric. Missing values are None."""
-    found = []
-    for each in compared:
-        for row in each.rows:
-            values = row.values or tuple(Value(None, why=row.missing) for _ in each.metrics)
-            for metric, value in zip(each.metrics, values, strict=True):
-                repeated = each.seeds.get(row.method, {}).get(metric.name)
+    """Flatten comparisons into one dict of `COLUMNS` per pair, method and metric.
+
+    Missing values are None.
+    """
+    rows = []
+    for comparison in compared:
+        for row in comparison.rows:
+            values = row.values or tuple(Value(None, why=row.missing) for _ in comparison.metrics)
+            for metric, value in zip(comparison.metrics, values, strict=True):
+                repeated = comparison.seeds.get(row.method, {}).get(metric.name)
                 filled: dict[str, object] = {
-                    "corpus": each.pair.corpus,
-                    "degradation": each.pair.degradation,
-                    "protocol": each.pair.protocol,
+                    "corpus": comparison.pair.corpus,
+                    "degradation": comparison.pair.degradation,
+                    "protocol": comparison.pair.protocol,
                     "method": row.method,
-                    "reference": each.rows[0].method,
+                    "reference": comparison.rows[0].method,
                     "metric": metric.name,
                     "value": value.value,
                     "why": value.why,
@@ -230,23 +249,26 @@ def records(compared: Iterable[Comparison]) -> list[dict[str, object]]:
                         "seeds_mean": repeated.mean,
                         "seeds_deviation": repeated.deviation,
                     }
-                found.append({column: filled.get(column) for column in COLUMNS})
-    return found
+                rows.append({column: filled.get(column) for column in COLUMNS})
+    return rows
 
 
 def _cost(cell: Cell | None) -> dict[str, object]:
-    found: dict[str, object] = {}
+    columns: dict[str, object] = {}
     if cell and cell.lr:
-        found |= {"lr_height": cell.lr[0], "lr_width": cell.lr[1]}
+        columns |= {"lr_height": cell.lr[0], "lr_width": cell.lr[1]}
     if cell and cell.cost:
-        found |= {"parameters": cell.cost.parameters, "gmacs": cell.cost.gmacs}
+        columns |= {"parameters": cell.cost.parameters, "gmacs": cell.cost.gmacs}
     if cell and cell.timing:
-        found |= {"seconds_per_frame": cell.timing.seconds_per_frame, "device": cell.timing.device}
-    return found
+        columns |= {
+            "seconds_per_frame": cell.timing.seconds_per_frame,
+            "device": cell.timing.device,
+        }
+    return columns
 
 
 def as_csv(compared: Iterable[Comparison]) -> str:
-    """`records` as CSV with a header."""
+    """Return the `records` of comparisons as CSV text with a header."""
     text = io.StringIO()
     writer = csv.DictWriter(text, COLUMNS, lineterminator="\n")
     writer.writeheader()
@@ -257,22 +279,26 @@ def as_csv(compared: Iterable[Comparison]) -> str:
 
 
 def terminal(compared: Comparison) -> Table:
-    """A comparison for the terminal. Below each value are the difference, its interval and the verdict."""
-    pair, reference = compared.pair, compared.rows[0].method
+    """Render a comparison as a terminal table.
+
+    Below each value are its difference from the reference, the confidence interval and the verdict.
+    """
+    pair = compared.pair
+    reference = compared.rows[0].method
     notes: list[str] = []
-    drawn = Table(
+    table = Table(
         title=Text(f"{pair.label} ({pair.protocol}), differences from {reference}"),
         title_justify="left",
         caption_justify="left",
     )
-    drawn.add_column("method", no_wrap=True)
+    table.add_column("method", no_wrap=True)
     for metric in compared.metrics:
-        drawn.add_column(
+        table.add_column(
             Text(f"{metric.label} {metric.arrow}" + (f"\n{metric.unit}" if metric.unit else "")),
             justify="right",
             overflow="fold",
         )
-    drawn.add_column(Text("parameters,\nper frame"), justify="right", overflow="fold")
+    table.add_column(Text("parameters,\nper frame"), justify="right", overflow="fold")
     for row in compared.rows:
         marks = tables.footnotes(tables.caveats_of(row.cell) if row.cell else [], notes)
         cells = [Text(row.method + "".join(f" [{number}]" for number in marks))]
@@ -285,7 +311,7 @@ def terminal(compared: Comparison) -> Table:
             _text(metric, value, notes)
             for metric, value in zip(compared.metrics, row.values, strict=False)
         ]
-        drawn.add_row(*cells, _costs(row.cell), end_section=True)
+        table.add_row(*cells, _costs(row.cell), end_section=True)
     notes += _repeated(compared)
     counts = sorted(
         {
@@ -301,7 +327,7 @@ def terminal(compared: Comparison) -> Table:
         else ""
     )
     lines = [f"[{number}] {note}" for number, note in enumerate(notes, 1)]
-    drawn.caption = Text(
+    table.caption = Text(
         "\n".join(
             [
                 f"[…] {statistics.LEVEL:.0%} confidence interval of the paired difference{over}",
@@ -309,7 +335,7 @@ def terminal(compared: Comparison) -> Table:
             ]
         )
     )
-    return drawn
+    return table
 
 
 _STYLES = {"better": "green", "worse": "red", "not distinguishable": "dim"}
@@ -320,16 +346,16 @@ def _text(metric: tables.Heading, value: Value, notes: list[str]) -> Text:
         (number,) = tables.footnotes([f"{metric.label}: {value.why}"], notes)
         return Text(f"– [{number}]")
     text = Text(metric.write(value.value))
-    if (found := value.difference) is None:
+    if (change := value.difference) is None:
         return text
-    text.append(f"\n{_signed(metric, found.mean)}")
-    if found.low is not None and found.high is not None:
-        text.append(f"\n[{_signed(metric, found.low)}, {_signed(metric, found.high)}]")
-    return text.append(f"\n{found.verdict}", style=_STYLES[found.verdict])
+    text.append(f"\n{_signed(metric, change.mean)}")
+    if change.low is not None and change.high is not None:
+        text.append(f"\n[{_signed(metric, change.low)}, {_signed(metric, change.high)}]")
+    return text.append(f"\n{change.verdict_text}", style=_STYLES[change.verdict])
 
 
 def _signed(metric: tables.Heading, value: float) -> str:
-    """The value with its sign and one decimal more than the metric has."""
+    """Format a value with its sign and one decimal more than the metric usually shows."""
     return f"{value:+.{metric.decimals + 1}f}"
 
 
@@ -341,23 +367,27 @@ def _costs(cell: Cell | None) -> Text:
 
 
 def _repeated(compared: Comparison) -> list[str]:
-    """A line with the spread over seeds for each group of methods that differ only in their seed, with the name of the first."""
+    """Return a line with the mean and deviation over seeds for each group of repeated experiments.
+
+    A line is named after the first compared method of its group.
+    """
     heads = {metric.name: metric for metric in compared.metrics}
     lines: list[str] = []
     shown: list[dict[str, Spread]] = []
     for method, spreads in compared.seeds.items():
-        found = {
-            name: one
-            for name, one in spreads.items()
-            if name in heads and one.deviation is not None
+        selected = {
+            name: spread
+            for name, spread in spreads.items()
+            if name in heads and spread.deviation is not None
         }
-        if found and found not in shown:
-            shown.append(found)
+        if selected and selected not in shown:
+            shown.append(selected)
             values = ", ".join(
-                f"{heads[name].label} {heads[name].write(one.mean)} ± {one.deviation:.{heads[name].decimals + 1}f}"
-                for name, one in found.items()
+                f"{heads[name].label} {heads[name].write(spread.mean)} ± "
+                f"{spread.deviation:.{heads[name].decimals + 1}f}"
+                for name, spread in selected.items()
             )
             lines.append(
-                f"{method} over {next(iter(found.values())).n} seeds, mean ± deviation: {values}"
+                f"{method} over {next(iter(selected.values())).n} seeds, mean ± deviation: {values}"
             )
     return lines

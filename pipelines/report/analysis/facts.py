@@ -1,4 +1,4 @@
-"""Background of the results as text and table rows: cost, priors, starts, recipes and inputs."""
+"""Background for the report: cost, priors, initial checkpoints, recipes and inputs."""
 
 from __future__ import annotations
 
@@ -40,14 +40,16 @@ class CostRow:
     method: str
     corpus: str
     cost: Cost | None
-    """None for another tool."""
+    """None for an external tool."""
     timing: Timing
 
 
 @dataclass(frozen=True)
 class Prior:
-    """A prior computed on a test pair, and the experiments that it guides. `stand_in_for` names the network that a classical
-    method replaces."""
+    """A prior computed on a test pair, and the experiments that it guides.
+
+    If a classical method computed it, `stand_in_for` names the network that it replaces.
+    """
 
     kind: str
     pair: str
@@ -58,7 +60,7 @@ class Prior:
 
 @dataclass(frozen=True)
 class StartingNetwork:
-    """The origin of a network's parameters, and the experiments that start from it."""
+    """An initial checkpoint: the origin of its weights, and the experiments that start from it."""
 
     name: str
     network: str
@@ -68,7 +70,7 @@ class StartingNetwork:
 
 @dataclass(frozen=True)
 class Trained:
-    """An experiment: the method and profile, the training data, the start and the schedule."""
+    """An experiment's row in the report: method, training data, initial checkpoint and schedule."""
 
     name: str
     method: str
@@ -79,7 +81,10 @@ class Trained:
 
 @dataclass(frozen=True)
 class Elsewhere:
-    """Figures that a paper reports for a network on a test set that was not used here; `why` says why they are not comparable."""
+    """Published figures of a network on a test set that was not used here.
+
+    `why` explains why they are not comparable with our results.
+    """
 
     method: str
     network: str
@@ -88,7 +93,7 @@ class Elsewhere:
 
 
 def costs(methods: Sequence[str], cells: Sequence[Cell]) -> list[CostRow]:
-    """One row per method and corpus on whose frames the method was measured."""
+    """Return a cost row for each method and each corpus that it was timed on."""
     folders = {
         (cell.method, cell.corpus): cell.folder.with_name(MEASURED)
         for cell in cells
@@ -100,15 +105,15 @@ def costs(methods: Sequence[str], cells: Sequence[Cell]) -> list[CostRow]:
     rows = [
         CostRow(method, corpus, cost, timing) for method, corpus, cost, timing in measured if timing
     ]
-    # Results of version 1 have no such folder, but each its own measurement.
-    own = {
+    # Results of format version 1 have no such folder; each carries its own measurement.
+    legacy = {
         (cell.method, cell.corpus, cell.lr): cell
         for cell in cells
         if cell.timing and cell.timing.frames is None
     }
     rows += [
         CostRow(cell.method, cell.corpus, cell.cost, cell.timing)
-        for cell in own.values()
+        for cell in legacy.values()
         if cell.cost and cell.timing
     ]
     return sorted(rows, key=lambda row: (methods.index(row.method), row.timing.lr))
@@ -119,9 +124,12 @@ RATES = (60, 30, 24)
 
 
 def real_time(rows: Sequence[CostRow]) -> list[str]:
-    """Which methods run in real time: a sentence for each machine and LR frame size. A method holds a frame rate if 99 of 100
-    frames are restored before the next one arrives, in the slowest measurement if there are several. Where too few calls were timed
-    for that percentile, the slowest one counts."""
+    """Say which methods run in real time, in one sentence per machine and LR frame size.
+
+    A method sustains a frame rate if 99 of 100 frames are restored before the next one arrives, in
+    its slowest measurement. If too few calls were timed for that percentile, the slowest call
+    counts.
+    """
     measured: dict[tuple[str, tuple[int, int]], dict[str, float]] = {}
     for row in rows:
         seconds = row.timing.seconds_p99 or row.timing.seconds_max
@@ -129,55 +137,63 @@ def real_time(rows: Sequence[CostRow]) -> list[str]:
             continue
         slowest = measured.setdefault((row.timing.place, row.timing.lr), {})
         slowest[row.method] = max(seconds, slowest.get(row.method, 0))
-    said = []
+    sentences = []
     for (place, (height, width)), slowest in measured.items():
         parts = []
         for rate in RATES:
             holding = [method for method, seconds in slowest.items() if seconds * rate <= 1]
             parts.append(f"{rate} frames/s by {', '.join(holding) or 'no method'}")
-        said.append(f"Real-time frame rates for {width} × {height} on {place}: {'; '.join(parts)}.")
-    return said
+        sentences.append(
+            f"Real-time frame rates for {width} × {height} on {place}: {'; '.join(parts)}."
+        )
+    return sentences
 
 
 def elsewhere(params: Params, methods: Sequence[str], cells: Sequence[Cell]) -> list[Elsewhere]:
-    """Published figures of the networks that have no result here comparable to a published one, nor any on the test set of the figures."""
+    """Return the best-known published figures of the methods that have no comparable result here.
+
+    A method is left out if it was tested on the test set of those figures.
+    """
     rows = []
     for method in methods:
-        own = [cell for cell in cells if cell.method == method and cell.applicable]
-        chosen = params.tested[method]
+        method_cells = [cell for cell in cells if cell.method == method and cell.applicable]
+        entry = params.tested[method]
         if (
-            not own
-            or isinstance(chosen, External)
-            or any(comparable(cell, params.methods)[0] for cell in own)
+            not method_cells
+            or isinstance(entry, External)
+            or any(comparable(cell, params.methods)[0] for cell in method_cells)
         ):
             continue
-        scale = params.methods[chosen.method][chosen.profile].options.get("scale", 4)
-        figures = headline(own[0].network, scale)
-        corpora = dict.fromkeys(cell.corpus for cell in own)
+        scale = params.methods[entry.method][entry.profile].options.get("scale", 4)
+        figures = headline(method_cells[0].network, scale)
+        corpora = dict.fromkeys(cell.corpus for cell in method_cells)
         if figures and figures[0].corpus not in map(test_set, corpora):
             why = f"measured on {', '.join(corpora)}, not on {TEST_SETS[figures[0].corpus].title}"
-            why = "; ".join(filter(None, [tables.deviations(params, own), why]))
-            rows.append(Elsewhere(method, own[0].network, tuple(figures), why))
+            why = "; ".join(filter(None, [tables.deviations(params, method_cells), why]))
+            rows.append(Elsewhere(method, method_cells[0].network, tuple(figures), why))
     return rows
 
 
 def significant(value: float, digits: int = 3) -> str:
-    """A positive number with this many significant digits and no exponent: 376.7, 0.0123, 1,234."""
+    """Format a positive number to `digits` significant digits, without exponent: 0.0123, 1,234."""
     if value == 0 or not math.isfinite(value):
         return "0" if value == 0 else str(value)
-    exponent = int(f"{value:.{digits - 1}e}".partition("e")[2])  # of what it is rounded to
+    exponent = int(f"{value:.{digits - 1}e}".partition("e")[2])  # after rounding
     return f"{value:,.{max(0, digits - 1 - exponent)}f}"
 
 
 def human(value: float | None) -> str:
-    """A number with two significant digits, or all digits before the point: 0.23, 4.3, 377, 1,234. A dash if it was not measured."""
+    """Format a number for a table: 0.23, 4.3, 377, 1,234, or a dash for None.
+
+    It keeps two significant digits, or all digits before the decimal point.
+    """
     if value is None:
         return "–"
     return f"{value:,.0f}" if abs(value) >= 99.5 else significant(value, 2)
 
 
 def duration(seconds: float | None) -> str:
-    """A time in seconds or milliseconds: 0.23 s, 12 ms. A dash if it was not measured."""
+    """Format a time in seconds or milliseconds: 0.23 s, 12 ms, or a dash for None."""
     if seconds is None:
         return "–"
     return (
@@ -188,7 +204,7 @@ def duration(seconds: float | None) -> str:
 
 
 def priors(params: Params) -> list[Prior]:
-    """The masks and flows of params.yaml."""
+    """Describe each mask and flow prior of params.yaml, with the experiments that train on it."""
     return [
         Prior(
             kind,
@@ -197,7 +213,7 @@ def priors(params: Params) -> list[Prior]:
             tuple(
                 name
                 for name, experiment in params.experiments.items()
-                if _learns_with(experiment, entry)
+                if _trains_with(experiment, entry)
             ),
         )
         for kind, entries in (("masks", params.masks), ("flows", params.flows))
@@ -205,7 +221,7 @@ def priors(params: Params) -> list[Prior]:
     ]
 
 
-def _learns_with(experiment: Experiment, entry: FramesPrior) -> bool:
+def _trains_with(experiment: Experiment, entry: FramesPrior) -> bool:
     frames = f"lr/{experiment.corpus}/{experiment.degradation}"
     return (experiment.prior, frames) == (entry.prior, entry.frames)
 
@@ -222,18 +238,20 @@ def _model(model: Sam | Felzenszwalb | Raft | Dis) -> tuple[str, str | None]:
             return "Felzenszwalb's graph-based segmentation (scikit-image)", "Segment Anything"
         case Raft():
             return (
-                f"RAFT ({model.weights}, {model.updates} updates, frames upscaled {model.enlarge} times)",
+                f"RAFT ({model.weights}, {model.updates} updates, "
+                f"frames upscaled {model.enlarge} times)",
                 None,
             )
         case Dis():
             return (
-                f"dense inverse search (OpenCV, preset {model.preset}, frames upscaled {model.enlarge} times)",
+                f"dense inverse search (OpenCV, preset {model.preset}, "
+                f"frames upscaled {model.enlarge} times)",
                 "RAFT",
             )
 
 
 def starts(params: Params) -> list[StartingNetwork]:
-    """The networks in `starts` of params.yaml."""
+    """Describe each initial checkpoint in `starts` of params.yaml, and its experiments."""
     return [
         StartingNetwork(
             name,
@@ -244,7 +262,7 @@ def starts(params: Params) -> list[StartingNetwork]:
             tuple(
                 key
                 for key, experiment in params.experiments.items()
-                if name in _begins_with(params, experiment.start)
+                if name in _initial_networks(params, experiment.start)
             ),
         )
         for name, start in params.starts.items()
@@ -253,12 +271,13 @@ def starts(params: Params) -> list[StartingNetwork]:
 
 def _pretrained(start: Start) -> str:
     if start.network == PIPELINE:
-        return f"the pipeline {start.weights if HUB_NAME.fullmatch(start.weights or '') else Path(start.weights or '').name}"
+        source = start.weights or ""
+        return f"the pipeline {source if HUB_NAME.fullmatch(source) else Path(source).name}"
     return weights.describe(start.weights or "")
 
 
-def _begins_with(params: Params, start: str) -> tuple[str, ...]:
-    """The networks that a start consists of: two for a join."""
+def _initial_networks(params: Params, start: str) -> tuple[str, ...]:
+    """Return the names of the networks in an initial checkpoint: two for a join, else one."""
     join = params.joins.get(start)
     return (join.first, join.second) if join else (start,)
 
@@ -271,7 +290,7 @@ def _schedule(schedule: Schedule) -> str:
 
 
 def trained(params: Params) -> list[Trained]:
-    """The experiments of params.yaml."""
+    """Describe how each experiment of params.yaml is trained, as rows for the report."""
     rows = []
     for name, experiment in params.experiments.items():
         profile = params.methods[experiment.method][experiment.profile]
@@ -280,17 +299,20 @@ def trained(params: Params) -> list[Trained]:
         )
         training = experiment.training(profile)
         recipe = _schedule(training) if training else "not trained"
-        start = " and ".join(_begins_with(params, experiment.start))
-        rows.append(Trained(name, method, _of(experiment, training), start, recipe))
+        start = " and ".join(_initial_networks(params, experiment.start))
+        rows.append(Trained(name, method, _training_data(experiment, training), start, recipe))
     return rows
 
 
-def _of(experiment: Experiment, training: Training | None) -> str:
-    """The training data of an experiment."""
+def _training_data(experiment: Experiment, training: Training | None) -> str:
+    """Describe the training data of an experiment; a dash if it is not trained."""
     if training is None:
         return "–"
     if training.scales:
-        return f"{experiment.corpus} · one network for all scales of {training.scales.low:g} to {training.scales.high:g}"
+        return (
+            f"{experiment.corpus} · one network for all scales of {training.scales.low:g} to "
+            f"{training.scales.high:g}"
+        )
     if experiment.degradation == IN_STEP:
         return f"{experiment.corpus} · degraded during training"
     pair = f"{experiment.corpus} · {experiment.degradation}"
@@ -298,7 +320,10 @@ def _of(experiment: Experiment, training: Training | None) -> str:
 
 
 def recipes(params: Params) -> dict[str, str]:
-    """The steps of each tested degradation, as text. A degradation without a recipe comes with its corpus."""
+    """Describe the steps of each tested degradation, keyed by its name.
+
+    A degradation without a recipe is described as coming with its corpus.
+    """
     tested = params.tests.degradations
     return {
         name: ", then ".join(map(_step, params.recipes.get(name, []))) or "comes with the corpus"
@@ -328,12 +353,15 @@ def _value(value: object) -> str:
         case {"low": low, "high": high, "walk": walk}:
             return f"{low:g} to {high:g}" + (f" in steps of {walk:g}" if walk else "")
         case dict():
-            return " ".join(f"{key} {_value(each)}" for key, each in value.items())
+            return " ".join(f"{key} {_value(item)}" for key, item in value.items())
         case list() | tuple():
             return " ".join(map(_value, value))
     return str(value)
 
 
 def inputs(cells: Iterable[Cell]) -> list[tuple[str, str]]:
-    """The (path, DVC digest) of all inputs of the results. A path that changed between two results appears twice."""
+    """Return the sorted (path, DVC digest) pairs of all inputs of the results.
+
+    A path that changed between two results appears twice.
+    """
     return sorted({item for cell in cells for item in cell.inputs.items()})

@@ -19,7 +19,10 @@ NAMES = {
 
 @dataclass(frozen=True)
 class Family:
-    """Degradations that differ only in `setting`. `of` pairs its values, ascending, with the degradations."""
+    """Degradations that differ only in `setting`.
+
+    `of` holds (value of the setting, degradation name) pairs in ascending order.
+    """
 
     setting: str
     of: tuple[tuple[float, str], ...]
@@ -31,9 +34,9 @@ class Family:
 
 
 def families(recipes: Mapping[str, Sequence[BaseModel]], names: Sequence[str]) -> list[Family]:
-    """The families among the degradations `names`, ordered by their first members.
+    """Group the degradations `names` into families whose recipes differ in a single number.
 
-    Two recipes belong to one family if they have the same steps and settings except for one number.
+    The families are ordered by their first members.
 
     Args:
         recipes: steps by the name of the degradation.
@@ -47,23 +50,23 @@ def families(recipes: Mapping[str, Sequence[BaseModel]], names: Sequence[str]) -
                 rest = frozenset(item for item in settings.items() if item[0] != key)
                 groups[key, rest].setdefault(float(value), name)
     return [
-        Family(key, tuple(sorted(found.items())))
-        for (key, _), found in groups.items()
-        if len(found) > 1
+        Family(key, tuple(sorted(members.items())))
+        for (key, _), members in groups.items()
+        if len(members) > 1
     ]
 
 
 def _settings(value: object, place: str = "") -> Iterator[tuple[str, object]]:
-    """All scalars inside `value` with their paths."""
-    inside = (
+    """Yield (dotted path, scalar) for every scalar in nested dicts, lists and tuples."""
+    children = (
         value.items()
         if isinstance(value, dict)
         else enumerate(value)
         if isinstance(value, list | tuple)
         else None
     )
-    if inside is None:
+    if children is None:
         yield place, value
         return
-    for key, each in inside:
-        yield from _settings(each, f"{place}.{key}")
+    for key, child in children:
+        yield from _settings(child, f"{place}.{key}")

@@ -1,4 +1,4 @@
-"""The answer for the user's own footage: the methods ranked under the recipe that reproduces its degradation."""
+"""Ranks methods for the user's own footage, under the recipe that reproduces its degradation."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ METRIC = "psnr"
 
 @dataclass(frozen=True)
 class Clip:
-    """The size and degradation of a clip; `distance` is how far the degraded corpus is from it."""
+    """The size and estimated degradation of a clip.
+
+    `distance` is how far the degradation of the test clips is from this clip's.
+    """
 
     name: str
     size: tuple[int, int]
@@ -32,29 +35,33 @@ class Clip:
     distance: float | None = None
 
     def cells(self) -> tuple[str, ...]:
-        """The values as text, `–` where nothing can be told."""
+        """Format the clip as a table row under `CLIP_COLUMNS`, with `–` for unknown values."""
         blur, noise, crf = (
             "–" if value is None else f"{value:{form}}"
             for value, form in ((self.blur, ".2f"), (self.noise, ".1f"), (self.crf, "g"))
         )
-        away = (
+        distance = (
             "" if self.distance is None else f"{self.distance:.1f}, {severity.near(self.distance)}"
         )
-        return self.name, _size(self.size), blur, noise, crf, away
+        return self.name, _size(self.size), blur, noise, crf, distance
 
 
 CLIP_COLUMNS = ("Clip", "Size", "Blur, σ in pixels", "Noise, σ in levels", "CRF", "Distance")
 """The headings of `Clip.cells`."""
 
-DISTANCE = "Distance: how far the degraded test clips are from yours; 1 is twice the blur or noise, or half the bit rate."
-"""What the last of them means."""
+DISTANCE = (
+    "Distance: how far the degraded test clips are from yours; "
+    "1 is twice the blur or noise, or half the bit rate."
+)
+"""The legend of the column "Distance"."""
 
 
 @dataclass(frozen=True)
 class Footage:
-    """What a suite answers for the clips that it was made for, on one test pair.
+    """The ranking of methods on one test pair of a suite that was made for the user's footage.
 
-    `clips` are the user's, and `corpus` the degraded test clips.
+    `found` is the ranking, `clips` describes the user's clips, and `corpus` the degraded test
+    clips.
     """
 
     suite: str
@@ -67,15 +74,19 @@ class Footage:
         return f"For your footage: {self.suite}"
 
     def sentence(self) -> str:
-        """The method to take, and those that may be as good."""
-        found, names = self.found, ", ".join(one.name for one in self.clips)
-        value = f"{found.metric.write(found.best.value)} {found.metric.unit}"
-        level = (
-            f"Its lead over {answer.briefly(found.level)} is not significant"
-            if found.level
+        """Name the best method for the footage, and any that are not significantly worse."""
+        ranking = self.found
+        names = ", ".join(clip.name for clip in self.clips)
+        value = f"{ranking.metric.write(ranking.best.value)} {ranking.metric.unit}"
+        significance = (
+            f"Its lead over {answer.briefly(ranking.level)} is not significant"
+            if ranking.level
             else "No other method is as good"
         )
-        return f"For footage like {names}, {found.best.named} is best, with {value} on {found.pair.label}. {level}."
+        return (
+            f"For footage like {names}, {ranking.best.named} is best, "
+            f"with {value} on {ranking.pair.label}. {significance}."
+        )
 
     @property
     def columns(self) -> tuple[str, ...]:
@@ -89,43 +100,58 @@ class Footage:
         )
 
     def rows(self) -> Iterator[tuple[str, ...]]:
-        """The ranked methods as text."""
-        metric, level = self.found.metric, self.found.level
-        for one in self.found.ranked:
-            behind = answer.gained(metric, one.behind) if one.behind else "best"
-            timing = one.cell.timing
+        """Yield a table row of text for each method, best first, under `columns`."""
+        metric = self.found.metric
+        tied = self.found.level
+        for contender in self.found.ranked:
+            behind = answer.gained(metric, contender.behind) if contender.behind else "best"
+            timing = contender.cell.timing
             times = (
                 (facts.duration(timing.seconds_per_frame), facts.duration(timing.delay))
                 if timing
                 else ("–", "–")
             )
             yield (
-                one.label,
-                metric.write(one.value),
-                behind + (", not significant" if one.method in level else ""),
+                contender.label,
+                metric.write(contender.value),
+                behind + (", not significant" if contender.method in tied else ""),
                 *times,
             )
 
     def clip_rows(self) -> Iterator[tuple[str, ...]]:
-        """The clips and the degraded corpus as text, under `CLIP_COLUMNS`."""
-        return (one.cells() for one in (*self.clips, self.corpus) if one)
+        """Yield a table row for each user clip and for the test clips, under `CLIP_COLUMNS`."""
+        return (clip.cells() for clip in (*self.clips, self.corpus) if clip)
 
     def about_time(self) -> str:
-        """Where and at which frame size the times were measured, and how that compares with the user's frames."""
-        timings = [one.cell.timing for one in self.found.ranked if one.cell.timing]
+        """Say on what hardware and frame size the methods were timed.
+
+        If the user's frames have another size, the text estimates how much longer they take.
+        """
+        timings = [
+            contender.cell.timing for contender in self.found.ranked if contender.cell.timing
+        ]
         if not timings:
             return "Times were not measured."
-        place, lr, own = timings[0].place, timings[0].lr, _largest(self.clips)
-        said = f"Times were measured on {place}, with frames of {_size(lr)}"
-        if lr == own:
-            return f"{said}, the size of your footage."
-        ratio = facts.human(own[0] * own[1] / (lr[0] * lr[1]))
-        return f"{said}. Yours of {_size(own)} have {ratio} times as many pixels, and take about {ratio} times as long."
+        place = timings[0].place
+        lr = timings[0].lr
+        user_size = _largest(self.clips)
+        text = f"Times were measured on {place}, with frames of {_size(lr)}"
+        if lr == user_size:
+            return f"{text}, the size of your footage."
+        ratio = facts.human(user_size[0] * user_size[1] / (lr[0] * lr[1]))
+        return (
+            f"{text}. Yours of {_size(user_size)} have {ratio} times as many pixels, "
+            f"and take about {ratio} times as long."
+        )
 
 
 def answers(params: Params, cells: Sequence[Cell]) -> list[Footage]:
-    """One for each test pair of a suite that was made for footage, as far as two methods have results."""
-    found, repeated = [], replicates(params)
+    """Rank the methods on each test pair of the suites that were made for the user's footage.
+
+    Pairs with results of fewer than two methods are left out.
+    """
+    rankings = []
+    repeated = replicates(params)
     for key, suite in params.suites.items():
         pairs = [
             pair
@@ -133,28 +159,31 @@ def answers(params: Params, cells: Sequence[Cell]) -> list[Footage]:
             if pair.corpus in suite.corpora and pair.degradation in suite.degradations
         ]
         for pair in pairs if suite.footage else []:
-            here = [
+            pair_cells = [
                 cell
                 for cell in cells
                 if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
             ]
             size = _largest(suite.footage.values())
             timed = [
-                cell.model_copy(update={"timing": _timing(cell, cells, size)}) for cell in here
+                cell.model_copy(update={"timing": _timing(cell, cells, size)})
+                for cell in pair_cells
             ]
             for ranked in answer.answers([pair], suite.methods, timed, METRIC, replicates=repeated):
-                made = reproduced(here, params.recipes.get(pair.degradation, []))
-                clips = tuple(_clip(name, one, made) for name, one in suite.footage.items())
-                lr = next((cell.lr for cell in here if cell.lr), None)
+                reached = reproduced(pair_cells, params.recipes.get(pair.degradation, []))
+                clips = tuple(_clip(name, clip, reached) for name, clip in suite.footage.items())
+                lr = next((cell.lr for cell in pair_cells if cell.lr), None)
                 corpus = (
-                    Clip(pair.label, lr, made.blur, made.noise, made.crf) if made and lr else None
+                    Clip(pair.label, lr, reached.blur, reached.noise, reached.crf)
+                    if reached and lr
+                    else None
                 )
-                found.append(Footage(key, ranked, clips, corpus))
-    return found
+                rankings.append(Footage(key, ranked, clips, corpus))
+    return rankings
 
 
 def terminal(one: Footage, width: int) -> Group:
-    """The answer for a terminal of a width."""
+    """Render the ranking for the user's footage for a terminal of the given width."""
     parts: list[RenderableType] = [Text(one.title, style="bold"), _table(one.columns, one.rows())]
     parts += [
         Text(line)
@@ -167,34 +196,42 @@ def terminal(one: Footage, width: int) -> Group:
 
 
 def _table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> Table:
-    drawn = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False)
+    table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False)
     for place, name in enumerate(columns):
-        drawn.add_column(name, justify="right" if place else "left")
+        table.add_column(name, justify="right" if place else "left")
     for row in rows:
-        drawn.add_row(*map(Text, row))
-    return drawn
+        table.add_row(*map(Text, row))
+    return table
 
 
 def reproduced(cells: Iterable[Cell], recipe: Sequence[Step]) -> Severity | None:
-    """The severity of a degraded corpus, estimated as a clip's is, from the LR frames that its results keep.
+    """Estimate how strongly a test pair is degraded, from the LR samples saved with its results.
+
+    The estimate is made in the same way as for a user's clip.
 
     Args:
         cells: results on one test pair.
-        recipe: of the degradation, which says how it was coded.
+        recipe: the degradation's steps, which tell how the clips were compressed.
     """
-    folders = next((found for cell in cells if (found := cell.samples())), {})
+    folders = next((saved for cell in cells if (saved := cell.samples())), {})
     return severity.of_degraded(
         [samples.read(folder / "lr.png") for folder in folders.values()], recipe
     )
 
 
 def rate_factor(steps: Sequence[Step]) -> float | None:
-    """x264's rate factor that all steps of a recipe amount to, see `compression.of_recipe`; None where none compresses."""
+    """Return the x264 CRF equivalent to all compression in a recipe; None if it has none.
+
+    See `compression.of_recipe`.
+    """
     return compression.of_recipe(steps)
 
 
 def _timing(cell: Cell, cells: Iterable[Cell], size: tuple[int, int]) -> Timing | None:
-    """The method's timing at a size under the degradation of a cell, from whichever corpus has it, else that on the corpus of the cell."""
+    """Return a timing of the cell's method and degradation at LR size `size`, from any corpus.
+
+    If there is none, return the cell's own timing.
+    """
     known = (
         other.timing
         for other in cells
@@ -204,16 +241,16 @@ def _timing(cell: Cell, cells: Iterable[Cell], size: tuple[int, int]) -> Timing 
 
 
 def _size(size: tuple[int, int]) -> str:
-    """(height, width) as it is read."""
+    """Format (height, width) as "width × height"."""
     return f"{size[1]} × {size[0]}"
 
 
 def _largest(clips: Iterable[Clip | Diagnosed]) -> tuple[int, int]:
-    return max((one.size for one in clips), key=lambda size: size[0] * size[1])
+    return max((clip.size for clip in clips), key=lambda size: size[0] * size[1])
 
 
-def _clip(name: str, one: Diagnosed, made: Severity | None) -> Clip:
-    away = None
-    if made and one.blur is not None and one.noise is not None:
-        away = Severity(one.blur, one.noise, one.crf).distance(made)
-    return Clip(name, one.size, one.blur, one.noise, one.crf, away)
+def _clip(name: str, diagnosed: Diagnosed, reached: Severity | None) -> Clip:
+    distance = None
+    if reached and diagnosed.blur is not None and diagnosed.noise is not None:
+        distance = Severity(diagnosed.blur, diagnosed.noise, diagnosed.crf).distance(reached)
+    return Clip(name, diagnosed.size, diagnosed.blur, diagnosed.noise, diagnosed.crf, distance)

@@ -1,4 +1,4 @@
-"""All metrics of the methods on a test pair with their difference from a reference, and every value as CSV."""
+"""Tables of all metrics per test pair, with differences from a reference, and the CSV export."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ from pipelines.support.spreadsheets import as_text
 
 @dataclass(frozen=True)
 class Overview:
-    """A test pair scored by one protocol: one row per method, one column per metric. Differences are from the method `reference`."""
+    """A table of a test pair under one protocol: one row per method, one column per metric.
+
+    Differences are from the method `reference`.
+    """
 
     pair: Pair
     reference: str | None
@@ -28,7 +31,7 @@ class Overview:
 
     @property
     def groups(self) -> list[Group]:
-        """The only column group."""
+        """The table's column groups: a single one with all metrics."""
         return [Group(self.metrics, {})]
 
 
@@ -38,57 +41,69 @@ def overviews(
     cells: Iterable[Cell],
     replicates: Mapping[str, Sequence[str]],
 ) -> list[Overview]:
-    """One overview per protocol, the pair's own first. The first scored method is the reference.
+    """Build a table of all metrics on a test pair for each protocol, the pair's own first.
+
+    The first scored method is the reference.
 
     Args:
         pair: the test pair.
-        methods: in the order of params.yaml.
+        methods: method names, in the order of params.yaml.
         cells: results; other methods and pairs are ignored.
         replicates: names of experiments that differ only in their seed, by the name of the first.
     """
     return [
-        _overview(Pair(pair.corpus, pair.degradation, protocol), found, replicates)
-        for protocol, found in tables.scored(pair, methods, cells)
+        _overview(Pair(pair.corpus, pair.degradation, protocol), results, replicates)
+        for protocol, results in tables.scored(pair, methods, cells)
     ]
 
 
 def _overview(
-    pair: Pair, found: Sequence[tuple[Cell, Scores]], replicates: Mapping[str, Sequence[str]]
+    pair: Pair, results: Sequence[tuple[Cell, Scores]], replicates: Mapping[str, Sequence[str]]
 ) -> Overview:
-    scores = [one for _, one in found]
-    metrics = tables.headings(name for one in scores for name in (*one.metrics, *one.skipped))
+    scores = [method_scores for _, method_scores in results]
+    metrics = tables.headings(
+        name
+        for method_scores in scores
+        for name in (*method_scores.metrics, *method_scores.skipped)
+    )
     notes: list[str] = []
     rows = []
-    for (cell, one), entries in zip(found, tables.rank_scores(scores, metrics), strict=True):
-        explained = tables.explained(entries, one, notes)
-        if one is not scores[0]:
+    for (cell, method_scores), entries in zip(
+        results, tables.rank_scores(scores, metrics), strict=True
+    ):
+        explained = tables.explained(entries, method_scores, notes)
+        if method_scores is not scores[0]:
             explained = tuple(
-                replace(entry, difference=difference(one, scores[0], entry.metric))
+                replace(entry, difference=difference(method_scores, scores[0], entry.metric))
                 for entry in explained
             )
         rows.append(Row(cell.method, "", (Place(explained),)))
-    reference = found[0][0].method if len(found) > 1 else None
+    reference = results[0][0].method if len(results) > 1 else None
     seeds = [
-        (name, over_seeds([cell for cell, _ in found if cell.method in same], pair.protocol))
-        for name, same in replicates.items()
+        (name, over_seeds([cell for cell, _ in results if cell.method in group], pair.protocol))
+        for name, group in replicates.items()
     ]
-    several = [
+    repeated = [
         (name, spreads)
         for name, spreads in seeds
         if any(spread.n > 1 for spread in spreads.values())
     ]
-    return Overview(pair, reference, metrics, tuple(rows), tuple(notes), tuple(several))
+    return Overview(pair, reference, metrics, tuple(rows), tuple(notes), tuple(repeated))
 
 
 def difference(one: Scores, reference: Scores, metric: Heading) -> Difference | None:
-    """The difference of two methods in a metric over their common clips; None without such clips, as for metrics of whole sets."""
+    """Return the paired difference `one` minus `reference` in a metric, over their common clips.
+
+    It is None if the metric's direction is unknown, or if no common clip has a value, as for
+    set-level metrics.
+    """
     ours, others = (
         {
-            clip: found.metrics[metric.name]
-            for clip, found in each.clips.items()
-            if metric.name in found.metrics
+            clip: clip_scores.metrics[metric.name]
+            for clip, clip_scores in scores.clips.items()
+            if metric.name in clip_scores.metrics
         }
-        for each in (one, reference)
+        for scores in (one, reference)
     )
     if metric.higher is None or not ours.keys() & others.keys():
         return None
@@ -115,11 +130,13 @@ COLUMNS += ["reference", "difference", "low", "high", "published", "comparable",
 def long(
     params: Params, pairs: Iterable[Pair], methods: Sequence[str], cells: Sequence[Cell]
 ) -> pd.DataFrame:
-    """Every value, one per row: method x corpus x degradation x protocol x metric x clip, `clip` empty for the mean.
+    """Return all results as a long table, with one value per row.
 
-    `missing` says why there is no value. A method that does not apply to a pair has one row. Rows of means also have the
-    `difference` from the method `reference` with the ends of its interval, and the `published` figure with whether it is
-    comparable and its `verdict`. Costs are listed as metrics without a protocol.
+    There is a row per method, corpus, degradation, protocol, metric and clip; `clip` is empty for
+    the mean. `missing` says why there is no value. A method that does not apply to a pair has one
+    row. Rows of means also have the `difference` from the method `reference` with the ends of its
+    interval, and the `published` figure with whether it is comparable and its `verdict`. Costs are
+    listed as metrics without a protocol.
     """
     rows = [row for pair in pairs for row in _rows(params, pair, methods, cells)]
     numbers = ["value", "difference", "low", "high", "published"]
@@ -133,7 +150,10 @@ def long(
 def csv(
     params: Params, pairs: Iterable[Pair], methods: Sequence[str], cells: Sequence[Cell]
 ) -> str:
-    """`long` as CSV with full precision. No name in it is a formula."""
+    """Return the `long` table as CSV text with full precision.
+
+    Clip names and notes are escaped so that spreadsheets do not read them as formulas.
+    """
     table = long(params, pairs, methods, cells)
     texts = {column: table[column].map(as_text) for column in ("clip", "missing", "notes")}
     return table.assign(**texts).to_csv(index=False, lineterminator="\n")
@@ -142,23 +162,27 @@ def csv(
 def _rows(
     params: Params, pair: Pair, methods: Sequence[str], cells: Sequence[Cell]
 ) -> Iterator[dict[str, object]]:
-    here = [
+    pair_cells = [
         cell for cell in cells if (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
     ]
-    for cell in here:
+    for cell in pair_cells:
         if not cell.applicable:
-            yield {**_of(cell), "missing": f"not applicable: {cell.reason}"}
+            yield {**_common_columns(cell), "missing": f"not applicable: {cell.reason}"}
         costs = cell.cost.model_dump(exclude={"lr"}) if cell.cost else {}
         if cell.timing:
             costs["seconds_per_frame"] = cell.timing.seconds_per_frame
         for name, value in costs.items():
-            yield {**_of(cell), "metric": name, "value": value}
-    for table in overviews(pair, methods, here, {}):
+            yield {**_common_columns(cell), "metric": name, "value": value}
+    for table in overviews(pair, methods, pair_cells, {}):
         for row in table.rows:
-            (cell,) = (cell for cell in here if cell.method == row.name)
+            (cell,) = (cell for cell in pair_cells if cell.method == row.name)
             scores = cell.protocols[table.pair.protocol]
             for entry in row.places[0].entries:
-                key = {**_of(cell), "protocol": table.pair.protocol, "metric": entry.metric.name}
+                key = {
+                    **_common_columns(cell),
+                    "protocol": table.pair.protocol,
+                    "metric": entry.metric.name,
+                }
                 mean = {
                     **key,
                     "clip": "",
@@ -178,18 +202,18 @@ def _rows(
                     }
                     mean["verdict"] = beside.verdict
                 yield mean
-                for clip, one in sorted(scores.clips.items()):
-                    if entry.metric.name in one.metrics:
+                for clip, clip_scores in sorted(scores.clips.items()):
+                    if entry.metric.name in clip_scores.metrics:
                         yield {
                             **key,
                             "clip": clip,
-                            "frames": one.frames,
-                            "lossless": one.lossless,
-                            "value": one.metrics[entry.metric.name],
+                            "frames": clip_scores.frames,
+                            "lossless": clip_scores.lossless,
+                            "value": clip_scores.metrics[entry.metric.name],
                         }
 
 
-def _of(cell: Cell) -> dict[str, object]:
+def _common_columns(cell: Cell) -> dict[str, object]:
     about = {
         "method": cell.method,
         "corpus": cell.corpus,

@@ -1,4 +1,4 @@
-"""Reads the images that the stage `score` keeps of a clip."""
+"""Reads the sample images that the stage `score` saves for a clip."""
 
 from __future__ import annotations
 
@@ -12,21 +12,22 @@ from pipelines.support.errors import VSRError
 
 
 def read(path: Path, shape: tuple[int, ...] | None = None) -> NDArray[np.uint8]:
-    """An image of a result's samples, (H, W, 3) uint8 RGB.
+    """Read a sample image of a result as (H, W, 3) uint8 RGB.
 
     Raises:
-        VSRError: it is missing, damaged, or not of this shape.
+        VSRError: the file is missing or damaged, or `shape` is given and the image has another.
     """
     try:
         with Image.open(path) as image:
-            picture = np.asarray(image.convert("RGB"))
+            pixels = np.asarray(image.convert("RGB"))
     except (OSError, SyntaxError) as error:
         raise VSRError(
-            f"the sample {path} is missing or damaged: delete the folder {path.parents[2]} and evaluate again."
-        ) from error
-    if shape is not None and picture.shape != shape:
-        raise VSRError(
-            f"the sample {path} is {picture.shape[1]}x{picture.shape[0]} but its ground truth is {shape[1]}x{shape[0]}: "
+            f"the sample {path} is missing or damaged: "
             f"delete the folder {path.parents[2]} and evaluate again."
+        ) from error
+    if shape is not None and pixels.shape != shape:
+        raise VSRError(
+            f"the sample {path} is {pixels.shape[1]}x{pixels.shape[0]} but its ground truth is "
+            f"{shape[1]}x{shape[0]}: delete the folder {path.parents[2]} and evaluate again."
         )
-    return picture
+    return pixels

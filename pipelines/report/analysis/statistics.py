@@ -16,21 +16,29 @@ from pipelines.support.errors import VSRError
 
 LEVEL = 0.95
 FEWEST = 3
-"""Minimum number of clips to call a difference real."""
+"""Minimum number of clips for a difference to be significant."""
 
 Verdict = Literal["better", "worse", "not distinguishable"]
 
 
 @dataclass(frozen=True)
 class Difference:
-    """The mean difference of a method from another one over `clips` clips, with the ends of its confidence interval at `LEVEL`, and the
-    verdict on the method. A single clip has no interval."""
+    """The mean difference between two methods over `clips` clips, and whether it is significant.
+
+    `low` and `high` are the ends of its confidence interval at `LEVEL`; a single clip has none.
+    `verdict` judges the first method against the second.
+    """
 
     mean: float
     low: float | None
     high: float | None
     clips: int
     verdict: Verdict
+
+    @property
+    def verdict_text(self) -> str:
+        """The verdict as the report words it. JSON and CSV output keep the value of `verdict`."""
+        return "not significant" if self.verdict == "not distinguishable" else self.verdict
 
 
 @dataclass(frozen=True)
@@ -48,19 +56,21 @@ def paired(
     higher_is_better: bool = True,
     resolution: float = 0.0,
 ) -> Difference:
-    """The mean of `one` minus `other` over their common clips, of which there has to be one.
+    """Return the mean of `one` minus `other` over their common clips, with interval and verdict.
 
-    The interval is Student's, mean +- t s / sqrt(n) with n - 1 degrees of freedom (Student, "The Probable Error of a Mean",
-    Biometrika 6, 1908), as in a paired t test. It treats the clips as independent draws from the same kind of footage, and weighs
-    them equally, whatever their length.
+    There must be at least one common clip. The interval is Student's, mean +- t s / sqrt(n) with n
+    - 1 degrees of freedom (Student, "The Probable Error of a Mean", Biometrika 6, 1908), as in a
+    paired t test. It treats the clips as independent draws from the same kind of footage, and
+    weighs them equally, whatever their length.
 
     Args:
         one, other: finite values by clip.
         higher_is_better: the direction of the metric.
-        resolution: mean differences below this, which are displayed as zero, never count.
+        resolution: mean differences below this are displayed as zero and are never significant.
     """
     differences = [one[clip] - other[clip] for clip in sorted(one.keys() & other.keys())]
-    mean, clips = statistics.fmean(differences), len(differences)
+    mean = statistics.fmean(differences)
+    clips = len(differences)
     if clips == 1:
         return Difference(mean, None, None, 1, "not distinguishable")
     half = (
@@ -75,35 +85,38 @@ def paired(
 
 
 def spread(values: Iterable[float]) -> Spread:
-    """Mean and deviation of one measurement over several seeds.
+    """Return the mean and standard deviation of one measurement over several seeds.
 
     Raises:
         VSRError: there are no values.
     """
-    found = list(values)
-    if not found:
+    samples = list(values)
+    if not samples:
         raise VSRError("there are no values to take a mean of: evaluate at least one seed.")
     return Spread(
-        statistics.fmean(found), statistics.stdev(found) if len(found) > 1 else None, len(found)
+        statistics.fmean(samples),
+        statistics.stdev(samples) if len(samples) > 1 else None,
+        len(samples),
     )
 
 
 def seed_of(params: Params, experiment: str) -> int | None:
-    """The training seed of an experiment: its own, or else its profile's; None if nothing is trained."""
-    chosen = params.experiments[experiment]
-    training = chosen.training(params.methods[chosen.method][chosen.profile])
+    """Return an experiment's training seed (its own, else its profile's); None if untrained."""
+    entry = params.experiments[experiment]
+    training = entry.training(params.methods[entry.method][entry.profile])
     return training.seed if training else None
 
 
 def replicates(params: Params) -> dict[str, tuple[str, ...]]:
-    """Groups of experiments that differ only in their seed, by the name of the first.
+    """Group the experiments that differ only in their seed, keyed by each group's first name.
 
-    Experiments with the same seed are the same training, so only the first counts. Groups of one are left out.
+    Experiments with the same seed are the same training, so only the first counts. Groups of one
+    are left out.
     """
     groups: dict[str, dict[int | None, str]] = {}
     for name, experiment in params.experiments.items():
-        same = experiment.model_copy(update={"seed": None}).model_dump_json()
-        groups.setdefault(same, {}).setdefault(seed_of(params, name), name)
+        settings = experiment.model_copy(update={"seed": None}).model_dump_json()
+        groups.setdefault(settings, {}).setdefault(seed_of(params, name), name)
     return {
         names[0]: names
         for names in (tuple(group.values()) for group in groups.values())
@@ -115,7 +128,8 @@ def over_seeds(cells: Iterable[Cell], protocol: str) -> dict[str, Spread]:
     """The spread over seeds of each metric on a test pair.
 
     Args:
-        cells: results of `replicates` on one pair; those without scores by the protocol are ignored.
+        cells: results of `replicates` on one pair; those without scores by the protocol are
+            ignored.
         protocol: the name of the protocol.
     """
     scores = [

@@ -20,7 +20,10 @@ Mark = Literal["best", "second", ""]
 
 @dataclass(frozen=True)
 class Heading:
-    """How a metric is written: its label, unit and decimals, and whether higher is better, None if unknown."""
+    """A metric's display format: label, unit, decimals, and whether higher is better.
+
+    `higher` is None if the direction is unknown.
+    """
 
     name: str
     label: str
@@ -29,11 +32,11 @@ class Heading:
     higher: bool | None
 
     def write(self, value: float) -> str:
-        """The value with the metric's decimals."""
+        """Format a value with the metric's number of decimals."""
         return f"{value:.{self.decimals}f}"
 
     def write_difference(self, value: float) -> str:
-        """A difference with its sign: +0.31, −0.02, 0.00."""
+        """Format a difference with its sign: +0.31, −0.02, 0.00."""
         text = f"{value:+.{self.decimals}f}"
         return text[1:] if float(text) == 0 else text.replace("-", "−")
 
@@ -44,7 +47,10 @@ class Heading:
 
 
 def heading(name: str) -> Heading:
-    """The heading of a metric. Names that the registry does not know, from older results, are shown as they are and not ranked."""
+    """Return the display format of the named metric.
+
+    Names that the registry does not know, from older results, are shown as they are and not ranked.
+    """
     metric = registry.METRICS.get(name)
     if metric is None:
         return Heading(name, name, "", 4, None)
@@ -69,8 +75,11 @@ class Pair:
 
 @dataclass(frozen=True)
 class Beside:
-    """A published figure as printed. `difference` is the measured value minus it, None for a misprint. `comparable` says whether
-    both have the same setting, which the footnotes `notes` explain."""
+    """A published figure, as printed, to show beside a measured value.
+
+    `difference` is measured minus published, or None if the figure is a misprint. `comparable` says
+    whether both have the same setting, which the footnotes `notes` explain.
+    """
 
     text: str
     value: float
@@ -81,13 +90,16 @@ class Beside:
 
     @property
     def sign(self) -> str:
-        """The symbol for `comparable`."""
+        """`=` if the figure is comparable with the measured value, else `≠`."""
         return "=" if self.comparable else "≠"
 
 
 @dataclass(frozen=True)
 class Entry:
-    """A ranked value of one metric. A missing value is None, and the footnotes `notes` say why."""
+    """One metric value in a table, with its mark as best or second best.
+
+    A missing value is None, and the footnotes `notes` say why.
+    """
 
     metric: Heading
     value: float | None
@@ -112,8 +124,11 @@ class Place:
 
 @dataclass(frozen=True)
 class Row:
-    """A method or clip with its values. `notes` are footnotes on the whole row, and `tag` is a warning shown beside the name.
-    A `partial` row was scored on a part of the frames; `caveats` are those of its results."""
+    """A table row: a method or clip with its values.
+
+    `notes` are footnotes on the whole row, and `tag` is a warning shown beside the name. A
+    `partial` row was scored on only part of the frames; `caveats` are those of its results.
+    """
 
     name: str
     detail: str
@@ -126,7 +141,10 @@ class Row:
 
 @dataclass(frozen=True)
 class Group:
-    """A column group: one column per metric. `data` says what the columns belong to, by which the page filters."""
+    """A column group with one column per metric.
+
+    `data` names the test pair or method of the columns, which the HTML page filters by.
+    """
 
     metrics: tuple[Heading, ...]
     data: dict[str, str]
@@ -138,13 +156,16 @@ class Group:
 
     @property
     def columns(self) -> str:
-        """The names of its metrics."""
+        """The names of the group's metrics, separated by spaces."""
         return " ".join(metric.name for metric in self.metrics)
 
 
 @dataclass(frozen=True)
 class Table:
-    """A suite: one row per method, one column group per test pair. Footnotes count from 1."""
+    """The table of a suite: one row per method, one column group per test pair.
+
+    Footnotes are numbered from 1.
+    """
 
     key: str
     title: str
@@ -160,7 +181,7 @@ class Table:
 
     @property
     def absent(self) -> str:
-        """The methods without values, and the reasons."""
+        """A text that lists the methods without any value, and the reasons."""
         return named(
             (row.name, [place.missing for place in row.places])
             for row in self.rows
@@ -182,9 +203,10 @@ class Table:
 
 @dataclass(frozen=True)
 class ClipTable:
-    """A test pair scored by one protocol: one row per clip and one for their mean, one column group per method.
+    """The per-clip scores of a test pair under one protocol.
 
-    `left_out` is the number of clips that only the CSV lists.
+    It has one row per clip and one for their mean, and one column group per method. `left_out` is
+    the number of clips that only the CSV lists.
     """
 
     pair: Pair
@@ -203,8 +225,8 @@ class ClipTable:
 def rank(values: Sequence[float | None], metric: Heading) -> list[Mark]:
     """Mark the best and the second-best values of a column.
 
-    Values are compared as displayed, so equal values share a rank. A single value is not ranked, and neither is a metric without a
-    known direction.
+    Values are compared as displayed, so equal values share a rank. A single value is not ranked,
+    and neither is a metric without a known direction.
     """
     shown = [None if value is None else round(value, metric.decimals) for value in values]
     if metric.higher is None or sum(value is not None for value in shown) < 2:
@@ -217,7 +239,7 @@ def rank(values: Sequence[float | None], metric: Heading) -> list[Mark]:
 
 
 def find(cells: Iterable[Cell]) -> dict[tuple[str, str, str], Cell]:
-    """Cells by (method, corpus, degradation)."""
+    """Index results by (method, corpus, degradation)."""
     return {(cell.method, cell.corpus, cell.degradation): cell for cell in cells}
 
 
@@ -231,7 +253,7 @@ def tested_pairs(params: Params) -> list[Pair]:
 
 
 def headings(names: Iterable[str]) -> tuple[Heading, ...]:
-    """The headings of metrics: known ones in the registry's order, then unknown ones by name."""
+    """Return the headings of metrics: known ones in registry order, then unknown ones by name."""
     wanted = set(names)
     known = [name for name in registry.METRICS if name in wanted]
     return tuple(map(heading, [*known, *sorted(wanted.difference(known))]))
@@ -239,31 +261,32 @@ def headings(names: Iterable[str]) -> tuple[Heading, ...]:
 
 def shown_metrics(params: Params, pair: Pair) -> tuple[str, ...]:
     """The metrics that suites show for a test pair; PSNR and SSIM if no suite has the pair."""
-    found = [
+    names = [
         name
-        for chosen in params.suites.values()
-        if pair.corpus in chosen.corpora and pair.degradation in chosen.degradations
-        for name in chosen.metrics
+        for entry in params.suites.values()
+        if pair.corpus in entry.corpora and pair.degradation in entry.degradations
+        for name in entry.metrics
     ]
-    return tuple(dict.fromkeys(found or ("psnr", "ssim")))
+    return tuple(dict.fromkeys(names or ("psnr", "ssim")))
 
 
 def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
-    """The table of the suite `key`.
+    """Build the table of the suite `key` of params.yaml from the results.
 
     Raises:
         VSRError: the suite names an unknown metric.
     """
-    chosen, known = params.suites[key], find(cells)
-    metrics = tuple(heading(registry.get(name).name) for name in chosen.metrics)
+    definition = params.suites[key]
+    cell_index = find(cells)
+    metrics = tuple(heading(registry.get(name).name) for name in definition.metrics)
     pairs = tuple(
         Pair(corpus, degradation, params.tests.corpora[corpus].protocols[0])
-        for corpus in chosen.corpora
-        for degradation in chosen.degradations
+        for corpus in definition.corpora
+        for degradation in definition.degradations
     )
     notes: list[str] = []
     columns = [
-        [known.get((method, pair.corpus, pair.degradation)) for method in chosen.methods]
+        [cell_index.get((method, pair.corpus, pair.degradation)) for method in definition.methods]
         for pair in pairs
     ]
     reasons = [
@@ -275,32 +298,40 @@ def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
         for column, pair in zip(columns, pairs, strict=True)
     ]
     rows = []
-    for index, method in enumerate(chosen.methods):
-        found = [column[index] for column in columns]
-        said = [cell.notes for cell in found if cell is not None and cell.applicable]
-        shared = [note for note in said[0] if all(note in other for other in said)] if said else []
+    for index, method in enumerate(definition.methods):
+        row_cells = [column[index] for column in columns]
+        cell_notes = [cell.notes for cell in row_cells if cell is not None and cell.applicable]
+        shared = (
+            [note for note in cell_notes[0] if all(note in other for other in cell_notes)]
+            if cell_notes
+            else []
+        )
         common = footnotes(shared, notes)
         places = []
-        for place, (pair, cell) in enumerate(zip(pairs, found, strict=True)):
+        for place, (pair, cell) in enumerate(zip(pairs, row_cells, strict=True)):
             scores = _scores(cell, pair.protocol)
             if cell is None or scores is None:
                 places.append(Place((), reasons[place][index]))
                 continue
-            own = [note for note in cell.notes if note not in shared] + _lossless(scores)
+            own_notes = [note for note in cell.notes if note not in shared] + _lossless(scores)
             entries = explained(ranked[place][index], scores, notes)
             entries = tuple(
                 replace(entry, published=beside(params, cell, pair.protocol, entry, notes))
                 for entry in entries
             )
-            places.append(Place(entries, None, footnotes(own, notes)))
-        partial = any(cell.partial for cell in found if cell)
-        caveats = tuple(dict.fromkeys(caveat for cell in found if cell for caveat in cell.caveats))
-        tag = "; ".join(filter(None, (PARTIAL if partial else deviations(params, found), *caveats)))
-        title = next((titles.title(cell) for cell in found if cell), "")
+            places.append(Place(entries, None, footnotes(own_notes, notes)))
+        partial = any(cell.partial for cell in row_cells if cell)
+        caveats = tuple(
+            dict.fromkeys(caveat for cell in row_cells if cell for caveat in cell.caveats)
+        )
+        tag = "; ".join(
+            filter(None, (PARTIAL if partial else deviations(params, row_cells), *caveats))
+        )
+        title = next((titles.title(cell) for cell in row_cells if cell), "")
         rows.append(
             Row(
                 method,
-                ", ".join(filter(None, (title, _trained_on(found)))),
+                ", ".join(filter(None, (title, _trained_on(row_cells)))),
                 tuple(places),
                 common,
                 tag,
@@ -308,7 +339,7 @@ def suite(params: Params, key: str, cells: Iterable[Cell]) -> Table:
                 caveats,
             )
         )
-    return Table(key, chosen.title, metrics, pairs, tuple(rows), tuple(notes))
+    return Table(key, definition.title, metrics, pairs, tuple(rows), tuple(notes))
 
 
 def _scores(cell: Cell | None, protocol: str) -> Scores | None:
@@ -325,28 +356,35 @@ def why_missing(cell: Cell | None, protocol: str) -> str | None:
 
 
 def named(said: Iterable[tuple[str, Iterable[str | None]]]) -> str:
-    """Group methods by the remark on them: `a, b (not run); c (too small)`."""
+    """Group names by their remarks, from (name, remarks) pairs: `a, b (not run); c (too small)`."""
     names: dict[str, list[str]] = {}
     for name, texts in said:
         for text in dict.fromkeys(filter(None, texts)):
             names.setdefault(text, []).append(name)
-    return "; ".join(f"{', '.join(found)} ({text})" for text, found in names.items())
+    return "; ".join(f"{', '.join(group)} ({text})" for text, group in names.items())
 
 
 def missing(params: Params, pair: Pair, cells: Sequence[Cell]) -> str:
-    """The methods that have results elsewhere but no values on this pair, with the reasons."""
-    known, there = find(cells), {cell.method for cell in cells}
+    """List, as text, the methods that have results on other pairs but not on this one, and why."""
+    cell_index = find(cells)
+    with_results = {cell.method for cell in cells}
     return named(
-        (method, [why_missing(known.get((method, pair.corpus, pair.degradation)), pair.protocol)])
+        (
+            method,
+            [why_missing(cell_index.get((method, pair.corpus, pair.degradation)), pair.protocol)],
+        )
         for method in params.tested
-        if method in there
+        if method in with_results
     )
 
 
 def rank_scores(
     scores: Sequence[ClipScores | None], metrics: Sequence[Heading]
 ) -> list[tuple[Entry, ...]]:
-    """The scores of one column as ranked entries, one per metric. Missing scores have no entries."""
+    """Rank competing scores; returns for each a tuple of entries, one per metric.
+
+    A score that is None gets an empty tuple.
+    """
     values = {
         metric: [score.metrics.get(metric.name) if score else None for score in scores]
         for metric in metrics
@@ -361,7 +399,7 @@ def rank_scores(
 
 
 def explained(entries: Iterable[Entry], scores: Scores, notes: list[str]) -> tuple[Entry, ...]:
-    """The entries, with a footnote on each missing value."""
+    """Return the entries with a footnote on each missing value; new footnotes go into `notes`."""
     return tuple(
         entry
         if entry.value is not None
@@ -378,31 +416,38 @@ def _why_skipped(metric: Heading, scores: Scores) -> str:
 def beside(
     params: Params, cell: Cell, protocol: str, entry: Entry, notes: list[str]
 ) -> Beside | None:
-    """The first published figure for a value. A footnote names its source and any other figures."""
+    """Return the published figure to show beside a table entry, or None if there is none.
+
+    A footnote with its source, its comparability and any other figures is added to `notes`.
+    """
     verdict = (
         None if entry.value is None else verdicts.judge(params, cell, protocol, entry.metric.name)
     )
     if verdict is None:
         return None
-    figure, like = verdict.figure, verdict.kind != "not comparable"
-    said = [f"published in {figure.where} ({figure.setting})", *figure.remarks]
-    said += [f"also {other.text} in {other.where}" for other in verdict.others]
-    said.append(f"comparable: {verdict.why}" if like else str(verdict))
+    figure = verdict.figure
+    comparable = verdict.kind != "not comparable"
+    remarks = [f"published in {figure.where} ({figure.setting})", *figure.remarks]
+    remarks += [f"also {other.text} in {other.where}" for other in verdict.others]
+    remarks.append(f"comparable: {verdict.why}" if comparable else str(verdict))
     difference = None if figure.misprint else verdict.difference
     return Beside(
         figure.text,
         figure.value,
         difference,
-        like,
-        footnotes(["; ".join(filter(None, said))], notes),
+        comparable,
+        footnotes(["; ".join(filter(None, remarks))], notes),
         verdict.kind,
     )
 
 
 def _lossless(score: Scores) -> list[str]:
-    """A note on frames whose PSNR is infinite."""
-    said = f"{score.lossless} of {score.frames} frames are identical to the ground truth and count with the maximum PSNR"
-    return [said] if score.lossless else []
+    """Return a note on the frames identical to the ground truth, if there are any."""
+    note = (
+        f"{score.lossless} of {score.frames} frames are identical to the ground truth and count "
+        "with the maximum PSNR"
+    )
+    return [note] if score.lossless else []
 
 
 def footnotes(texts: Iterable[str], notes: list[str]) -> tuple[int, ...]:
@@ -421,36 +466,41 @@ def _trained_on(cells: Iterable[Cell | None]) -> str:
 
 
 def caveats_of(cell: Cell) -> list[str]:
-    """Why a result of another tool cannot be compared with the others without reserve."""
+    """Return the caveats of an external tool's result: partial, lossy or misaligned."""
     return [PARTIAL] * cell.partial + list(cell.caveats)
 
 
 def deviations(params: Params, cells: Iterable[Cell | None]) -> str:
-    """How a method deviates from that of its paper."""
-    found = [cell for cell in cells if cell]
-    profiles = {f"profile {cell.profile}" for cell in found if other_profile(cell, params.methods)}
-    priors = {other for cell in found for other in other_prior(cell)}
+    """Describe how the profile and prior of a method's results differ from those of its paper."""
+    results = [cell for cell in cells if cell]
+    profiles = {
+        f"profile {cell.profile}" for cell in results if other_profile(cell, params.methods)
+    }
+    priors = {other for cell in results for other in other_prior(cell)}
     return "; ".join([*sorted(profiles), *sorted(priors)])
 
 
 def scored(
     pair: Pair, methods: Sequence[str], cells: Iterable[Cell]
 ) -> list[tuple[str, list[tuple[Cell, Scores]]]]:
-    """The methods scored on a pair with their scores, by protocol. The pair's own protocol comes first."""
-    known = find(cells)
-    found = [
+    """Return (protocol, [(result, scores), ...]) for each protocol that scored a test pair.
+
+    The pair's own protocol comes first, and the results are in the order of `methods`.
+    """
+    cell_index = find(cells)
+    applicable = [
         cell
         for method in methods
-        if (cell := known.get((method, pair.corpus, pair.degradation))) and cell.applicable
+        if (cell := cell_index.get((method, pair.corpus, pair.degradation))) and cell.applicable
     ]
     names = dict.fromkeys(
-        [pair.protocol, *(protocol for cell in found for protocol in cell.protocols)]
+        [pair.protocol, *(protocol for cell in applicable for protocol in cell.protocols)]
     )
     by_protocol = [
-        (name, [(cell, cell.protocols[name]) for cell in found if name in cell.protocols])
+        (name, [(cell, cell.protocols[name]) for cell in applicable if name in cell.protocols])
         for name in names
     ]
-    return [(name, those) for name, those in by_protocol if those]
+    return [(name, results) for name, results in by_protocol if results]
 
 
 def clip_tables(
@@ -460,34 +510,37 @@ def clip_tables(
     metrics: Sequence[str] = ("psnr", "ssim"),
     limit: int = 100,
 ) -> list[ClipTable]:
-    """The values of each clip of a pair, one table per protocol, the pair's own first. At most `limit` clips are listed.
+    """Build the per-clip tables of a test pair, one per protocol, the pair's own first.
 
-    A metric that no method was scored by has no column.
+    At most `limit` clips are listed. A metric that no method was scored by has no column.
     """
     tables = []
-    for protocol, found in scored(pair, methods, cells):
-        scores = [one for _, one in found]
+    for protocol, results in scored(pair, methods, cells):
+        scores = [method_scores for _, method_scores in results]
         heads = tuple(
             heading(name)
             for name in metrics
-            if any(name in one.metrics or name in one.skipped for one in scores)
+            if any(
+                name in method_scores.metrics or name in method_scores.skipped
+                for method_scores in scores
+            )
         )
         notes: list[str] = []
-        clips = sorted({clip for one in scores for clip in one.clips})
+        clips = sorted({clip for method_scores in scores for clip in method_scores.clips})
         rows = [
-            _clip_row(clip, [one.clips.get(clip) for one in scores], heads)
+            _clip_row(clip, [method_scores.clips.get(clip) for method_scores in scores], heads)
             for clip in clips[:limit]
         ]
         mean = _clip_row("mean over clips", scores, heads)
         places = [
-            replace(place, entries=explained(place.entries, one, notes))
-            for place, one in zip(mean.places, scores, strict=True)
+            replace(place, entries=explained(place.entries, method_scores, notes))
+            for place, method_scores in zip(mean.places, scores, strict=True)
         ]
         tables.append(
             ClipTable(
                 Pair(pair.corpus, pair.degradation, protocol),
                 heads,
-                tuple(cell.method for cell, _ in found),
+                tuple(cell.method for cell, _ in results),
                 (*rows, replace(mean, places=tuple(places))),
                 tuple(notes),
                 max(0, len(clips) - limit),

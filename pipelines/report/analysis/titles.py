@@ -40,11 +40,11 @@ NETWORKS = {
     "temporal_profile": "Temporal profiles",
     "zooming_slowmo": "Zooming Slow-Mo",
 }
-"""By the name of the network. Bicubic, the user's own networks and other tools are known by their keys alone."""
+"""Titles by network name. Bicubic, the user's own networks and external tools have none."""
 
 
 def title(result: Restored) -> str:
-    """A name such as `BasicVSR++ (small)`; empty if the key says all there is."""
+    """Return a method's display name, such as `BasicVSR++ (small)`; empty if it has none."""
     if result.network not in NETWORKS:
         return ""
     small = (result.profile or "").startswith("small") or result.network.endswith("_mini")

@@ -20,26 +20,32 @@ PRECISION = "float32"
 
 
 UNPRINTED = {
-    "seem": "batches and patches as printed, rates and iterations chosen here",
-    "metasr": "iterations, rates and scales chosen here",
-    "liif": "iterations, rates and scales chosen here",
-    "lte": "iterations, rates and scales chosen here",
-    "sdatc": "batch, patches and rate as printed, the widths of its modules, iterations and losses chosen here",
-    "dcgu": "iterations, rates and scales chosen here",
+    "seem": "batches and patches as published, learning rates and iterations chosen here",
+    "metasr": "iterations, learning rates and scales chosen here",
+    "liif": "iterations, learning rates and scales chosen here",
+    "lte": "iterations, learning rates and scales chosen here",
+    "sdatc": "batch, patches and learning rate as published, the widths of its modules, "
+    "iterations and losses chosen here",
+    "dcgu": "iterations, learning rates and scales chosen here",
 }
-"""Notes on the `published` recipe of networks whose paper does not print the whole training, by a part of the network's name."""
+"""Notes on the `published` recipes whose papers do not state all training settings.
+
+The keys are parts of network names.
+"""
 
 
 def comparable(cell: Cell, methods: Methods, protocol: str | None = None) -> tuple[bool, str]:
-    """Check a result against the setting of published figures: test set, degradation, protocol, and training of the network.
+    """Check whether a result has the same setting as the published figures.
+
+    The setting is the test set, the degradation, the protocol and the training of the network.
 
     Args:
         cell: the result.
-        methods: see `Methods`.
+        methods: the profile names of each method.
         protocol: the protocol of the scores; the result's first by default.
 
     Returns:
-        Whether it is comparable, and as part of a sentence, why not or on what grounds.
+        Whether the result is comparable, and a phrase with the reasons for or against.
 
     Raises:
         VSRError: the protocol is unknown.
@@ -51,18 +57,22 @@ def comparable(cell: Cell, methods: Methods, protocol: str | None = None) -> tup
     if reasons:
         return False, "; ".join(reasons)
     trained = _trained_on(cell)
-    chosen = [why for part, why in UNPRINTED.items() if part in cell.network.split("_")]
-    made = (
-        "the published network and recipe" if not chosen else f"the published network, {chosen[0]}"
+    unstated = [why for part, why in UNPRINTED.items() if part in cell.network.split("_")]
+    grounds = (
+        "the published network and recipe"
+        if not unstated
+        else f"the published network, {unstated[0]}"
     )
-    made = f"pretrained weights {cell.weights}" if cell.weights else made
-    made = f"{made}, trained on {trained.replace('/', ' under ')}" if trained else "closed form"
+    grounds = f"pretrained weights {cell.weights}" if cell.weights else grounds
+    grounds = (
+        f"{grounds}, trained on {trained.replace('/', ' under ')}" if trained else "closed form"
+    )
     convention = _convention(cell.degradation)
-    return True, "; ".join(filter(None, (made, convention.caveat if convention else "")))
+    return True, "; ".join(filter(None, (grounds, convention.caveat if convention else "")))
 
 
 def other_setting(cell: Cell, protocol: str) -> list[str]:
-    """How the test set, degradation and protocol of a result differ from those of published figures."""
+    """List how a result's test set, degradation and protocol differ from those in the papers."""
     return [reason for why in _DIFFERENCES for reason in why(cell, protocol)]
 
 
@@ -72,17 +82,19 @@ def _of_the_test_set(cell: Cell, protocol: str) -> list[str]:
         return [f"{cell.corpus} is not a published test set"]
     if protocol not in cell.protocols:
         return [f"not scored by protocol {protocol}"]
-    known, clips = TEST_SETS[key], set(cell.protocols[protocol].clips)
+    published = TEST_SETS[key]
+    clips = set(cell.protocols[protocol].clips)
     motion = protocols.get(protocol).motion
-    expected = (vimeo90k.RELEASE.motion[motion],) if motion else known.clips
+    expected = (vimeo90k.RELEASE.motion[motion],) if motion else published.clips
     whole = clips == expected if isinstance(expected, frozenset) else len(clips) in expected
     number = len(expected) if isinstance(expected, frozenset) else max(expected)
     if not whole:
-        return [f"its {len(clips)} clips are not the {number} of {known.title}"]
-    scored, convention = protocols.get(protocol), _convention(cell.degradation)
+        return [f"its {len(clips)} clips are not the {number} of {published.title}"]
+    scored = protocols.get(protocol)
+    convention = _convention(cell.degradation)
     # Where the protocol or the degradation drops frames, that is a reason of its own.
     counted = (
-        known.length
+        published.length
         and not scored.skip
         and scored.frames == "all"
         and convention
@@ -90,8 +102,8 @@ def _of_the_test_set(cell: Cell, protocol: str) -> list[str]:
     )
     frames = sum(clip.frames for clip in cell.protocols[protocol].clips.values())
     return (
-        [f"its {frames} frames are not the {known.length} of {known.title}"]
-        if counted and frames != known.length
+        [f"its {frames} frames are not the {published.length} of {published.title}"]
+        if counted and frames != published.length
         else []
     )
 
@@ -104,14 +116,17 @@ def _of_the_degradation(cell: Cell, protocol: str) -> list[str]:
 
 
 def _of_the_protocol(cell: Cell, protocol: str) -> list[str]:
-    key, scored = test_set(cell.corpus), protocols.get(protocol)
+    key = test_set(cell.corpus)
+    scored = protocols.get(protocol)
     if scored.border or scored.skip:
         return [
-            f"protocol {protocol} leaves out {scored.border} pixels at the border and {scored.skip} frames at each end"
+            f"protocol {protocol} leaves out {scored.border} pixels at the border and "
+            f"{scored.skip} frames at each end"
         ]
     if key is not None and scored.frames != TEST_SETS[key].frames:
         return [
-            f"protocol {protocol} scores {'all frames' if scored.frames == 'all' else 'the centre frame'}, the papers do not"
+            f"protocol {protocol} scores "
+            f"{'all frames' if scored.frames == 'all' else 'the centre frame'}, the papers do not"
         ]
     return []
 
@@ -125,25 +140,25 @@ def _of_the_network(cell: Cell, methods: Methods) -> list[str]:
 
 
 def _of_the_training(cell: Cell) -> list[str]:
-    known = _trained_on(cell)
-    if known is None:
+    training_data = _trained_on(cell)
+    if training_data is None:
         return (
             [f"the training data of the parameters {cell.weights} is unknown"]
             if cell.weights
             else []
         )
-    trained, _, degraded = known.partition("/")
+    trained, _, degraded = training_data.partition("/")
     needed = (
         "reds"
         if test_set(cell.corpus) == "reds4" or cell.degradation.startswith("crf")
         else "vimeo90k"
     )
     reasons = [] if trained == needed else [f"trained on {trained}, not on {needed}"]
-    given = weights.published(cell.weights) if cell.weights else None
-    reasons += [given.differs] if given and given.differs else []
-    # One network for all scales is trained under bicubic reduction, as those of the papers.
+    checkpoint = weights.published(cell.weights) if cell.weights else None
+    reasons += [checkpoint.differs] if checkpoint and checkpoint.differs else []
+    # An arbitrary-scale network is trained under bicubic downscaling, as in the papers.
     any_scale = degraded.startswith("any scale") and cell.degradation.startswith("bi_x")
-    # SDATC is trained once, under random bit rates, for all three rate factors.
+    # SDATC is trained once, under random bit rates, for all three CRFs.
     any_rate = cell.network == "sdatc" and cell.degradation.startswith("crf")
     if degraded != ("bitrate_x4" if any_rate else cell.degradation) and not any_scale:
         reasons.append(f"trained under {degraded}")
@@ -155,15 +170,21 @@ def _of_the_training(cell: Cell) -> list[str]:
 
 
 def _trained_on(cell: Cell) -> str | None:
-    """The training data of a network, whether trained here or published; None for closed forms or if unknown."""
+    """Return a network's training data as `corpus/degradation`; None if untrained or unknown.
+
+    For pretrained weights, this is the data that their publisher states.
+    """
     if cell.weights is None:
         return cell.trained_on
-    known = weights.published(cell.weights)
-    return known.trained_on if known else None
+    checkpoint = weights.published(cell.weights)
+    return checkpoint.trained_on if checkpoint else None
 
 
 def other_profile(cell: Cell, methods: Methods) -> str | None:
-    """The profile of a result if it is not the published one. Pretrained weights have no profile."""
+    """Return a phrase such as "profile small, not published" if a result's profile differs.
+
+    It is None for the published profile, and for pretrained weights, which have no profile.
+    """
     if cell.weights or cell.profile is None:
         return None
     corpus = cell.trained_on.partition("/")[0] if cell.trained_on else None
@@ -189,8 +210,11 @@ def other_prior(cell: Cell) -> list[str]:
     masks = cell.prior["model"]
     if masks["backend"] != "sam":
         return [f"masks by {masks['backend']}, not by SAM"]
-    found, points = masks["weights"], masks["points_per_side"]
-    differences = [] if found == SAM else [f"masks by SAM with the weights {found}, not {SAM}"]
+    sam_weights = masks["weights"]
+    points = masks["points_per_side"]
+    differences = (
+        [] if sam_weights == SAM else [f"masks by SAM with the weights {sam_weights}, not {SAM}"]
+    )
     return differences + (
         []
         if points == POINTS
@@ -206,15 +230,15 @@ _DIFFERENCES: tuple[Callable[[Cell, str], list[str]], ...] = (
 
 
 def _convention(degradation: str) -> Convention | None:
-    """The convention with a recipe of this name, at any scale."""
+    """Return the papers' degradation whose recipe has this name at any scale, or None."""
     for convention in CONVENTIONS.values():
-        start, holds, end = convention.recipe.partition("{scale}")
+        start, placeholder, end = convention.recipe.partition("{scale}")
         middle = degradation[len(start) : len(degradation) - len(end)]
         matches = (
             degradation.startswith(start)
             and degradation.endswith(end)
             and middle.replace("_", "", 1).isdigit()
         )
-        if matches if holds else degradation == convention.recipe:
+        if matches if placeholder else degradation == convention.recipe:
             return convention
     return None

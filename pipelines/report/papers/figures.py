@@ -1,4 +1,7 @@
-"""The published figures that a result is held to: those of its file of weights first, then those of its network in papers."""
+"""Finds the published figures to compare a result with.
+
+Those reported for its weights file come first, then those of its network in papers.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from pipelines.report.papers import published
 from pipelines.report.papers.citations import TEST_SETS, test_set
 from pipelines.results import Restored
 
-UNITS = {"1e-3": "10⁻³"}  # as published, and as the registry has it
+UNITS = {"1e-3": "10⁻³"}  # published spelling -> spelling in the metric registry
 
 _DECIMALS = {"psnr": 2, "ssim": 4}
 _ON_RGB = ("reds4", "rdg")
@@ -19,7 +22,10 @@ _ON_RGB = ("reds4", "rdg")
 
 @dataclass(frozen=True)
 class Figure:
-    """A published mean, as `published.Published` has it. `of_file` says that it was measured with the very file of weights."""
+    """A published mean, with the fields of `published.Published` that the report shows.
+
+    `of_file` means that it was measured with the same weights file as our result.
+    """
 
     value: float
     text: str
@@ -32,7 +38,7 @@ class Figure:
 
 
 def of_result(result: Restored, protocol: str, metric: str) -> list[Figure]:
-    """The figures for a value, the one to compare with first.
+    """Return the published figures for a result's metric and protocol, the most relevant first.
 
     Raises:
         VSRError: the protocol is unknown.
@@ -40,21 +46,32 @@ def of_result(result: Restored, protocol: str, metric: str) -> list[Figure]:
     printed = published.beside(result.network, result.corpus, result.degradation, protocol, metric)
     of_papers = [
         Figure(
-            one.value,
-            one.text,
-            UNITS.get(one.unit, one.unit),
-            one.where,
-            one.setting,
-            (one.note, one.doubt),
-            one.misprint,
+            figure.value,
+            figure.text,
+            UNITS.get(figure.unit, figure.unit),
+            figure.where,
+            figure.setting,
+            (figure.note, figure.doubt),
+            figure.misprint,
         )
-        for one in printed
+        for figure in printed
     ]
-    known = weights.published(result.weights) if result.weights else None
-    key, scored = test_set(result.corpus), protocols.get(protocol)
-    value = known.reported.get(f"{key}/{result.degradation}", {}).get(metric) if known else None
+    checkpoint = weights.published(result.weights) if result.weights else None
+    key = test_set(result.corpus)
+    scored = protocols.get(protocol)
+    value = (
+        checkpoint.reported.get(f"{key}/{result.degradation}", {}).get(metric)
+        if checkpoint
+        else None
+    )
     channel = "rgb" if key in _ON_RGB else "y"
-    if known is None or key is None or value is None or scored.motion or scored.channel != channel:
+    if (
+        checkpoint is None
+        or key is None
+        or value is None
+        or scored.motion
+        or scored.channel != channel
+    ):
         return of_papers
     setting = f"{TEST_SETS[key].title}, {result.degradation}, {channel.upper()}"
     return [
@@ -62,7 +79,7 @@ def of_result(result: Restored, protocol: str, metric: str) -> list[Figure]:
             value,
             _text(value, metric),
             "dB" * (metric == "psnr"),
-            known.source,
+            checkpoint.source,
             setting,
             of_file=True,
         ),
@@ -71,25 +88,28 @@ def of_result(result: Restored, protocol: str, metric: str) -> list[Figure]:
 
 
 def of_weights(name: str) -> dict[str, dict[str, str]]:
-    """PSNR and SSIM as published for pretrained weights, by `<test set>/<degradation>`: by their publisher, or else in papers, for the
-    network with their training."""
-    known = weights.find(name)
-    found = {
+    """Return the published PSNR and SSIM of pretrained weights, by `<test set>/<degradation>`.
+
+    The figures are those of the weights' publisher, or else those that papers report for the same
+    network and training data.
+    """
+    checkpoint = weights.find(name)
+    reported = {
         pair: {metric: _text(value, metric) for metric, value in values.items()}
-        for pair, values in known.reported.items()
+        for pair, values in checkpoint.reported.items()
     }
-    if found or known.differs or not known.network or not known.trained_on:
-        return found
-    corpus, _, degradation = known.trained_on.partition("/")
+    if reported or checkpoint.differs or not checkpoint.network or not checkpoint.trained_on:
+        return reported
+    corpus, _, degradation = checkpoint.trained_on.partition("/")
     for key in {"reds": ("reds4",), "vimeo90k": ("vimeo90k", "vid4", "udm10")}.get(corpus, ()):
         for metric in _DECIMALS:
             for figure in published.beside(
-                known.network, key, degradation, "rgb" if key in _ON_RGB else "y", metric
+                checkpoint.network, key, degradation, "rgb" if key in _ON_RGB else "y", metric
             )[:1]:
-                found.setdefault(f"{key}/{degradation}", {})[metric] = figure.text
-    return found
+                reported.setdefault(f"{key}/{degradation}", {})[metric] = figure.text
+    return reported
 
 
 def _text(value: float, metric: str) -> str:
-    """A reported value with all of its digits, and at least the usual ones."""
+    """Format a reported value with all its digits, padded to the metric's usual decimals."""
     return max(f"{value:.{_DECIMALS[metric]}f}", str(value), key=len)

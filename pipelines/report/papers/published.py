@@ -1,7 +1,9 @@
 """Published figures, each with its paper, setting and doubts.
 
-`published.csv` has every figure from the tables of seven papers as printed, one per line, including known misprints, which are
-marked, and the figures of bicubic interpolation that they lack. The report shows figures beside measured values; `comparable` says whether the two have the same setting.
+`published.csv` has every figure from the tables of seven papers as printed, one per line, including
+known misprints, which are marked. It also has the figures of bicubic interpolation that those
+papers lack. The report shows figures beside measured values; `comparable` says whether the two have
+the same setting.
 """
 
 from __future__ import annotations
@@ -32,7 +34,7 @@ HEADLINES = (
     ("vid4", ""),
     ("udm10", "realworld_x4"),
 )
-"""Test set and prefix of the degradation, in the order in which a method's best-known figure is looked up."""
+"""(test set, degradation prefix) pairs, in the order in which `headline` searches them."""
 
 
 @dataclass(frozen=True)
@@ -41,23 +43,25 @@ class Published:
 
     Args:
         source: a key of `SOURCES`.
-        table: the table it stands in, or `text`.
+        table: the paper's table that has the figure, or `text`.
         method: the method's name in this project; for its networks, the network's name.
         name: the method's name in the paper.
         variant: the ablation or change; empty for the method itself.
         corpus: a key of `TEST_SETS`, empty for sizes and run times.
         clip: empty for the mean over the test set.
-        scale: the factor of spatial enlargement, None if not stated.
+        scale: the spatial upscaling factor, None if not stated.
         time_scale: the factor by which the frame rate increases, None if not stated.
-        degradation: the recipe that corresponds to the paper's degradation, see `CONVENTIONS`; empty if not stated.
+        degradation: the recipe that corresponds to the paper's degradation, see `CONVENTIONS`;
+            empty if not stated.
         channel: `rgb` or `y`; empty if not stated or not applicable.
         metric: a key of `QUANTITIES`.
         value: as printed, in `unit`.
         text: the value with the printed digits.
         unit: the unit of `value`.
         note: further remarks of the paper.
-        doubt: doubts about the figure, worst first, as `kind: reason` separated by `; `. A `misprint` cannot be right, a `conflict`
-            contradicts another printed figure, and a setting was `assumed`, `inferred` or left `unstated`.
+        doubt: doubts about the figure, worst first, as `kind: reason` separated by `; `. A
+            `misprint` cannot be right, a `conflict` contradicts another printed figure, and a
+            setting was `assumed`, `inferred` or left `unstated`.
     """
 
     source: str
@@ -117,12 +121,12 @@ def load() -> tuple[Published, ...]:
 
 
 def read(path: Path) -> tuple[Published, ...]:
-    """The figures of a file like `published.csv`.
+    """Read and validate the figures of a file in the format of `published.csv`.
 
     Raises:
-        VSRError: as `load`.
+        VSRError: a line of the file is damaged or repeats an earlier figure.
     """
-    found: list[Published] = []
+    figures: list[Published] = []
     seen: set[tuple[object, ...]] = set()
     with path.open(encoding="utf-8", newline="") as lines:
         for number, row in enumerate(csv.DictReader(lines), start=2):
@@ -154,8 +158,8 @@ def read(path: Path) -> tuple[Published, ...]:
                     f"{path.name} line {number} repeats a figure of an earlier line: remove one."
                 )
             seen.add(key)
-            found.append(figure)
-    return tuple(found)
+            figures.append(figure)
+    return tuple(figures)
 
 
 def _figure(row: Mapping[str, str]) -> Published:
@@ -213,7 +217,7 @@ def _check(figure: Published) -> None:
 def beside(
     method: str, corpus: str, degradation: str, protocol: str, metric: str
 ) -> list[Published]:
-    """The published means to show beside a measured one, each figure of a paper once.
+    """Return the published means to show beside a measured one, without duplicates from a paper.
 
     Args:
         method: the name of the network (`Cell.network`).
@@ -227,7 +231,7 @@ def beside(
     """
     scored = protocols.get(protocol)
     printed = next((name for name in FAMILIES if metric.startswith(f"{name}_")), metric)
-    found = {
+    matches = {
         (figure.source, figure.text): figure
         for figure in reversed(load())
         if figure.method == method
@@ -238,16 +242,16 @@ def beside(
         and figure.degradation == degradation
         and figure.channel in ("", scored.channel)
     }
-    return list(reversed(found.values()))
+    return list(reversed(matches.values()))
 
 
 def headline(network: str, scale: float = 4) -> list[Published]:
-    """The best-known figures of a method: PSNR and SSIM of the first of `HEADLINES` that has any.
+    """Return a network's best-known published PSNR and SSIM; empty if it has none at this scale.
 
-    The report shows them, with their `setting`, for methods tested only on unpublished corpora. Empty if no paper has the method at
-    this scale.
+    They come from the first entry of `HEADLINES` that has a PSNR. The report shows them, with their
+    `setting`, for methods tested only on unpublished corpora.
     """
-    own = [
+    network_figures = [
         figure
         for figure in load()
         if figure.method == network
@@ -256,18 +260,18 @@ def headline(network: str, scale: float = 4) -> list[Published]:
         and figure.scale in (scale, None)
     ]
     for corpus, degradation in HEADLINES:
-        here = [
+        candidates = [
             figure
-            for figure in own
+            for figure in network_figures
             if figure.corpus == corpus and figure.degradation.startswith(degradation)
         ]
-        first = next((figure for figure in here if figure.metric == "psnr"), None)
+        first = next((figure for figure in candidates if figure.metric == "psnr"), None)
         if first is not None:
-            same = _setting_of(first)
+            setting = _setting_of(first)
             return [
                 figure
-                for figure in here
-                if figure.metric in ("psnr", "ssim") and _setting_of(figure) == same
+                for figure in candidates
+                if figure.metric in ("psnr", "ssim") and _setting_of(figure) == setting
             ]
     return []
 

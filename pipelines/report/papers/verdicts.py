@@ -1,4 +1,4 @@
-"""A verdict on every published figure that has a measured value beside it: reproduced, differs, or not comparable."""
+"""Judges measured values against published figures: reproduced, differs, or not comparable."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ from pipelines.results import Cell
 Kind = Literal["reproduced", "differs", "not comparable"]
 
 TOLERANCES = {"psnr": 0.02, "ssim": 0.0005}
-"""How far a value may be from the published one. A figure with fewer digits gets half a unit of its last digit, as do other metrics."""
+"""How far a value may be from the published one and still reproduce it.
+
+The tolerance is at least half a unit of the figure's last digit, for other metrics too.
+"""
 
 TOLERANCE = (
     "A figure is reproduced within 0.02 dB or 0.0005 SSIM, or within half a unit of its last digit."
@@ -30,8 +33,11 @@ COLUMNS = ("Method", "Test pair", "Metric", "Measured", "Published", "Verdict", 
 
 @dataclass(frozen=True)
 class Verdict:
-    """A measured value against its published figure. `why` says why they are not comparable, or on what grounds they are; `others` are
-    further figures for the same value."""
+    """The comparison of a measured value with its published figure.
+
+    `why` gives the reasons why they are or are not comparable. `others` are further published
+    figures for the same value.
+    """
 
     cell: Cell
     metric: str
@@ -57,8 +63,9 @@ class Verdict:
         return self.kind if self.kind == "reproduced" else f"{self.kind}: {self.why}"
 
     def cells(self) -> tuple[str, ...]:
-        """As a row of a table, under `COLUMNS`."""
-        metric, cell = metrics.get(self.metric), self.cell
+        """Format the verdict as a table row under `COLUMNS`."""
+        metric = metrics.get(self.metric)
+        cell = self.cell
         measured = f"{self.measured:.{metric.decimals}f}"
         return (
             cell.method,
@@ -72,63 +79,65 @@ class Verdict:
 
 
 def judge(params: Params, cell: Cell, protocol: str, metric: str) -> Verdict | None:
-    """The verdict on a value of a result; None if it lacks the value or nothing is published for it."""
+    """Compare a result's metric value with its published figure; None if either is missing."""
     value = cell.protocols[protocol].metrics.get(metric)
-    found = _figures(cell, protocol, metric)
-    if value is None or not found:
+    candidates = _figures(cell, protocol, metric)
+    if value is None or not candidates:
         return None
-    figure, *others = found
+    figure, *others = candidates
     if figure.of_file:
         reasons = other_setting(cell, protocol)
-        like, why = not reasons, "; ".join(reasons) or f"reported for the weights {cell.weights}"
+        is_comparable = not reasons
+        why = "; ".join(reasons) or f"reported for the weights {cell.weights}"
     else:
-        like, why = comparable(cell, params.methods, protocol)
-    if like and figure.misprint:
-        like, why = False, "the figure is a misprint"
-    within = max(TOLERANCES.get(metric, 0), 0.5 * 10 ** -len(figure.text.partition(".")[2]))
+        is_comparable, why = comparable(cell, params.methods, protocol)
+    if is_comparable and figure.misprint:
+        is_comparable = False
+        why = "the figure is a misprint"
+    tolerance = max(TOLERANCES.get(metric, 0), 0.5 * 10 ** -len(figure.text.partition(".")[2]))
     kind: Kind = (
         "not comparable"
-        if not like
+        if not is_comparable
         else "reproduced"
-        if abs(value - figure.value) <= within + 1e-12
+        if abs(value - figure.value) <= tolerance + 1e-12
         else "differs"
     )
     return Verdict(cell, metric, value, figure, kind, why, tuple(others))
 
 
 def of_results(params: Params, cells: Iterable[Cell]) -> list[Verdict]:
-    """The verdicts on the results that params.yaml names, in the order of its methods."""
+    """Judge the results that params.yaml names against published figures, in its method order."""
     named = [
         cell
         for cell in cells
         if cell.corpus in params.tests.corpora and cell.degradation in params.tests.degradations
     ]
     return [
-        one
+        verdict
         for method in params.tested
         for cell in named
         if cell.method == method
-        for one in of_result(params, cell)
+        for verdict in of_result(params, cell)
     ]
 
 
 def of_result(params: Params, cell: Cell) -> list[Verdict]:
-    """One verdict per published figure, by the protocol that is comparable with it if there is one."""
-    found: dict[tuple[str, Figure], Verdict] = {}
+    """Return one verdict per published figure of a result, preferring a comparable protocol."""
+    by_figure: dict[tuple[str, Figure], Verdict] = {}
     for protocol in sorted(cell.protocols, key=lambda name: name != cell.lead_protocol):
         for metric in sorted(cell.protocols[protocol].metrics.keys() & metrics.METRICS):
-            one = judge(params, cell, protocol, metric)
-            if one and (
-                (metric, one.figure) not in found
-                or found[metric, one.figure].kind == "not comparable" != one.kind
+            verdict = judge(params, cell, protocol, metric)
+            if verdict and (
+                (metric, verdict.figure) not in by_figure
+                or by_figure[metric, verdict.figure].kind == "not comparable" != verdict.kind
             ):
-                found[metric, one.figure] = one
-    return list(found.values()) or _on_the_other_channel(cell)
+                by_figure[metric, verdict.figure] = verdict
+    return list(by_figure.values()) or _on_the_other_channel(cell)
 
 
 def count(found: Sequence[Verdict]) -> str:
-    """How many verdicts there are of each kind, as a sentence."""
-    counts = Counter(one.kind for one in found)
+    """Return a sentence that counts the verdicts of each kind."""
+    counts = Counter(verdict.kind for verdict in found)
     parts = [
         f"{counts[kind]} {'differ' if kind == 'differs' and counts[kind] != 1 else kind}"
         for kind in get_args(Kind)
@@ -146,7 +155,7 @@ def _figures(cell: Cell, protocol: str, metric: str) -> list[Figure]:
 
 
 def _on_the_other_channel(cell: Cell) -> list[Verdict]:
-    """The verdicts on a result that is scored only on another channel than its published figures."""
+    """Return "not comparable" verdicts if a result is on RGB and its figures on Y, or reversed."""
     if not cell.applicable or cell.lead_protocol is None:
         return []
     ours = protocols.get(cell.lead_protocol).channel

@@ -1,6 +1,7 @@
-"""Charts of the report: inline SVG that takes its colours from the page. The same data gives the same bytes.
+"""The report's charts, as inline SVG that takes its colours from the page.
 
-Each method has one colour, marker and line style in all charts and is labelled by name, so no chart relies on colour alone.
+The same data gives the same bytes. Each method has one colour, marker and line style in all charts
+and is labelled by name, so no chart relies on colour alone.
 """
 
 from __future__ import annotations
@@ -29,16 +30,19 @@ from pipelines.report.analysis.tables import Heading, Pair, heading
 from pipelines.results import Cell
 
 COLOURS = 7
-"""The page defines the colours `--c0` (grey, for references) to `--c6`, safe for colour-blind readers, in a light and a dark theme."""
+"""Number of colours that the page defines, `--c0` (grey, for references) to `--c6`.
+
+They are safe for colour-blind readers, in a light and a dark theme.
+"""
 MARKERS = {"o": "●", "s": "■", "^": "▲", "D": "◆", "v": "▼", "*": "★", "P": "✚"}
 LINES = ("-", "--", "-.", ":")
 SMALL = 9  # font size of the labels, in points
-MOST = 12  # lines that are labelled; with more, only the legend names them
+MOST = 12  # maximum number of labelled lines; with more, only the legend names them
 
 
 @dataclass(frozen=True)
 class Series:
-    """The style of a method in all charts: colour index, marker, a character that looks like the marker, and line style."""
+    """A method's style in all charts: colour index, marker, legend character and line style."""
 
     method: str
     colour: int
@@ -84,14 +88,16 @@ THEME = {
 
 
 def series(methods: Sequence[str], references: set[str]) -> list[Series]:
-    """A style for each method: grey for `references`, and the other colours in turn."""
-    marks, drawn, colour = list(MARKERS.items()), [], 0
+    """Assign a chart style to each method: grey for `references`, the other colours in turn."""
+    marks = list(MARKERS.items())
+    styles = []
+    colour = 0
     for index, method in enumerate(methods):
         colour += method not in references
         marker, glyph = marks[index % len(marks)]
-        chosen = 0 if method in references else (colour - 1) % (COLOURS - 1) + 1
-        drawn.append(Series(method, chosen, marker, glyph, LINES[index % len(LINES)]))
-    return drawn
+        colour_index = 0 if method in references else (colour - 1) % (COLOURS - 1) + 1
+        styles.append(Series(method, colour_index, marker, glyph, LINES[index % len(LINES)]))
+    return styles
 
 
 PERCEIVED = ("lpips_alex", "lpips_vgg", "lpips_squeeze", "dists", "niqe")
@@ -110,14 +116,18 @@ COSTS: dict[str, tuple[str, Callable[[Cell], float | None]]] = {
 def quality_against_cost(
     pair: Pair, cells: Sequence[Cell], styles: Sequence[Series], cost: str, name: str
 ) -> Markup | None:
-    """PSNR of each method by the pair's protocol against one of `COSTS` on a logarithmic axis; None if fewer than two have both.
+    """Plot each method's PSNR against one of `COSTS`, as SVG; None if fewer than two have both.
 
-    A method that costs nothing does not fit on that axis and is drawn as a horizontal line.
+    PSNR is by the pair's protocol. The cost axis is logarithmic, so a method with zero cost is
+    drawn as a horizontal line.
     """
-    look, metric = {one.method: one for one in styles}, heading("psnr")
+    style_of = {series.method: series for series in styles}
+    metric = heading("psnr")
     title, read = COSTS[cost]
-    found = [(read(cell), _mean(cell, pair.protocol, metric), look[cell.method]) for cell in cells]
-    points = [(x, y, one) for x, y, one in found if x is not None and y is not None]
+    values = [
+        (read(cell), _mean(cell, pair.protocol, metric), style_of[cell.method]) for cell in cells
+    ]
+    points = [(x, y, series) for x, y, series in values if x is not None and y is not None]
     costly = [x for x, _, _ in points if x > 0]
     if len(points) < 2 or not costly:
         return None
@@ -126,12 +136,12 @@ def quality_against_cost(
         axes = figure.add_subplot()
         axes.set_xscale("log")
         axes.set_xlim(min(costly) / 2.5, max(costly) * 2.5)
-        for x, y, one in points:
+        for x, y, series in points:
             if x > 0:
-                (mark,) = axes.plot([x], [y], one.marker, markersize=9, clip_on=False)
+                (mark,) = axes.plot([x], [y], series.marker, markersize=9, clip_on=False)
             else:
-                mark = axes.axhline(y, linestyle=one.line, linewidth=1.2)
-            mark.set(color=_mark_colour(one.colour), gid=_of_method(one.method))
+                mark = axes.axhline(y, linestyle=series.line, linewidth=1.2)
+            mark.set(color=_mark_colour(series.colour), gid=_of_method(series.method))
         # Labels at 1, 2 and 5 overlap on a long axis.
         subs = (1, 2, 5) if max(costly) < 16 * min(costly) else (1,)
         axes.xaxis.set_major_locator(LogLocator(subs=subs, numticks=7))
@@ -146,22 +156,26 @@ def quality_against_cost(
 def perception_against_distortion(
     pair: Pair, cells: Sequence[Cell], styles: Sequence[Series], name: str
 ) -> Markup | None:
-    """PSNR of each method by the pair's protocol against the first of `PERCEIVED` that at least two methods have; None if there is
-    none. Better perception is to the right, lower distortion is up.
+    """Plot each method's PSNR against a perceptual metric, as SVG.
+
+    The metric is the first of `PERCEIVED` that at least two methods have; without one, the result
+    is None. Scores are by the pair's protocol. Better perception is to the right, lower distortion
+    is up.
 
     Source: Blau and Michaeli, "The Perception-Distortion Tradeoff", CVPR 2018.
     """
-    look, distortion = {one.method: one for one in styles}, heading("psnr")
+    style_of = {series.method: series for series in styles}
+    distortion = heading("psnr")
     for perceived in map(heading, PERCEIVED):
-        found = [
+        values = [
             (
                 _mean(cell, pair.protocol, perceived),
                 _mean(cell, pair.protocol, distortion),
-                look[cell.method],
+                style_of[cell.method],
             )
             for cell in cells
         ]
-        points = [(x, y, one) for x, y, one in found if x is not None and y is not None]
+        points = [(x, y, series) for x, y, series in values if x is not None and y is not None]
         if len(points) > 1:
             break
     else:
@@ -169,9 +183,9 @@ def perception_against_distortion(
     with style.context(["default", THEME]):
         figure = Figure()
         axes = figure.add_subplot()
-        for x, y, one in points:
-            (mark,) = axes.plot([x], [y], one.marker, markersize=9, clip_on=False)
-            mark.set(color=_mark_colour(one.colour), gid=_of_method(one.method))
+        for x, y, series in points:
+            (mark,) = axes.plot([x], [y], series.marker, markersize=9, clip_on=False)
+            mark.set(color=_mark_colour(series.colour), gid=_of_method(series.method))
         axes.margins(x=0.15, y=0.15)
         axes.invert_xaxis()
         axes.xaxis.set_major_locator(MaxNLocator(6, steps=[1, 2, 5, 10]))
@@ -183,27 +197,28 @@ def perception_against_distortion(
 def quality_over_frames(
     pair: Pair, clip: str, frames: Mapping[str, pd.DataFrame], styles: Sequence[Series], name: str
 ) -> Markup | None:
-    """PSNR over the frames of a clip by the pair's protocol, one line per method; None without per-frame scores.
+    """Plot the per-frame PSNR of a clip as SVG, one line per method; None without such scores.
 
     Args:
-        pair: the test pair.
+        pair: the test pair, whose protocol selects the scores.
         clip: the clip's name.
         frames: per-frame scores by method, see `Cell.frames`.
         styles: the methods' styles.
         name: a prefix that makes the ids of this chart unique.
     """
-    metric, lines = heading("psnr"), []
-    for one in styles:
-        if one.method in frames:
-            found = frames[one.method]
-            chosen = (
-                (found["clip"] == clip)
-                & (found["protocol"] == pair.protocol)
-                & (found["metric"] == metric.name)
+    metric = heading("psnr")
+    lines = []
+    for series in styles:
+        if series.method in frames:
+            rows = frames[series.method]
+            mask = (
+                (rows["clip"] == clip)
+                & (rows["protocol"] == pair.protocol)
+                & (rows["metric"] == metric.name)
             )
-            found = found[chosen & (found["frame"] >= 0)].sort_values("frame")
-            if len(found):
-                lines.append((found["frame"].tolist(), found["value"].tolist(), one))
+            rows = rows[mask & (rows["frame"] >= 0)].sort_values("frame")
+            if len(rows):
+                lines.append((rows["frame"].tolist(), rows["value"].tolist(), series))
     if not lines:
         return None
     with style.context(["default", THEME]):
@@ -224,8 +239,10 @@ def robustness(
     styles: Sequence[Series],
     name: str,
 ) -> Markup | None:
-    """A metric against the setting in which a family of degradations differs, one line per method tested on at least two of them;
-    None if there is no such method.
+    """Plot a metric against the one setting in which a family of degradations differs, as SVG.
+
+    Each method tested on at least two of the degradations gets a line; None if there is no such
+    method.
 
     Args:
         corpus: the degraded corpus.
@@ -236,17 +253,17 @@ def robustness(
         styles: the methods' styles.
         name: a prefix that makes the ids of this chart unique.
     """
-    known = {
+    means = {
         (cell.method, cell.degradation): _mean(cell, protocol, metric)
         for cell in cells
         if cell.corpus == corpus
     }
     lines = []
-    for one in styles:
-        values = [(x, known.get((one.method, degradation))) for x, degradation in family.of]
+    for series in styles:
+        values = [(x, means.get((series.method, degradation))) for x, degradation in family.of]
         points = [(x, y) for x, y in values if y is not None]
         if len(points) > 1:
-            lines.append(([x for x, _ in points], [y for _, y in points], one))
+            lines.append(([x for x, _ in points], [y for _, y in points], series))
     if not lines:
         return None
     with style.context(["default", THEME]):
@@ -258,7 +275,7 @@ def robustness(
 
 
 def _apart(values: Sequence[float]) -> list[float]:
-    """Ascending values, without those too close to the one before to be labelled."""
+    """Thin out ascending tick values so that their labels do not overlap."""
     kept = [values[0]]
     for value in values[1:]:
         if value - kept[-1] >= (values[-1] - values[0]) / 12:
@@ -277,28 +294,30 @@ def _of_method(method: str) -> str:
 
 
 def _lines(lines: Sequence[tuple[Sequence[float], Sequence[float], Series]]) -> tuple[Figure, Axes]:
-    """One line per method, labelled at its right end."""
+    """Plot one line per method, labelled at its right end unless there are more than `MOST`."""
     figure = Figure(figsize=(4.0, 2.4))
-    named = [_width(one.method) for _, _, one in lines] if len(lines) <= MOST else [0.0]
-    figure.subplots_adjust(right=0.96 - max(named) / (72 * figure.get_figwidth()))
+    label_widths = (
+        [_width(series.method) for _, _, series in lines] if len(lines) <= MOST else [0.0]
+    )
+    figure.subplots_adjust(right=0.96 - max(label_widths) / (72 * figure.get_figwidth()))
     axes = figure.add_subplot()
-    for x, y, one in lines:
-        (line,) = axes.plot(x, y, one.line, color=_mark_colour(one.colour))
+    for x, y, series in lines:
+        (line,) = axes.plot(x, y, series.line, color=_mark_colour(series.colour))
         line.set(
-            marker=one.marker,
+            marker=series.marker,
             markersize=5,
             markevery=max(1, len(x) // 8),
-            gid=_of_method(one.method),
+            gid=_of_method(series.method),
         )
     if len(lines) <= MOST:
         height = 72 * figure.get_figheight() * axes.get_position().height
         low, high = axes.get_ylim()
         ends = [(y[-1] - low) / (high - low) for _, y, _ in lines]
-        for (_, _, one), end in zip(lines, spread(ends, 1.2 * SMALL / height), strict=True):
+        for (_, _, series), end in zip(lines, spread(ends, 1.2 * SMALL / height), strict=True):
             text = axes.text(
-                1.02, end, one.method, transform=axes.transAxes, va="center", size=SMALL
+                1.02, end, series.method, transform=axes.transAxes, va="center", size=SMALL
             )
-            text.set(color=_mark_colour(one.colour), gid=_of_method(one.method))
+            text.set(color=_mark_colour(series.colour), gid=_of_method(series.method))
     return figure, axes
 
 
@@ -308,7 +327,7 @@ def _width(name: str) -> float:
 
 
 def spread(places: Sequence[float], gap: float) -> list[float]:
-    """Move label positions apart to at least `gap`, keeping their order and, if they fit, staying below 1."""
+    """Move label positions at least `gap` apart, keeping their order and none above 1."""
     order = sorted(range(len(places)), key=lambda index: places[index])
     moved = list(places)
     for below, index in zip(order, order[1:], strict=False):
@@ -321,11 +340,11 @@ def spread(places: Sequence[float], gap: float) -> list[float]:
 
 
 def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float, Series]]) -> None:
-    """Label each point on a side that is free. Only the legend names the others."""
+    """Label each point with its method on a free side; points without one get no label."""
     axes.autoscale_view()
     frame = axes.get_window_extent()
     scale = figure.dpi / 72
-    high, reach = SMALL * scale, 8 * scale
+    height, reach = SMALL * scale, 8 * scale
     places = [
         axes.transData.transform((x, y))
         if x > 0
@@ -337,23 +356,23 @@ def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float
         for (x, y), (cost, _, _) in zip(places, points, strict=True)
         if cost > 0
     ]
-    for (x, y), (cost, _, one) in zip(places, points, strict=True):
-        wide = _width(one.method) * scale
+    for (x, y), (cost, _, series) in zip(places, points, strict=True):
+        width = _width(series.method) * scale
         sides = [
-            (x + reach, y - high / 2),
-            (x - reach - wide, y - high / 2),
-            (x - wide / 2, y + reach),
-            (x - wide / 2, y - reach - high),
+            (x + reach, y - height / 2),
+            (x - reach - width, y - height / 2),
+            (x - width / 2, y + reach),
+            (x - width / 2, y - reach - height),
         ]
         if cost == 0:
             sides = [
-                (x, y + 0.4 * high),
-                (frame.x1 - wide, y + 0.4 * high),
-                (x, y - 1.2 * high),
-                (frame.x1 - wide, y - 1.2 * high),
+                (x, y + 0.4 * height),
+                (frame.x1 - width, y + 0.4 * height),
+                (x, y - 1.2 * height),
+                (frame.x1 - width, y - 1.2 * height),
             ]
         for left, bottom in sides:
-            box = (left, bottom, left + wide, bottom + high)
+            box = (left, bottom, left + width, bottom + height)
             if (
                 left < frame.x0
                 or box[2] > frame.x1 + reach
@@ -361,11 +380,16 @@ def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float
             ):
                 continue
             taken.append(box)
-            inside = axes.transAxes.inverted().transform((left, bottom + high / 2))
+            inside = axes.transAxes.inverted().transform((left, bottom + height / 2))
             text = axes.text(
-                inside[0], inside[1], one.method, transform=axes.transAxes, va="center", size=SMALL
+                inside[0],
+                inside[1],
+                series.method,
+                transform=axes.transAxes,
+                va="center",
+                size=SMALL,
             )
-            text.set(color=_mark_colour(one.colour), gid=_of_method(one.method))
+            text.set(color=_mark_colour(series.colour), gid=_of_method(series.method))
             break
 
 
@@ -377,7 +401,7 @@ def _overlap(one: Box, other: Box) -> bool:
 
 
 def _short(value: float) -> str:
-    """A number as an axis label: 0.05, 20, 5k, 2M."""
+    """Format a number as a short axis label: 0.05, 20, 5k, 2M."""
     for size, letter in ((1e9, "G"), (1e6, "M"), (1e3, "k")):
         if value >= size:
             return f"{value / size:g}{letter}"
@@ -393,7 +417,7 @@ def _label(axes: Axes, horizontal: str, metric: Heading) -> None:
 
 
 def _svg(figure: Figure, name: str, description: str) -> Markup:
-    """The figure as an SVG element that takes its colours from the page. `name` prefixes its ids."""
+    """Render a figure as an SVG element that uses the page's colours. `name` prefixes its ids."""
     buffer = io.StringIO()
     figure.savefig(
         buffer,

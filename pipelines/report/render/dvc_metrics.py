@@ -1,4 +1,4 @@
-"""Writes the files that `dvc metrics` and `dvc plots` read, which dvc.yaml names under `metrics` and `plots`."""
+"""Writes the files for `dvc metrics` and `dvc plots`, which dvc.yaml lists under those keys."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from pipelines.results import Cell
 def write(cells: Sequence[Cell], params: Params, out: Path) -> None:
     """Write `metrics/<method>.json` and `scores.json`, with scores by each corpus's first protocol.
 
-    `metrics/<method>.json` has the metrics that the suites show, as `corpus: {degradation: {metric: value}}`, so that
-    `dvc metrics show` prints a line for each method. `scores.json` has a row with all metrics and the cost of each result.
+    `metrics/<method>.json` has the metrics that the suites show, as
+    `corpus: {degradation: {metric: value}}`, so that `dvc metrics show` prints a line for each
+    method. `scores.json` has a row with all metrics and the cost of each result.
 
     Args:
         cells: the results, in output order.
@@ -42,8 +43,8 @@ def write(cells: Sequence[Cell], params: Params, out: Path) -> None:
             row["seconds_per_frame"] = cell.timing.seconds_per_frame
         rows.append(row)
     (out / "metrics").mkdir(parents=True, exist_ok=True)
-    for method, found in by_method.items():
-        _write(out / "metrics" / f"{method}.json", found)
+    for method, method_scores in by_method.items():
+        _write(out / "metrics" / f"{method}.json", method_scores)
     _write(out / "scores.json", rows)
 
 

@@ -19,19 +19,25 @@ from pipelines.results import Cell
 
 
 def escape(text: str) -> str:
-    """Escape text for Markdown, on one line. `_` inside a word stays, since GitHub does not interpret it."""
+    """Escape text for Markdown and put it on one line.
+
+    `_` inside a word is not escaped, since GitHub does not interpret it.
+    """
     flat = html.escape(" ".join(text.split()), quote=False)
     return re.sub(r"([\\`*\[\]|~#$]|(?<![^\W_])_|_(?![^\W_]))", r"\\\1", flat)
 
 
 def grid(header: Sequence[str], rows: Iterable[Sequence[str]], numbers: int = 0) -> str:
-    """A Markdown table of escaped cells. The last `numbers` columns are right-aligned."""
+    """Join already escaped cells into a Markdown table; the last `numbers` columns align right."""
     ruler = ["---"] * (len(header) - numbers) + ["--:"] * numbers
     return "\n".join("| " + " | ".join(row) + " |" for row in [header, ruler, *rows]) + "\n"
 
 
 def markdown(table: Table) -> str:
-    """A suite as a Markdown table with footnotes. The best value is bold, the second-best underlined."""
+    """Render a suite as a Markdown table with footnotes.
+
+    The best value is bold, the second-best underlined.
+    """
 
     def notes(numbers: Iterable[int]) -> str:
         joined = ", ".join(map(str, numbers))
@@ -43,15 +49,16 @@ def markdown(table: Table) -> str:
         ]
         if (printed := entry.published) is None:
             return text + notes(entry.notes)
-        less = (
+        difference = (
             ""
             if printed.difference is None
             else entry.metric.write_difference(printed.difference) + " "
         )
-        return f"{text}<br>{printed.text} {less}{printed.sign}{notes(printed.notes)}"
+        return f"{text}<br>{printed.text} {difference}{printed.sign}{notes(printed.notes)}"
 
     header = ["method"] + [
-        f"{escape(pair.label)}<br>{metric.label} ({escape(pair.protocol)}){', ' + metric.unit if metric.unit else ''}"
+        f"{escape(pair.label)}<br>{metric.label} "
+        f"({escape(pair.protocol)}){', ' + metric.unit if metric.unit else ''}"
         for pair in table.pairs
         for metric in table.metrics
     ]
@@ -60,7 +67,7 @@ def markdown(table: Table) -> str:
         cells = [
             escape(row.name)
             + notes(row.notes)
-            + "".join(f"<br>{escape(said)}" for said in (row.detail, row.tag) if said)
+            + "".join(f"<br>{escape(line)}" for line in (row.detail, row.tag) if line)
         ]
         for place in row.places:
             if place.missing:
@@ -81,9 +88,10 @@ def markdown(table: Table) -> str:
 
 
 def terminal(table: Table, width: int) -> Group:
-    """The results of a suite for a terminal of this width, with footnotes below. The best value is bold, the second-best underlined.
+    """Render a suite's table, with footnotes, for a terminal of the given width.
 
-    If the table is too wide, it shows only the first metric, and breaks into several tables of as many pairs as fit.
+    The best value is bold, the second-best underlined. If the table is too wide, it shows only the
+    first metric, and breaks into several tables of as many pairs as fit.
     """
     heading = Text(table.title, style="bold")
     rows = table.shown
@@ -99,31 +107,32 @@ def terminal(table: Table, width: int) -> Group:
     labels = " / ".join(" ".join(filter(None, (metric.label, metric.unit))) for metric in shown)
     protocols = ", ".join(dict.fromkeys(table.pairs[index].protocol for index in pairs))
     heading.append(f" ({labels}; protocol {protocols})", style="not bold")
-    drawn, rest = [], columns[1:]
+    parts = []
+    rest = columns[1:]
     while rest:
         count = max(
             [n for n in range(1, len(rest) + 1) if _width([columns[0], *rest[:n]]) <= width],
             default=1,
         )
-        drawn.append(_drawn([columns[0], *rest[:count]]))
+        parts.append(_rich_table([columns[0], *rest[:count]]))
         rest = rest[count:]
-    said = [f"[{number}] {table.notes[number - 1]}" for number in _notes_of(rows, pairs, metrics)]
-    said += filter(None, [named((row.name, [row.tag]) for row in rows)])
-    said += [
+    footer = [f"[{number}] {table.notes[number - 1]}" for number in _notes_of(rows, pairs, metrics)]
+    footer += filter(None, [named((row.name, [row.tag]) for row in rows)])
+    footer += [
         f"– {line}"
         for line in filter(
             None,
             [named((row.name, [row.places[index].missing for index in pairs]) for row in rows)],
         )
     ]
-    if left := table.metrics[metrics:]:
-        said.append(
-            f"{', '.join(metric.label for metric in left)}: in a wider terminal, or in report.md."
+    if hidden := table.metrics[metrics:]:
+        footer.append(
+            f"{', '.join(metric.label for metric in hidden)}: in a wider terminal, or in report.md."
         )
     return Group(
         heading,
-        *drawn,
-        *(Text(line, style="dim") for note in said for line in textwrap.wrap(note, width)),
+        *parts,
+        *(Text(line, style="dim") for note in footer for line in textwrap.wrap(note, width)),
     )
 
 
@@ -132,7 +141,7 @@ Column = tuple[Text, list[Text]]
 
 
 def _columns(table: Table, rows: Sequence[Row], pairs: Sequence[int], metrics: int) -> list[Column]:
-    """A column of methods, then one per test pair with the values of the first `metrics` metrics."""
+    """Build a column of method names, then one per test pair with the first `metrics` metrics."""
     corpora = {table.pairs[index].corpus for index in pairs}
     names = [Text(row.name + _brackets(row.notes)) for row in rows]
     columns = [
@@ -178,26 +187,26 @@ def _width(columns: Sequence[Column]) -> int:
     return sum(longest) + 2 * (len(columns) - 1)
 
 
-def _drawn(columns: Sequence[Column]) -> RichTable:
-    drawn = RichTable(box=None, padding=(0, 2, 0, 0), pad_edge=False)
+def _rich_table(columns: Sequence[Column]) -> RichTable:
+    table = RichTable(box=None, padding=(0, 2, 0, 0), pad_edge=False)
     for place, (head, _) in enumerate(columns):
-        drawn.add_column(head, no_wrap=True, justify="right" if place else "left")
+        table.add_column(head, no_wrap=True, justify="right" if place else "left")
     for cells in zip(*(cells for _, cells in columns), strict=True):
-        drawn.add_row(*cells)
-    return drawn
+        table.add_row(*cells)
+    return table
 
 
 def _notes_of(rows: Sequence[Row], pairs: Sequence[int], metrics: int) -> list[int]:
     """The numbers of the footnotes on the displayed values."""
-    found: set[int] = set()
+    numbers: set[int] = set()
     for row in rows:
         places = [row.places[index] for index in pairs]
         entries = [entry for place in places for entry in place.entries[:metrics]]
-        found.update(
+        numbers.update(
             row.notes, *(place.notes for place in places), *(entry.notes for entry in entries)
         )
-        found.update(*(entry.published.notes for entry in entries if entry.published))
-    return sorted(found)
+        numbers.update(*(entry.published.notes for entry in entries if entry.published))
+    return sorted(numbers)
 
 
 def show_tables(params: Params, cells: Sequence[Cell], console: Console) -> None:
@@ -210,31 +219,35 @@ def show_tables(params: Params, cells: Sequence[Cell], console: Console) -> None
 
 
 def show_verdicts(params: Params, cells: Sequence[Cell], console: Console) -> None:
-    """Print how many published figures are reproduced, and the verdict on each; nothing if there is none."""
-    if found := verdicts.of_results(params, cells):
-        drawn = RichTable(box=None, padding=(0, 2, 0, 0), pad_edge=False, show_header=False)
+    """Print how many published figures are reproduced, and the verdict on each, if any."""
+    if judged := verdicts.of_results(params, cells):
+        table = RichTable(box=None, padding=(0, 2, 0, 0), pad_edge=False, show_header=False)
         for _ in range(4):
-            drawn.add_column(no_wrap=len(drawn.columns) < 3)
-        for one in found:
-            method, pair, metric, measured, published, verdict, _ = one.cells()
-            drawn.add_row(
+            table.add_column(no_wrap=len(table.columns) < 3)
+        for item in judged:
+            method, pair, metric, measured, published, verdict, _ = item.cells()
+            table.add_row(
                 *map(Text, (method, pair, f"{metric} {measured}, published {published}", verdict))
             )
-        console.print(Text(verdicts.count(found), style="bold"), drawn, "")
+        console.print(Text(verdicts.count(judged), style="bold"), table, "")
 
 
 def show_answers(params: Params, cells: Sequence[Cell], console: Console) -> None:
-    """Print the best methods, for your own footage too, fitted to the width of the console."""
-    own, groups = footage.answers(params, cells), answer.by_metric(params, cells)
+    """Print the best methods for the user's footage and for each test pair."""
+    for_footage = footage.answers(params, cells)
+    groups = answer.by_metric(params, cells)
     if line := answer.caveat(
-        [*(one.found for one in own), *(one for found in groups for one in found)]
+        [
+            *(ranking.found for ranking in for_footage),
+            *(ranking for group in groups for ranking in group),
+        ]
     ):
         console.print(Text(line, style="bold"))
-    for one in own:
-        console.print(footage.terminal(one, console.width))
+    for ranking in for_footage:
+        console.print(footage.terminal(ranking, console.width))
         console.print()
-    for found in groups or [[]]:
-        console.print(answer.terminal(found, console.width))
+    for group in groups or [[]]:
+        console.print(answer.terminal(group, console.width))
         console.print()
     if line := answer.missing(params, cells):
         console.print(line, markup=False, highlight=False)

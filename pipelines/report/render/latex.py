@@ -40,8 +40,11 @@ def escape(text: str) -> str:
 
 
 def latex(table: Table) -> str:
-    """A suite as a `table` environment, without the methods and pairs that have no values. The best value is bold, the second-best
-    underlined. The name of a row has the `_MARKS` that apply to it."""
+    """Render a suite as a LaTeX `table`, without the methods and pairs that have no values.
+
+    The best value is bold, the second-best underlined. A method's name carries a symbol from
+    `_MARKS` for each of its caveats.
+    """
     pairs = [
         index
         for index in range(len(table.pairs))

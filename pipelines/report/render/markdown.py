@@ -1,4 +1,4 @@
-"""The report in Markdown: the tables of the page without its pictures and charts."""
+"""The report in Markdown: the tables of the HTML page without its images and charts."""
 
 from __future__ import annotations
 
@@ -10,8 +10,9 @@ from pipelines.report.render import formats
 
 
 def markdown(content: Mapping[str, Any]) -> str:
-    """The report in Markdown, from what the page shows by name."""
-    text, grid = formats.escape, formats.grid
+    """Render the report as Markdown from `content`, the template variables of the HTML page."""
+    text = formats.escape
+    grid = formats.grid
     parts = ["# Video super-resolution report\n", content["about"] + "\n"]
     lead = (
         content["caveat"],
@@ -20,26 +21,27 @@ def markdown(content: Mapping[str, Any]) -> str:
         content["unrun"],
     )
     parts += [text(line) + "\n" for line in lead if line]
-    parts += [_footage(one) for one in content["footage"]]
-    for found in content["suites"]:
-        if not found.shown:
+    parts += [_footage(item) for item in content["footage"]]
+    for suite in content["suites"]:
+        if not suite.shown:
             parts += [
-                f"## {text(found.title)}\n",
-                f"No method of this table was run: {text(found.absent)}.\n",
+                f"## {text(suite.title)}\n",
+                f"No method of this table was run: {text(suite.absent)}.\n",
             ]
             continue
         parts += [
-            f"## {text(found.title)}\n",
-            formats.markdown(found),
-            "Means over the clips. The best value is **bold**, the second-best <ins>underlined</ins>."
+            f"## {text(suite.title)}\n",
+            formats.markdown(suite),
+            "Means over the clips. The best value is **bold**, "
+            "the second-best <ins>underlined</ins>."
             + (
                 " The published figure is below a value: = in the same setting, ≠ in another.\n"
-                if found.published
+                if suite.published
                 else "\n"
             ),
         ]
     if content["verdicts"]:
-        judged = [list(map(text, one.cells())) for one in content["verdicts"]]
+        judged = [list(map(text, item.cells())) for item in content["verdicts"]]
         parts += [
             "## Published figures\n",
             content["tolerance"] + "\n",
@@ -49,7 +51,7 @@ def markdown(content: Mapping[str, Any]) -> str:
         parts += [
             "## Cost\n",
             _costs(content["costs"]),
-            *(text(said) + "\n" for said in content["real_time"]),
+            *(text(sentence) + "\n" for sentence in content["real_time"]),
         ]
     if content["priors"]:
         parts.append("## Priors\n")
@@ -67,7 +69,7 @@ def markdown(content: Mapping[str, Any]) -> str:
             )
         parts[-1] += "\n"
     if content["starts"]:
-        parts.append("## Networks that trainings start from\n")
+        parts.append("## Initial checkpoints\n")
         for start in content["starts"]:
             used = (
                 f"; used by {', '.join(map(text, start.experiments))}" if start.experiments else ""
@@ -86,8 +88,14 @@ def markdown(content: Mapping[str, Any]) -> str:
         )
     if content["trained"]:
         rows = [
-            [text(one.name), text(one.method), text(one.pair), text(one.start), text(one.recipe)]
-            for one in content["trained"]
+            [
+                text(item.name),
+                text(item.method),
+                text(item.pair),
+                text(item.start),
+                text(item.recipe),
+            ]
+            for item in content["trained"]
         ]
         parts.append(
             grid(["experiment", "method", "trained on", "initialised from", "recipe"], rows)
@@ -108,22 +116,23 @@ def markdown(content: Mapping[str, Any]) -> str:
     return "\n".join(parts)
 
 
-def _footage(one: footage.Footage) -> str:
-    text, grid = formats.escape, formats.grid
-    parts = [f"## {text(one.title)}\n", text(one.sentence()) + "\n"]
+def _footage(ranking: footage.Footage) -> str:
+    text = formats.escape
+    grid = formats.grid
+    parts = [f"## {text(ranking.title)}\n", text(ranking.sentence()) + "\n"]
     parts += [
-        grid(one.columns, [list(map(text, row)) for row in one.rows()], 4),
-        text(one.about_time()) + "\n",
+        grid(ranking.columns, [list(map(text, row)) for row in ranking.rows()], 4),
+        text(ranking.about_time()) + "\n",
     ]
-    if one.corpus:
+    if ranking.corpus:
         parts += [
-            grid(footage.CLIP_COLUMNS, [list(map(text, row)) for row in one.clip_rows()], 5),
+            grid(footage.CLIP_COLUMNS, [list(map(text, row)) for row in ranking.clip_rows()], 5),
             footage.DISTANCE + "\n",
         ]
     return "\n".join(parts)
 
 
-def _costs(found: Sequence[facts.CostRow]) -> str:
+def _costs(costs: Sequence[facts.CostRow]) -> str:
     text = formats.escape
     rows = [
         [
@@ -137,7 +146,7 @@ def _costs(found: Sequence[facts.CostRow]) -> str:
             facts.duration(row.timing.delay),
             text(row.timing.place),
         ]
-        for row in found
+        for row in costs
     ]
     header = [
         "method",

@@ -1,4 +1,4 @@
-"""The report: one self-contained page, the same in Markdown (`markdown.py`), and every value as CSV."""
+"""Writes the report: a self-contained HTML page, its Markdown version, and every value as CSV."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ Tested = Sequence[tuple[tables.Pair, Sequence[Cell]]]
 
 
 def publish(params: Params, root: Path) -> list[Cell]:
-    """Write `report/` in the repository `root` from its `results/`. The folder appears whole.
+    """Write `report/` atomically in the workspace `root`, from its `results/`.
 
     Returns:
         All results.
@@ -43,8 +43,8 @@ def publish(params: Params, root: Path) -> list[Cell]:
 class Chart:
     """A chart with its title.
 
-    `shows` names the axes. `of` holds the corpus, degradation and metric that the chart belongs to, by which the page filters.
-    `chart` is None where there is too little to draw.
+    `shows` names the axes. `of` holds the chart's corpus, degradation and metric, which the page
+    filters by. `chart` is the SVG, or None if there is too little data.
     """
 
     title: str
@@ -68,7 +68,7 @@ class Section:
 
 
 Titled, Shown = Chart, Section
-"""Their names in release d887e7c."""
+"""The names of these classes in release 0.2."""
 
 
 def write(
@@ -78,13 +78,15 @@ def write(
     versions: dict[str, str],
     preview: player.Preview | None = None,
 ) -> None:
-    """Write index.html, report.md, results.csv, `latex/<suite>.tex` and the files for DVC into `out`, from the results that params.yaml names.
+    """Write all files of the report into `out`, from the results that params.yaml names.
 
-    Missing results and results that do not apply are shown as such. Results that params.yaml no longer names are ignored.
-    The same inputs give the same bytes. The page opens on the `preview`, whose frames are the only files that it refers to.
+    The files are index.html, report.md, results.csv, `latex/<suite>.tex` and those for DVC. Missing
+    and inapplicable results are shown as such; results that params.yaml no longer names are
+    ignored. The same inputs give the same bytes. The page begins with the `preview`, whose frames
+    are the only other files that it refers to.
 
     Raises:
-        VSRError: the pictures of a result are damaged, or a suite names an unknown metric.
+        VSRError: the images of a result are damaged, or a suite names an unknown metric.
     """
     named = set(itertools.product(params.tested, params.tests.corpora, params.tests.degradations))
     methods = list(params.tested)
@@ -110,9 +112,10 @@ def write(
 def _content(
     params: Params, methods: Sequence[str], cells: Sequence[Cell], versions: dict[str, str]
 ) -> dict[str, Any]:
-    """What the page and the Markdown show, by name."""
+    """Compute the template variables that the HTML page and the Markdown report share."""
     closed_form = {name for name, baseline in params.baselines.items() if not baseline.weights}
-    pairs, styles = tables.tested_pairs(params), charts.series(methods, closed_form)
+    pairs = tables.tested_pairs(params)
+    styles = charts.series(methods, closed_form)
     tested = [
         (
             pair,
@@ -125,26 +128,25 @@ def _content(
         )
         for pair in pairs
     ]
-    found, judged = (
-        next(iter(answer.by_metric(params, cells)), []),
-        verdicts.of_results(params, cells),
-    )
-    costly, costs = _cost_charts(tested, styles), facts.costs(methods, cells)
+    rankings = next(iter(answer.by_metric(params, cells)), [])
+    judged = verdicts.of_results(params, cells)
+    costly = _cost_charts(tested, styles)
+    costs = facts.costs(methods, cells)
     return {
         "about": answer.QUESTION,
         "footage": footage.answers(params, cells),
         "clip_columns": footage.CLIP_COLUMNS,
         "distance": footage.DISTANCE,
-        "answers": found,
-        "sentence": answer.sentence(found) if found else "",
-        "caveat": answer.caveat(found),
+        "answers": rankings,
+        "sentence": answer.sentence(rankings) if rankings else "",
+        "caveat": answer.caveat(rankings),
         "verdicts": judged,
         "verdict_count": verdicts.count(judged),
         "verdict_columns": verdicts.COLUMNS,
         "tolerance": verdicts.TOLERANCE,
         "briefly": answer.briefly,
         "gained": answer.gained,
-        "highlight": _highlight(found, cells),
+        "highlight": _highlight(rankings, cells),
         "unrun": answer.missing(params, cells),
         "choices": _choices(pairs, cells),
         "suites": [tables.suite(params, key, cells) for key in params.suites],
@@ -155,19 +157,19 @@ def _content(
             "covered": pictures.COVERED,
         },
         "costly": costly,
-        "leading": _leading(found, costly),
+        "leading": _leading(rankings, costly),
         "perceived": _perception_charts(tested, styles),
         "robust": _robustness_charts(params, cells, styles),
         "shown": [
-            _shown(f"pair-{index}", params, pair, on_pair, cells, styles, album)
+            _section(f"pair-{index}", params, pair, on_pair, cells, styles, album)
             for index, ((pair, on_pair), album) in enumerate(
                 zip(tested, pictures.albums(tested), strict=True)
             )
         ],
         "styles": [
-            one
-            for one in styles
-            if any(cell.method == one.method and cell.applicable for cell in cells)
+            style
+            for style in styles
+            if any(cell.method == style.method and cell.applicable for cell in cells)
         ],
         "elsewhere": facts.elsewhere(params, methods, cells),
         "costs": costs,
@@ -186,38 +188,47 @@ def _content(
 def _choices(
     pairs: Sequence[tables.Pair], cells: Sequence[Cell]
 ) -> list[tuple[str, str, list[str]]]:
-    """The filters of the page: name, label and values of each."""
-    found = [cell for cell in cells if cell.applicable]
+    """Return the page's filters, each as (name, label, values)."""
+    applicable = [cell for cell in cells if cell.applicable]
     tested = [
         pair
         for pair in pairs
-        if any((cell.corpus, cell.degradation) == (pair.corpus, pair.degradation) for cell in found)
+        if any(
+            (cell.corpus, cell.degradation) == (pair.corpus, pair.degradation)
+            for cell in applicable
+        )
     ]
     metrics = {
-        metric for cell in found for scores in cell.protocols.values() for metric in scores.metrics
+        metric
+        for cell in applicable
+        for scores in cell.protocols.values()
+        for metric in scores.metrics
     }
     values = {
         ("corpus", "Footage"): [pair.corpus for pair in tested],
         ("degradation", "Degradations"): [pair.degradation for pair in tested],
-        ("method", "Methods"): [cell.method for cell in found],
+        ("method", "Methods"): [cell.method for cell in applicable],
         ("metric", "Metrics"): [metric.name for metric in tables.headings(metrics)],
     }
     return [(kind, label, list(dict.fromkeys(names))) for (kind, label), names in values.items()]
 
 
-def _highlight(found: Sequence[answer.Answer], cells: Sequence[Cell]) -> pictures.Highlight | None:
-    """Crops of the reference, the runner-up and the best method on the first pair."""
-    if not found:
+def _highlight(
+    rankings: Sequence[answer.Answer], cells: Sequence[Cell]
+) -> pictures.Highlight | None:
+    """Crop the frames of the reference, the runner-up and the best method on the first pair."""
+    if not rankings:
         return None
-    first, known = found[0], tables.find(cells)
+    first = rankings[0]
+    cell_index = tables.find(cells)
     shown = dict.fromkeys((first.reference, first.second.method, first.best.method))
     keys = [(method, first.pair.corpus, first.pair.degradation) for method in shown]
     return pictures.highlight(
         first.pair,
         [
-            known[key]
+            cell_index[key]
             for key in keys
-            if key in known and first.pair.protocol in known[key].protocols
+            if key in cell_index and first.pair.protocol in cell_index[key].protocols
         ],
     )
 
@@ -226,8 +237,8 @@ def _write(path: Path, text: str) -> None:
     path.write_text(text, encoding="utf-8", newline="\n")
 
 
-def _drawn(found: Iterable[Chart]) -> list[Chart]:
-    return [one for one in found if one.chart is not None]
+def _drawn(candidates: Iterable[Chart]) -> list[Chart]:
+    return [candidate for candidate in candidates if candidate.chart is not None]
 
 
 def _of(pair: tables.Pair) -> dict[str, str]:
@@ -240,15 +251,19 @@ def _cost_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[list[C
         [
             Chart(
                 pair.label,
-                f"PSNR against {said}",
+                f"PSNR against {label}",
                 _of(pair),
-                charts.quality_against_cost(pair, found, styles, cost, f"{cost}-{index}"),
+                charts.quality_against_cost(pair, cells, styles, cost, f"{cost}-{index}"),
             )
-            for index, (pair, found) in enumerate(tested)
+            for index, (pair, cells) in enumerate(tested)
         ]
-        for cost, said in (("seconds", "latency"), ("delay", "delay"), ("parameters", "parameters"))
+        for cost, label in (
+            ("seconds", "latency"),
+            ("delay", "delay"),
+            ("parameters", "parameters"),
+        )
     ]
-    return [some for each in drawn if (some := _drawn(each))]
+    return [nonempty for group in drawn if (nonempty := _drawn(group))]
 
 
 def _perception_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[Chart]:
@@ -258,17 +273,25 @@ def _perception_charts(tested: Tested, styles: Sequence[charts.Series]) -> list[
             pair.label,
             "PSNR against perceptual quality",
             _of(pair),
-            charts.perception_against_distortion(pair, found, styles, f"perceived-{index}"),
+            charts.perception_against_distortion(pair, cells, styles, f"perceived-{index}"),
         )
-        for index, (pair, found) in enumerate(tested)
+        for index, (pair, cells) in enumerate(tested)
     )
 
 
-def _leading(found: Sequence[answer.Answer], costly: list[list[Chart]]) -> Chart | None:
-    """The chart of quality against the first cost for the first answered pair, removed from `costly`, which is shown further down."""
+def _leading(rankings: Sequence[answer.Answer], costly: list[list[Chart]]) -> Chart | None:
+    """Remove and return the chart for the top of the page from `costly`; None if there is none.
+
+    It plots quality against the first cost, on the test pair of the first ranking.
+    """
     place = (
         next(
-            (i for i, each in enumerate(costly[0]) if found and each.of == _of(found[0].pair)), None
+            (
+                i
+                for i, chart in enumerate(costly[0])
+                if rankings and chart.of == _of(rankings[0].pair)
+            ),
+            None,
         )
         if costly
         else None
@@ -279,7 +302,7 @@ def _leading(found: Sequence[answer.Answer], costly: list[list[Chart]]) -> Chart
 def _robustness_charts(
     params: Params, cells: Sequence[Cell], styles: Sequence[charts.Series]
 ) -> list[Chart]:
-    """The suites' metrics against the setting in which the tested degradations of each family differ."""
+    """Plot each metric of the suites against the varying setting of each degradation family."""
     drawn: list[Chart] = []
     for corpus, test in params.tests.corpora.items():
         for family in families.families(params.recipes, params.tests.degradations):
@@ -299,22 +322,27 @@ def _robustness_charts(
     return _drawn(drawn)
 
 
-def _shown(
+def _section(
     anchor: str,
     params: Params,
     pair: tables.Pair,
-    found: Sequence[Cell],
+    pair_cells: Sequence[Cell],
     cells: Sequence[Cell],
     styles: Sequence[charts.Series],
     album: pictures.Album,
 ) -> Section:
-    methods = [one.method for one in styles]
+    methods = [style.method for style in styles]
     clips = pictures.few(
         sorted(
-            {clip for cell in found for scores in cell.protocols.values() for clip in scores.clips}
+            {
+                clip
+                for cell in pair_cells
+                for scores in cell.protocols.values()
+                for clip in scores.clips
+            }
         )
     )
-    frames = {cell.method: cell.frames() for cell in found}
+    frames = {cell.method: cell.frames() for cell in pair_cells}
     drawn = [
         Chart(
             clip,
@@ -328,9 +356,9 @@ def _shown(
         anchor,
         pair,
         tables.missing(params, pair, cells),
-        [one for one in styles if one.method in frames],
+        [style for style in styles if style.method in frames],
         album,
-        overview.overviews(pair, methods, found, statistics.replicates(params)),
-        tables.clip_tables(pair, methods, found, tables.shown_metrics(params, pair)),
+        overview.overviews(pair, methods, pair_cells, statistics.replicates(params)),
+        tables.clip_tables(pair, methods, pair_cells, tables.shown_metrics(params, pair)),
         _drawn(drawn),
     )

@@ -1,4 +1,7 @@
-"""Pictures of the report as data URIs: middle frames of a few clips under a movable lens, x-t slices and videos."""
+"""The report's images and videos as data URIs.
+
+These are the middle frames of a few clips under a movable lens, x-t slices and short videos.
+"""
 
 from __future__ import annotations
 
@@ -26,16 +29,20 @@ STEP = 8  # grid on which crops start, so that they show whole LR pixels at the 
 REGION = (384, 512)  # height and width that larger frames are cropped to
 
 PICTURES = 6_000_000
-"""Maximum size of all pictures of the page together, in encoded bytes. In the page, base64 adds a third."""
+"""Maximum total size of the page's images, in encoded bytes. In the page, base64 adds a third."""
 VIDEOS = 1_000_000
-"""The same for all videos."""
+"""Maximum total size of the page's videos, in bytes."""
 COVERED = 32
-"""Difference from LR, in 8-bit levels, at which a pixel is fully red on a map of invented detail."""
+"""Difference from LR, in 8-bit levels, at which a pixel of a hallucination map is fully red."""
 
 
 @dataclass(frozen=True)
 class Tile:
-    """A picture or video of a method. `psnr` is that of the whole clip, by the pair's protocol, and `title` the name beside its key."""
+    """A labelled image or video on the page; `source` is its data URI.
+
+    `psnr` is that of the whole clip under the pair's protocol, and `title` the method's display
+    name.
+    """
 
     label: str
     source: str
@@ -45,10 +52,11 @@ class Tile:
 
 @dataclass(frozen=True)
 class Viewer:
-    """One region of the middle frame, as LR, restored by each method, and as ground truth, with a movable lens.
+    """One region of a clip's middle frame, as LR, restored by each method, and as ground truth.
 
-    `size` is the width and height of the region, and `lens` the left, top and side of the lens in it, in pixels. `whole` is a
-    thumbnail of the ground truth. `profiles` are x-t slices, `invented` maps of invented detail, and `videos` the methods' videos.
+    `size` is the (width, height) of the region, and `lens` the (left, top, side) of the movable
+    lens in it, in pixels. `whole` is a thumbnail of the ground truth. `profiles` are x-t slices,
+    `invented` hallucination maps, and `videos` the methods' videos.
     """
 
     clip: str
@@ -64,7 +72,7 @@ class Viewer:
 
 @dataclass
 class Album:
-    """The viewers of a test pair, and the clips left out for lack of room."""
+    """The viewers of a test pair, and the clips left out to keep the page within its size limit."""
 
     viewers: list[Viewer] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
@@ -73,28 +81,36 @@ class Album:
 def albums(
     shown: Sequence[tuple[Pair, Sequence[Cell]]], pictures: int = PICTURES, videos: int = VIDEOS
 ) -> list[Album]:
-    """Viewers for a few clips of each test pair, with the methods in the order of the cells.
+    """Build an album of viewers for a few clips of each test pair, within the page's size limits.
 
-    The pairs take turns, so each shows its first clips if room runs out.
+    Methods appear in the order of the results. The pairs take turns, so that each still shows its
+    first clips if the limit is reached.
 
     Args:
         shown: test pairs and their results.
-        pictures: maximum size of all pictures together, in bytes.
+        pictures: maximum size of all images together, in bytes.
         videos: maximum size of all videos together, in bytes.
 
     Raises:
         VSRError: a sample is damaged, or its size differs from the ground truth.
     """
     samples = [[cell.samples() for cell in cells] for _, cells in shown]
-    clips = [few(sorted({clip for one in found for clip in one})) for found in samples]
-    made = [Album() for _ in shown]
+    clips = [
+        few(sorted({clip for by_clip in pair_samples for clip in by_clip}))
+        for pair_samples in samples
+    ]
+    built = [Album() for _ in shown]
     for place in range(CLIPS):
-        for (pair, cells), found, names, album in zip(shown, samples, clips, made, strict=True):
+        for (pair, cells), pair_samples, names, album in zip(
+            shown, samples, clips, built, strict=True
+        ):
             if place >= len(names):
                 continue
             clip = names[place]
             folders = {
-                one[clip]: cell for cell, one in zip(cells, found, strict=True) if clip in one
+                by_clip[clip]: cell
+                for cell, by_clip in zip(cells, pair_samples, strict=True)
+                if clip in by_clip
             }
             viewer, room = _viewer(pair, clip, folders, videos, place < FILMED)
             weight = len(viewer.whole) + sum(
@@ -105,7 +121,7 @@ def albums(
                 continue
             pictures, videos = pictures - weight, room
             album.viewers.append(viewer)
-    return made
+    return built
 
 
 @dataclass(frozen=True)
@@ -117,35 +133,35 @@ class Highlight:
 
 
 def highlight(pair: Pair, cells: Sequence[Cell]) -> Highlight | None:
-    """Crops of the clip on which the PSNR of these results differs most; None without pictures.
+    """Crop the clip on which these results differ most in PSNR; None without sample images.
 
     Raises:
         VSRError: a sample is damaged, or its size differs from the ground truth.
     """
     samples = [cell.samples() for cell in cells]
     scores = [cell.protocols[pair.protocol].clips for cell in cells]
-    apart = {}
-    for clip in sorted(set.intersection(*(set(one) for one in samples))):
+    psnr_range = {}
+    for clip in sorted(set.intersection(*(set(by_clip) for by_clip in samples))):
         values = [
-            one[clip].metrics["psnr"]
-            for one in scores
-            if clip in one and "psnr" in one[clip].metrics
+            by_clip[clip].metrics["psnr"]
+            for by_clip in scores
+            if clip in by_clip and "psnr" in by_clip[clip].metrics
         ]
         if len(values) == len(cells):
-            apart[clip] = max(values) - min(values)
-    if not apart:
+            psnr_range[clip] = max(values) - min(values)
+    if not psnr_range:
         return None
-    clip = max(apart, key=lambda clip: apart[clip])
+    clip = max(psnr_range, key=lambda clip: psnr_range[clip])
     truth = read(samples[0][clip] / "truth.png")
-    frames = [read(one[clip] / "restored.png", truth.shape) for one in samples]
+    frames = [read(by_clip[clip] / "restored.png", truth.shape) for by_clip in samples]
     side = crop_side(*truth.shape[:2])
     top, left = busiest_window([truth, *frames], side)
     window = np.s_[top : top + side, left : left + side]
     tiles = [
-        Tile(cell.method, _lossless(frame[window]), one[clip].metrics["psnr"], title(cell))
-        for cell, frame, one in zip(cells, frames, scores, strict=True)
+        Tile(cell.method, _lossless(frame[window]), by_clip[clip].metrics["psnr"], title(cell))
+        for cell, frame, by_clip in zip(cells, frames, scores, strict=True)
     ]
-    return Highlight(clip, (*tiles, Tile("truth", _lossless(truth[window]))))
+    return Highlight(clip, (*tiles, Tile("ground truth", _lossless(truth[window]))))
 
 
 def few(names: Sequence[str], count: int = CLIPS) -> list[str]:
@@ -158,14 +174,16 @@ def few(names: Sequence[str], count: int = CLIPS) -> list[str]:
 def _viewer(
     pair: Pair, clip: str, samples: Mapping[Path, Cell], room: int, filmed: bool
 ) -> tuple[Viewer, int]:
-    """The viewer of a clip, with videos if `filmed`, and the bytes of `room` that are left for further videos."""
+    """Build a clip's viewer; return it and the bytes of `room` that are left for further videos.
+
+    The viewer has videos only if `filmed` is set.
+    """
     folders, cells = list(samples), list(samples.values())
-    known = (folders[0] / "truth.png").exists() or any(
+    has_truth = (folders[0] / "truth.png").exists() or any(
         name in cells[0].lead.metrics for name in ("psnr", "ssim")
     )
-    truth = read(
-        folders[0] / ("truth.png" if known else "bicubic.png")
-    )  # footage without ground truth has none
+    # For footage without ground truth, the bicubic frame sets the size and the thumbnail.
+    truth = read(folders[0] / ("truth.png" if has_truth else "bicubic.png"))
     frames: list[tuple[str, Picture, float | None]] = []
     for folder, cell in samples.items():
         scores = cell.protocols.get(pair.protocol)
@@ -184,8 +202,9 @@ def _viewer(
     top, left = busiest_window([truth, *(picture for _, picture, _ in frames)], side)
     rows, columns = around(top, side, height, REGION[0]), around(left, side, width, REGION[1])
     lr = enlarge(read(folders[0] / "lr.png"), height, width)
-    frames = [("LR", lr, None), *frames, *[("truth", truth, None)] * known]
-    videos, without = [], []
+    frames = [("LR", lr, None), *frames, *[("ground truth", truth, None)] * has_truth]
+    videos = []
+    without = []
     for folder, cell in samples.items():
         if filmed and (folder / "clip.mp4").is_file():
             source = _data("video/mp4", (folder / "clip.mp4").read_bytes())
@@ -214,37 +233,46 @@ def _viewer(
 
 def _profiles(samples: Mapping[Path, Cell]) -> Iterator[Tile]:
     """The saved x-t slices: those of the methods, then that of the ground truth."""
-    found = [
+    profiled = [
         (folder, cell) for folder, cell in samples.items() if (folder / "profile.png").is_file()
     ]
-    for folder, cell in found:
+    for folder, cell in profiled:
         yield Tile(cell.method, _lossless(read(folder / "profile.png")), title=title(cell))
-    if found:
-        yield Tile("truth", _lossless(read(found[0][0] / "profile_truth.png")))
+    if profiled:
+        yield Tile("ground truth", _lossless(read(profiled[0][0] / "profile_truth.png")))
 
 
 def _invented(samples: Mapping[Path, Cell], rows: slice, columns: slice) -> Iterator[Tile]:
-    """The middle frames in grey, overlaid in red where they differ from LR after being degraded again."""
+    """Yield each method's hallucination map: its middle frame in grey with a red overlay.
+
+    Red marks where the restored frame, degraded again, differs from the LR frame.
+    """
     for folder, cell in samples.items():
         if (folder / "invented.png").is_file():
             frame = read(folder / "restored.png")
-            doubt = enlarge(read(folder / "invented.png"), *frame.shape[:2])
+            difference = enlarge(read(folder / "invented.png"), *frame.shape[:2])
             yield Tile(
                 cell.method,
-                _encode(overlay(frame, doubt)[rows, columns], "webp", quality=80),
+                _encode(overlay(frame, difference)[rows, columns], "webp", quality=80),
                 title=title(cell),
             )
 
 
 def overlay(frame: Picture, doubt: Picture) -> Picture:
-    """A grey frame overlaid in red in proportion to `doubt`, (H, W, 3) in 8-bit levels, and fully red from `COVERED`."""
+    """Convert a frame to grey and tint it red in proportion to the difference map `doubt`.
+
+    `doubt` is (H, W, 3) in 8-bit levels; a pixel is fully red from `COVERED` on.
+    """
     grey = (frame.astype(np.float64) @ np.array([0.299, 0.587, 0.114]))[..., None]
     share = np.minimum(doubt[..., :1] / COVERED, 1)
     return np.rint((1 - share) * grey + share * np.array([220.0, 0, 0])).astype(np.uint8)
 
 
 def around(start: int, side: int, whole: int, most: int) -> slice:
-    """A range of at most `most` pixels within 0 to `whole`, centred on the `side` pixels from `start`."""
+    """Return a slice of at most `most` pixels of `range(whole)`, roughly centred on a window.
+
+    The window is `side` pixels long and begins at `start`.
+    """
     if whole <= most:
         return slice(0, whole)
     begin = min(max(0, start + side // 2 - most // 2) // STEP * STEP, whole - most)
@@ -252,13 +280,16 @@ def around(start: int, side: int, whole: int, most: int) -> slice:
 
 
 def crop_side(height: int, width: int) -> int:
-    """The side of the lens: about a fifth of the height, between 48 and 128 pixels, and at most the frame."""
+    """Return the lens size in pixels: about a fifth of the height, 48 to 128, within the frame."""
     return min(height, width, max(48, min(128, height // 5 // 16 * 16)))
 
 
 def busiest_window(pictures: Sequence[Picture], side: int) -> tuple[int, int]:
-    """(top, left) of the `side` x `side` window in which the pictures, (H, W, 3), differ most, by the variance of luma across them,
-    summed over its pixels in integers. The first of equal windows wins."""
+    """Return the (top, left) of the `side` x `side` window in which the images differ most.
+
+    The images are (H, W, 3). The measure is the variance of luma across them, summed over the
+    window in integer arithmetic. The first window wins a tie.
+    """
     luma = np.stack(
         [(picture.astype(np.int64) @ np.array([77, 150, 29])) >> 8 for picture in pictures]
     )
@@ -267,24 +298,25 @@ def busiest_window(pictures: Sequence[Picture], side: int) -> tuple[int, int]:
     tops = np.arange(0, luma.shape[1] - side + 1, STEP)
     lefts = np.arange(0, luma.shape[2] - side + 1, STEP)
     rows = total[tops + side] - total[tops]
-    found = int(np.argmax(rows[:, lefts + side] - rows[:, lefts]))
-    return int(tops[found // len(lefts)]), int(lefts[found % len(lefts)])
+    best = int(np.argmax(rows[:, lefts + side] - rows[:, lefts]))
+    return int(tops[best // len(lefts)]), int(lefts[best % len(lefts)])
 
 
 def enlarge(picture: Picture, height: int, width: int) -> Picture:
-    """Nearest-neighbour enlargement by any ratio."""
+    """Upscale an image to `height` x `width` by nearest neighbour, at any ratio."""
     rows = (2 * np.arange(height) + 1) * picture.shape[0] // (2 * height)
     columns = (2 * np.arange(width) + 1) * picture.shape[1] // (2 * width)
     return picture[rows[:, None], columns]
 
 
 def _lossless(picture: Picture) -> str:
-    # A higher method takes three times as long for 7 % less, and the default `quality`, which is the effort, twice as long for 1 %.
+    # A higher `method` takes three times as long to save 7 %. `quality` is the effort here, and
+    # its default takes twice as long to save 1 %.
     return _encode(picture, "webp", lossless=True, exact=True, method=2, quality=25)
 
 
 def _thumbnail(picture: Picture, width: int = 480) -> str:
-    """A small lossy copy."""
+    """Return a lossy WebP thumbnail of an image, at most `width` pixels a side, as a data URI."""
     image = Image.fromarray(picture)
     image.thumbnail((width, width), Image.Resampling.LANCZOS)
     return _encode(np.asarray(image), "webp", quality=80)

@@ -1,4 +1,7 @@
-"""The player: a few seconds of the user's own clip as each network restores it, under a wipe. It opens the report, or is a page of its own."""
+"""The preview player, which compares restorations of a few seconds of the user's clip.
+
+It shows two networks at a time under a wipe, at the top of the report or on a page of its own.
+"""
 
 from __future__ import annotations
 
@@ -11,14 +14,21 @@ from pipelines.support import atomic
 from pipelines.support.errors import VSRError
 
 IN_RESULTS = Path("results/_preview.json")
-"""Where a workspace keeps the `Preview` of its report. The report depends on that folder, and so is made again when the file changes."""
+"""Where a workspace stores the `Preview` of its report.
+
+The report depends on that folder, so it is rebuilt when the file changes.
+"""
 
 FOLDER = "preview"
-"""The folder of a workspace with the frames of that preview."""
+"""The workspace folder that holds the preview's frames."""
 
 
 class Track(BaseModel):
-    """The excerpt as one network restores it. `time` is the estimate for the whole clip, and `scores` are by metric, both as text."""
+    """One network's restoration of the excerpt.
+
+    `time` is the estimated run time for the whole clip, and `scores` are keyed by metric; both are
+    formatted text.
+    """
 
     name: str
     time: str
@@ -26,9 +36,11 @@ class Track(BaseModel):
 
 
 class Preview(BaseModel):
-    """An excerpt of a clip. Frame t of track i is the file `<i>/<t>.jpg`, of `size` (height, width).
+    """An excerpt of the user's clip, restored by several networks, one track each.
 
-    `made_from` is a hash of the clip and the weights, `about` says which part of the clip is shown, and `verdict` which network to take.
+    Frame t of track i is the file `<i>/<t>.jpg`, of `size` (height, width). `made_from` is a hash
+    of the clip and the weights, `about` says which part of the clip is shown, and `verdict`
+    recommends a network.
     """
 
     clip: str
@@ -42,7 +54,7 @@ class Preview(BaseModel):
 
 
 def read(root: Path) -> Preview | None:
-    """The preview of a workspace; None if it has none, or its frames are on another machine.
+    """Read a workspace's preview; None if it has none, or its frames are on another machine.
 
     Raises:
         VSRError: its file is damaged.

@@ -1,4 +1,4 @@
-"""Renders the HTML templates of this package, each with its scripts inline and their hash for its content security policy."""
+"""Renders this package's HTML templates, with inline scripts and their hash for the page's CSP."""
 
 from __future__ import annotations
 
@@ -13,7 +13,11 @@ from markupsafe import Markup, escape
 
 
 def render(template: str, scripts: Iterable[str], content: Mapping[str, object]) -> str:
-    """A page from a template and its values by name. The template also gets `script` and `script_digest`."""
+    """Render an HTML template with the variables in `content`.
+
+    The template also gets `script`, the concatenated `scripts`, and `script_digest`, their hash for
+    its content security policy.
+    """
     environment = Environment(
         loader=FileSystemLoader(Path(__file__).parent),
         autoescape=True,
@@ -31,10 +35,10 @@ def render(template: str, scripts: Iterable[str], content: Mapping[str, object])
 
 
 def _typeset(text: str) -> Markup:
-    """Text as HTML, with the parts between backticks as code."""
+    """Escape text as HTML, and wrap the parts between backticks in `<code>`."""
     return Markup(re.sub("`([^`]+)`", r"<code>\1</code>", str(escape(text))))
 
 
 def _breakable(name: str) -> Markup:
-    """A name that is too long for its cell breaks after an underscore."""
+    """Escape a name as HTML, and allow a line break after each underscore."""
     return Markup(str(escape(name)).replace("_", "_<wbr/>"))

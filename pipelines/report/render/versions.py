@@ -19,15 +19,18 @@ PACKAGES = {
 
 
 def versions() -> dict[str, str]:
-    """Versions by name, without importing the packages. Missing ones are "not installed" or "not found"."""
-    found = {"python": platform.python_version()}
+    """Return the versions of Python, `PACKAGES` and ffmpeg by name, without importing `PACKAGES`.
+
+    A missing one is reported as "not installed" or "not found".
+    """
+    installed = {"python": platform.python_version()}
     for name, package in PACKAGES.items():
         try:
-            found[name] = metadata.version(package)
+            installed[name] = metadata.version(package)
         except metadata.PackageNotFoundError:
-            found[name] = "not installed"
+            installed[name] = "not installed"
     try:
-        found["ffmpeg"] = imageio_ffmpeg.get_ffmpeg_version()
+        installed["ffmpeg"] = imageio_ffmpeg.get_ffmpeg_version()
     except RuntimeError:
-        found["ffmpeg"] = "not found"
-    return found
+        installed["ffmpeg"] = "not found"
+    return installed

@@ -250,6 +250,7 @@ def test_few_clips_are_not_enough(root: Path, params: Params) -> None:
     assert (record["clips"], record["low"], record["high"]) == (1, None, None)
     text = " ".join(_printed(found).split())
     assert "+1.000 │" in text and "over 1 clip" in text and "inf" not in text
+    assert "not significant" in text and record["verdict"] == "not distinguishable"
 
 
 def test_seeds_of_a_repeated_experiment_are_summarised(root: Path, params: Params) -> None:

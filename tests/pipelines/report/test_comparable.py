@@ -83,7 +83,7 @@ def test_published_parameters_on_the_published_set_are_comparable() -> None:
     any_scale = {**HERE, "network": "basicvsr_dcgu"}
     assert comparable(_cell(**any_scale)) == (
         True,
-        "the published network, iterations, rates and scales chosen here, trained on vimeo90k under bi_x4",
+        "the published network, iterations, learning rates and scales chosen here, trained on vimeo90k under bi_x4",
     )
     assert comparable(_cell(**REDS4, weights="basicvsr_reds4"))[0]
     assert comparable(_cell(**UDM10, weights="basicvsr_vimeo90k_bd", degradation="bd_x4"))[0]

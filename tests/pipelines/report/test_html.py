@@ -149,7 +149,10 @@ def test_the_page_begins_with_the_answer(params: Params, results: Path, tmp_path
     labels = [caption.findtext("small") or caption.findtext("b") for caption in captions]
     assert "BasicVSR (small)" in [caption.findtext("b") for caption in captions]
     first = answer.answers(tables.tested_pairs(params), list(params.tested), cells)[0]
-    assert labels == [*dict.fromkeys(("bicubic", first.second.method, first.best.method)), "truth"]
+    assert labels == [
+        *dict.fromkeys(("bicubic", first.second.method, first.best.method)),
+        "ground truth",
+    ]
 
 
 def test_every_method_has_a_look_of_its_own() -> None:

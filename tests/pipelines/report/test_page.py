@@ -208,7 +208,7 @@ def test_the_divider_moves_by_keyboard_and_mouse(opened: Open) -> None:
     assert float(divider.input_value()) == pytest.approx(75, abs=1)
     before = viewer.evaluate(sources)
     area.locator("select.left").focus()
-    area.locator("select.left").select_option(label="truth")
+    area.locator("select.left").select_option(label="ground truth")
     after = viewer.evaluate(sources)
     assert after[0] == before[0] and after[1] != before[1]
 

@@ -79,7 +79,7 @@ def test_viewers_hold_one_region_of_every_picture(
     (album,) = pictures.albums([(pair, cells)])
     assert [viewer.clip for viewer in album.viewers] == sorted(CLIPS)
     for viewer in album.viewers:
-        assert [tile.label for tile in viewer.tiles] == ["LR", *METHODS, "truth"]
+        assert [tile.label for tile in viewer.tiles] == ["LR", *METHODS, "ground truth"]
         assert {
             tile.title.partition(" ")[0]
             for tile in viewer.tiles
@@ -115,7 +115,7 @@ def test_viewers_hold_one_region_of_every_picture(
             .repeat(4, 1)[y : y + 48, x : x + 64]
         )
         np.testing.assert_array_equal(_decode(viewer.tiles[0].source), lr)
-        assert [tile.label for tile in viewer.profiles] == [*METHODS, "truth"]
+        assert [tile.label for tile in viewer.profiles] == [*METHODS, "ground truth"]
         np.testing.assert_array_equal(
             _decode(viewer.profiles[-1].source), truth[: fabricated.FRAMES]
         )
@@ -127,7 +127,7 @@ def test_viewers_hold_one_region_of_every_picture(
         "bicubic",
         "basicvsr_bi",
         "basicvsr_crf25",
-        "truth",
+        "ground truth",
     ]
 
 

@@ -1,5 +1,8 @@
-"""Footage on disk, in the order of its way through a command: `source` opens and reads it, `editing` takes a part of it or makes it
-progressive, and `destination` writes new frames."""
+"""Reads and writes footage on disk.
+
+A command uses the modules in this order: `source` opens and reads a clip, `edits` trims or
+deinterlaces it, and `destination` writes the new frames.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The DST of a command: where and how the new frames of a clip are written, in the form of their source."""
+"""The DST of a command: where and how a clip's new frames are written, in its source's format."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ class Writing:
 
     Attributes:
         lossless: write videos as PNG frames, unless DST is named like a video.
-        codec, crf: of videos.
-        fps: of videos that are made from frames.
-        silent: leave out sound.
+        codec, crf: the codec and constant rate factor of videos; None for the defaults.
+        fps: the frame rate of videos that are made from a folder of frames.
+        silent: leave out the audio.
     """
 
     lossless: bool = False
@@ -39,8 +39,11 @@ class Writing:
 
 @dataclass(frozen=True)
 class Target:
-    """Where a clip is written: as a remade video (`plan`), a video made from frames (`coding`), or a folder of frames
-    or an image (neither)."""
+    """The output path of a clip, and the format that is written there.
+
+    With `plan`, it is a video that keeps the other tracks of its source; with `coding`, a video
+    encoded from frames alone; with neither, a folder of frames or an image.
+    """
 
     path: Path
     plan: video.Plan | None = None
@@ -48,7 +51,7 @@ class Target:
 
     @property
     def exists(self) -> bool:
-        """Whether the path is taken; an empty folder is not."""
+        """Whether the path is taken. A folder that is empty or holds only `.partial` is not."""
         return self.path.is_file() or (
             self.path.is_dir() and any(entry.name != ".partial" for entry in self.path.iterdir())
         )
@@ -61,17 +64,19 @@ def check_destination(
     sizes: Callable[[Footage], tuple[int, int]] | None = None,
     finished: frozenset[str] = frozenset(),
 ) -> dict[str, Target]:
-    """Decide where and how to write every clip of SRC, and check it before the work.
+    """Choose and check the `Target` of every clip of SRC before any work; keyed by clip name.
 
     Args:
         dst: DST as the user gave it.
-        source: the clips.
-        writing: how to write them.
-        sizes: (height, width) of a clip's new frames; without it, no video is planned.
-        finished: clips that may exist already.
+        source: the clips, keyed by name.
+        writing: the output options.
+        sizes: returns the (height, width) of a clip's new frames. Without it, no target has a
+            `plan`.
+        finished: the names of the clips whose targets may exist already.
 
     Raises:
-        VSRError: a target exists, DST names one video but SRC has several clips, or the options do not fit a video.
+        VSRError: a target exists, DST names one video but SRC has several clips, or the options do
+            not fit a video.
     """
     targets = {}
     for name, clip in source.items():
@@ -85,7 +90,10 @@ def check_destination(
 
 
 def side_multiples(dst: Path, footage: Footage, writing: Writing) -> tuple[int, int]:
-    """The numbers that the height and the width of a clip's new frames must be multiples of."""
+    """The numbers that a clip's output height and width must be multiples of.
+
+    They come from the codec's chroma subsampling, and are (1, 1) if no video is written.
+    """
     codec = video.CODECS.get(writing.codec or "h264")
     return subsampling(codec.pixels[0]) if codec and _is_video(dst, footage, writing) else (1, 1)
 
@@ -101,79 +109,85 @@ def write_like(
     notify: Callable[[str], None] = lambda line: None,
     time_scale: int = 1,
 ) -> tuple[Path, dict[str, object]]:
-    """Write new frames of a clip in the form of their source. The result appears only when it is complete.
+    """Write a clip's new frames in its source's format. The output appears only when complete.
 
-    A video becomes a video in which only the frames differ; frames become PNG frames with the same names. If DST has the suffix
-    of a video or an image, it becomes that. Clips of a folder, and a video whose DST is a folder, keep their names and go into DST.
+    A video becomes a video in which only the frames differ; frames become PNG frames with the same
+    names. If DST has the suffix of a video or an image, that format is written instead. Clips of a
+    folder, and a video whose DST is a folder, keep their names and go into DST.
 
     Args:
         dst: DST as the user gave it.
-        footage: the source.
-        frames: (H, W, 3) RGB or (H, W, 4) RGBA; or a function that yields them from a given index on, so that an interrupted
-            clip can resume.
-        kept: the frames of the source that they belong to; None for all.
-        writing: how to write them.
+        footage: the source clip.
+        frames: (H, W, 3) RGB or (H, W, 4) RGBA; or a function that yields them from a given index
+            on, so that an interrupted clip can resume.
+        kept: the indices of the source frames that the new ones correspond to; None for all.
+        writing: the output options.
         size: (height, width) of the frames, if known.
-        identity: everything that the frames depend on, see `video.remake`.
+        identity: the resume key: everything that the frames depend on, see `video.remake`.
         notify: receives lines for the user.
-        time_scale: the factor between the frame rates, for frames that were interpolated; these are numbered from 0.
+        time_scale: the factor by which interpolation raised the frame rate. Interpolated frames are
+            numbered from 0.
 
     Returns:
         The file or folder, and for a video the result of `video.remake`.
 
     Raises:
-        VSRError: the target exists, the number of frames is wrong, or the disk is full; or see `video.encode` and `video.remake`.
+        VSRError: the target exists, the number of frames is wrong, or the disk is full; or see
+            `video.encode` and `video.remake`.
     """
     kept = kept or range(footage.count)
     if _target_path(dst, footage, writing).exists:  # check before the first frame is made
         check_destination(dst, {footage.name: footage}, writing)
     if footage.info and size is None and _is_video(dst, footage, writing):
-        given = iter(frames(0) if callable(frames) else frames)
-        first = next(given, None)
+        iterator = iter(frames(0) if callable(frames) else frames)
+        first = next(iterator, None)
         if first is None:
             raise _wrong_count(footage, 0, len(kept))
-        frames, size = itertools.chain([first], given), (first.shape[0], first.shape[1])
+        frames = itertools.chain([first], iterator)
+        size = (first.shape[0], first.shape[1])
     footage = _interpolated(_subset(footage, kept), time_scale)
-    wanted = size
+    output_size = size
     (target,) = check_destination(
-        dst, {"": footage}, writing, (lambda clip: wanted) if wanted else None
+        dst, {"": footage}, writing, (lambda clip: output_size) if output_size else None
     ).values()
     report: dict[str, object] = {}
     try:
-        made = frames if callable(frames) else lambda first: frames
+        frames_from = frames if callable(frames) else lambda first: frames
         if target.plan:
-            report = video.remake(target.plan, target.path, made, identity, notify)
+            report = video.remake(target.plan, target.path, frames_from, identity, notify)
         elif target.coding:
             video.encode(
-                made(0),
+                frames_from(0),
                 target.path,
                 (writing.fps or footage.rate) * time_scale / kept.step,
                 target.coding,
             )
         elif _names_image(dst):
-            write_image(target.path, _only(footage, made(0)), _profile(footage))
+            write_image(target.path, _only(footage, frames_from(0)), _profile(footage))
         else:
             files = [
                 [file.name, file.stat().st_size, file.stat().st_mtime_ns] for file in footage.stored
             ]
-            made_from = json.dumps([identity, files], default=str) if callable(frames) else None
-            _write_frames(target.path, footage, made, kept, time_scale, made_from, notify)
+            resume_key = json.dumps([identity, files], default=str) if callable(frames) else None
+            _write_frames(target.path, footage, frames_from, kept, time_scale, resume_key, notify)
     except OSError as error:
         raise VSRError(
-            f"{target.path} cannot be written ({error.strerror}): free some space or choose another place."
+            f"{target.path} cannot be written ({error.strerror}): free some space or choose "
+            "another place."
         ) from error
     return target.path, report
 
 
 def _subset(footage: Footage, kept: range) -> Footage:
-    """The clip with these frames only."""
+    """The clip with its video timing reduced to the frames `kept`; unchanged if it is no video."""
     info = footage.info
     if info is None or kept == range(footage.count):
         return footage
     ticks = info.ticks[kept.start : kept.stop : kept.step]
     start = info.times()[kept.start]
-    ticks, extras = ticks - ticks[0], info.extras.without_timecode()
-    less = replace(
+    ticks = ticks - ticks[0]
+    extras = info.extras.without_timecode()
+    subset_info = replace(
         info,
         fps=info.fps / kept.step,
         frames=len(kept),
@@ -182,11 +196,15 @@ def _subset(footage: Footage, kept: range) -> Footage:
         repeats=None,
         extras=extras,
     )
-    return replace(footage, info=less)
+    return replace(footage, info=subset_info)
 
 
 def _interpolated(footage: Footage, time_scale: int) -> Footage:
-    """The clip with evenly spaced frames between those it has."""
+    """The clip with its video timing at `time_scale` times the frame rate.
+
+    The added frames are evenly spaced between the original ones. A clip that is no video is
+    unchanged.
+    """
     info = footage.info
     if info is None or time_scale == 1:
         return footage
@@ -194,15 +212,13 @@ def _interpolated(footage: Footage, time_scale: int) -> Footage:
     ticks = np.append(
         (info.ticks[:-1, None] * time_scale + steps).ravel(), info.ticks[-1:] * time_scale
     )
-    fps, base, extras = (
-        info.fps * time_scale,
-        info.base / time_scale,
-        info.extras.without_timecode(),
-    )
-    more = replace(
+    fps = info.fps * time_scale
+    base = info.base / time_scale
+    extras = info.extras.without_timecode()
+    faster_info = replace(
         info, fps=fps, frames=len(ticks), base=base, ticks=ticks, repeats=None, extras=extras
     )
-    return replace(footage, info=more)
+    return replace(footage, info=faster_info)
 
 
 def _names_image(dst: Path) -> bool:
@@ -210,22 +226,22 @@ def _names_image(dst: Path) -> bool:
 
 
 def _profile(footage: Footage) -> bytes | None:
-    """The ICC profile of a clip of images: that of its first."""
+    """The ICC profile of a clip's first image; None for a video, or if the image has none."""
     return image_metadata.read(footage.files[0]).profile if footage.files else None
 
 
 def lost_metadata(footage: Footage, target: Target) -> list[str]:
-    """What the first image of a clip holds besides its pixels and its target will not, in words."""
+    """Name the kinds of metadata in a clip's first image that its target will not keep."""
     suffix = target.path.suffix if target.coding or _names_image(target.path) else ".png"
     return image_metadata.losses(footage.files[0], suffix) if footage.files else []
 
 
 def _only(footage: Footage, frames: Iterable[np.ndarray]) -> np.ndarray:
-    """The frame of a clip that has one."""
-    made = list(frames)
-    if len(made) != 1:
-        raise _wrong_count(footage, len(made), 1)
-    return made[0]
+    """Return the single frame in `frames`; raise `VSRError` if there are more or none."""
+    images = list(frames)
+    if len(images) != 1:
+        raise _wrong_count(footage, len(images), 1)
+    return images[0]
 
 
 def _is_video(dst: Path, footage: Footage, writing: Writing) -> bool:
@@ -238,7 +254,7 @@ def _is_video(dst: Path, footage: Footage, writing: Writing) -> bool:
 
 
 def _target_path(dst: Path, footage: Footage, writing: Writing) -> Target:
-    """Where the clip is written, without how."""
+    """A `Target` with only the clip's output path. Raises `VSRError` if DST cannot hold it."""
     suffix = dst.suffix.lower()
     if _names_image(dst):
         if footage.count > 1 or not footage.alone:
@@ -254,17 +270,17 @@ def _target_path(dst: Path, footage: Footage, writing: Writing) -> Target:
             )
         return Target(dst)
     if _is_video(dst, footage, writing):
-        own = footage.path.suffix if footage.path.suffix.lower() in video.WRITABLE else ".mp4"
-        return Target(dst / (footage.name + own))
+        container = footage.path.suffix if footage.path.suffix.lower() in video.WRITABLE else ".mp4"
+        return Target(dst / (footage.name + container))
     return Target(dst if footage.alone else dst / footage.name)
 
 
 def _target(dst: Path, footage: Footage, writing: Writing, size: tuple[int, int] | None) -> Target:
-    """Where and how the clip is written."""
+    """The clip's output path, with the plan or the encoding settings if it is a video."""
     target = _target_path(dst, footage, writing).path
     if not _is_video(dst, footage, writing):
         return Target(target)
-    how = video.coding(
+    coding = video.coding(
         target,
         footage.info,
         writing.codec,
@@ -272,13 +288,13 @@ def _target(dst: Path, footage: Footage, writing: Writing, size: tuple[int, int]
         deep=footage.deep,
         alpha=footage.transparent,
     )
-    if footage.info and size and not footage.info.raw:  # which has nothing but frames to keep
+    if footage.info and size and not footage.info.raw:  # raw video has no other tracks to keep
         return Target(
-            target, video.plan(footage.path, footage.info, target, how, size, writing.silent)
+            target, video.plan(footage.path, footage.info, target, coding, size, writing.silent)
         )
     if size:
-        how.check_size(size, f"{target.name} ({how.codec})")
-    return Target(target, coding=how)
+        coding.check_size(size, f"{target.name} ({coding.codec})")
+    return Target(target, coding=coding)
 
 
 def _write_frames(
@@ -290,7 +306,11 @@ def _write_frames(
     made_from: str | None,
     notify: Callable[[str], None],
 ) -> None:
-    """Write PNG frames; with `made_from`, after those of an interrupted run, see `atomic_folder`."""
+    """Write a clip as a folder of PNG frames, which appears only when it is complete.
+
+    If an interrupted run had the same resume key `made_from`, its frames are kept except for the
+    last; see `atomic_folder`.
+    """
     if time_scale > 1:
         names = [f"{index:08d}.png" for index in range(time_scale * (len(kept) - 1) + 1)]
     elif footage.kind == "frames":
@@ -299,8 +319,8 @@ def _write_frames(
         names = [f"{index:08d}.png" for index in kept]
     profile = _profile(footage)
     with atomic_folder(target, made_from) as folder:
-        found = sum(1 for _ in itertools.takewhile(lambda name: (folder / name).exists(), names))
-        done = count = max(0, found - 1)
+        existing = sum(1 for _ in itertools.takewhile(lambda name: (folder / name).exists(), names))
+        done = count = max(0, existing - 1)
         if done:
             notify(f"resumes after frame {done} of {len(names)}, where an interrupted run ended")
         for count, frame in enumerate(frames(done), start=done + 1):
@@ -312,5 +332,6 @@ def _write_frames(
 
 def _wrong_count(footage: Footage, count: int, expected: int) -> VSRError:
     return VSRError(
-        f"{footage.path}: {count} frames came out, not {expected}: run again, and report it if it happens again."
+        f"{footage.path}: {count} frames came out, not {expected}: run again, and report it if it "
+        "happens again."
     )

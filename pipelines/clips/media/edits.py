@@ -1,4 +1,4 @@
-"""A part of a clip, and a clip made progressive. Both are footage like any other, and nothing is written for them."""
+"""Trims and deinterlaces clips. The results are `Footage` too, and no file is written."""
 
 from __future__ import annotations
 
@@ -21,17 +21,21 @@ FIELDS = ("auto", "tff", "bff", "telecine")
 
 @dataclass(frozen=True)
 class Position:
-    """A place in a clip. `unit` is "s" for seconds, "f" for the number of a frame, or empty for what suits the clip."""
+    """A time or frame in a clip, as given to --from or --to.
+
+    `unit` is "s" for seconds, "f" for a frame number, or empty for a plain number, which means
+    seconds in a video and a frame number in a folder of frames.
+    """
 
     value: Fraction
     unit: str
 
 
 def position(option: str, text: str | None) -> Position | None:
-    """Parse `90`, `90.5s`, `1:30`, `0:01:30.5` or `120f`.
+    """Parse a position: `90`, `90.5s`, `1:30`, `0:01:30.5` or `120f`. None stays None.
 
     Raises:
-        VSRError: the text has another form.
+        VSRError: the text has another form; the message names `option`.
     """
     if text is None:
         return None
@@ -53,13 +57,14 @@ def position(option: str, text: str | None) -> Position | None:
 def part(
     clip: Footage, start: Position | None, end: Position | None, fps: Fraction | None = None
 ) -> tuple[Footage, str]:
-    """The frames of a clip from `start` on, up to the time or including the frame `end`, and a sentence that says which they are.
+    """Trim a clip to `start` and `end`; return it and a note that says which frames are kept.
 
-    A plain number is a time in a video and a frame in a folder. Frames are numbered as their files are, or else from 0. `fps` is the rate
-    of a folder of frames.
+    An `end` in seconds is exclusive, and an `end` that is a frame number is inclusive. A plain
+    number is a time in a video and a frame number in a folder. Frames are numbered as their files
+    are, or else from 0. `fps` is the frame rate of a folder of frames.
 
     Raises:
-        VSRError: the part has no frame.
+        VSRError: no frame lies in that range.
     """
     times = (
         clip.info.times()
@@ -70,30 +75,31 @@ def part(
 
     def index(place: Position, last: bool) -> int:
         if (place.unit or ("s" if clip.info else "f")) == "s":
-            return bisect.bisect_left(
-                times, place.value - Fraction(1, 2000)
-            )  # containers round times to milliseconds
+            # Containers round times to milliseconds.
+            return bisect.bisect_left(times, place.value - Fraction(1, 2000))
         return bisect.bisect_left(numbers, place.value + last)
 
     kept = range(index(start, False) if start else 0, index(end, True) if end else clip.count)
     times.append(times[-1] + (clip.info.last if clip.info else 1 / (fps or clip.rate)))
     if not kept:
         raise VSRError(
-            f"{clip.path} has frames {numbers[0]} to {numbers[-1]} and ends after {float(times[-1]):.6g} s, so --from and --to leave "
-            "none: give a part within that."
+            f"{clip.path} has frames {numbers[0]} to {numbers[-1]} and ends after "
+            f"{float(times[-1]):.6g} s, so --from and --to leave none: give a part within that."
         )
-    said = f"frames {numbers[kept.start]} to {numbers[kept[-1]]} of {clip.count} are taken"
+    note = f"frames {numbers[kept.start]} to {numbers[kept[-1]]} of {clip.count} are taken"
     if clip.info is None:
-        return replace(clip, count=len(kept), files=clip.files[kept.start : kept.stop]), said
-    info, begins, ends = clip.info, times[kept.start], times[kept.stop]
-    said += f", from {float(begins):.6g} s to {float(ends):.6g} s"
+        return replace(clip, count=len(kept), files=clip.files[kept.start : kept.stop]), note
+    info = clip.info
+    begins, ends = times[kept.start], times[kept.stop]
+    note += f", from {float(begins):.6g} s to {float(ends):.6g} s"
     if len(kept) == clip.count:
-        return clip, said
+        return clip, note
     extras = info.extras.without_timecode()
     extras = replace(
         extras, chapters=0, others=(*extras.others, *["list of chapters"] * bool(extras.chapters))
     )
-    ticks, span = info.ticks[kept.start : kept.stop], (info.origin + begins, info.origin + ends)
+    ticks = info.ticks[kept.start : kept.stop]
+    span = (info.origin + begins, info.origin + ends)
     cut = replace(
         info,
         frames=len(kept),
@@ -104,48 +110,53 @@ def part(
     )
     return replace(
         clip, count=len(kept), info=replace(cut, repeats=None, extras=extras), whole=info, kept=kept
-    ), said
+    ), note
 
 
 def progressive(clip: Footage, kind: str = "auto") -> tuple[Footage, str]:
-    """A clip without fields, and a sentence that says what was done. `kind` is one of `FIELDS`.
+    """Deinterlace a clip or undo its telecine; return it and a note that says what was done.
+
+    `kind` is one of `FIELDS`. With "auto", a clip in which no fields are detected is unchanged.
 
     Raises:
-        VSRError: the kind is unknown, or telecine cannot be undone.
+        VSRError: the kind is unknown, the frames are too small, or telecine cannot be undone.
     """
     if kind not in FIELDS:
         raise unknown("--fields", kind, FIELDS)
-    info, whole = clip.info, clip.whole or clip.info
-    found = None if kind in ("tff", "bff") else _detected(clip)
+    info = clip.info
+    whole = clip.whole or clip.info
+    pattern = None if kind in ("tff", "bff") else _detected(clip)
     if kind == "telecine":
-        found = fields.Fields(found.order if found else "auto", telecine=True)
+        pattern = fields.Fields(pattern.order if pattern else "auto", telecine=True)
     elif kind != "auto":
-        found = fields.Fields("tff" if kind == "tff" else "bff")
-    if found is None:
+        pattern = fields.Fields("tff" if kind == "tff" else "bff")
+    if pattern is None:
         return (
             clip,
-            "its frames show no fields and stay as they are (if they do, give --fields tff, bff or telecine)",
+            "its frames show no fields and stay as they are (if they do, give --fields tff, bff "
+            "or telecine)",
         )
     if min(clip.size) < 4:
         raise VSRError(f"{clip.path} is too small to have fields: leave --deinterlace out.")
-    if found.telecine and (clip.transparent or (info and info.variable)):
+    if pattern.telecine and (clip.transparent or (info and info.variable)):
         if kind == "telecine":
             raise VSRError(
-                f"{clip.path} has transparency or a varying frame rate, so telecine cannot be undone: leave --fields out."
+                f"{clip.path} has transparency or a varying frame rate, so telecine cannot be "
+                "undone: leave --fields out."
             )
-        found = replace(found, telecine=False)
-    made = replace(clip, fields=found, whole=whole, info=info and replace(info, interlaced=False))
-    if not found.telecine:
-        return made, f"it is {found}, and is deinterlaced at its frame rate"
-    count = sum(1 for _ in made.frames())  # the filter decides on the last, incomplete cycle
-    made = replace(made, count=count)
-    if made.info:
-        fps, extras = (
-            made.info.fps * (fields.CYCLE - 1) / fields.CYCLE,
-            made.info.extras.without_timecode(),
-        )
+        pattern = replace(pattern, telecine=False)
+    edited = replace(
+        clip, fields=pattern, whole=whole, info=info and replace(info, interlaced=False)
+    )
+    if not pattern.telecine:
+        return edited, f"it is {pattern}, and is deinterlaced at its frame rate"
+    count = sum(1 for _ in edited.frames())  # the filter decides on the last, incomplete cycle
+    edited = replace(edited, count=count)
+    if edited.info:
+        fps = edited.info.fps * (fields.CYCLE - 1) / fields.CYCLE
+        extras = edited.info.extras.without_timecode()
         film = replace(
-            made.info,
+            edited.info,
             fps=fps,
             frames=count,
             base=1 / fps,
@@ -153,8 +164,8 @@ def progressive(clip: Footage, kind: str = "auto") -> tuple[Footage, str]:
             last=1 / fps,
             repeats=None,
         )
-        made = replace(made, fps=fps, info=replace(film, extras=extras))
-    return made, f"it is {found}: its {clip.count} frames become the {count} of the film"
+        edited = replace(edited, fps=fps, info=replace(film, extras=extras))
+    return edited, f"it is {pattern}: its {clip.count} frames become the {count} of the film"
 
 
 def _detected(clip: Footage) -> fields.Fields | None:

@@ -1,4 +1,4 @@
-"""The SRC of a command: a video, an image, a folder of frames, or a folder with such clips at any depth."""
+"""The SRC of a command: a video, an image, a folder of frames, or a tree of such clips."""
 
 from __future__ import annotations
 
@@ -27,13 +27,14 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class Reading:
-    """What to read of a source.
+    """The options for opening a source: which clips, and how their pixels are read.
 
     Attributes:
-        deep, alpha: what to read besides 8-bit RGB: more than 8 bits per colour, and transparency.
-        side, exclude: which clips of a folder, see `discovery.find`.
+        deep, alpha: whether to accept more than 8 bits per channel, and how to treat transparency.
+        side, exclude: select the clips of a folder, see `discovery.find`.
         raw: the format of raw videos, instead of the one in their names.
-        matrix, range: of videos without such tags, see `video.with_colours`.
+        matrix, range: the colour matrix and range of videos without such tags, see
+            `video.with_colours`.
         partial: accept gaps in the numbers of frames.
     """
 
@@ -61,10 +62,11 @@ class Footage:
         deep: whether frames have 16 bits.
         alpha: how to read transparency; "keep" only if the clip has some.
         info: the result of `video.probe`; None for frames.
-        files: the picture files; none for a video.
-        place: what holds them, if not the file system.
-        whole, kept, fields: of a clip that `editing` has made, the `info` of its file, the frames of it that are read (None for all),
-            and how they are made progressive.
+        files: the image files; empty for a video.
+        place: the database that holds those files; None if they are in the file system.
+        whole: for a video that `edits` trimmed or deinterlaced, the `info` of the unedited file.
+        kept: the indices of that file's frames that are read; None for all.
+        fields: how the frames are deinterlaced; None to leave them as they are.
     """
 
     name: str
@@ -117,12 +119,12 @@ class Footage:
         Raises:
             VSRError: a file is damaged.
         """
-        if self.transparent and not self.fields:  # an alpha channel keeps its fields
+        if self.transparent and not self.fields:  # images read with alpha are not deinterlaced
             return map(visible_colours, self._read("keep"))
         return self._read("drop" if self.transparent else self.alpha)
 
     def alphas(self) -> Iterator[np.ndarray]:
-        """Yield the alpha channel of every frame as a grey picture like those of `frames`.
+        """Yield the alpha channel of every frame as a grey image in the format of `frames`.
 
         Raises:
             VSRError: a file is damaged.
@@ -149,7 +151,7 @@ class Footage:
             )
             for file in self.files
         )
-        # An alpha channel keeps its fields.
+        # Images that are read with alpha are not deinterlaced.
         yield from self.fields.undone_rgb(images) if self.fields and alpha != "keep" else images
 
 
@@ -168,15 +170,19 @@ def check_exists(path: Path) -> None:
 def open_source(
     path: Path, failures: dict[str, str] | None = None, reading: Reading = Reading()
 ) -> dict[str, Footage]:  # noqa: B008
-    """The clips of SRC by name, in natural order. A warning names what a folder holds besides; see `finding`.
+    """Open the clips of SRC; return them keyed by name, in natural order.
+
+    A warning names anything else that a folder holds; see `discovery.find`.
 
     Args:
         path: a video, an image, a folder of frames, or a folder with such clips at any depth.
-        failures: receives the reason for every clip of a folder that cannot be opened, by name; without it, the first is raised.
-        reading: what to read of the clips.
+        failures: receives the reason for each clip of a folder that cannot be opened, keyed by clip
+            name. Without it, the first such error is raised.
+        reading: which clips to open, and how to read them.
 
     Raises:
-        VSRError: the path is missing, empty, or something else; a clip is damaged, or its frames have a gap or different sizes.
+        VSRError: the path is missing, empty, or something else; a clip is damaged, or its frames
+            have a gap or different sizes.
     """
     if path.is_file():
         if path.suffix.lower() in PICTURES:
@@ -187,22 +193,26 @@ def open_source(
             }
         if not discovery.is_video(path.name):
             raise VSRError(
-                f"{path} does not have the suffix of a video or an image: give one of them, or a folder of clips."
+                f"{path} does not have the suffix of a video or an image: give one of them, or a "
+                "folder of clips."
             )
         return {path.stem: _open_video(path.stem, path, True, reading)}
     check_exists(path)
     if not path.is_dir():
         raise VSRError(
-            f"{path} is neither a file nor a folder: restore a pipe as a stream, with `vsr restore - -`."
+            f"{path} is neither a file nor a folder: restore a pipe as a stream, with `vsr restore "
+            "- -`."
         )
-    found = discovery.find(Folder(path), side=reading.side, exclude=reading.exclude)
-    if not found:
+    discovered = discovery.find(Folder(path), side=reading.side, exclude=reading.exclude)
+    if not discovered:
         raise VSRError(
-            f"{path} has neither frames ({', '.join(sorted(PICTURES))}) nor videos nor folders of frames: give another path."
+            f"{path} has neither frames ({', '.join(sorted(PICTURES))}) nor videos nor folders of "
+            "frames: give another path."
         )
     clips = {}
-    for clip in found.values():
-        name, alone = clip.name or path.resolve().name, not clip.name
+    for clip in discovered.values():
+        name = clip.name or path.resolve().name
+        alone = not clip.name
         try:
             if clip.files is None:
                 clips[name] = _open_video(name, path / clip.path, alone, reading)
@@ -217,7 +227,7 @@ def open_source(
 
 
 def holds_images(path: Path, reading: Reading) -> bool:
-    """Whether a path is a folder of images of several sizes, which cannot be the frames of a clip."""
+    """Whether a path is a folder of images that differ in size, and so are not one clip."""
     if not path.is_dir():
         return False
     entries = Folder(path).entries()
@@ -230,7 +240,7 @@ def holds_images(path: Path, reading: Reading) -> bool:
 
 
 def open_images(path: Path, failures: dict[str, str], reading: Reading) -> dict[str, Footage]:
-    """Every image below a folder as a clip of one frame, named by its path without the suffix.
+    """Open every image below a folder as a one-frame clip, named by its path without suffix.
 
     The arguments and errors are those of `open_source`.
     """
@@ -250,10 +260,11 @@ def open_images(path: Path, failures: dict[str, str], reading: Reading) -> dict[
 
 def _open_video(name: str, path: Path, alone: bool, reading: Reading) -> Footage:
     info = video.with_colours(video.probe(path, raw=reading.raw), reading.matrix, reading.range)
-    fields = [
-        "it is interlaced, and both fields are read as one image, except by `vsr restore --deinterlace`"
+    interlace_notes = [
+        "it is interlaced, and both fields are read as one image, except by `vsr restore "
+        "--deinterlace`"
     ] * info.interlaced
-    for note in (*video.notes_of(replace(info, interlaced=False)), *fields):
+    for note in (*video.notes_of(replace(info, interlaced=False)), *interlace_notes):
         log.warning("%s: %s.", path, note)
     video.check_pixels(path, info, deep=reading.deep, alpha=reading.alpha)
     alpha: Alpha = "drop" if reading.alpha == "keep" and not info.alpha else reading.alpha

@@ -1,17 +1,22 @@
-"""Video files in and out, compression as a degradation, and VMAF. Only this package uses ffmpeg and its libraries.
+"""Reads and writes video files; also compression as a degradation, and VMAF.
 
-`reader`, `probing` and `decoding` read files through PyAV, which includes libav, and so get their properties from its structures instead of
-parsing a program's output. `encoding` writes them with the ffmpeg program that imageio-ffmpeg ships (`IMAGEIO_FFMPEG_EXE` selects
-another); its arguments are built by ffmpeg-python, and frames go through a pipe. `remaking` replaces the frames of a video and
-keeps the rest, as `planning` decides and `comparison` checks. Memory does not grow with the length of a video.
+Only this package uses ffmpeg and its libraries.
 
-Colour: a file is read by its own matrix and range tags. Without a matrix tag it is read as players do, by BT.601 below 720 lines
-and BT.709 from there. A remade video keeps the tags of its source. `encode` writes untagged frames as BT.709 limited and tags the
-file, so players and `decode` return the same colours. `recompressed` uses BT.601 limited in both directions, as `ffmpeg -i
-%08d.png -pix_fmt yuv420p` does, the command behind published compressed test sets.
+`reader`, `probing` and `decoding` read files through PyAV, which includes libav, and so get a
+file's properties from libav's structures instead of parsing a program's output. `encoding` writes
+files with the ffmpeg program that imageio-ffmpeg ships (`IMAGEIO_FFMPEG_EXE` selects another); its
+arguments are built by ffmpeg-python, and frames go through a pipe. `remux` replaces the frames of a
+video and keeps its other tracks, as `track_plan` decides and `comparison` checks. Memory does not
+grow with the length of a video.
 
-By default frames have 8 bits and no transparency. More than that is an error unless the caller asks for it; nothing is dropped
-silently.
+Colour: a file is read by its own matrix and range tags. Without a matrix tag it is read as players
+do, by BT.601 below 720 lines and BT.709 from there. A remade video keeps the tags of its source.
+`encode` writes untagged frames as BT.709 limited and tags the file, so players and `decode` return
+the same colours. `recompressed` uses BT.601 limited in both directions, as
+`ffmpeg -i %08d.png -pix_fmt yuv420p` does, the command behind published compressed test sets.
+
+By default frames have 8 bits and no transparency. More than that is an error unless the caller asks
+for it; nothing is dropped silently.
 """
 
 from __future__ import annotations
@@ -72,4 +77,4 @@ __all__ = [
     "with_colours",
     "write_stream",
 ]
-"""What the rest of the project uses."""
+"""The names that the rest of the project uses."""

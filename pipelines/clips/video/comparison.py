@@ -1,4 +1,4 @@
-"""Compares a remade video with its source. Only what was planned may differ."""
+"""Compares a remade video with its source. Only planned differences are allowed."""
 
 from __future__ import annotations
 
@@ -17,30 +17,35 @@ _SAME_IN_MP4 = {"mp1": "MPEG audio", "mp2": "MPEG audio", "mp3": "MPEG audio"}
 
 
 def compare(planned: Plan, file: Path, target: Path) -> dict[str, object]:
-    """Probe the new file and compare it with the source.
+    """Probe a remade video and check that it differs from its source only as planned.
 
     Args:
-        planned: what it should be.
-        file: the new file.
-        target: its final name.
+        planned: the plan that it was made by.
+        file: the new video, under its temporary name.
+        target: its final path.
 
     Returns:
-        What was compared, and the intended differences (JSON values).
+        The properties that were compared, and the intended differences (JSON values).
 
     Raises:
         VSRError: there is an unintended difference.
     """
-    info, found = planned.info, probe(file, by_packets=True)
-    error = _time_error(planned, found, file)
-    wrong = [*_picture(planned, found), *_other_tracks(planned, found, target.suffix.lower())]
-    if info.frames > 1:  # libav does not tell where a Matroska file with a single frame begins
-        wrong += _sound_starts(planned, found, file)
-        if error > _tolerance(found):
-            wrong.append(f"a frame is {float(error) * 1000:.1f} ms from its time")
-    if wrong:
+    info = planned.info
+    probed = probe(file, by_packets=True)
+    time_error = _time_error(planned, probed, file)
+    differences = [
+        *_picture(planned, probed),
+        *_other_tracks(planned, probed, target.suffix.lower()),
+    ]
+    if info.frames > 1:  # libav gives no start time for a Matroska file with a single frame
+        differences += _sound_starts(planned, probed, file)
+        if time_error > _tolerance(probed):
+            differences.append(f"a frame is {float(time_error) * 1000:.1f} ms from its time")
+    if differences:
         raise VSRError(
-            f"{target} would differ from its source in more than its size ({'; '.join(wrong)}), so it is not kept: report it, and choose "
-            "another container or codec."
+            f"{target} would differ from its source in more than its size "
+            f"({'; '.join(differences)}), so it is not kept: report it, and choose another "
+            "container or codec."
         )
     return {
         "source": {
@@ -51,15 +56,15 @@ def compare(planned: Plan, file: Path, target: Path) -> dict[str, object]:
         },
         "target": {
             "file": target.name,
-            "codec": found.codec,
-            "pixels": found.pixels,
-            "size": f"{found.width}x{found.height}",
+            "codec": probed.codec,
+            "pixels": probed.pixels,
+            "size": f"{probed.width}x{probed.height}",
         },
-        "frames": found.frames,
+        "frames": probed.frames,
         "fps": str(info.fps),
         "variable": info.variable,
         "start": float(info.start),
-        "furthest_ms": round(float(error) * 1000, 3),
+        "furthest_ms": round(float(time_error) * 1000, 3),
         "sound": planned.sound_codecs,
         "subtitles": planned.subtitle_codecs,
         "chapters": info.extras.chapters,
@@ -68,43 +73,42 @@ def compare(planned: Plan, file: Path, target: Path) -> dict[str, object]:
 
 
 def _picture(planned: Plan, found: VideoInfo) -> list[str]:
-    """Differences in the frames' number, size and colours."""
-    info, how = planned.info, planned.coding
+    """Describe how the new video's frame count, size and colours differ from the plan."""
+    info, coding = planned.info, planned.coding
     compared = {
         "the number of frames": (found.frames, info.frames),
         "the size": ((found.height, found.width), planned.size),
-        "the matrix": (found.matrix, how.matrix),
-        "the range": (found.range or "tv", how.range or "tv"),
-        "the depth": (found.depth, how.depth),
+        "the matrix": (found.matrix, coding.matrix),
+        "the range": (found.range or "tv", coding.range or "tv"),
+        "the depth": (found.depth, coding.depth),
     }
-    if (
-        abs(found.pixel_aspect - how.aspect) * planned.size[1] > 1
-    ):  # Matroska stores the displayed size in whole pixels
-        compared["the pixel aspect"] = found.pixel_aspect, how.aspect
-    if how.codec != "ffv1":
+    # Matroska stores the displayed size in whole pixels.
+    if abs(found.pixel_aspect - coding.aspect) * planned.size[1] > 1:
+        compared["the pixel aspect"] = found.pixel_aspect, coding.aspect
+    if coding.codec != "ffv1":
         compared |= {
-            "the primaries": (found.primaries, how.primaries),
-            "the transfer": (found.transfer, how.transfer),
+            "the primaries": (found.primaries, coding.primaries),
+            "the transfer": (found.transfer, coding.transfer),
         }
-    if how.codec not in HDR:
+    if coding.codec not in HDR:
         return _differences(compared)
     compared["the content's light level"] = found.hdr.content, info.hdr.content
     actual, expected = (hdr.display or () for hdr in (found.hdr, info.hdr))
-    same = len(actual) == len(expected) and all(
+    same_display = len(actual) == len(expected) and all(
         abs(a - b) <= Fraction(1, 5000) for a, b in zip(actual, expected, strict=True)
     )
-    return _differences(compared) + ([] if same else ["the mastering display differs"])
+    return _differences(compared) + ([] if same_display else ["the mastering display differs"])
 
 
 def _other_tracks(planned: Plan, found: VideoInfo, suffix: str) -> list[str]:
-    """Differences in sound, subtitles, chapters, attachments, cover pictures and tags."""
+    """Describe unplanned changes of audio, subtitles, chapters, attachments, covers and tags."""
     info = planned.info
-    sound = [
+    audio = [
         [_SAME_IN_MP4.get(name, name) for name in codecs]
         for codecs in (found.audio, planned.sound_codecs)
     ]
     compared: dict[str, tuple[object, object]] = {
-        "the audio": (sound[0], sound[1]),
+        "the audio": (audio[0], audio[1]),
         "the subtitles": (list(found.extras.subtitles), planned.subtitle_codecs),
         "the number of chapters": (found.extras.chapters, info.extras.chapters),
         "the timecode": (found.extras.timecode, info.extras.timecode),
@@ -121,7 +125,7 @@ def _other_tracks(planned: Plan, found: VideoInfo, suffix: str) -> list[str]:
 
 
 def _differences(compared: Mapping[str, tuple[object, object]]) -> list[str]:
-    """A phrase for each property whose actual and expected value differ."""
+    """A phrase for each property whose (actual, expected) values differ."""
     return [
         f"{what} is {actual}, not {expected}"
         for what, (actual, expected) in compared.items()
@@ -130,17 +134,22 @@ def _differences(compared: Mapping[str, tuple[object, object]]) -> list[str]:
 
 
 def _time_error(planned: Plan, found: VideoInfo, file: Path) -> Fraction:
-    """The largest difference between the times of a frame and its source, in seconds; 0 if there are not as many frames."""
+    """The largest offset in seconds between a frame's time and that of its source frame.
+
+    It is 0 if the frame counts differ, which is reported separately.
+    """
     if found.frames != planned.info.frames:
         return Fraction(0)
-    ours, theirs = found.times(), planned.info.times()
-    # Times count from the first sound or frame of a file. Converted sound may start elsewhere; the file's clock then has the
-    # right start. A file may also begin with what its encoder put before the sound, and then all of it is later. Without sound,
-    # only the first frame can mark the start.
-    shifts = [Fraction(0), found.origin] if planned.sound_codecs else [theirs[0] - ours[0]]
+    new_times, source_times = found.times(), planned.info.times()
+    # Times count from a file's first audio sample or frame. Converted audio may start elsewhere;
+    # the file's clock then has the right start. A file may also begin with the audio encoder's
+    # priming samples, which delay everything. Without audio, only the first frame marks the start.
+    shifts = (
+        [Fraction(0), found.origin] if planned.sound_codecs else [source_times[0] - new_times[0]]
+    )
 
     def error(shift: Fraction) -> Fraction:
-        return max(abs(a + shift - b) for a, b in zip(ours, theirs, strict=True))
+        return max(abs(a + shift - b) for a, b in zip(new_times, source_times, strict=True))
 
     least = min(map(error, shifts))
     if least <= _tolerance(found):
@@ -157,25 +166,32 @@ def _time_error(planned: Plan, found: VideoInfo, file: Path) -> Fraction:
 
 
 def _sound_starts(planned: Plan, found: VideoInfo, file: Path) -> list[str]:
-    """Copied audio tracks that start at another time."""
-    wrong = []
+    """A phrase for each copied audio track that starts at another time than in the source."""
+    differences = []
     for new, old in _copied(planned, found):
         shift = abs(found.sound[new].start - planned.info.sound[old].start)
         if shift > _tolerance(found):
             shift = abs(_packet_shift(planned, found, file, new, old))
         if shift > _tolerance(found):
-            wrong.append(f"audio track {new + 1} starts {float(shift) * 1000:.1f} ms off")
-    return wrong
+            differences.append(f"audio track {new + 1} starts {float(shift) * 1000:.1f} ms off")
+    return differences
 
 
 def _copied(planned: Plan, found: VideoInfo) -> list[tuple[int, int]]:
-    """The copied audio tracks: their numbers in the new file and in the source; none if the new file lacks one."""
+    """The (index in the new file, index in the source) of each copied audio track.
+
+    The list is empty if the new file has more or fewer audio tracks than were copied.
+    """
     copied = [track for track, how in enumerate(planned.sound) if how.becomes == "copy"]
     return list(enumerate(copied)) if len(copied) == len(found.sound) else []
 
 
 def _packet_shift(planned: Plan, found: VideoInfo, file: Path, new: int, old: int) -> Fraction:
-    """How many seconds later the first packet of a audio track is than in the source, both from the start of their file."""
+    """How many seconds later an audio track's first packet is in the new file than in the source.
+
+    `new` and `old` are the track's indices in the two files. Each time counts from its file's
+    start.
+    """
     return (
         first_packet(file, new)
         - found.origin
@@ -185,5 +201,5 @@ def _packet_shift(planned: Plan, found: VideoInfo, file: Path, new: int, old: in
 
 
 def _tolerance(info: VideoInfo) -> Fraction:
-    """How far a time may be off: 1 ms and half a unit of the container, in seconds."""
+    """The allowed timing error in seconds: 1 ms plus half of the container's time unit."""
     return Fraction(1, 1000) + info.base / 2

@@ -22,16 +22,16 @@ from pipelines.clips.video.reader import VideoReader, rotated
 from pipelines.support.errors import VSRError, unknown
 
 _CENTRED = frozenset({"flv", "h261", "h263", "mjpeg", "mpeg1video", "theora", "vp3"})
-"""Codecs whose chroma samples lie in the middle of the pixels that share them; those of all others lie above the left ones."""
+"""Codecs whose chroma samples are centred between pixels; all others are left-sited."""
 
 GIVEN_MATRICES = {"bt601": "smpte170m", "bt709": "bt709", "bt2020": "bt2020nc"}
 GIVEN_RANGES = {"limited": "tv", "full": "pc"}
 """ffmpeg's names of the colour matrices and ranges that users can give."""
 
 READABLE = frozenset(
-    {".3g2", ".3gp", ".asf", ".avi", ".divx", ".dv", ".f4v", ".flv", ".gif", ".m2t", ".m2ts", ".m2v", ".m4v",
-     ".mjpeg", ".mjpg", ".mkv", ".mov", ".mp4", ".mpe", ".mpeg", ".mpg", ".mts", ".mxf", ".nut", ".ogm", ".ogv",
-     ".rm", ".rmvb", ".ts", ".vob", ".webm", ".wmv", ".y4m", ".yuv"}
+    {".3g2", ".3gp", ".asf", ".avi", ".divx", ".dv", ".f4v", ".flv", ".gif", ".m2t", ".m2ts",
+     ".m2v", ".m4v", ".mjpeg", ".mjpg", ".mkv", ".mov", ".mp4", ".mpe", ".mpeg", ".mpg", ".mts",
+     ".mxf", ".nut", ".ogm", ".ogv", ".rm", ".rmvb", ".ts", ".vob", ".webm", ".wmv", ".y4m", ".yuv"}
 )  # fmt: skip
 """Suffixes of the files that count as videos."""
 
@@ -45,10 +45,11 @@ def decode(
     kept: range | None = None,
     fields: Fields | None = None,
 ) -> Generator[np.ndarray, None, None]:
-    """Yield all frames of a video: (H, W, 3) RGB, or (H, W, 4) RGBA to "keep" alpha.
+    """Yield all frames of a video: (H, W, 3) RGB, or (H, W, 4) RGBA if `alpha` is "keep".
 
-    Frames are uint8, or uint16 of full scale if the file has more than 8 bits. Each is yielded once, whatever its time stamp, and
-    rotated as the file says. Dropped frames of AVI repeat the frame before.
+    Frames are uint8, or uint16 of full scale if the file has more than 8 bits. Each is yielded
+    once, whatever its time stamp, and rotated as the file says. A dropped frame of an AVI repeats
+    the previous one.
 
     Args:
         path: the file.
@@ -56,7 +57,7 @@ def decode(
         deep: accept more than 8 bits per channel.
         alpha: how to read transparency.
         kept: the consecutive frames to yield; None for all.
-        fields: how to make progressive frames of these.
+        fields: how to deinterlace those frames; None to leave them as they are.
 
     Raises:
         VSRError: see `probe` and `check_pixels`. Damage is reported when decoding reaches it.
@@ -74,14 +75,14 @@ def decode(
 
 
 def lumas(path: Path, info: VideoInfo, kept: range | None = None) -> Iterator[np.ndarray]:
-    """Yield the luma of the frames as they are stored, without rotation: (H, W) uint8. See `decode` for the arguments."""
+    """Yield the stored, unrotated luma of each frame, (H, W) uint8. Arguments as in `decode`."""
     with VideoReader(path, info.raw) as file:
         for frame in _displayed(file, info, kept):
             yield frame.to_ndarray(format="gray")
 
 
 def _displayed(file: VideoReader, info: VideoInfo, kept: range | None) -> Iterator[av.VideoFrame]:
-    """The frames `kept` of those that are displayed."""
+    """Yield the displayed frames with the indices `kept`; repeats fill in for dropped frames."""
 
     def repeated() -> Iterator[av.VideoFrame]:
         count = 0
@@ -95,7 +96,7 @@ def _displayed(file: VideoReader, info: VideoInfo, kept: range | None) -> Iterat
 
 
 def matrix_of(info: VideoInfo) -> str:
-    """The colour matrix for decoding a file: its own tag, or the one that players assume for its size."""
+    """The colour matrix to decode a file with: its tag, or what players assume by its size."""
     if info.rgb:
         return "bt709"
     height, width = info.coded
@@ -103,7 +104,10 @@ def matrix_of(info: VideoInfo) -> str:
 
 
 def with_colours(info: VideoInfo, matrix: str | None, levels: str | None) -> VideoInfo:
-    """A video with the matrix and the range that the user gives, names of `GIVEN_MATRICES` and `GIVEN_RANGES`, where it has no tags.
+    """Fill in a video's missing colour matrix and range from --matrix and --range.
+
+    `matrix` is a key of `GIVEN_MATRICES`, and `levels` one of `GIVEN_RANGES`. Tags in the file take
+    precedence, and RGB videos are unchanged.
 
     Raises:
         VSRError: a name is unknown.
@@ -124,14 +128,18 @@ def with_colours(info: VideoInfo, matrix: str | None, levels: str | None) -> Vid
 
 
 def colour_notes(info: VideoInfo, matrix: str | None, levels: str | None) -> list[str]:
-    """What was guessed of a video's colours, and where its tags contradict the user; see `with_colours`."""
+    """Notes on a video's guessed colour matrix and range, and on tags that overrule the user.
+
+    The arguments are those of `with_colours`.
+    """
     if info.rgb or info.grey:
         return []
     notes = []
     used = SCALE_MATRICES.get(matrix_of(info), matrix_of(info))
     if info.matrix is None:
         notes.append(
-            f"it has no tag of its colour matrix, and is read as {used}, by its size (set it with --matrix)"
+            f"it has no tag of its colour matrix, and is read as {used}, by its size (set it with "
+            "--matrix)"
         )
     elif matrix and matrix != used:
         notes.append(f"it is tagged as {used}, which --matrix does not change")
@@ -143,36 +151,42 @@ def colour_notes(info: VideoInfo, matrix: str | None, levels: str | None) -> lis
 
 
 def check_pixels(path: Path, info: VideoInfo, *, deep: bool, alpha: Alpha) -> None:
-    """Check that frames can hold the pixels of a video.
+    """Check that a video's bit depth, transparency and colour matrix can be decoded as asked.
 
     Raises:
-        VSRError: it has transparency or more than 8 bits, which the caller did not ask for; the message gives the command that
-            converts it. Or its colours are YCgCo, which ffmpeg's filter `scale` cannot convert.
+        VSRError: it has transparency or more than 8 bits, which the caller did not ask for; the
+            message gives a command that converts it. Or its colours are YCgCo, which ffmpeg's
+            filter `scale` cannot convert.
     """
     if info.matrix == "ycgco" and not info.rgb:
         raise VSRError(
-            f"{path} has colours in YCgCo, which are not supported: encode it again with another colour matrix."
+            f"{path} has colours in YCgCo, which are not supported: encode it again with another "
+            "colour matrix."
         )
     if info.alpha and alpha == "refuse":
         raise VSRError(
             f"{path} has transparency ({info.pixels}), frames are opaque RGB: drop it, e.g. with "
-            f"`{_conversion(path, 'format=yuv420p', 'opaque')}`, or let `vsr restore` drop it (--no-alpha) or restore it (--alpha)."
+            f"`{_conversion(path, 'format=yuv420p', 'opaque')}`, or let `vsr restore` drop it "
+            "(--no-alpha) or restore it (--alpha)."
         )
     if info.depth > 8 and not deep:
         raise VSRError(
-            f"{path} has {info.depth} bits per colour ({info.pixels}), frames have 8: convert it, e.g. "
-            f"`{_conversion(path, 'format=yuv420p', '8bit')}`."
+            f"{path} has {info.depth} bits per colour ({info.pixels}), frames have 8: convert it, "
+            f"e.g. `{_conversion(path, 'format=yuv420p', '8bit')}`."
         )
 
 
 def _conversion(path: Path, filters: str, suffix: str) -> str:
-    """The ffmpeg command that applies filters to a video."""
+    """An ffmpeg command to suggest to the user, which writes a filtered copy of a video."""
     source, target = (shlex.quote(name) for name in (path.name, f"{path.stem}_{suffix}.mkv"))
     return f"ffmpeg -i {source} -vf {filters} -crf 12 -c:a copy {target}"
 
 
 class _RgbConverter:
-    """Converts decoded frames to full-range RGB with an ffmpeg filter graph, which is rebuilt if the kind of frames changes."""
+    """Converts decoded frames to full-range RGB with an ffmpeg filter graph.
+
+    The graph is rebuilt when the size, pixel format or colour tags of the frames change.
+    """
 
     def __init__(self, matrix: str, siting: str, pixels: str, levels: str | None) -> None:
         self._matrix, self._siting, self._pixels, self._levels = matrix, siting, pixels, levels
@@ -195,19 +209,23 @@ class _RgbConverter:
             time_base=frame.time_base or Fraction(1, 1000),
         )
         matrix = SCALE_MATRICES.get(self._matrix, self._matrix)
-        coded = {} if frame.format.is_rgb else {"in_color_matrix": matrix}
-        if (
-            coded and self._levels and not frame.color_range
-        ):  # the file has no tag, and the user has given one
-            coded["in_range"] = self._levels
-        options = {**coded, "in_chroma_loc": self._siting, "out_range": "pc", "flags": SWSCALE}
+        yuv_options = {} if frame.format.is_rgb else {"in_color_matrix": matrix}
+        # The file has no range tag, and the user has given one.
+        if yuv_options and self._levels and not frame.color_range:
+            yuv_options["in_range"] = self._levels
+        options = {
+            **yuv_options,
+            "in_chroma_loc": self._siting,
+            "out_range": "pc",
+            "flags": SWSCALE,
+        }
         last = source
-        for name, given in (
+        for name, arguments in (
             ("scale", options),
             ("format", {"pix_fmts": self._pixels}),
             ("buffersink", {}),
         ):
-            node = graph.add(name, **given)
+            node = graph.add(name, **arguments)
             last.link_to(node)
             last = node
         graph.configure()

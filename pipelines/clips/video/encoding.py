@@ -28,13 +28,13 @@ from pipelines.support.errors import VSRError, unknown
 
 @dataclass(frozen=True)
 class Codec:
-    """A codec of restored videos.
+    """A codec that restored videos can be written in.
 
     Attributes:
-        title: as people write it.
+        title: its display name, such as "H.264".
         encoder, options: ffmpeg's encoder and its options.
         pixels: the pixel formats for 8 and for more bits.
-        suffixes: of the containers that can hold it.
+        suffixes: the file suffixes of the containers that can hold it.
         crf: the default and the maximum constant rate factor; None if the codec has none.
         alpha: the pixel formats with alpha, for 8 and for more bits; None if the codec has none.
     """
@@ -52,7 +52,10 @@ _MP4 = frozenset({".mp4", ".m4v", ".mov", ".mkv"})
 _YUV420 = ("yuv420p", "yuv420p10le")
 
 _X264 = {"preset": "faster", "refs": 1, "partitions": "i8x8", "subq": 2, "trellis": 0, "threads": 4}
-"""Half the work of the preset. At so low a rate factor, that hardly changes size or quality (docs/footage.md)."""
+"""x264 options that halve the work of the preset.
+
+At so low a rate factor, they hardly change size or quality (docs/footage.md).
+"""
 
 CODECS: dict[str, Codec] = {
     "h264": Codec("H.264", "libx264", _X264, _YUV420, _MP4, (12, 51)),
@@ -89,7 +92,10 @@ CODECS: dict[str, Codec] = {
         alpha=("yuva444p10le", "yuva444p10le"),
     ),
 }
-"""`ffv1` is lossless, in RGB. The number of threads is fixed, because the bytes depend on it; on the machine they do not."""
+"""The output codecs by their --codec name. `ffv1` is lossless, in RGB.
+
+The number of threads is fixed: the encoded bytes depend on it, and must not depend on the machine.
+"""
 
 _PRORES_4444 = 4
 """The profile of ProRes that has alpha."""
@@ -108,22 +114,26 @@ HDR = {
     "hevc": ("x265-params", "master-display", "max-cll", _in_units(50000), _in_units(10000)),
     "av1": ("svtav1-params", "mastering-display", "content-light", _decimal, _decimal),
 }
-"""How encoders take HDR metadata: their option, its keys for the mastering display and the content's light level, and the formats
-of coordinates and luminances."""
+"""How each encoder takes HDR metadata.
+
+The entries are its ffmpeg option, its keys for the mastering display and the content light level,
+and the functions that format coordinates and luminances.
+"""
 
 MUXERS = {".mp4": "mp4", ".m4v": "mp4", ".mov": "mov", ".mkv": "matroska"}
-"""ffmpeg's muxer by suffix. Its own choice for .m4v holds neither HEVC nor most sound."""
+"""ffmpeg's muxer by suffix. Its default for .m4v holds neither HEVC nor most audio codecs."""
 
 WRITABLE = frozenset(MUXERS)
-"""Suffixes of the containers that are written."""
+"""Suffixes of the containers that can be written."""
 
 
 @dataclass(frozen=True)
 class Coding:
-    """How a video is encoded: a name of `CODECS`, its constant rate factor, and colours by ffmpeg's names.
+    """The settings for encoding a video: codec, constant rate factor and colours.
 
-    `deep` frames have 16 bits, frames with `alpha` are RGBA. Pixels are converted by `matrix` and `range`. Tags that are None are
-    left unspecified in the file.
+    `codec` is a key of `CODECS`, and the colour tags have ffmpeg's names. `deep` frames have 16
+    bits, and frames with `alpha` are RGBA. Pixels are converted by `matrix` and `range`. Tags that
+    are None are left unspecified in the file.
     """
 
     codec: str = "h264"
@@ -139,7 +149,7 @@ class Coding:
 
     @property
     def title(self) -> str:
-        """The codec as people write it."""
+        """The codec's display name, such as H.264."""
         return CODECS[self.codec].title
 
     @property
@@ -150,23 +160,26 @@ class Coding:
 
     @property
     def depth(self) -> int:
-        """Bits per colour."""
+        """Bits per channel in the encoded video."""
         return 16 if "16le" in self.pixels else 10 if "10le" in self.pixels else 8
 
     def check_size(self, size: tuple[int, int], what: str) -> None:
-        """Check that frames of this (height, width) can be encoded: sides along which chroma is subsampled must be even.
+        """Check that frames of this (height, width) fit the codec's chroma subsampling.
 
         Raises:
-            VSRError: a side is odd.
+            VSRError: a subsampled side is odd. The message begins with `what`.
         """
-        instead = (
+        advice = (
             "write a .mkv with --codec ffv1 (`vsr restore`) or, from frames, a folder of PNG frames"
         )
-        check_size(size, self.pixels, what, instead)
+        check_size(size, self.pixels, what, advice)
 
 
 UNTAGGED = Coding()
-"""How frames without colour tags are encoded: H.264 4:2:0 at CRF 12 in BT.709, which every player supports."""
+"""The default encoding of frames without colour tags.
+
+It is H.264 4:2:0 at CRF 12 in BT.709, which every player supports.
+"""
 
 
 def coding(
@@ -178,46 +191,48 @@ def coding(
     deep: bool = False,
     alpha: bool = False,
 ) -> Coding:
-    """Choose how to encode a video, by the colours of its source and the options.
+    """Choose the encoding settings of a video from its source's colours and the options.
 
     Args:
         target: the file, whose suffix selects the container.
-        info: the source; None for frames.
-        codec: a name of `CODECS`; by default H.264, or HEVC for more than 8 bits, since players decode 10-bit HEVC.
+        info: the probed source video; None if the source is a folder of frames.
+        codec: a name of `CODECS`; by default H.264, or HEVC for more than 8 bits, since players
+            decode 10-bit HEVC.
         crf: constant rate factor, for codecs that have one.
         deep: whether frames have 16 bits; videos of more than 8 bits always do.
         alpha: whether frames are RGBA.
 
     Raises:
-        VSRError: there is no such codec, it does not support the container, the factor or alpha.
+        VSRError: the codec is unknown, or does not support the container, `crf` or alpha.
     """
     deep = deep or (info is not None and info.depth > 8)
     name = codec or ("hevc" if deep else "h264")
     if name not in CODECS:
         raise unknown("codec", name, CODECS)
-    found = CODECS[name]
+    spec = CODECS[name]
     suffix = target.suffix.lower()
     if suffix not in WRITABLE:
         raise VSRError(
             f"{target} cannot be written: name it with one of {', '.join(sorted(WRITABLE))}."
         )
-    if alpha and not found.alpha:
+    if alpha and not spec.alpha:
         raise VSRError(
-            f"{target.name} would lose its transparency in {found.title}: give --codec prores for a .mov, --codec ffv1 for a .mkv, or "
-            "--no-alpha."
+            f"{target.name} would lose its transparency in {spec.title}: give --codec prores for a "
+            ".mov, --codec ffv1 for a .mkv, or --no-alpha."
         )
-    if suffix not in found.suffixes:
+    if suffix not in spec.suffixes:
         raise VSRError(
-            f"{target} cannot hold {name}: name it with one of {', '.join(sorted(found.suffixes))}, or choose another --codec."
+            f"{target} cannot hold {name}: name it with one of {', '.join(sorted(spec.suffixes))}, "
+            "or choose another --codec."
         )
-    if crf is not None and (found.crf is None or not 0 <= crf <= found.crf[1]):
-        has = "none" if found.crf is None else f"0 to {found.crf[1]}"
-        raise VSRError(f"--crf is {crf}, and {name} has {has}: leave it out or give another.")
-    factor = crf if crf is not None else (found.crf[0] if found.crf else None)
-    check_encoder(found.encoder)
+    if crf is not None and (spec.crf is None or not 0 <= crf <= spec.crf[1]):
+        crf_range = "none" if spec.crf is None else f"0 to {spec.crf[1]}"
+        raise VSRError(f"--crf is {crf}, and {name} has {crf_range}: leave it out or give another.")
+    factor = crf if crf is not None else (spec.crf[0] if spec.crf else None)
+    check_encoder(spec.encoder)
     if info is None:
-        chosen = replace(UNTAGGED, codec=name, crf=factor, deep=deep, alpha=alpha)
-        return replace(chosen, matrix="gbr", range="pc") if name == "ffv1" else chosen
+        untagged = replace(UNTAGGED, codec=name, crf=factor, deep=deep, alpha=alpha)
+        return replace(untagged, matrix="gbr", range="pc") if name == "ffv1" else untagged
     matrix = matrix_of(info) if name != "ffv1" else "gbr"
     levels = "pc" if name == "ffv1" else "tv" if info.rgb or name == "prores" else info.range
     return Coding(
@@ -228,25 +243,26 @@ def coding(
 def encode(
     frames: Iterable[np.ndarray], path: Path, fps: Fraction | float, how: Coding = UNTAGGED
 ) -> None:
-    """Write frames as a video without sound. The file appears only when it is complete.
+    """Write frames as a video without audio. The file appears only when it is complete.
 
     The same frames give the same bytes.
 
     Args:
-        frames: (H, W, 3) RGB, or (H, W, 4) RGBA if `how` has alpha; uint8, or uint16 of full scale if `how` is deep. All must
-            have the same size, with even sides if chroma is subsampled.
+        frames: (H, W, 3) RGB, or (H, W, 4) RGBA if `how` has alpha; uint8, or uint16 of full scale
+            if `how` is deep. All must have the same size, with even sides if chroma is subsampled.
         path: the file; its suffix selects the container, and an existing file is replaced.
         fps: frames per second.
-        how: see `coding`.
+        how: the encoding settings, see `coding`.
 
     Raises:
-        VSRError: there are no frames, their sizes differ or are odd, the container is unknown, the encoder is missing, or the
-            disk is full.
+        VSRError: there are no frames, their sizes differ or are odd, the container is unknown, the
+            encoder is missing, or the disk is full.
     """
     check_encoder(CODECS[how.codec].encoder)
     if path.suffix.lower() not in CODECS[how.codec].suffixes:
         raise VSRError(
-            f"{path} cannot be written: name it with one of {', '.join(sorted(WRITABLE))}, or give a folder for PNG frames."
+            f"{path} cannot be written: name it with one of {', '.join(sorted(WRITABLE))}, or give "
+            "a folder for PNG frames."
         )
     if path.is_dir():
         raise VSRError(f"{path} is a folder: choose another name for the video.")
@@ -267,7 +283,9 @@ def start_encoding(
     title: str,
     **more: Any,
 ) -> tuple[int, Sink]:
-    """Write frames as a video at `path`, and leave a partial file there on failure.
+    """Feed all frames to an encoder that writes `path`, without waiting for it to finish.
+
+    Unlike `encode`, it leaves a partial file at `path` on failure.
 
     Args:
         frames, path, fps, how: see `encode`.
@@ -275,36 +293,31 @@ def start_encoding(
         more: further options of the encoder.
 
     Returns:
-        The number of frames, and the encoder, which has them all: call `finish`.
+        The number of frames, and the encoder, which has received them all: call its `finish`.
     """
     codec = CODECS[how.codec]
-    what = f"{title} ({codec.title})"
-    checked, (height, width) = checked_frames(frames, what)
-    how.check_size((height, width), what)
-    picture = ffmpeg.input(
-        "pipe:", **raw_input(height, width, fps, raw_format(how.deep, how.alpha))
-    )
+    subject = f"{title} ({codec.title})"
+    checked, (height, width) = checked_frames(frames, subject)
+    how.check_size((height, width), subject)
+    stream = ffmpeg.input("pipe:", **raw_input(height, width, fps, raw_format(how.deep, how.alpha)))
     levels = how.range or "tv"
     if how.matrix != "gbr":
         matrix = SCALE_MATRICES.get(how.matrix, how.matrix)
         siting = "left"  # as players assume
-        picture = picture.filter(
+        stream = stream.filter(
             "scale", out_color_matrix=matrix, out_range=levels, out_chroma_loc=siting, flags=SWSCALE
         )
-    picture = picture.filter("format", how.pixels)
+    stream = stream.filter("format", how.pixels)
     tags = {
         "range": how.range,
         "colorspace": how.matrix,
         "color_primaries": how.primaries,
         "color_trc": how.transfer,
     }
-    picture = picture.filter(
-        "setparams", **{key: value or "unknown" for key, value in tags.items()}
-    )
+    stream = stream.filter("setparams", **{key: value or "unknown" for key, value in tags.items()})
     if how.aspect != 1:
-        picture = picture.filter(
-            "setsar", str(how.aspect), max=65535
-        )  # by default it rounds to terms of up to 100
+        # By default, setsar rounds to a fraction with terms of up to 100.
+        stream = stream.filter("setsar", str(how.aspect), max=65535)
     options = {
         "c:v": codec.encoder,
         "threads": 1,
@@ -327,19 +340,22 @@ def start_encoding(
         key, value = hdr
         options[key] = ":".join(part for part in (options.get(key), value) if part)
     return start_feeding(
-        arguments_of(ffmpeg.output(picture, url(path), **options)),
+        arguments_of(ffmpeg.output(stream, url(path), **options)),
         checked,
         str(path.with_name(title)),
     )
 
 
 def _hdr_option(how: Coding) -> tuple[str, str] | None:
-    """The encoder's option for HDR metadata and its value; None without metadata, or if the codec has no place for it."""
+    """The encoder's (option, value) for HDR metadata.
+
+    None if there is no such metadata, or the codec cannot store it.
+    """
     display, content = how.hdr.display, how.hdr.content
     if how.codec not in HDR or (display is None and content is None):
         return None
     option, display_key, content_key, coordinate, luminance = HDR[how.codec]
-    found = []
+    settings = []
     if display is not None:
         red, green, blue, white = (
             tuple(coordinate(value) for value in display[i : i + 2]) for i in (0, 2, 4, 6)
@@ -348,7 +364,7 @@ def _hdr_option(how: Coding) -> tuple[str, str] | None:
             f"{name}({x},{y})"
             for name, (x, y) in (("G", green), ("B", blue), ("R", red), ("WP", white))
         )
-        found.append(f"{display_key}={points}L({luminance(display[9])},{luminance(display[8])})")
+        settings.append(f"{display_key}={points}L({luminance(display[9])},{luminance(display[8])})")
     if content is not None:
-        found.append(f"{content_key}={content[0]},{content[1]}")
-    return option, ":".join(found)
+        settings.append(f"{content_key}={content[0]},{content[1]}")
+    return option, ":".join(settings)

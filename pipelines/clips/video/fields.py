@@ -1,7 +1,8 @@
-"""Frames that consist of two fields of different times: finding out how they were made, and making whole frames of them.
+"""Detects interlacing and telecine, and turns such frames into progressive ones.
 
-Interlaced frames go through ffmpeg's filter `bwdif`, which keeps the first field and interpolates the other. Telecine (3:2 pulldown) spreads
-four frames of film over five; `fieldmatch` and `decimate` put them together again.
+Interlaced frames go through ffmpeg's filter `bwdif`, which keeps the first field and interpolates
+the other. Telecine (3:2 pulldown) spreads four frames of film over five; `fieldmatch` and
+`decimate` put them together again.
 """
 
 from __future__ import annotations
@@ -19,18 +20,21 @@ from av.filter import Graph
 Order = Literal["tff", "bff", "auto"]
 
 CYCLE = 5
-"""Frames in which telecine repeats one top and one bottom field."""
+"""The length of a telecine cycle in frames. It repeats one top and one bottom field."""
 
 _MOVING = 0.5
-"""Mean difference of two fields in 8-bit levels from which they show motion."""
+"""The mean difference between two fields, in 8-bit levels, above which they count as moving."""
 
 _ENOUGH = 20
-"""Cycles with motion after which the rest of a clip is not looked at."""
+"""Detection stops after this many cycles with motion."""
 
 
 @dataclass(frozen=True)
 class Fields:
-    """Which field is the earlier one, top or bottom, or "auto" for what the file says; and whether the clip is telecined film."""
+    """How a clip is interlaced: its field order, and whether it is telecined film.
+
+    `order` is "tff" (top field first), "bff" (bottom field first), or "auto" to follow the file.
+    """
 
     order: Order
     telecine: bool = False
@@ -40,14 +44,12 @@ class Fields:
         return ("telecined" if self.telecine else "interlaced") + order
 
     def undone(self, frames: Iterable[av.VideoFrame]) -> Iterator[av.VideoFrame]:
-        """Progressive frames: as many, or four for every five of telecine."""
+        """Yield progressive frames: one per input frame, or four for every five of telecine."""
         graph = None
         for index, frame in enumerate(frames):
             graph = graph or self._graph(frame)
-            frame.pts, frame.time_base = (
-                index,
-                Fraction(1, 30),
-            )  # the filters need steady times, whichever they are
+            # The filters need evenly spaced time stamps; the rate does not matter.
+            frame.pts, frame.time_base = index, Fraction(1, 30)
             graph.push(frame)
             yield from _ready(graph)
         if graph:
@@ -67,7 +69,7 @@ class Fields:
             "colorspace": str(int(frame.colorspace)),
             "range": str(int(frame.color_range)),
         }
-        # Of telecine, only frames are interpolated whose fields have no match, as at a cut.
+        # With telecine, only frames whose fields have no match, as at a cut, are interpolated.
         steps = [
             (
                 "bwdif",
@@ -92,20 +94,24 @@ class Fields:
         return graph
 
     def undone_rgb(self, frames: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
-        """Like `undone`, for (H, W, 3) RGB, uint8 or uint16. The channels pass as the planes of YUV, green as luma, and are not converted."""
+        """Deinterlace (H, W, 3) RGB arrays, uint8 or uint16, as `undone` does decoded frames.
+
+        The channels pass through the filters as YUV planes, green as luma, without colour
+        conversion.
+        """
 
         def planar(frame: np.ndarray) -> av.VideoFrame:
-            made = av.VideoFrame(
+            yuv = av.VideoFrame(
                 frame.shape[1],
                 frame.shape[0],
                 "yuv444p" if frame.dtype == np.uint8 else "yuv444p16le",
             )
-            for plane, channel in zip(_planes(made), (1, 0, 2), strict=True):
+            for plane, channel in zip(_planes(yuv), (1, 0, 2), strict=True):
                 plane[:] = frame[..., channel]
-            return made
+            return yuv
 
-        for made in self.undone(map(planar, frames)):
-            green, red, blue = _planes(made)
+        for yuv in self.undone(map(planar, frames)):
+            green, red, blue = _planes(yuv)
             yield np.dstack([red, green, blue])
 
 
@@ -126,32 +132,34 @@ def _ready(graph: Graph) -> Iterator[av.VideoFrame]:
 
 
 def detect(lumas: Iterable[np.ndarray], tagged: bool = False) -> Fields | None:
-    """The fields of a clip; None if it is progressive.
+    """Detect whether a clip is interlaced or telecined, and its field order; None if progressive.
 
-    The later field of a frame is one step from the earlier field of the next frame, and the other two are three steps apart. So one way of
-    weaving neighbouring frames shows less comb than the other, and about as much as the frames themselves. Progressive frames show less
-    than either.
+    The later field of a frame is one step from the earlier field of the next frame, and the other
+    two fields are three steps apart. So one way of weaving neighbouring frames shows less combing
+    than the other, and about as much as the frames themselves. Progressive frames show less than
+    either.
 
     Args:
-        lumas: its frames, (H, W) in 8-bit levels.
-        tagged: whether its file says that it is interlaced, which decides if the frames do not.
+        lumas: the luma of its frames, (H, W) in 8-bit levels.
+        tagged: whether its file is tagged as interlaced, which decides if the frames are
+            inconclusive.
     """
     combs = np.zeros(3)
     cycles: list[bool] = []
     steps: list[list[float]] = []
-    for before, frame in itertools.pairwise(
+    for previous, frame in itertools.pairwise(
         luma[: len(luma) // 2 * 2, ::2].astype(np.float32) for luma in lumas
     ):
         if len(frame) < 4 or len(cycles) == _ENOUGH:
             break
-        steps.append([float(np.abs(frame[side::2] - before[side::2]).mean()) for side in (0, 1)])
+        steps.append([float(np.abs(frame[side::2] - previous[side::2]).mean()) for side in (0, 1)])
         if max(steps[-1]) > _MOVING:
-            combs += _comb(frame, frame), _comb(frame, before), _comb(before, frame)
+            combs += _comb(frame, frame), _comb(frame, previous), _comb(previous, frame)
         if len(steps) == CYCLE:
-            usual = np.median(steps, axis=0)
+            median_step = np.median(steps, axis=0)
             cycles += (
-                [bool((np.min(steps, axis=0) < 0.35 * usual).all())]
-                if usual.min() > _MOVING
+                [bool((np.min(steps, axis=0) < 0.35 * median_step).all())]
+                if median_step.min() > _MOVING
                 else []
             )
             steps = []
@@ -167,5 +175,8 @@ def detect(lumas: Iterable[np.ndarray], tagged: bool = False) -> Fields | None:
 
 
 def _comb(top: np.ndarray, bottom: np.ndarray) -> float:
-    """How far the odd lines of one frame are from the even lines of another above and below them."""
+    """Measure the combing when the even lines of `top` are woven with the odd lines of `bottom`.
+
+    It is the mean of |line above + line below - 2 * odd line|.
+    """
     return float(np.abs(top[:-2:2] + top[2::2] - 2 * bottom[1:-1:2]).mean())

@@ -1,4 +1,4 @@
-"""Keeps frames that took long to make in files, until the part of a video that they belong to is encoded."""
+"""Caches slowly restored frames on disk until their part of the video is encoded."""
 
 from __future__ import annotations
 
@@ -13,30 +13,33 @@ from pathlib import Path
 import numpy as np
 
 SLOW = 0.5
-"""Seconds per frame above which frames are kept. Writing one takes some milliseconds."""
+"""Frames are cached if they take more seconds than this on average. Writing takes milliseconds."""
 
 ROOM = 500
-"""Frames for which the disk must have room, so that kept frames never fill it."""
+"""A frame is cached only if the disk has room for this many, so that the cache never fills it."""
 
 
 @dataclass(frozen=True)
 class KeptFrames:
-    """A folder with the frames of an unfinished part, each in a file named by its index."""
+    """A folder that caches the frames of an unfinished part, one file per frame index."""
 
     folder: Path
 
     def __bool__(self) -> bool:
-        """Whether there are any."""
+        """Whether any frame is cached."""
         return any(self.folder.glob("*.npy"))
 
     def end(self, first: int) -> int:
-        """The index after the last of the frames that are kept from index `first` on."""
+        """The first index from `first` on whose frame is not cached."""
         return next(index for index in itertools.count(first) if not self._file(index).exists())
 
     def resume(
         self, frames: Callable[[int], Iterable[np.ndarray]], first: int, total: int
     ) -> Iterator[np.ndarray]:
-        """The frames of a video from index `first` to `total`: those that are kept, then those that `frames` makes from an index on."""
+        """Yield the frames from index `first` up to `total`: cached ones first, then new ones.
+
+        `frames(index)` produces the new frames from that index on. They are cached if that is slow.
+        """
         end = self.end(first)
         for index in range(first, end):
             yield np.load(self._file(index))
@@ -49,7 +52,7 @@ class KeptFrames:
             yield frame
 
     def discard(self, end: int) -> None:
-        """Delete the frames before index `end`."""
+        """Delete the cached frames before index `end`."""
         for file in self.folder.glob("*.npy"):
             if int(file.stem) < end:
                 file.unlink()

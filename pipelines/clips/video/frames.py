@@ -1,4 +1,4 @@
-"""Frames through ffmpeg's pipes: raw frames in, converted to tagged YUV; PPM pictures out."""
+"""Frame formats for ffmpeg's pipes: raw frames go in, and PPM images come out."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ SCALE_MATRICES = {
     "bt2020nc": "bt2020",
     "bt2020c": "bt2020",
 }
-"""The colour matrices that ffmpeg's filter `scale` calls by another name than the rest of ffmpeg."""
+"""The names that ffmpeg's filter `scale` uses for colour matrices, where they differ."""
 
 
 def subsampling(pixel_format: str) -> tuple[int, int]:
@@ -38,21 +38,22 @@ def subsampling(pixel_format: str) -> tuple[int, int]:
 
 
 def check_size(size: tuple[int, int], pixel_format: str, what: str, instead: str) -> None:
-    """Check that frames of (height, width) fit a pixel format: sides along which it subsamples chroma must be even.
+    """Check that frames of (height, width) fit a pixel format's chroma subsampling.
 
     Args:
-        size, pixel_format: the frames.
-        what: the subject of the error.
-        instead: the advice of the error.
+        size, pixel_format: the (height, width) of the frames, and ffmpeg's name of the format.
+        what: the subject of the error message.
+        instead: the advice that ends the error message.
 
     Raises:
-        VSRError: a side is odd.
+        VSRError: a subsampled side is odd.
     """
     down, across = subsampling(pixel_format)
     if size[0] % down or size[1] % across:
         odd = "both sides" if down == across else "the width"
         raise VSRError(
-            f"{what} in {pixel_format} cannot take frames of {size[1]}x{size[0]}, {odd} must be even: {instead}."
+            f"{what} in {pixel_format} cannot take frames of {size[1]}x{size[0]}, {odd} must be "
+            f"even: {instead}."
         )
 
 
@@ -62,7 +63,7 @@ def rational(fps: Fraction | float) -> Fraction:
 
 
 def raw_format(deep: bool, alpha: bool) -> str:
-    """ffmpeg's pixel format of frames as arrays: RGB or RGBA, of 8 or, if `deep`, 16 bits."""
+    """ffmpeg's pixel format for frame arrays: RGB or RGBA, with 16 bits if `deep`, else 8."""
     return {
         (False, False): "rgb24",
         (True, False): "rgb48le",
@@ -77,11 +78,11 @@ def raw_format(deep: bool, alpha: bool) -> str:
 def checked_frames(
     given: Iterable[np.ndarray], what: str
 ) -> tuple[Iterator[np.ndarray], tuple[int, int]]:
-    """Check that all frames have the same size while they are read.
+    """Wrap frames in an iterator that checks that they all have the size of the first.
 
     Args:
         given: the frames.
-        what: the subject of errors.
+        what: the subject of error messages.
 
     Returns:
         The frames, and their (height, width).
@@ -99,8 +100,8 @@ def checked_frames(
         for index, frame in enumerate(itertools.chain([first], iterator)):
             if frame.shape != first.shape:
                 raise VSRError(
-                    f"{what}: frame {index} is {frame.shape[1]}x{frame.shape[0]} but the first is {width}x{height}: "
-                    "all frames must have the same size."
+                    f"{what}: frame {index} is {frame.shape[1]}x{frame.shape[0]} but the first is "
+                    f"{width}x{height}: all frames must have the same size."
                 )
             yield frame
 
@@ -123,7 +124,10 @@ def raw_input(
 
 
 def ppm_arguments(url: str, **options: object) -> list[str]:
-    """ffmpeg's arguments to write the first video stream of a file to stdout as PPM, and to stop at the first fault."""
+    """ffmpeg's arguments to decode a file's first video stream to PPM images on stdout.
+
+    ffmpeg stops at the first decoding error.
+    """
     source = ffmpeg.input(
         url, protocol_whitelist="file,pipe", err_detect="explode", threads=1, **options
     )["v:0"]
@@ -173,11 +177,11 @@ def read_ppm(
             path, first_fault(re.sub(r"\[(?:error|fatal|panic)\] ", "", "\n".join(faults)))
         )
     for size in re.findall(r"Reconfiguring filter graph because .*?, (\d+)x(\d+)", message):
-        if sorted(map(int, size)) != sorted(
-            (height, width)
-        ):  # for rotated files, ffmpeg reports swapped sides
+        # For rotated files, ffmpeg reports swapped sides.
+        if sorted(map(int, size)) != sorted((height, width)):
             raise VSRError(
-                f"{path} changes from {width}x{height} to {'x'.join(size)}: cut it there, into two videos."
+                f"{path} changes from {width}x{height} to {'x'.join(size)}: cut it there, into two "
+                "videos."
             )
     if count != expected:
         raise damaged(path, f"it has {expected} frames, of which {count} can be decoded")

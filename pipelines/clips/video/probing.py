@@ -1,7 +1,8 @@
-"""What a video file holds, from libav's structures.
+"""Reads the properties of a video file from libav's structures.
 
-Packets do not tell the number of frames: field pictures, packed B-frames, hidden frames and recordings that begin within a group
-of pictures all differ in it. So `probe` decodes a file once before any work.
+The number of packets is not the number of frames: they differ for field pictures, packed B-frames,
+hidden frames and recordings that begin within a group of pictures. So `probe` decodes a file once
+before any work.
 """
 
 from __future__ import annotations
@@ -24,18 +25,21 @@ from pipelines.clips.video.raw import Raw
 from pipelines.clips.video.reader import Extras, Sound, VideoReader, packet_times, side_data
 from pipelines.support.errors import VSRError
 
-# Code points of ITU-T H.273 | ISO/IEC 23091-2, tables 2 to 4, by ffmpeg's names; 2 is "unspecified".
-PRIMARIES = {1: "bt709", 4: "bt470m", 5: "bt470bg", 6: "smpte170m", 7: "smpte240m", 8: "film", 9: "bt2020", 10: "smpte428",
-             11: "smpte431", 12: "smpte432", 22: "ebu3213"}  # fmt: skip
-TRANSFERS = {1: "bt709", 4: "bt470m", 5: "bt470bg", 6: "smpte170m", 7: "smpte240m", 8: "linear", 9: "log100", 10: "log316",
-             11: "iec61966-2-4", 12: "bt1361e", 13: "iec61966-2-1", 14: "bt2020-10", 15: "bt2020-12", 16: "smpte2084",
-             17: "smpte428", 18: "arib-std-b67"}  # fmt: skip
-MATRICES = {0: "gbr", 1: "bt709", 4: "fcc", 5: "bt470bg", 6: "smpte170m", 7: "smpte240m", 8: "ycgco", 9: "bt2020nc",
-            10: "bt2020c"}  # fmt: skip
+# ffmpeg's names for the code points of ITU-T H.273 | ISO/IEC 23091-2, tables 2 to 4.
+# Code point 2 is "unspecified".
+PRIMARIES = {1: "bt709", 4: "bt470m", 5: "bt470bg", 6: "smpte170m", 7: "smpte240m", 8: "film",
+             9: "bt2020", 10: "smpte428", 11: "smpte431", 12: "smpte432",
+             22: "ebu3213"}  # fmt: skip
+TRANSFERS = {1: "bt709", 4: "bt470m", 5: "bt470bg", 6: "smpte170m", 7: "smpte240m", 8: "linear",
+             9: "log100", 10: "log316", 11: "iec61966-2-4", 12: "bt1361e", 13: "iec61966-2-1",
+             14: "bt2020-10", 15: "bt2020-12", 16: "smpte2084", 17: "smpte428",
+             18: "arib-std-b67"}  # fmt: skip
+MATRICES = {0: "gbr", 1: "bt709", 4: "fcc", 5: "bt470bg", 6: "smpte170m", 7: "smpte240m",
+            8: "ycgco", 9: "bt2020nc", 10: "bt2020c"}  # fmt: skip
 RANGES = {1: "tv", 2: "pc"}
 
 HD = 720
-"""Number of lines from which players assume BT.709 for a file without a matrix tag; below, they assume BT.601."""
+"""From this height on, players assume BT.709 for a file without a matrix tag; below, BT.601."""
 
 _WITHIN = {
     SideData.A53_CC: "closed captioning",
@@ -43,7 +47,7 @@ _WITHIN = {
     SideData.DOVI_METADATA: "Dolby Vision metadata",
     SideData.DOVI_RPU_BUFFER: "Dolby Vision metadata",
 }
-"""What the frames of a video may hold besides pixels, of which no new video gets anything."""
+"""Display names of the per-frame side data that a remade video loses."""
 
 _MS = Fraction(1, 1000)
 
@@ -52,8 +56,9 @@ _MS = Fraction(1, 1000)
 class HdrMetadata:
     """HDR metadata.
 
-    `display` is the mastering display (SMPTE ST 2086): x and y of red, green, blue and white, then the minimum and maximum
-    luminance in cd/m². `content` is the light level (CTA-861.3): MaxCLL and MaxFALL.
+    `display` is the mastering display (SMPTE ST 2086): x and y of red, green, blue and white, then
+    the minimum and maximum luminance in cd/m². `content` is the light level (CTA-861.3): MaxCLL and
+    MaxFALL.
     """
 
     display: tuple[Fraction, ...] | None = None
@@ -62,30 +67,35 @@ class HdrMetadata:
 
 @dataclass(frozen=True)
 class VideoInfo:
-    """What a video file holds.
+    """The properties of a video file: size, timing, colours and other tracks.
 
     Attributes:
         width, height: of the decoded frames, after the file's rotation.
-        coded: (height, width) before it.
+        coded: the (height, width) as stored, before the rotation.
         fps: the exact frame rate, or the mean rate if `variable`.
         frames: the number of displayed frames.
-        variable: whether frames are not evenly spaced, to 1 ms.
-        start: the time of the first frame, in seconds from the start of the file; sound may begin earlier.
+        variable: whether the frame rate varies, so that frames are not evenly spaced to within 1
+            ms.
+        start: the time of the first frame, in seconds from the start of the file; audio may begin
+            earlier.
         sound: the audio tracks.
         pixel_aspect: the width of a pixel divided by its height.
         matrix, primaries, transfer, range: the colour tags; None if the file has none.
-        interlaced: whether the file is tagged as interlaced, so that a frame is two fields of different times.
+        interlaced: whether the file is tagged as interlaced, so that a frame is two fields of
+            different times.
         codec, pixels: ffmpeg's names of the codec and the pixel format.
-        depth: bits per colour.
-        alpha: whether a pixel is transparent.
+        depth: bits per channel.
+        alpha: whether any pixel is transparent.
         last: how long the last frame is displayed, in seconds.
-        base, ticks: the time of every frame, relative to the first, is `ticks` times `base` seconds.
+        base, ticks: the time of every frame, relative to the first, is `ticks` times `base`
+            seconds.
         repeats: how often each decoded frame is displayed; None for once.
         lost: the number of frames at the (start, end) that cannot be decoded.
         origin: the start of the file on its own clock, in seconds.
         hdr, extras: see their classes.
         raw: the format of a file without a header; None for others.
-        span: for a part of the file, its start and end in seconds on the file's own clock. All else then describes the part.
+        span: for a trimmed video, its start and end in seconds on the file's own clock. All other
+            attributes then describe the trimmed part.
     """
 
     width: int
@@ -143,36 +153,41 @@ class VideoInfo:
 
 
 def probe(path: Path, *, by_packets: bool = False, raw: Raw | None = None) -> VideoInfo:
-    """Decode a video file once and return what it holds.
+    """Decode a video file once and return its properties.
 
     Args:
         path: the file.
-        by_packets: decode only the first frame, and take every packet for a frame like it. That holds for videos that `encoding`
-            has written. Damage and transparency in later frames go unnoticed.
+        by_packets: decode only the first frame, and assume that every packet is one such frame.
+            That holds for videos that `encoding` has written. Damage and transparency in later
+            frames go unnoticed.
         raw: the format of a raw file, instead of the one in its name.
 
     Raises:
-        VSRError: the file is missing, has no video, is truncated or damaged, or its frames change size.
+        VSRError: the file is missing, has no video, is truncated or damaged, or its frames change
+            size.
     """
     with VideoReader(path, raw) as file:
         sizes: set[tuple[int, int]] = set()
         stamps: list[int | None] = []
         durations: list[int] = []
-        within: set[str] = set()
+        side_data_names: set[str] = set()
         first = None
         opaque = True
         for frame in file.frames():
             first = first or _FirstFrame(frame, file.stream)
             size = (frame.width, frame.height)
             if sizes and size not in sizes:
-                before = "x".join(map(str, sizes.pop()))
+                old_size = "x".join(map(str, sizes.pop()))
                 raise VSRError(
-                    f"{path} changes from {before} to {size[0]}x{size[1]}: cut it there, into two videos."
+                    f"{path} changes from {old_size} to {size[0]}x{size[1]}: cut it there, into "
+                    "two videos."
                 )
             sizes.add(size)
             stamps.append(frame.pts)
             durations.append(frame.duration)
-            within |= {_WITHIN[data.type] for data in side_data(frame) if data.type in _WITHIN}
+            side_data_names |= {
+                _WITHIN[data.type] for data in side_data(frame) if data.type in _WITHIN
+            }
             if opaque and first.alpha:
                 opaque = bool(frame.reformat(format="rgba").to_ndarray()[..., 3].min() == 255)
             if by_packets:
@@ -184,19 +199,18 @@ def probe(path: Path, *, by_packets: bool = False, raw: Raw | None = None) -> Vi
         if first is None:
             raise damaged(path, "none of its frames can be decoded")
         base = Fraction(file.stream.time_base or 1)
-        reference = file.stream.guessed_rate or file.stream.average_rate
-        ticks, repeats = _frame_times(file, stamps, durations, base, reference)
-        fps, variable = _frame_rate(ticks, base, reference)
+        tagged_fps = file.stream.guessed_rate or file.stream.average_rate
+        ticks, repeats = _frame_times(file, stamps, durations, base, tagged_fps)
+        fps, variable = _frame_rate(ticks, base, tagged_fps)
         origin = Fraction(file.container.start_time or 0, av.time_base)
         start = max(Fraction(0), int(ticks[0]) * base - origin)
         transposed = file.rotation is not None and file.rotation[0]
         width, height = next(iter(sizes))
         aspect = file.pixel_aspect()
-        extras = file.extras(within)
+        extras = file.extras(side_data_names)
         last = durations[-1] * base
-        if (
-            not last or abs(last - 1 / fps) <= max(_MS, base) or repeats is not None
-        ):  # unknown, or rounded
+        # The last frame's duration may be unknown or rounded.
+        if not last or abs(last - 1 / fps) <= max(_MS, base) or repeats is not None:
             last = 1 / fps
         return VideoInfo(
             width=height if transposed else width,
@@ -230,7 +244,7 @@ def probe(path: Path, *, by_packets: bool = False, raw: Raw | None = None) -> Vi
 
 
 class _FirstFrame:
-    """The properties of a video that its first frame tells."""
+    """The pixel format, colour tags, interlacing and HDR metadata of a video's first frame."""
 
     def __init__(self, frame: av.VideoFrame, stream: Any) -> None:
         self.pixels = frame.format.name
@@ -271,7 +285,11 @@ def _frame_times(
     base: Fraction,
     reference: Fraction | None,
 ) -> tuple[np.ndarray, np.ndarray | None]:
-    """The times of all displayed frames, in strictly increasing ticks, and how often each decoded frame is displayed."""
+    """Return the times of all displayed frames, and how often each decoded frame is displayed.
+
+    The times are strictly increasing ticks of `base` seconds. The repeat counts are None unless an
+    AVI has dropped frames. `reference` is the frame rate that the file is tagged with.
+    """
     count = len(stamps)
     slots = file.avi_slots(stamps)
     if slots is not None:
@@ -287,25 +305,26 @@ def _frame_times(
                 return slots[0] + step * np.arange(int(repeats.sum())), (
                     None if (repeats == 1).all() else repeats
                 )
-    usual = max(1, round(1 / ((reference or 25) * base)))
+    frame_ticks = max(1, round(1 / ((reference or 25) * base)))
     ticks = np.empty(count, np.int64)
     for index, pts in enumerate(stamps):
         if pts is None:
-            pts = int(ticks[index - 1]) + (durations[index - 1] or usual) if index else 0
+            pts = int(ticks[index - 1]) + (durations[index - 1] or frame_ticks) if index else 0
         ticks[index] = pts
     if (np.diff(ticks) <= 0).any():  # time stamps that go back are meaningless
-        return ticks[0] + usual * np.arange(count), None
+        return ticks[0] + frame_ticks * np.arange(count), None
     return ticks, None
 
 
 def _frame_rate(
     ticks: np.ndarray, base: Fraction, reference: Fraction | None
 ) -> tuple[Fraction, bool]:
-    """The frame rate, and whether it varies, from the times of the frames.
+    """Derive (frame rate, whether it varies) from the times of the frames.
 
-    Containers round times to their unit; a file that was remuxed from Matroska has times in milliseconds. So a rate is steady if
-    it explains every time to within one unit or a millisecond, and within a quarter of a frame. If several rates do, the one that
-    the file is tagged with wins.
+    Containers round times to their unit; a file that was remuxed from Matroska has times in
+    milliseconds. So a rate is constant if it explains every time to within one unit or a
+    millisecond, and within a quarter of a frame. If several rates do, the one that the file is
+    tagged with (`reference`) wins.
     """
     if len(ticks) == 1:
         return (rational(reference) if reference else Fraction(25)), False
@@ -332,12 +351,15 @@ def _frame_rate(
 
 
 def _counts(timecode: str | None, fps: Fraction, variable: bool) -> bool:
-    """Whether a timecode (SMPTE ST 12-1) can count these frames. One that drops numbers (`;`) fits multiples of 30000/1001 per second."""
-    written = re.fullmatch(r"\d\d:\d\d:\d\d([:;.])\d\d", timecode or "")
+    """Whether a timecode (SMPTE ST 12-1) is well formed and valid for this frame rate.
+
+    The rate must be constant, and for a drop-frame timecode (`;`) a multiple of 30000/1001.
+    """
+    match = re.fullmatch(r"\d\d:\d\d:\d\d([:;.])\d\d", timecode or "")
     return (
-        written is not None
+        match is not None
         and not variable
-        and (written[1] == ":" or (fps / Fraction(30000, 1001)).denominator == 1)
+        and (match[1] == ":" or (fps / Fraction(30000, 1001)).denominator == 1)
     )
 
 

@@ -1,4 +1,4 @@
-"""The ffmpeg program: finding it, what it supports, running it on frames, and reporting its errors."""
+"""Finds the ffmpeg program, checks its features, runs it on frames, and reports its errors."""
 
 from __future__ import annotations
 
@@ -32,10 +32,13 @@ DAMAGE = re.compile(
 """Lines of ffmpeg's log that report a damaged file, whether or not ffmpeg fails."""
 
 WAITING = 2**27
-"""Bytes of frames that may wait for ffmpeg. A network that restores many frames at once can then go on while they are encoded."""
+"""The most bytes of frames that are queued for ffmpeg.
+
+The queue lets a network that restores many frames at once go on while they are encoded.
+"""
 
 SINGLE_THREAD = {"threads": 1}
-"""For decoders and encoders of streams: with more threads they hold frames back."""
+"""ffmpeg's option for live streams: with more threads, codecs hold frames back."""
 
 
 def check_vmaf() -> None:
@@ -70,7 +73,8 @@ def find_binary() -> str:
         return str(imageio_ffmpeg.get_ffmpeg_exe())
     except RuntimeError as error:
         raise VSRError(
-            "there is no ffmpeg: run `pip install imageio-ffmpeg`, or set IMAGEIO_FFMPEG_EXE to one."
+            "there is no ffmpeg: run `pip install imageio-ffmpeg`, or set IMAGEIO_FFMPEG_EXE to "
+            "one."
         ) from error
 
 
@@ -99,9 +103,9 @@ def _lacks(binary: str, part: str) -> VSRError:
 
 @lru_cache(maxsize=8)
 def version(binary: str, pattern: str) -> str:
-    """The version that ffmpeg prints, by a pattern with one group."""
-    found = re.search(pattern, capture([binary, "-version"]).stdout.decode(errors="replace"))
-    return found[1] if found else "unknown"
+    """Extract the first group of `pattern` from `ffmpeg -version`; "unknown" without a match."""
+    match = re.search(pattern, capture([binary, "-version"]).stdout.decode(errors="replace"))
+    return match[1] if match else "unknown"
 
 
 def capture(command: Sequence[str]) -> subprocess.CompletedProcess[bytes]:
@@ -114,7 +118,8 @@ def capture(command: Sequence[str]) -> subprocess.CompletedProcess[bytes]:
 
 def _cannot_run(binary: str, error: OSError) -> VSRError:
     return VSRError(
-        f"{binary} cannot be run ({error.strerror}): unset IMAGEIO_FFMPEG_EXE, or set it to an ffmpeg."
+        f"{binary} cannot be run ({error.strerror}): unset IMAGEIO_FFMPEG_EXE, or set it to an "
+        "ffmpeg."
     )
 
 
@@ -122,24 +127,25 @@ def _cannot_run(binary: str, error: OSError) -> VSRError:
 
 
 def url(path: Path) -> str:
-    """A path as a URL that ffmpeg can only take for a file.
+    """Turn a path into a `file:` URL, so that ffmpeg cannot mistake it for another protocol.
 
     Raises:
         VSRError: the path is not UTF-8, which neither ffmpeg-python nor PyAV can handle.
     """
-    found = f"file:{path.resolve()}"
+    file_url = f"file:{path.resolve()}"
     try:
-        found.encode()
+        file_url.encode()
     except UnicodeEncodeError:
         shown = os.fsencode(path).decode(errors="replace")
         raise VSRError(
-            f"the name of {shown} is not UTF-8: rename the file, e.g. with `convmv -f latin1 -t utf8`."
+            f"the name of {shown} is not UTF-8: rename the file, e.g. with `convmv -f latin1 -t "
+            "utf8`."
         ) from None
-    return found
+    return file_url
 
 
 def arguments_of(output: OutputStream, level: str = "error") -> list[str]:
-    """The command line, without the program, of an output that ffmpeg-python describes."""
+    """ffmpeg's arguments for an ffmpeg-python output, with log `level`, stopping on errors."""
     return [
         "-hide_banner",
         "-v",
@@ -155,9 +161,10 @@ def arguments_of(output: OutputStream, level: str = "error") -> list[str]:
 def start(
     arguments: Sequence[str], **options: Any
 ) -> tuple[subprocess.Popen[bytes], Callable[[], str]]:
-    """Start ffmpeg in a process group of its own, where it survives Ctrl-C and can finish the frames that it has.
+    """Start ffmpeg in its own process group, so that it survives Ctrl-C and can finish its frames.
 
-    A thread reads its log as it is written: a full pipe would block ffmpeg, and a file may not fit on a full disk.
+    A thread reads its log as it is written: a full pipe would block ffmpeg, and a file may not fit
+    on a full disk.
 
     Returns:
         The process, and a function that returns the log once the process has ended.
@@ -170,24 +177,26 @@ def start(
     except OSError as error:
         raise _cannot_run(binary, error) from error
     stderr = cast(IO[bytes], process.stderr)
-    read: list[bytes] = []
-    reader = threading.Thread(target=lambda: read.append(stderr.read()), daemon=True)
+    chunks: list[bytes] = []
+    reader = threading.Thread(target=lambda: chunks.append(stderr.read()), daemon=True)
     reader.start()
 
     def log() -> str:
         reader.join()
         stderr.close()
-        return b"".join(read).decode(errors="replace")
+        return b"".join(chunks).decode(errors="replace")
 
     return process, log
 
 
 class Sink:
-    """An ffmpeg process that reads raw frames from its stdin. It ends at the latest with this object.
+    """An ffmpeg process that reads raw frames from its stdin.
+
+    The process is killed by `close`, or when this object is garbage-collected.
 
     Args:
-        arguments: ffmpeg's.
-        target: what it writes, as the subject of errors.
+        arguments: ffmpeg's command-line arguments.
+        target: the name of its output, for error messages.
         folder: its working folder.
     """
 
@@ -199,7 +208,7 @@ class Sink:
         self.close = weakref.finalize(self, _stop, self._process, self._log)
 
     def write(self, frame: np.ndarray) -> bool:
-        """Send the next frame. False means that ffmpeg has ended early; `finish` then raises the reason."""
+        """Send the next frame. Returns False if ffmpeg has ended early; `finish` raises why."""
         try:
             cast(IO[bytes], self._process.stdin).write(np.ascontiguousarray(frame).data)
         except BrokenPipeError:
@@ -207,12 +216,12 @@ class Sink:
         return True
 
     def end(self) -> None:
-        """Close the stream. ffmpeg goes on with the frames that it still has."""
+        """Close ffmpeg's stdin without waiting. It goes on with the frames it has received."""
         with contextlib.suppress(BrokenPipeError):
             cast(IO[bytes], self._process.stdin).close()
 
     def finish(self) -> None:
-        """Close the stream and wait for ffmpeg.
+        """Close ffmpeg's stdin and wait for it to exit.
 
         Raises:
             VSRError: ffmpeg failed, or the disk is full.
@@ -223,13 +232,15 @@ class Sink:
 
 
 class Converter:
-    """An ffmpeg process that converts frames one by one: each comes out before the next goes in. It ends at the latest with this
-    object.
+    """An ffmpeg process that converts frames one by one: each comes out before the next goes in.
+
+    The process is killed by `close`, or when this object is garbage-collected.
 
     Args:
-        arguments: ffmpeg's, from stdin to raw frames on stdout, with `SINGLE_THREAD` at both ends.
-        size: bytes of a converted frame.
-        what: what it does, as the subject of errors.
+        arguments: ffmpeg's arguments to convert stdin to raw frames on stdout, with `SINGLE_THREAD`
+            at both ends.
+        size: the size of a converted frame in bytes.
+        what: the name of the conversion, for error messages.
     """
 
     def __init__(self, arguments: Sequence[str], size: int, what: str) -> None:
@@ -268,7 +279,7 @@ def _stop(process: subprocess.Popen[bytes], log: Callable[[], str]) -> None:
 def feed(
     arguments: Sequence[str], frames: Iterable[np.ndarray], target: str, folder: Path | None = None
 ) -> int:
-    """Run ffmpeg on raw frames and return their number. For the arguments and errors, see `Sink`."""
+    """Run ffmpeg on raw frames and return their number. Arguments and errors as in `Sink`."""
     count, sink = start_feeding(arguments, frames, target, folder)
     sink.finish()
     return count
@@ -277,11 +288,13 @@ def feed(
 def start_feeding(
     arguments: Sequence[str], frames: Iterable[np.ndarray], target: str, folder: Path | None = None
 ) -> tuple[int, Sink]:
-    """Like `feed`, but returns when ffmpeg has all frames and may still be busy with the last ones: call `finish` of the sink.
+    """Send raw frames to a new ffmpeg process; return their number and the `Sink`.
 
-    A thread writes the frames while the next ones are made, so they must not share memory.
+    Unlike `feed`, it does not wait for ffmpeg to process the last frames: call the sink's `finish`.
+    A thread writes each frame while the next ones are produced, so frames must not share memory.
     """
-    count, sink = 0, Sink(arguments, target, folder)
+    count = 0
+    sink = Sink(arguments, target, folder)
     with ThreadPoolExecutor(1, thread_name_prefix="frames") as pool:
         waiting: deque[Future[bool]] = deque()
         try:
@@ -292,7 +305,7 @@ def start_feeding(
                 waiting.append(pool.submit(sink.write, frame))
                 count += 1
             for written in waiting:
-                written.result()  # raises what the thread met
+                written.result()  # re-raises an exception of the thread
         except BaseException:
             sink.close()
             raise
@@ -304,7 +317,7 @@ def start_feeding(
 
 
 def check_log(returncode: int, log: str, target: str) -> None:
-    """Check that ffmpeg, which has ended, wrote its target.
+    """Check the exit status and log of a finished ffmpeg process that wrote `target`.
 
     Raises:
         VSRError: it failed, or the disk is full.
@@ -322,10 +335,10 @@ def damaged(path: Path, reason: str) -> VSRError:
 
 
 def first_fault(log: str) -> str:
-    """The first fault in ffmpeg's log, without the addresses of ffmpeg's objects."""
+    """The first error message in ffmpeg's log, without its bracketed tags and addresses."""
     damage = DAMAGE.search(log)
     lines = [line for line in log[damage.start() if damage else 0 :].splitlines() if line.strip()]
-    # Faults begin with a tag in brackets, the part of ffmpeg that reports; the description of streams does not.
+    # Errors begin with the reporting component in brackets; descriptions of streams do not.
     fault = next(
         (line for line in lines if line.startswith("[")), lines[0] if lines else "no reason given"
     )

@@ -1,8 +1,9 @@
-"""How a video file was encoded: the encoder's settings, the quantisers and types of its frames, and its key frames.
+"""Reads how a video was encoded: encoder settings, quantisers, frame types and key frames.
 
-x264 and x265 write their settings into the stream as user data (ITU-T H.264 and H.265, annex D, unregistered SEI message).
-libavcodec exports the quantiser of every block (`export_side_data=venc_params`) for H.264, MPEG-1, 2 and 4 and VP9. For HEVC and AV1,
-ffmpeg's filter `trace_headers` prints the quantiser in the header of every slice or frame.
+x264 and x265 write their settings into the stream as user data (ITU-T H.264 and H.265, annex D,
+unregistered SEI message). libavcodec exports the quantiser of every block
+(`export_side_data=venc_params`) for H.264, MPEG-1, 2 and 4 and VP9. For HEVC and AV1, ffmpeg's
+filter `trace_headers` prints the quantiser in the header of every slice or frame.
 """
 
 from __future__ import annotations
@@ -29,15 +30,16 @@ class Stream:
     """How a video stream was encoded.
 
     Attributes:
-        container: libavformat's name.
+        container: libavformat's name of the container.
         bit_rate: of the video alone, in bits per second.
-        settings: the encoder's message; None if the stream has none.
+        settings: the settings text that x264 or x265 embedded; None if the stream has none.
         kinds: I, P or B for every displayed frame.
         quantisers: the mean quantiser of every displayed frame; None if the decoder exports none.
         initial: the initial quantiser in H.264's picture parameters.
         keys: the indices of the key frames.
-        codec: ffmpeg's name.
-        coded: for the frames that have a known quantiser, whether each is a key frame, and that quantiser on the codec's own scale.
+        codec: ffmpeg's name of the codec.
+        coded: (is a key frame, quantiser on the codec's own scale) for each frame whose quantiser
+            is known.
     """
 
     container: str
@@ -51,9 +53,9 @@ class Stream:
     coded: tuple[tuple[bool, float], ...] = ()
 
     def setting(self, name: str) -> str | None:
-        """A setting in the encoder's message, e.g. `crf`."""
-        found = re.search(rf"(?:^|\s){re.escape(name)}=(\S+)", self.settings or "")
-        return found[1] if found else None
+        """The value of one of the embedded encoder settings, e.g. `crf`; None if it is absent."""
+        match = re.search(rf"(?:^|\s){re.escape(name)}=(\S+)", self.settings or "")
+        return match[1] if match else None
 
     @property
     def gop(self) -> int | None:
@@ -65,7 +67,9 @@ class Stream:
 
 
 def stream(path: Path, fps: Fraction, frames: int | None = None) -> Stream:
-    """Decode a video, or its first `frames`, and return how it was encoded; `fps` is its frame rate.
+    """Decode a video, or its first `frames` frames, and return how it was encoded.
+
+    `fps` is its frame rate, from which the bit rate is computed.
 
     Raises:
         VSRError: see `probing.probe`.
@@ -87,10 +91,10 @@ def stream(path: Path, fps: Fraction, frames: int | None = None) -> Stream:
             kinds.append(av.video.frame.PictureType(frame.pict_type).name)
             if frame.key_frame:
                 keys.append(index)
-        name, codec = file.container.format.name, codec_name(file.stream)
+        container, codec = file.container.format.name, codec_name(file.stream)
     with VideoReader(path) as file:
         size = sum(packet.size for packet in islice(file.container.demux(file.stream), frames))
-    rate = round(size * 8 * fps / max(len(kinds), 1))
+    bit_rate = round(size * 8 * fps / max(len(kinds), 1))
     coded = [
         (kind == "I", level)
         for kind, level in zip(kinds, quantisers, strict=True)
@@ -98,8 +102,8 @@ def stream(path: Path, fps: Fraction, frames: int | None = None) -> Stream:
     ]
     coded = _from_headers(path) if codec in ("hevc", "av1") else coded
     return Stream(
-        name,
-        rate,
+        container,
+        bit_rate,
         settings,
         tuple(kinds),
         tuple(quantisers),
@@ -111,7 +115,10 @@ def stream(path: Path, fps: Fraction, frames: int | None = None) -> Stream:
 
 
 def _from_headers(path: Path) -> list[tuple[bool, float]]:
-    """The quantisers of the first `TRACED` frames of HEVC (ITU-T H.265, 7.4.7.1) or AV1 (its specification, 5.9.12), see `Stream.coded`."""
+    """Read (is a key frame, quantiser) from the headers of the first `TRACED` frames.
+
+    For HEVC (ITU-T H.265, 7.4.7.1) and AV1 (its specification, 5.9.12); see `Stream.coded`.
+    """
     trace = [
         "-map",
         "0:V:0",
@@ -137,7 +144,7 @@ def _from_headers(path: Path) -> list[tuple[bool, float]]:
             *trace,
         ]
     ).stderr
-    found, initial, key = [], 26, False
+    quantisers, initial, is_key = [], 26, False
     for name, text in re.findall(
         rb"\d +(init_qp_minus26|slice_type|slice_qp_delta|frame_type|base_q_idx) +[01]+ = (-?\d+)",
         log,
@@ -146,16 +153,18 @@ def _from_headers(path: Path) -> list[tuple[bool, float]]:
             case b"init_qp_minus26", value:
                 initial = 26 + value
             case b"slice_type", value:
-                key = value == 2
+                is_key = value == 2
             case b"frame_type", value:
-                key = value == 0
+                is_key = value == 0
             case _, value:
-                found.append((key, float(value if name == b"base_q_idx" else initial + value)))
-    return found
+                quantisers.append(
+                    (is_key, float(value if name == b"base_q_idx" else initial + value))
+                )
+    return quantisers
 
 
 def _mean_quantiser(encoding: Any) -> float:
-    """The mean over the blocks of a frame."""
+    """The mean quantiser over the blocks of a frame, from its exported encoding parameters."""
     if not encoding.nb_blocks:
         return float(encoding.qp)
     try:

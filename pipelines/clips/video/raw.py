@@ -1,4 +1,7 @@
-"""Raw `.yuv` files, which have no header. Their format is in their name, as in `BasketballDrive_1920x1080_50.yuv`, or is given."""
+"""Raw `.yuv` files, which have no header.
+
+Their format comes from --raw or from their name, as in `BasketballDrive_1920x1080_50.yuv`.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +17,14 @@ from pipelines.support.errors import VSRError
 
 SUFFIX = ".yuv"
 
-_SIZES = {"qcif": (176, 144), "cif": (352, 288), "4cif": (704, 576), "720p": (1280, 720), "1080p": (1920, 1080),
-          "2160p": (3840, 2160)}  # fmt: skip
+_SIZES = {"qcif": (176, 144), "cif": (352, 288), "4cif": (704, 576), "720p": (1280, 720),
+          "1080p": (1920, 1080), "2160p": (3840, 2160)}  # fmt: skip
 _PIXELS = r"yuv4(?:20|22|44)p(?:1[026]le)?|nv12|nv21|uyvy422|yuyv422|gray"
 
 
 @dataclass(frozen=True)
 class Raw:
-    """The frames of a raw file: their size, ffmpeg's name of their pixel format, and their number per second."""
+    """The format of a raw file: frame size, ffmpeg's name of the pixel format, and frame rate."""
 
     width: int
     height: int
@@ -32,7 +35,7 @@ class Raw:
         return f"{self.width}x{self.height}:{self.pixels}@{self.fps}"
 
     def options(self, path: Path) -> dict[str, str]:
-        """The options of libav's format `rawvideo` for a file.
+        """The options with which libav's demuxer `rawvideo` reads a file of this format.
 
         Raises:
             VSRError: the frames are too large, or the file does not hold a whole number of them.
@@ -40,14 +43,14 @@ class Raw:
         limits.check_frame((self.height, self.width), path)
         parts = av.VideoFormat(self.pixels, self.width, self.height).components
         frame = sum(part.width * part.height * -(-part.bits // 8) for part in parts)
-        if self.pixels.startswith(
-            ("nv", "uyvy", "yuyv")
-        ):  # libav gives the sizes of planes, which these do not have
+        # libav gives the sizes of separate planes, but these formats interleave their components.
+        if self.pixels.startswith(("nv", "uyvy", "yuyv")):
             frame = self.width * self.height * (3 if self.pixels.startswith("nv") else 4) // 2
         if path.stat().st_size % frame:
             raise VSRError(
-                f"{path} does not hold whole frames of {self}, but {path.stat().st_size / frame:.2f}: correct the format in its "
-                "name or with --raw, or copy it again if it is cut short."
+                f"{path} does not hold whole frames of {self}, but "
+                f"{path.stat().st_size / frame:.2f}: correct the format in its name or with --raw, "
+                "or copy it again if it is cut short."
             )
         return {
             "video_size": f"{self.width}x{self.height}",
@@ -61,46 +64,48 @@ def is_raw(name: str | Path) -> bool:
 
 
 def described(text: str) -> Raw:
-    """The format `WIDTHxHEIGHT[:FORMAT][@FPS]`; yuv420p at 25 frames per second by default.
+    """Parse --raw, `WIDTHxHEIGHT[:FORMAT][@FPS]`. The defaults are yuv420p and 25 fps.
 
     Raises:
         VSRError: the text has another form.
     """
-    found = re.fullmatch(
+    match = re.fullmatch(
         rf"([1-9]\d*)x([1-9]\d*)(?::({_PIXELS}))?(?:@([1-9]\d*(?:\.\d+|/[1-9]\d*)?))?",
         text,
         re.ASCII,
     )
-    if not found:
+    if not match:
         raise VSRError(
-            f"--raw is {text!r}: give WIDTHxHEIGHT:FORMAT@FPS, e.g. 352x288:yuv420p@30 or 1920x1080:yuv422p10le@50."
+            f"--raw is {text!r}: give WIDTHxHEIGHT:FORMAT@FPS, e.g. 352x288:yuv420p@30 or "
+            "1920x1080:yuv422p10le@50."
         )
-    return Raw(int(found[1]), int(found[2]), found[3] or "yuv420p", Fraction(found[4] or 25))
+    return Raw(int(match[1]), int(match[2]), match[3] or "yuv420p", Fraction(match[4] or 25))
 
 
 def named(path: Path) -> Raw:
-    """The format that a file's name states. What it does not state is 4:2:0, 8 bits and 25 frames per second.
+    """Parse the format of a raw file from its name. The defaults are 4:2:0, 8 bits and 25 fps.
 
     Raises:
-        VSRError: it states no size.
+        VSRError: the name states no size.
     """
     name = path.stem.lower()
     words = re.split(r"[_\- ]+", name)
     if size := re.search(r"([1-9]\d+)x([1-9]\d+)(?:[_@p-](\d{1,3}(?:\.\d+)?)(?=[_-]|$))?", name):
         width, height, rate = int(size[1]), int(size[2]), size[3]
-    elif known := re.search(rf"(?<![a-z\d])({'|'.join(_SIZES)})(\d\d)?(?![a-z\d])", name):
-        (width, height), rate = _SIZES[known[1]], known[2]
+    elif named_size := re.search(rf"(?<![a-z\d])({'|'.join(_SIZES)})(\d\d)?(?![a-z\d])", name):
+        (width, height), rate = _SIZES[named_size[1]], named_size[2]
     else:
         raise VSRError(
-            f"{path} is raw video, and its name does not state its size: name it like {path.stem}_1920x1080_25.yuv, or give --raw."
+            f"{path} is raw video, and its name does not state its size: name it like "
+            f"{path.stem}_1920x1080_25.yuv, or give --raw."
         )
-    if stated := re.search(r"(\d+(?:\.\d+)?)(?:fps|hz)", name):
-        rate = stated[1]
+    if stated_rate := re.search(r"(\d+(?:\.\d+)?)(?:fps|hz)", name):
+        rate = stated_rate[1]
     chroma = next(
         (
-            found[1]
+            match[1]
             for word in words
-            if (found := re.fullmatch(r"(?:yuv|[ip])?(420|422|444)p?", word))
+            if (match := re.fullmatch(r"(?:yuv|[ip])?(420|422|444)p?", word))
         ),
         "420",
     )
@@ -112,5 +117,5 @@ def named(path: Path) -> Raw:
     fps = Fraction(rate or 25)
     # Larger numbers after the size count frames, or are the chroma format.
     return Raw(
-        width, height, pixel_format, fps if stated and fps or 0 < fps <= 120 else Fraction(25)
+        width, height, pixel_format, fps if stated_rate and fps or 0 < fps <= 120 else Fraction(25)
     )

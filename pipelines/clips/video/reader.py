@@ -1,4 +1,4 @@
-"""Reads the tracks of a video file and decodes its frames, through PyAV, which includes libav."""
+"""Reads the tracks of a video file and decodes its frames with PyAV, which includes libav."""
 
 from __future__ import annotations
 
@@ -23,18 +23,19 @@ from pipelines.clips.video.raw import Raw, is_raw, named
 from pipelines.support.errors import VSRError
 
 _BROADCAST = {"mpegts", "mpeg"}
-"""Containers of recordings, which may begin and end anywhere."""
+"""Containers of broadcast recordings, which may begin and end in the middle of the stream."""
 _DAMAGE = re.compile(
     r"ended prematurely|partial file|moov atom not found|Truncating packet", re.IGNORECASE
 )
 
-# PyAV fails at a frame whose side data is of a kind that it has no name for, such as EXIF. They pass as one that is not read here.
+# PyAV fails on a frame with a type of side data that it has no name for, such as EXIF. Map those
+# types to one that is never read here.
 SideData._missing_ = classmethod(lambda kinds, value: kinds.VIDEO_HINT)  # type: ignore[method-assign,assignment]
 
 
 @dataclass(frozen=True)
 class Sound:
-    """An audio track: ffmpeg's name of its codec, and its start in seconds from the start of the file."""
+    """An audio track: ffmpeg's name of its codec, and its start in seconds into the file."""
 
     codec: str
     start: Fraction
@@ -42,9 +43,17 @@ class Sound:
 
 @dataclass(frozen=True)
 class Extras:
-    """What a file holds besides video and audio: the codecs of subtitles, the numbers of attachments and chapters, its tags, which
-    of its video streams are cover pictures, the timecode of the first frame, the titles of tracks by ffmpeg's specifier such as `a:0`,
-    and the names of all that no new video keeps."""
+    """The contents of a video file besides its frames and audio.
+
+    Attributes:
+        subtitles: the codec of each subtitle track.
+        attachments, chapters: how many the file has.
+        tags: the file's (key, value) tags.
+        covers: the indices of the video streams that are cover images.
+        timecode: the timecode of the first frame.
+        titles: (ffmpeg's specifier such as `a:0`, title) for each track with a title.
+        others: the names of the contents that a remade video loses.
+    """
 
     subtitles: tuple[str, ...] = ()
     attachments: int = 0
@@ -56,7 +65,7 @@ class Extras:
     others: tuple[str, ...] = ()
 
     def without_timecode(self) -> Extras:
-        """The same for frames at other times, which have no timecode."""
+        """A copy for retimed frames: the timecode is removed and listed as lost in `others`."""
         return (
             replace(self, timecode=None, others=(*self.others, "timecode"))
             if self.timecode
@@ -65,12 +74,16 @@ class Extras:
 
 
 class VideoReader:
-    """An open video file and its single-threaded decoder; a context manager. `raw` replaces the format in the name of a raw file."""
+    """A context manager that opens a video file with a single-threaded decoder.
+
+    For a raw `.yuv` file, `raw` overrides the format in its name.
+    """
 
     def __init__(self, path: Path, raw: Raw | None = None) -> None:
         if not path.is_file():
             raise VSRError(
-                f"{path} {'is not a file' if path.exists() else 'does not exist'}: give the path of a video file."
+                f"{path} {'is not a file' if path.exists() else 'does not exist'}: give the path "
+                "of a video file."
             )
         self.raw = (raw or named(path)) if is_raw(path) else None
         if not self.raw and not _has_complete_boxes(path):
@@ -78,9 +91,8 @@ class VideoReader:
         self.path = path
         self.rotation: tuple[bool, bool, bool] | None = None
         """How to rotate decoded frames, see `rotated`; None before the first frame."""
-        self._stamps: list[
-            tuple[int | None, int | None]
-        ] = []  # (pts, dts) of the packets of displayed frames
+        # (pts, dts) of the packets of displayed frames
+        self._stamps: list[tuple[int | None, int | None]] = []
         self._failed_first = self._failed_last = 0
         self._stack = contextlib.ExitStack()
 
@@ -90,7 +102,7 @@ class VideoReader:
             if self.raw
             else (_forced_format(self.path), {})
         )
-        # libav decodes a frame to learn about a file, which it must not do with one that is too large.
+        # libav decodes a frame when it opens a file; keep it from doing so with oversized frames.
         options["max_pixels"] = str(min(2 * limits.PIXELS.most + 2**16, 2**31 - 1))
         self._log = self._stack.enter_context(_capture_log())
         try:
@@ -115,7 +127,7 @@ class VideoReader:
             self._stack.close()
             raise
         if self.stream.metadata.get("alpha_mode") == "1":
-            # VP8 and VP9 store alpha as a second picture, which only libvpx decodes.
+            # VP8 and VP9 store alpha as a second image, which only libvpx decodes.
             self.decoder = cast(
                 Any,
                 av.CodecContext.create(
@@ -130,12 +142,15 @@ class VideoReader:
         self._stack.close()
 
     def frames(self) -> Iterator[av.VideoFrame]:
-        """Yield the decoded frames in display order. Frames at the ends of a recording that cannot be decoded are skipped.
+        """Yield the decoded frames in display order.
+
+        Undecodable frames at the start and end of a broadcast recording are skipped.
 
         Raises:
             VSRError: any other frame is damaged, or the stream is encrypted.
         """
-        shown, fault = 0, None
+        shown = 0
+        fault = None
         broadcast = self.container.format.name in _BROADCAST
         try:
             for packet in self.container.demux(self.stream):
@@ -177,8 +192,9 @@ class VideoReader:
     def avi_slots(self, stamps: list[int | None]) -> list[int] | None:
         """The positions of an AVI's frames among its chunks; None for other containers.
 
-        AVI stores no times. A frame's time is its position, and an empty chunk repeats the frame before. libav's time stamps are
-        these positions if they increase from frame to frame; otherwise the decoding times are.
+        AVI stores no times. A frame's time is its position, and an empty chunk repeats the previous
+        frame. The positions are libav's presentation time stamps, `stamps`, if those increase from
+        frame to frame, and otherwise its decoding time stamps.
         """
         if self.container.format.name != "avi":
             return None
@@ -188,22 +204,25 @@ class VideoReader:
         return sorted(dts for _, dts in self._stamps if dts is not None)
 
     def lost(self, stamps: list[int | None]) -> tuple[int, int]:
-        """The number of frames at the start and the end of a recording that are not decoded."""
+        """Count the undecodable frames at the (start, end) of a broadcast recording.
+
+        `stamps` are the presentation time stamps of the decoded frames.
+        """
         begin = stamps[0]
-        before = sum(
+        earlier_packets = sum(
             1 for pts, _ in self._stamps if pts is not None and begin is not None and pts < begin
         )
         broadcast = self.container.format.name in _BROADCAST
-        return (max(before, self._failed_first) if broadcast else 0), self._failed_last
+        return (max(earlier_packets, self._failed_first) if broadcast else 0), self._failed_last
 
     def pixel_aspect(self) -> Fraction:
-        """The width of a stored pixel divided by its height: the container's value, or else the stream's."""
-        for found in (
+        """A stored pixel's width divided by its height, from the container or else the stream."""
+        for ratio in (
             self.stream.sample_aspect_ratio,
             self.stream.codec_context.sample_aspect_ratio,
         ):
-            if found and found != 1 and found > 0:
-                return Fraction(found)
+            if ratio and ratio != 1 and ratio > 0:
+                return Fraction(ratio)
         return Fraction(1)
 
     def sound(self, origin: Fraction) -> tuple[Sound, ...]:
@@ -219,11 +238,11 @@ class VideoReader:
 
     def extras(self, within: set[str]) -> Extras:
         streams = self.container.streams
-        names = tuple(map(codec_name, streams.subtitles))
+        subtitles = tuple(map(codec_name, streams.subtitles))
         attached = sum(1 for stream in streams if stream.type == "attachment")
         tags = _tags(self.container)
         tags["creation_time"] = _utc(tags.get("creation_time", ""))
-        kept = tuple(
+        kept_tags = tuple(
             sorted(
                 (key, tags[key])
                 for key in ("title", "artist", "comment", "creation_time", "date")
@@ -239,8 +258,8 @@ class VideoReader:
             if not discarded and "timecode" not in stream.metadata:
                 others.add(f"data track {number}")
         tracks = {"v:0": _tags(self.stream)}
-        for kind, found in (("a", streams.audio), ("s", streams.subtitles)):
-            tracks |= {f"{kind}:{index}": _tags(track) for index, track in enumerate(found)}
+        for kind, of_kind in (("a", streams.audio), ("s", streams.subtitles)):
+            tracks |= {f"{kind}:{index}": _tags(track) for index, track in enumerate(of_kind)}
         titles = tuple(
             (name, title)
             for name, track in tracks.items()
@@ -248,10 +267,10 @@ class VideoReader:
         )
         timecode = tracks["v:0"].get("timecode") or tags.get("timecode")
         return Extras(
-            names,
+            subtitles,
             attached,
             len(self.container.chapters()),
-            kept,
+            kept_tags,
             covers,
             timecode,
             titles,
@@ -260,8 +279,11 @@ class VideoReader:
 
 
 def first_packet(path: Path, track: int) -> Fraction:
-    """The time of the first packet of an audio track, in seconds on the file's own clock; 0 for an empty track. Unlike the start of the
-    track, it includes what the encoder put before the sound in every container."""
+    """The time of an audio track's first packet, in seconds on the file's own clock.
+
+    It is 0 for an empty track. Unlike the track's start time, it includes the encoder's priming
+    samples in every container.
+    """
     with av.open(url(path)) as file:
         stream = file.streams.audio[track]
         packet = next((packet for packet in file.demux(stream) if packet.size), None)
@@ -269,13 +291,13 @@ def first_packet(path: Path, track: int) -> Fraction:
 
 
 def packet_sizes(path: Path, container: str) -> list[int]:
-    """The bytes of every packet of a video stream, in coding order."""
+    """The size in bytes of every packet of a file's first video stream, in coding order."""
     with av.open(url(path), format=container) as file:
         return [packet.size for packet in file.demux(file.streams.video[0]) if packet.size]
 
 
 def packet_times(path: Path, stream: int) -> list[tuple[int, int]]:
-    """The time and the duration of every displayed packet of the stream with this index, in its ticks and in display order."""
+    """The (time, duration) of every displayed packet of a stream, in ticks and display order."""
     with av.open(url(path), metadata_errors="replace") as file:
         packets = (
             packet
@@ -290,9 +312,10 @@ def side_data(frame: av.VideoFrame) -> Iterator[Any]:
 
 
 def _rotation(frame: av.VideoFrame) -> tuple[bool, bool, bool]:
-    """The rotation of a frame, see `rotated`, by its display matrix (ISO/IEC 14496-12, 8.3.2): x' = a x + c y, y' = b x + d y.
+    """The (transpose, mirror, flip) flags for `rotated`, from a frame's display matrix.
 
-    Quarter turns and mirrors are exact; other angles become the nearest of them.
+    The matrix (ISO/IEC 14496-12, 8.3.2) maps x' = a x + c y, y' = b x + d y. Quarter turns and
+    mirrors are exact; other angles become the nearest of them.
     """
     for data in side_data(frame):
         if data.type == SideData.DISPLAYMATRIX:
@@ -303,7 +326,11 @@ def _rotation(frame: av.VideoFrame) -> tuple[bool, bool, bool]:
 
 
 def rotated(picture: np.ndarray, rotation: tuple[bool, bool, bool] | None) -> np.ndarray:
-    """Rotate (H, W, C) for display: transpose it, mirror it left to right, turn it upside down, each if its flag is set."""
+    """Orient an (H, W, C) image for display.
+
+    The three flags of `rotation` transpose it, mirror it left to right and flip it upside down, in
+    that order.
+    """
     if rotation is None or not any(rotation):
         return picture
     transposed, mirrored, flipped = rotation
@@ -313,7 +340,7 @@ def rotated(picture: np.ndarray, rotation: tuple[bool, bool, bool] | None) -> np
 
 
 def _tags(of: av.container.Container | av.stream.Stream) -> dict[str, str]:
-    """The tags of a file or track by their names in lower case; Matroska has them in upper case."""
+    """The tags of a file or track, with lower-case keys; Matroska has them in upper case."""
     return {key.lower(): value for key, value in of.metadata.items()}
 
 
@@ -326,7 +353,10 @@ def codec_name(stream: av.stream.Stream) -> str:
 
 
 def _utc(written: str) -> str:
-    """A creation time as ffmpeg writes it, to the second; empty if it is none. AVI has no time zones: its times are taken for UTC."""
+    """Normalise a creation time to ffmpeg's UTC format, to the second; empty if it is invalid.
+
+    A time without a zone, as in AVI, is taken as UTC.
+    """
     try:
         time = datetime.fromisoformat(written.strip())
     except ValueError:
@@ -362,16 +392,19 @@ def _reason(error: BaseException, log: list[tuple[int, str, str]]) -> str:
 
 
 def _refused_size(log: list[tuple[int, str, str]]) -> tuple[int, int] | None:
-    """The (height, width) of frames that libav found too large, by its log; None if it has none."""
-    found = next(
-        (found for _, _, line in log if (found := re.search(r"Picture size (\d+)x(\d+)", line))),
+    """The (height, width) that libav's log reports as too large; None if it reports none."""
+    match = next(
+        (match for _, _, line in log if (match := re.search(r"Picture size (\d+)x(\d+)", line))),
         None,
     )
-    return (int(found[2]), int(found[1])) if found else None
+    return (int(match[2]), int(match[1])) if match else None
 
 
 def _forced_format(path: Path) -> str | None:
-    """The format that libav must not guess: a transport stream that is cut at its start may look like its content."""
+    """Return "mpegts" if the file begins like a transport stream, else None to let libav guess.
+
+    libav may mistake a transport stream that is cut at its start for the stream inside it.
+    """
     with path.open("rb") as file:
         head = file.read(188 * 8)
     return "mpegts" if len(head) == 188 * 8 and set(head[::188]) == {0x47} else None
@@ -382,15 +415,16 @@ def _is_cover(stream: av.stream.Stream) -> bool:
     return bool(stream.disposition & av.stream.Disposition.attached_pic)
 
 
-_BOXES = {b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip", b"moof", b"mfra", b"sidx", b"styp", b"uuid", b"meta", b"pdin",
-          b"pnot", b"ssix", b"prft", b"emsg", b"udta"}  # fmt: skip
+_BOXES = {b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip", b"moof", b"mfra", b"sidx", b"styp",
+          b"uuid", b"meta", b"pdin", b"pnot", b"ssix", b"prft", b"emsg", b"udta"}  # fmt: skip
 
 
 def _has_complete_boxes(path: Path) -> bool:
-    """False if a top-level box of an MP4 or QuickTime file (ISO/IEC 14496-12, 4.2) extends beyond the end of the file.
+    """False if an MP4 or QuickTime file is truncated: a top-level box extends beyond its end.
 
-    Without this check, a file that is cut exactly between two frames reads as a shorter, valid one. Some phones and cameras
-    append data after the last box; it is recognised by its unknown type.
+    Without this check, a file that is cut exactly between two frames reads as a shorter, valid one.
+    Some phones and cameras append data after the last box (ISO/IEC 14496-12, 4.2); such data is
+    recognised by its unknown type. Files of other formats give True.
     """
     end = path.stat().st_size
     position = 0

@@ -52,23 +52,30 @@ def recompressed(
     One encoder thread and no time stamps: the same frames give the same bytes.
 
     Args:
-        frames: (H, W, 3) uint8 RGB, all of the same size; H and W must be even if `pixel_format` subsamples chroma.
-        fps: the frame rate that the encoder is told. It moves no frame; it only turns a bit rate into bits per frame.
-        encoder: `libx264` accepts all settings below; `mpeg4` accepts a bit rate only, and encodes 4:2:0.
+        frames: (H, W, 3) uint8 RGB, all of the same size; H and W must be even if `pixel_format`
+            subsamples chroma.
+        fps: the frame rate that the encoder is told. It does not retime frames; it only turns a bit
+            rate into bits per frame.
+        encoder: `libx264` accepts all settings below; `mpeg4` accepts a bit rate only, and encodes
+            4:2:0.
         crf: constant rate factor, 0 (almost lossless) to 51.
-        bit_rate: the average over the clip to aim at, in bits per second; x264 rounds it to kbit/s. Give either this or `crf`.
+        bit_rate: the average over the clip to aim at, in bits per second; x264 rounds it to kbit/s.
+            Give either this or `crf`.
         preset: x264's preset.
-        gop: the maximum distance between key frames; by default the encoder's own, 250 for x264 and 12 for `mpeg4`.
+        gop: the maximum distance between key frames; by default the encoder's own, 250 for x264 and
+            12 for `mpeg4`.
         pixel_format: the encoded pixel format.
 
     Returns:
-        A context with the decoded frames, (H, W, 3) uint8 RGB, streamed from a temporary file that exists as long as the context;
-        and a record: `arguments` (ffmpeg's exact arguments for the coder and the decoder), `ffmpeg` and `encoder` (versions),
-        `matrix`, `bytes`, `achieved_bit_rate` (bits per second at `fps`) and `frame_bytes` (in coding order).
+        A context manager that gives (frames, record). The decoded frames, (H, W, 3) uint8 RGB, are
+        streamed from a temporary file that exists as long as the context. The record has
+        `arguments` (ffmpeg's exact arguments for the encoder and the decoder), `ffmpeg` and
+        `encoder` (versions), `matrix`, `bytes`, `achieved_bit_rate` (bits per second at `fps`) and
+        `frame_bytes` (in coding order).
 
     Raises:
-        VSRError: there are no frames, they have odd or different sizes, the encoder is missing or lacks a setting, or the disk is
-            full.
+        VSRError: there are no frames, they have odd or different sizes, the encoder is missing or
+            lacks a setting, or the disk is full.
     """
     check_encoder(encoder)
     _check_settings(encoder, crf, bit_rate, preset, pixel_format)
@@ -86,8 +93,8 @@ def recompressed(
     options = _options(encoder, {"preset": preset, "crf": crf, "b:v": bit_rate, "g": gop})
     with tempfile.TemporaryDirectory(prefix="vsr-coded-") as folder:
         stream = Path(folder) / f"clip.{container}"
-        picture = _to_yuv(ffmpeg.input("pipe:", **raw_input(height, width, rate)), pixel_format)
-        coder = arguments_of(ffmpeg.output(picture, stream.name, format=container, **options))
+        yuv = _to_yuv(ffmpeg.input("pipe:", **raw_input(height, width, rate)), pixel_format)
+        coder = arguments_of(ffmpeg.output(yuv, stream.name, format=container, **options))
         count = feed(
             coder, checked, f"the {encoder} step's temporary file in {stream.parent}", stream.parent
         )
@@ -95,7 +102,8 @@ def recompressed(
         sizes = packet_sizes(stream, container)
         if len(sizes) != count:
             raise VSRError(
-                f"{encoder} encoded {len(sizes)} of {count} frames: use another ffmpeg (IMAGEIO_FFMPEG_EXE)."
+                f"{encoder} encoded {len(sizes)} of {count} frames: use another ffmpeg "
+                "(IMAGEIO_FFMPEG_EXE)."
             )
         size = stream.stat().st_size
         record = {
@@ -118,23 +126,26 @@ def _check_settings(
     preset: str | None,
     pixel_format: PixelFormat,
 ) -> None:
-    """Check that the encoder has these settings."""
+    """Check that exactly one of `crf` and `bit_rate` is set, and the encoder takes the settings."""
     if (crf is None) == (bit_rate is None):
         raise VSRError(
-            f"{encoder} needs either crf or bit_rate and was given {'neither' if crf is None else 'both'}: give one."
+            f"{encoder} needs either crf or bit_rate and was given "
+            f"{'neither' if crf is None else 'both'}: give one."
         )
     if encoder == "mpeg4" and (crf is not None or preset is not None or pixel_format != "yuv420p"):
         raise VSRError(
-            "mpeg4 has no crf, no preset and no pixel format but yuv420p: give it a bit_rate only, or use x264."
+            "mpeg4 has no crf, no preset and no pixel format but yuv420p: give it a bit_rate only, "
+            "or use x264."
         )
     if encoder == "libx264" and bit_rate is not None and bit_rate < 1000:
         raise VSRError(
-            f"x264 cannot aim at {bit_rate} bits per second, it counts in kbit/s: give a bit_rate of 1000 or more."
+            f"x264 cannot aim at {bit_rate} bits per second, it counts in kbit/s: give a bit_rate "
+            "of 1000 or more."
         )
 
 
 def _to_yuv(picture: FilterableStream, pixel_format: PixelFormat) -> FilterableStream:
-    """RGB converted to YUV, BT.601 limited, and tagged as that."""
+    """Add the filters that convert an RGB stream to limited-range BT.601 YUV and tag it so."""
     scaled = picture.filter(
         "scale", out_color_matrix="smpte170m", out_range="tv", flags=SWSCALE
     ).filter("format", pixel_format)
@@ -146,16 +157,18 @@ def _options(encoder: Encoder, chosen: Mapping[str, object]) -> dict[str, object
     options = {"c:v": encoder, **{key: value for key, value in chosen.items() if value is not None}}
     options |= {"threads": 1, "fps_mode": "passthrough", "flags:v": "+bitexact"}
     if encoder == "mpeg4":
-        # These transforms give the same bits on every processor. The tolerance, in bits, is that of PyAV's streams, which encoded
-        # published training sets; ffmpeg's default is too wide to meet a low rate.
+        # These transforms give the same bits on every processor. The bit rate tolerance `bt`, in
+        # bits, is that of PyAV's streams, which encoded published training sets; ffmpeg's default
+        # is too wide to meet a low rate.
         options |= {"dct": "int", "idct": "simple", "bt": 128000}
     return options
 
 
 def _encoder_version(encoder: Encoder, stream: Path) -> str:
-    """The version that x264 writes into the stream, or that of libavcodec, which includes `mpeg4`."""
+    """The version that x264 wrote into the stream, or for `mpeg4` that of libavcodec."""
     if encoder == "mpeg4":
-        return f"libavcodec {version(find_binary(), r'libavcodec +([0-9][0-9. ]*[0-9])').replace(' ', '')}"
+        number = version(find_binary(), r"libavcodec +([0-9][0-9. ]*[0-9])")
+        return f"libavcodec {number.replace(' ', '')}"
     with stream.open("rb") as file:
-        found = re.search(rb"x264 - (core [^-]*?) - ", file.read(4096))
-    return f"x264 {found[1].decode()}" if found else "x264"
+        match = re.search(rb"x264 - (core [^-]*?) - ", file.read(4096))
+    return f"x264 {match[1].decode()}" if match else "x264"

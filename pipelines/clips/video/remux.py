@@ -1,9 +1,10 @@
-"""Remakes a video with other pixels and leaves everything else as it is.
+"""Remakes a video: replaces its frames and keeps everything else.
 
-The video stream is encoded in parts of `PART` frames. Each part begins with a key frame and survives an interruption, as do
-frames of an unfinished part that took long. Complete parts are joined without encoding them again, and get the time stamps of
-the source's frames. Sound, subtitles, chapters, attachments and tags are copied from the source. The result gets its name only
-after it was compared with the source; a black frame goes through all of this before the work.
+The video stream is encoded in parts of `PART` frames. Each part begins with a key frame and
+survives an interruption, as do the slowly restored frames of an unfinished part. Complete parts are
+joined without re-encoding, and get the time stamps of the source's frames. Audio, subtitles,
+chapters, attachments and tags are copied from the source. The result gets its name only after it
+was compared with the source. A trial run with one black frame goes through all these steps first.
 """
 
 from __future__ import annotations
@@ -43,21 +44,26 @@ def remake(
     identity: object = None,
     notify: Callable[[str], None] = lambda line: None,
 ) -> dict[str, object]:
-    """Write the new video. The file appears only when it is complete and was compared with the source.
+    """Write a copy of a video with new frames, resuming an interrupted run.
+
+    The file appears only when it is complete and was compared with the source.
 
     Args:
-        planned: see `plan`.
+        planned: the source, and what happens to each of its tracks; see `plan`.
         target: the new file.
-        frames: called with an index, yields the new frames from that one on: as `encode` takes them.
-        identity: everything that the frames depend on (JSON values). Parts of an interrupted run with another identity are
-            discarded.
+        frames: called with an index, yields the new frames from that one on, in the format that
+            `encode` takes.
+        identity: the resume key: everything that the frames depend on (JSON values). Parts of an
+            interrupted run with another key are discarded.
         notify: receives lines for the user.
 
     Returns:
-        What was compared with the source, and the intended differences (JSON values).
+        The properties that were compared with the source, and the intended differences (JSON
+        values).
 
     Raises:
-        VSRError: the number of frames is wrong, the disk is full, or the result differs from the source.
+        VSRError: the number of frames is wrong, the disk is full, or the result differs from the
+            source.
     """
     info = planned.info
     target.parent.mkdir(parents=True, exist_ok=True)
@@ -65,11 +71,11 @@ def remake(
     partial = target.with_name(f".{target.stem}.{os.getpid()}.partial{target.suffix}")
     suffix = ".mov" if planned.coding.codec == "prores" else ".mkv"
     parts = [work / f"{index:06d}{suffix}" for index in range(-(-info.frames // PART))]
-    kept = KeptFrames(work / "frames")
+    cache = KeptFrames(work / "frames")
     try:
         _open_work(work, planned, identity)
         done = _intact_parts(parts, info.frames, notify)
-        if resumed := min(kept.end(done * PART), info.frames):
+        if resumed := min(cache.end(done * PART), info.frames):
             notify(
                 f"resumes after frame {resumed} of {info.frames}, where an interrupted run ended"
             )
@@ -77,14 +83,14 @@ def remake(
             _rehearse(parts[0], partial, planned, target)
         if done < len(parts):
             _encode_parts(
-                planned, kept.resume(frames, done * PART, info.frames), parts, done, kept, target
+                planned, cache.resume(frames, done * PART, info.frames), parts, done, cache, target
             )
         report = _assemble(parts, partial, planned, target)
         os.replace(partial, target)
     except BaseException:
-        if kept or any(part.exists() for part in parts):
+        if cache or any(part.exists() for part in parts):
             for file in work.iterdir():
-                if file not in (*parts, kept.folder) and file.name != _RECORD:
+                if file not in (*parts, cache.folder) and file.name != _RECORD:
                     file.unlink()
         else:
             shutil.rmtree(work, ignore_errors=True)
@@ -101,7 +107,7 @@ _RECORD = "made.json"
 
 
 def _open_work(work: Path, planned: Plan, identity: object) -> None:
-    """Create the folder of the parts, or keep it if its parts were made from the same inputs."""
+    """Create an empty work folder for the parts, unless it holds parts from the same inputs."""
     stat = planned.source.stat()
     key = {
         "source": [planned.source.name, stat.st_size, stat.st_mtime_ns],
@@ -119,17 +125,20 @@ def _open_work(work: Path, planned: Plan, identity: object) -> None:
 
 
 def _intact_parts(parts: Sequence[Path], frames: int, notify: Callable[[str], None]) -> int:
-    """The number of parts to resume after. They are decoded, because a crash of the machine may have damaged the last ones."""
-    found = list(itertools.takewhile(Path.exists, parts))
-    for index, part in enumerate(found):
+    """Count the leading parts that an interrupted run has left complete and undamaged.
+
+    They are decoded, because a crash of the machine may have damaged the last ones.
+    """
+    existing = list(itertools.takewhile(Path.exists, parts))
+    for index, part in enumerate(existing):
         if index and not index % 10:
-            notify(f"checked {index} of the {len(found)} parts of an interrupted run")
+            notify(f"checked {index} of the {len(existing)} parts of an interrupted run")
         with suppress(VSRError):
             if probe(part).frames == min(PART, frames - index * PART):
                 continue
         notify(f"an interrupted run left a damaged part: restores again after frame {index * PART}")
         return index
-    return len(found)
+    return len(existing)
 
 
 def _encode_parts(
@@ -147,24 +156,23 @@ def _encode_parts(
         with ThreadPoolExecutor(1, thread_name_prefix="parts") as pool:
             encoded: Future[None] | None = None
             for index in range(done, len(parts)):
-                wanted = min(PART, info.frames - index * PART)
+                expected = min(PART, info.frames - index * PART)
                 partial = parts[index].with_name(f"partial_{parts[index].name}")
-                last = index + 1 == len(parts)
-                given = itertools.islice(
-                    iterator, wanted + last
-                )  # one more than wanted is an error, too
+                is_last = index + 1 == len(parts)
+                # The last part asks for one more frame, to detect a surplus.
+                part_frames = itertools.islice(iterator, expected + is_last)
                 count, encoder = start_encoding(
-                    given, partial, info.fps, planned.coding, target.name, g=PART
+                    part_frames, partial, info.fps, planned.coding, target.name, g=PART
                 )
-                if count != wanted:
+                if count != expected:
                     encoder.finish()
                     raise VSRError(
-                        f"{planned.source}: {index * PART + count} frames were restored, not {info.frames}: run again, and report it if "
-                        "it happens again."
+                        f"{planned.source}: {index * PART + count} frames were restored, not "
+                        f"{info.frames}: run again, and report it if it happens again."
                     )
                 if encoded:
                     encoded.result()
-                # While the next part is restored.
+                # The encoder finishes this part while the next one is restored.
                 encoded = pool.submit(
                     _finish_part, encoder, partial, parts[index], kept, (index + 1) * PART
                 )
@@ -182,7 +190,7 @@ def _finish_part(encoder: Sink, partial: Path, part: Path, kept: KeptFrames, end
 
 
 def timescale(info: VideoInfo) -> int:
-    """Time units per second in the new file. At a steady rate, every frame lies on a whole unit."""
+    """Time units per second in the new file. At a constant rate, frames lie on whole units."""
     if info.variable:
         return 90000
     scale = info.fps.numerator
@@ -192,10 +200,11 @@ def timescale(info: VideoInfo) -> int:
 
 
 def _join(parts: Sequence[Path], target: Path, planned: Plan) -> None:
-    """Join the parts to one stream, whose first frame is at 0 and whose other frames are as far from it as in the source.
+    """Concatenate the parts without re-encoding, with the source's frame times shifted to 0.
 
-    A frame is decoded as many frames before it is displayed as the encoder reorders. So the decoding time of packet i is the
-    display time of frame i minus that delay: these times increase, and none is later than the packet's own display time.
+    An encoder that reorders frames delays their display by some frames. So the decoding time of
+    packet i is set to the display time of frame i minus that delay: these times increase, and none
+    is later than the packet's own display time.
     """
     scale = timescale(planned.info)
     times = planned.info.times()
@@ -203,12 +212,16 @@ def _join(parts: Sequence[Path], target: Path, planned: Plan) -> None:
     ranks: list[int] = []  # for every packet, the index of its frame in display order
     for part in parts:
         with av.open(url(part)) as file:
-            shown = [packet.pts or 0 for packet in file.demux(file.streams.video[0]) if packet.size]
-        order, before = {pts: rank for rank, pts in enumerate(sorted(shown))}, len(ranks)
-        ranks += [before + order[pts] for pts in shown]
+            stamps = [
+                packet.pts or 0 for packet in file.demux(file.streams.video[0]) if packet.size
+            ]
+        order = {pts: rank for rank, pts in enumerate(sorted(stamps))}
+        offset = len(ranks)
+        ranks += [offset + order[pts] for pts in stamps]
     if len(ranks) != len(ticks):
         raise VSRError(
-            f"{parts[0].parent} holds {len(ranks)} frames, not {len(ticks)}: remove it and run again."
+            f"{parts[0].parent} holds {len(ranks)} frames, not {len(ticks)}: remove it and run "
+            "again."
         )
     delay = max(position - rank for position, rank in enumerate(ranks))
     step = ticks[1] - ticks[0] if len(ticks) > 1 else round(scale / planned.info.fps)
@@ -221,22 +234,21 @@ def _join(parts: Sequence[Path], target: Path, planned: Plan) -> None:
             with av.open(url(part)) as file:
                 source = file.streams.video[0]
                 if stream is None:
-                    stream = out.add_stream_from_template(
-                        source, opaque=True
-                    )  # copies packets, without an encoder
+                    # An opaque stream copies packets, without an encoder.
+                    stream = out.add_stream_from_template(source, opaque=True)
                     stream.time_base = Fraction(1, scale)
                     stream.metadata.clear()
                 for packet in file.demux(source):
                     if not packet.size:
                         continue
-                    rank, before = ranks[position], position - delay
+                    rank = ranks[position]
+                    dts_index = position - delay
                     packet.stream = stream
                     packet.time_base = Fraction(1, scale)
                     packet.pts = ticks[rank]
-                    packet.dts = ticks[before] if before >= 0 else before * step
-                    packet.duration = (ticks[rank + 1] if rank + 1 < len(ticks) else end) - ticks[
-                        rank
-                    ]
+                    packet.dts = ticks[dts_index] if dts_index >= 0 else dts_index * step
+                    next_tick = ticks[rank + 1] if rank + 1 < len(ticks) else end
+                    packet.duration = next_tick - ticks[rank]
                     out.mux(packet)
                     position += 1
 
@@ -245,11 +257,16 @@ def _join(parts: Sequence[Path], target: Path, planned: Plan) -> None:
 
 
 def _rehearse(part: Path, partial: Path, planned: Plan, target: Path) -> None:
-    """Make the new video with a single black frame, so that what its codec or container does not hold shows before the work."""
-    info, how = planned.info, planned.coding
-    frame = np.zeros((*planned.size, 4 if how.alpha else 3), np.uint16 if how.deep else np.uint8)
+    """Run the whole remake on one black frame, and discard the result.
+
+    Anything that the codec or container cannot hold then fails before any frame is restored.
+    """
+    info, coding = planned.info, planned.coding
+    frame = np.zeros(
+        (*planned.size, 4 if coding.alpha else 3), np.uint16 if coding.deep else np.uint8
+    )
     trial = part.with_name(f"trial{part.suffix}")
-    start_encoding([frame], trial, info.fps, how, target.name)[1].finish()
+    start_encoding([frame], trial, info.fps, coding, target.name)[1].finish()
     _assemble(
         [trial],
         partial,
@@ -262,7 +279,7 @@ def _rehearse(part: Path, partial: Path, planned: Plan, target: Path) -> None:
 def _assemble(
     parts: Sequence[Path], partial: Path, planned: Plan, target: Path
 ) -> dict[str, object]:
-    """Make the new video of its parts and of all that the source holds besides frames, and compare it with the source."""
+    """Join the parts, add the source's other tracks, and return the comparison with the source."""
     stream = parts[0].with_name(f"picture{target.suffix.lower()}")
     _join(parts, stream, planned)
     _add_tracks(stream, partial, planned)
@@ -270,8 +287,9 @@ def _assemble(
 
 
 def _add_tracks(stream: Path, target: Path, planned: Plan) -> None:
-    """Write the video stream with the sound, subtitles, chapters, attachments and tags of the source."""
-    info, suffix = planned.info, target.suffix.lower()
+    """Mux the video stream with the source's audio, subtitles, chapters, attachments and tags."""
+    info = planned.info
+    suffix = target.suffix.lower()
     late = info.start and (planned.sound_codecs or planned.subtitle_codecs)
     start = {"itsoffset": f"{float(info.start):.6f}"} if late else {}
     inputs = [ffmpeg.input(url(stream), **start)["v:0"]]
@@ -284,13 +302,11 @@ def _add_tracks(stream: Path, target: Path, planned: Plan) -> None:
     }
     options |= {"fflags": "+bitexact", "flags:a": "+bitexact"}
     options["disposition:v:0"] = "default"  # else ffmpeg marks a track of every kind as default
-    how = planned.coding
-    if how.aspect != 1 and how.codec not in (
-        "h264",
-        "hevc",
-    ):  # these have it in their stream, more exactly
+    coding = planned.coding
+    # H.264 and HEVC store the pixel aspect in their own stream, more exactly.
+    if coding.aspect != 1 and coding.codec not in ("h264", "hevc"):
         height, width = planned.size
-        shape = how.aspect * width / height
+        shape = coding.aspect * width / height
         options["aspect:v:0"] = f"{shape.numerator}:{shape.denominator}"
     if created := dict(info.extras.tags).get("creation_time"):
         options["metadata"] = f"creation_time={created}"
@@ -316,14 +332,13 @@ def _add_tracks(stream: Path, target: Path, planned: Plan) -> None:
         if planned.coding.codec == "hevc":
             options["tag:v:0"] = "hvc1"
     arguments = ["-hide_banner", "-v", "error", "-y"]
-    if (
-        len(inputs) == 1
-    ):  # ffmpeg-python omits an input without streams, but its chapters and tags are needed
+    if len(inputs) == 1:
+        # ffmpeg-python omits an input without streams, but its chapters and tags are needed.
         arguments += ["-i", url(stream), "-i", url(planned.source), "-map", "0:v:0"]
         for key, value in options.items():
             arguments += [f"-{key}", str(value)]
         arguments.append(url(target))
     else:
         arguments += ffmpeg.output(*inputs, url(target), **options).get_args()
-    done = capture([find_binary(), "-nostdin", *arguments])
-    check_log(done.returncode, done.stderr.decode(errors="replace"), str(target))
+    result = capture([find_binary(), "-nostdin", *arguments])
+    check_log(result.returncode, result.stderr.decode(errors="replace"), str(target))

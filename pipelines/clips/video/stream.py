@@ -1,8 +1,8 @@
-"""Streams of frames in and out: YUV4MPEG2 (y4m), as ffmpeg's `-f yuv4mpegpipe` writes it, one frame at a time without reading
-ahead.
+"""Reads and writes YUV4MPEG2 (y4m) streams, one frame at a time and without reading ahead.
 
-A stream declares its size, chroma and range, but no matrix. It is read as BT.601 (ITU-R) unless the caller names another
-matrix. Restored frames are written with the chroma, range and matrix of the source.
+This is the format of ffmpeg's `-f yuv4mpegpipe`. A stream declares its size, chroma and range, but
+no matrix. It is read as BT.601 (ITU-R) unless the caller names another matrix. Restored frames are
+written with the chroma, range and matrix of the source.
 """
 
 from __future__ import annotations
@@ -31,8 +31,13 @@ MAX_HEADER = 1024
 
 @dataclass(frozen=True)
 class Chroma:
-    """A pixel layout: ffmpeg's pixel format, pixels per chroma sample (down, across), None without chroma, and the position of
-    chroma samples."""
+    """The pixel layout of a stream.
+
+    Attributes:
+        pixels: ffmpeg's pixel format.
+        subsampling: pixels per chroma sample, (down, across); None without chroma.
+        location: ffmpeg's name for the position of the chroma samples.
+    """
 
     pixels: str
     subsampling: tuple[int, int] | None
@@ -51,12 +56,12 @@ CHROMA = {
 """Pixel layouts by the tag C of a header. The first is the default."""
 
 RAW = {"yuv420p": "420jpeg", "yuv422p": "422", "yuv444p": "444", "gray": "mono"}
-"""The pixel formats of headerless frames, and their tag."""
+"""The header's tag C for each pixel format that headerless frames may have."""
 
 
 @dataclass(frozen=True)
 class Header:
-    """The header of a stream: the size of its frames, and all other tags as they are."""
+    """The header of a y4m stream: the frame size, and all other tags verbatim."""
 
     width: int
     height: int
@@ -71,9 +76,9 @@ class Header:
         if times == 1 or self.fps is None:
             return self
         rate = self.fps * times
-        own = f"F{rate.numerator}:{rate.denominator}"
+        rate_tag = f"F{rate.numerator}:{rate.denominator}"
         return Header(
-            self.width, self.height, tuple(own if tag[0] == "F" else tag for tag in self.tags)
+            self.width, self.height, tuple(rate_tag if tag[0] == "F" else tag for tag in self.tags)
         )
 
     def line(self) -> bytes:
@@ -108,34 +113,35 @@ class Header:
 
 
 def raw_header(described: str) -> Header:
-    """The header of headerless frames that are described as `WIDTHxHEIGHT:FORMAT@FPS`, e.g. `320x180:yuv420p@24`.
+    """Build a header for raw frames from `WIDTHxHEIGHT:FORMAT@FPS`, e.g. `320x180:yuv420p@24`.
 
     Raises:
         VSRError: the description has another form.
     """
-    found = re.fullmatch(r"(\d+)x(\d+):(\w+)@(\d+(?:\.\d+|/\d+)?)", described, re.ASCII)
+    match = re.fullmatch(r"(\d+)x(\d+):(\w+)@(\d+(?:\.\d+|/\d+)?)", described, re.ASCII)
     with contextlib.suppress(ZeroDivisionError):
         if (
-            found
-            and found[3] in RAW
-            and int(found[1])
-            and int(found[2])
-            and (fps := Fraction(found[4]))
+            match
+            and match[3] in RAW
+            and int(match[1])
+            and int(match[2])
+            and (fps := Fraction(match[4]))
         ):
             rate = f"F{fps.numerator}:{fps.denominator}"
-            return Header(int(found[1]), int(found[2]), (rate, "Ip", "A0:0", f"C{RAW[found[3]]}"))
+            return Header(int(match[1]), int(match[2]), (rate, "Ip", "A0:0", f"C{RAW[match[3]]}"))
     raise VSRError(
-        f"--raw is {described!r}: give WIDTHxHEIGHT:FORMAT@FPS, e.g. 320x180:yuv420p@24, FORMAT one of {', '.join(RAW)}."
+        f"--raw is {described!r}: give WIDTHxHEIGHT:FORMAT@FPS, e.g. 320x180:yuv420p@24, FORMAT "
+        f"one of {', '.join(RAW)}."
     )
 
 
 class Stream:
-    """The frames of a stream.
+    """Reads RGB frames from a y4m stream, or from a stream of raw frames.
 
     Args:
         source: the file to read.
-        name: its name, as the subject of errors.
-        headerless: the header of a stream that consists of frames alone.
+        name: its name, for error messages.
+        headerless: for raw frames, the header that describes them; None to read it from the stream.
         matrix: the colour matrix of the frames.
 
     Raises:
@@ -149,19 +155,19 @@ class Stream:
         headerless: Header | None = None,
         matrix: Matrix = "bt601",
     ) -> None:
-        self._source, self._name, self._has_header, self._matrix = (
-            source,
-            name,
-            headerless is None,
-            matrix,
-        )
+        self._source = source
+        self._name = name
+        self._has_header = headerless is None
+        self._matrix = matrix
         self.header = headerless or self._read_header()
         limits.check_frame((self.header.height, self.header.width), name)
         self.fault: VSRError | None = None
         """Why the stream ended early; None if it did not."""
 
     def frames(self) -> Iterator[np.ndarray]:
-        """Yield the frames as they arrive, (H, W, 3) uint8 RGB. A damaged stream ends at the damage and sets `fault`.
+        """Yield the frames as they arrive, (H, W, 3) uint8 RGB.
+
+        A damaged stream ends at the damage and sets `fault`.
 
         Raises:
             VSRError: the first frame is damaged, or ffmpeg fails.
@@ -170,10 +176,12 @@ class Stream:
         with contextlib.closing(
             Converter(self._to_rgb(), int(np.prod(shape)), f"reading {self._name}")
         ) as to_rgb:
-            header, count = self.header.line(), 0
+            header = self.header.line()
+            count = 0
             while data := self._next(count):
                 yield np.frombuffer(to_rgb(header, b"FRAME\n", data), np.uint8).reshape(shape)
-                header, count = b"", count + 1
+                header = b""
+                count += 1
         if self.fault and not count:
             raise self.fault
 
@@ -181,11 +189,13 @@ class Stream:
         line = self._source.readline(MAX_HEADER)
         if not line:
             raise VSRError(
-                f"{self._name} is empty: pipe a stream into it, e.g. `ffmpeg -i in.mp4 -f yuv4mpegpipe - | vsr restore - -`."
+                f"{self._name} is empty: pipe a stream into it, e.g. `ffmpeg -i in.mp4 -f "
+                "yuv4mpegpipe - | vsr restore - -`."
             )
         if not (line.startswith(MAGIC) and line.endswith(b"\n")):
             raise VSRError(
-                f"{self._name} is not YUV4MPEG2: let ffmpeg write it with `-f yuv4mpegpipe`, or describe it with --raw."
+                f"{self._name} is not YUV4MPEG2: let ffmpeg write it with `-f yuv4mpegpipe`, or "
+                "describe it with --raw."
             )
         return self._parse(line)
 
@@ -197,19 +207,21 @@ class Stream:
         )
         if not (width and height):
             raise VSRError(
-                f"{self._name} does not declare the size of its frames: let ffmpeg write it with `-f yuv4mpegpipe`."
+                f"{self._name} does not declare the size of its frames: let ffmpeg write it with "
+                "`-f yuv4mpegpipe`."
             )
         header = Header(width, height, tuple(tag for tag in tags if tag[0] not in "WH"))
         for tag in header.tags:
             if tag[0] == "C" and tag[1:] not in CHROMA:
                 raise VSRError(
-                    f"{self._name} has chroma {tag[1:]}, which is not supported (8 bits without transparency in 4:2:0, 4:2:2, 4:4:4 or gray "
-                    "are): let ffmpeg convert it, e.g. with `-pix_fmt yuv420p`."
+                    f"{self._name} has chroma {tag[1:]}, which is not supported (8 bits without "
+                    "transparency in 4:2:0, 4:2:2, 4:4:4 or gray are): let ffmpeg convert it, e.g. "
+                    "with `-pix_fmt yuv420p`."
                 )
         return header
 
     def _next(self, index: int) -> bytes | None:
-        """The bytes of frame `index`; None at the end of the stream."""
+        """Read the bytes of frame `index`; None at the end, or at damage, which sets `fault`."""
         size = f"{self.header.width}x{self.header.height}"
         if self._has_header:
             line = self._source.readline(MAX_HEADER)
@@ -218,21 +230,22 @@ class Stream:
             if line.startswith(MAGIC):
                 other = self._parse(line)
                 self.fault = VSRError(
-                    f"{self._name} continues with another stream after {index} frames, of {other.width}x{other.height} after "
-                    f"{size}: restore one after the other."
+                    f"{self._name} continues with another stream after {index} frames, of "
+                    f"{other.width}x{other.height} after {size}: restore one after the other."
                 )
                 return None
             if not re.fullmatch(rb"FRAME( [^\n]*)?\n?", line):
                 self.fault = VSRError(
-                    f"{self._name} is damaged, or its frames are not all of {size}: frame {index} does not begin where it should."
+                    f"{self._name} is damaged, or its frames are not all of {size}: frame {index} "
+                    "does not begin where it should."
                 )
                 return None
         data = self._source.read(self.header.frame_bytes)
         if len(data) < self.header.frame_bytes:
             if data or self._has_header:
                 self.fault = VSRError(
-                    f"{self._name} ends within frame {index}, after {len(data)} of {self.header.frame_bytes} bytes: send whole frames "
-                    f"of {size}."
+                    f"{self._name} ends within frame {index}, after {len(data)} of "
+                    f"{self.header.frame_bytes} bytes: send whole frames of {size}."
                 )
             return None
         return data
@@ -255,13 +268,13 @@ def write(
     name: str,
     matrix: Matrix = "bt601",
 ) -> int:
-    """Write a stream, each frame as soon as it arrives.
+    """Write frames as a y4m stream, each as soon as it arrives.
 
     Args:
         frames: (H, W, 3) uint8 RGB, all of the same size.
         target: the file to write.
         like: the header of the source, whose rate, aspect, fields, chroma and range are kept.
-        name: of the target, as the subject of errors.
+        name: the target's name, for error messages.
         matrix: the colour matrix to write.
 
     Returns:
@@ -271,7 +284,8 @@ def write(
         VSRError: ffmpeg fails.
         BrokenPipeError: the reader has closed the target.
     """
-    count, converter = 0, None
+    count = 0
+    converter = None
     try:
         for frame in frames:
             if converter is None:
@@ -295,10 +309,8 @@ def _to_yuv(header: Header, matrix: Matrix) -> list[str]:
     source = ffmpeg.input("pipe:", **raw_input(header.height, header.width, 25), **SINGLE_THREAD)
     layout = {"out_chroma_loc": header.chroma.location} if header.chroma.location else {}
     levels = "pc" if header.full_range else "tv"
-    picture = source.filter(
-        "scale", out_color_matrix=matrix, out_range=levels, flags=SWSCALE, **layout
-    )
-    return _raw_output(picture.filter("format", header.chroma.pixels))
+    yuv = source.filter("scale", out_color_matrix=matrix, out_range=levels, flags=SWSCALE, **layout)
+    return _raw_output(yuv.filter("format", header.chroma.pixels))
 
 
 def _raw_output(picture: FilterableStream) -> list[str]:

@@ -1,4 +1,4 @@
-"""Decides how to remake a video: which tracks are copied, converted or left out, and what a user should know of that."""
+"""Plans a remade video: which tracks are copied, converted or dropped, with notes for the user."""
 
 from __future__ import annotations
 
@@ -21,13 +21,19 @@ from pipelines.clips.video.reader import Sound, codec_name
 MP4 = {".mp4", ".m4v"}
 MOV = {".mp4", ".m4v", ".mov"}
 _MP4_SOUND = {"aac", "ac3", "alac", "eac3", "flac", "mp2", "mp3", "opus"}
-"""Codecs that players support in an MP4. All others become AAC, even if MP4 can hold them."""
+"""Audio codecs that players support in an MP4. Others become AAC, even if MP4 can hold them."""
 _TEXT_SUBTITLES = {"ass", "ssa", "srt", "subrip", "mov_text", "webvtt", "text"}
 
 
 @dataclass(frozen=True)
 class Track:
-    """What happens to a sound or subtitle track: `becomes` is `copy`, an encoder, or None if it is left out because of `why`."""
+    """What happens to an audio or subtitle track of the source.
+
+    Attributes:
+        codec: its codec in the source.
+        becomes: "copy", the encoder that converts it, or None if it is dropped.
+        why: the reason for dropping or converting it; may be empty.
+    """
 
     codec: str
     becomes: str | None
@@ -36,7 +42,10 @@ class Track:
 
 @dataclass(frozen=True)
 class Plan:
-    """How to remake a video, decided before the work. `notes` names the differences from the source."""
+    """How a video will be remade: its encoding, its frame size, and the fate of each track.
+
+    `notes` lists the differences from the source, for the user.
+    """
 
     source: Path
     info: VideoInfo
@@ -48,7 +57,7 @@ class Plan:
 
     @property
     def sound_codecs(self) -> list[str]:
-        """The codecs of the new video's sound."""
+        """The codecs of the new video's audio tracks."""
         return _codecs(self.sound)
 
     @property
@@ -58,21 +67,29 @@ class Plan:
 
     @property
     def kept(self) -> list[tuple[str, str, Track]]:
-        """The sound and subtitles of the new video: each track's specifier in the source, such as `a:1`, and in the new video, and the track."""
-        found = []
+        """The audio and subtitle tracks that the new video keeps.
+
+        Each entry is (ffmpeg's specifier in the source, such as `a:1`; the specifier in the new
+        video; the track).
+        """
+        entries = []
         for kind, tracks in (("a", self.sound), ("s", self.subtitles)):
             kept = [(index, track) for index, track in enumerate(tracks) if track.becomes]
-            found += [
+            entries += [
                 (f"{kind}:{index}", f"{kind}:{number}", track)
                 for number, (index, track) in enumerate(kept)
             ]
-        return found
+        return entries
 
     @property
     def titles(self) -> dict[str, str]:
-        """The titles of the new video's tracks, see `Extras`."""
-        places = {"v:0": "v:0"} | {old: new for old, new, _ in self.kept}
-        return {places[track]: title for track, title in self.info.extras.titles if track in places}
+        """The titles of the new video's tracks, keyed by ffmpeg's specifier, such as `a:0`."""
+        new_specifiers = {"v:0": "v:0"} | {old: new for old, new, _ in self.kept}
+        return {
+            new_specifiers[track]: title
+            for track, title in self.info.extras.titles
+            if track in new_specifiers
+        }
 
 
 def _codecs(tracks: Iterable[Track]) -> list[str]:
@@ -91,15 +108,15 @@ def plan(
     size: tuple[int, int],
     silent: bool = False,
 ) -> Plan:
-    """Plan the remake of a video.
+    """Decide which tracks of a video its remake copies, converts or drops, and note each change.
 
     Args:
         source: the video.
         info: the result of `probe` for it.
         target: the new file; its suffix decides which tracks are copied, converted or left out.
-        how: see `encoding.coding`.
+        how: the encoding settings, see `encoding.coding`.
         size: (height, width) of the new frames.
-        silent: leave out all sound.
+        silent: leave out all audio.
 
     Raises:
         VSRError: the codec does not support the size.
@@ -123,7 +140,8 @@ def plan(
     notes = ["its transparency is left out"] if info.alpha and not how.alpha else []
     if how.matrix != info.matrix and not (info.rgb or info.grey) and how.matrix != "gbr":
         notes.append(
-            f"its colours have no matrix tag; they are read as {how.matrix}, by their size, and the new video is tagged so"
+            f"its colours have no matrix tag; they are read as {how.matrix}, by their size, and "
+            "the new video is tagged so"
         )
     if info.rgb and how.matrix != "gbr":
         notes.append(f"RGB becomes {how.pixels} ({how.matrix}); --codec ffv1 with a .mkv keeps it")
@@ -144,7 +162,8 @@ def plan(
         )
     if how.aspect != info.pixel_aspect:
         notes.append(
-            f"the pixel aspect changes from {info.pixel_aspect} to {how.aspect}, so that the image keeps its shape"
+            f"the pixel aspect changes from {info.pixel_aspect} to {how.aspect}, so that the image "
+            "keeps its shape"
         )
     for kind, tracks in (("audio track", sound), ("subtitles", subtitles)):
         for number, track in enumerate(tracks, start=1):
@@ -158,7 +177,8 @@ def plan(
                 notes.append(f"{kind} {number} ({track.codec}) becomes {track.becomes}: {why}")
     if info.extras.attachments and suffix != ".mkv":
         notes.append(
-            f"{info.extras.attachments} attachments are left out: {suffix} does not hold them, .mkv does"
+            f"{info.extras.attachments} attachments are left out: {suffix} does not hold them, "
+            ".mkv does"
         )
     if info.extras.covers and suffix not in MP4:
         notes.append("its cover image is left out; .mp4 keeps it")
@@ -167,33 +187,41 @@ def plan(
 
 
 def notes_of(info: VideoInfo) -> list[str]:
-    """What a user should know about a source before the work."""
-    found = [f"it is raw video, read as {info.raw}"] if info.raw else []
+    """Notes for the user on a source video that is unusual to read.
+
+    They cover raw video, lost or dropped frames, a variable frame rate, and interlacing.
+    """
+    notes = [f"it is raw video, read as {info.raw}"] if info.raw else []
     start, end = info.lost
     if start:
-        found.append(
-            f"frames left out at its start, as the recording begins within a group of pictures: {start}"
+        notes.append(
+            "frames left out at its start, as the recording begins within a group of pictures: "
+            f"{start}"
         )
     if end:
-        found.append(f"frames left out at its end, as the recording was cut: {end}")
+        notes.append(f"frames left out at its end, as the recording was cut: {end}")
     if info.repeats is not None:
-        found.append(
-            f"dropped frames, which repeat the frame before: {int(info.repeats.sum()) - len(info.repeats)}"
+        notes.append(
+            "dropped frames, which repeat the frame before: "
+            f"{int(info.repeats.sum()) - len(info.repeats)}"
         )
     if info.variable:
-        found.append(
-            f"its frame rate varies ({float(info.fps):.3f} per second on average): every frame keeps its own time"
+        notes.append(
+            f"its frame rate varies ({float(info.fps):.3f} per second on average): every frame "
+            "keeps its own time"
         )
     if info.interlaced:
-        found.append(
+        notes.append(
             "it is interlaced, and both fields are read as one image: deinterlace it first"
         )
-    return found
+    return notes
 
 
 def _pixel_aspect(info: VideoInfo, size: tuple[int, int]) -> Fraction:
-    """The pixel aspect with which frames of `size` show the picture in its shape; the source's own if they differ by rounding
-    only."""
+    """The pixel aspect ratio with which frames of `size` keep the source's displayed shape.
+
+    It is the source's own if the horizontal and vertical scales differ only by rounding.
+    """
     across, down = Fraction(size[1], info.width), Fraction(size[0], info.height)
     if abs(across - down) * min(info.width, info.height) <= 1:
         return info.pixel_aspect
@@ -216,7 +244,7 @@ def _sound(source: Path, index: int, track: Sound, suffix: str) -> Track:
 
 
 def _cut(source: Path, index: int, track: Track, suffix: str) -> Track:
-    """What happens to a audio track of a part of a video. It is encoded again, as packets cannot be cut."""
+    """Plan an audio track of a trimmed video. It is re-encoded, as packets cannot be cut."""
     encoder = "flac" if suffix == ".mkv" else "aac"
     if track.becomes is None:
         return track
@@ -239,7 +267,10 @@ def _subtitles(source: Path, index: int, codec: str, suffix: str) -> Track:
 
 @functools.cache  # a video is planned before all work, and again when it is written
 def _can_hold(source: Path, stream: str, codec: str, suffix: str, encoder: str = "copy") -> bool:
-    """Whether a container can hold a track, found by writing its first packet in `codec` and reading it again."""
+    """Whether the container `suffix` can hold a track of the source in `codec`.
+
+    It is tested by writing the track's first packet with `encoder` and reading it back.
+    """
     track = ffmpeg.input(url(source), protocol_whitelist="file,pipe")[stream]
     with tempfile.TemporaryDirectory() as folder:
         copy = Path(folder) / "copy"  # a muxer may have to seek in it

@@ -14,8 +14,11 @@ from pipelines.clips.video.process import Sink, arguments_of, check_vmaf, find_b
 from pipelines.support.errors import VSRError
 
 VMAF_SMALLEST = 33
-"""Minimum side of a frame in pixels. Smaller frames have no pixels left at libvmaf's coarsest VIF scale, an eighth of the size,
-and even identical frames then score too low."""
+"""The minimum side of a frame in pixels.
+
+Smaller frames have no pixels left at libvmaf's coarsest VIF scale, an eighth of the size, and even
+identical frames then score too low.
+"""
 
 _LOG = "vmaf.json"
 
@@ -23,7 +26,8 @@ _LOG = "vmaf.json"
 class Vmaf:
     """VMAF of one clip. Frames arrive in pairs, go straight to ffmpeg, and are not stored.
 
-    libvmaf receives luma as it is, without a conversion by ffmpeg; its models use luma only. It runs on one thread.
+    libvmaf receives luma as it is, without a conversion by ffmpeg; its models use luma only. It
+    runs on one thread.
 
     Args:
         model: the version of a model that is built into libvmaf.
@@ -42,10 +46,11 @@ class Vmaf:
 
         Args:
             restored: luma, (H, W) uint8.
-            truth: likewise.
+            truth: the luma of the ground truth, in the same format.
 
         Raises:
-            VSRError: a side is shorter than `VMAF_SMALLEST`, frames differ in size, or libvmaf fails.
+            VSRError: a side is shorter than `VMAF_SMALLEST`, frames differ in size, or libvmaf
+                fails.
         """
         if not self._frames:
             self._start(*truth.shape)
@@ -61,12 +66,15 @@ class Vmaf:
             if not self._sink.write(plane):
                 self._sink.finish()
                 raise VSRError(
-                    "VMAF failed, ffmpeg ended early and gave no reason: set IMAGEIO_FFMPEG_EXE to another ffmpeg."
+                    "VMAF failed, ffmpeg ended early and gave no reason: set IMAGEIO_FFMPEG_EXE to "
+                    "another ffmpeg."
                 )
         self._frames += 1
 
     def finish(self) -> tuple[list[float], dict[str, str]]:
-        """The score of every frame, 0 to 100, and their provenance: `model`, and the versions `libvmaf` and `ffmpeg`.
+        """Wait for ffmpeg, and return the score of every frame (0 to 100) and their provenance.
+
+        The provenance has the keys `model`, `libvmaf` and `ffmpeg`; the last two are versions.
 
         Raises:
             VSRError: there were no frames, or libvmaf failed.
@@ -79,26 +87,27 @@ class Vmaf:
         values = [float(frame["metrics"]["vmaf"]) for frame in log["frames"]]
         if len(values) != self._frames:
             raise VSRError(
-                f"VMAF scored {len(values)} of {self._frames} frames: set IMAGEIO_FFMPEG_EXE to another ffmpeg."
+                f"VMAF scored {len(values)} of {self._frames} frames: set IMAGEIO_FFMPEG_EXE to "
+                "another ffmpeg."
             )
-        made = {
+        provenance = {
             "model": self._model,
             "libvmaf": str(log["version"]),
             "ffmpeg": version(find_binary(), r"ffmpeg version (\S+)"),
         }
-        return values, made
+        return values, provenance
 
     def _start(self, height: int, width: int) -> None:
         size = f"{width}x{height}"
         if min(height, width) < VMAF_SMALLEST:
             raise VSRError(
-                f"frames of {size} are too small for VMAF: give {VMAF_SMALLEST}x{VMAF_SMALLEST} and larger."
+                f"frames of {size} are too small for VMAF: give {VMAF_SMALLEST}x{VMAF_SMALLEST} "
+                "and larger."
             )
         self._shape = height, width
-        self._chroma = np.full(
-            2 * ((height + 1) // 2) * ((width + 1) // 2), 128, np.uint8
-        )  # of grey, in 4:2:0
-        # One pipe carries restored and true frames alternately; with two pipes, both ends could wait for each other.
+        # Both chroma planes of a grey 4:2:0 frame.
+        self._chroma = np.full(2 * ((height + 1) // 2) * ((width + 1) // 2), 128, np.uint8)
+        # One pipe carries restored and ground-truth frames alternately; two pipes could deadlock.
         pairs = ffmpeg.input(
             "pipe:", format="rawvideo", pix_fmt="yuv420p", s=size
         ).filter_multi_output("split")

@@ -139,7 +139,7 @@ stages:
   # All networks are written to data/trained, whichever stage makes them, so that others can start from any of them.
 
   scratch:
-    desc: placeholders for no start and no prior
+    desc: placeholders for experiments without an initial checkpoint or a prior
     cmd: python -m stages.scratch
     deps:
       - data/code/stages/scratch.json

@@ -38,16 +38,20 @@ def tune(
         list[str] | None,
         typer.Option(
             metavar="FILE|NAME",
-            help="The network to fine-tune; repeat it for others to rank. By default lite_blind, or BasicVSR on a GPU.",
+            help="The network to fine-tune; repeat it for others to rank. By default lite_blind, "
+            "or BasicVSR on a GPU.",
         ),
     ] = None,
 ) -> None:
-    """Fine-tune a network for a clip, rank it beside the pretrained ones, and show them all on the clip.
+    """Fine-tune a network for a clip, rank it, and preview the candidates on the clip.
 
-    DIR becomes an ordinary workspace, with the best network as best.safetensors. Run the command again to resume."""
+    DIR becomes an ordinary workspace, with the best network as best.safetensors. Run the command
+    again to resume.
+    """
     if scale not in (1, 2, 4):
         raise VSRError(
-            f"--scale is {scale}: give 1, 2 or 4; `vsr restore --scale` resizes the result to any other."
+            f"--scale is {scale}: give 1, 2 or 4; `vsr restore --scale` resizes the result to "
+            f"any other."
         )
     if not 0 < minutes < math.inf:
         raise VSRError(f"--minutes is {minutes:g}: give a number above 0.")
@@ -77,7 +81,7 @@ def preview(
     ] = None,
     scale: Annotated[float, typer.Option(help="The factor to upscale by.")] = 4,
 ) -> None:
-    """Restore a few seconds of a clip with several networks, for a page that compares them under a wipe."""
+    """Restore a few seconds of a clip with several networks, and compare them on a page."""
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         raise VSRError(f"{folder} already exists: choose a new or empty folder.")
     prepare_process()

@@ -91,7 +91,7 @@ def steps(found: Sequence[Diagnosis], scale: int) -> tuple[list[dict[str, Any]],
     ]
     if heavily_compressed:
         caveats.append(
-            f"the coding of {', '.join(heavily_compressed)} hides noise, so the recipe may have "
+            f"the compression of {', '.join(heavily_compressed)} hides noise, so the recipe may have "
             "too little of it"
         )
     return recipe, caveats + _unreproduced(found)
@@ -185,7 +185,7 @@ def _unreproduced(diagnoses: Sequence[Diagnosis]) -> list[str]:
     ]
     if unknown_crf:
         caveats.append(
-            f"the recipe leaves out the coding of {', '.join(unknown_crf)}, whose strength is "
+            f"the recipe leaves out the compression of {', '.join(unknown_crf)}, whose strength is "
             "unknown"
         )
     sharpened = [

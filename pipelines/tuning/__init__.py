@@ -1,1 +1,1 @@
-"""`vsr tune`: makes an ordinary workspace that fine-tunes a network for one clip and ranks it, runs it, and shows the result on the clip."""
+"""`vsr tune`: builds and runs a workspace that fine-tunes a network for one clip."""

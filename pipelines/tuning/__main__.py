@@ -1,6 +1,6 @@
-"""`python -m pipelines.tuning [STAGE …]` is `vsr repro` without its tables, which `vsr tune` replaces by its own.
+"""`python -m pipelines.tuning [STAGE …]`: `vsr repro` without its tables, for `vsr tune`.
 
-It runs in a process of its own because the workspace is fixed when the code is imported, and `vsr tune` starts before there is one.
+It needs its own process: the workspace is fixed at import, and `vsr tune` starts before one exists.
 """
 
 import sys

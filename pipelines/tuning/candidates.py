@@ -20,7 +20,10 @@ ON_CPU, ON_GPU = "lite_blind", "basicvsr_vimeo90k_bi_basicsr"
 
 @dataclass(frozen=True)
 class Candidate:
-    """A pretrained network with its `name` in params.yaml. `registered` says whether that is the name of its weights, too."""
+    """A pretrained network to rank, under its `name` in params.yaml.
+
+    `registered` is true if that is also the name of its registered weights.
+    """
 
     name: str
     path: Path
@@ -31,7 +34,10 @@ class Candidate:
 def choose(
     named: Sequence[str], gpu: bool, taken: Collection[str]
 ) -> tuple[list[Candidate], list[str]]:
-    """The networks that --weights names, or else a default, followed by those of the benchmark that are on this machine.
+    """Load the networks to rank; the first is the one to fine-tune.
+
+    They are those of --weights, or else a default, followed by the benchmark's networks whose
+    weights are on this machine.
 
     Args:
         named: files, or names of registered weights, which are downloaded.
@@ -42,7 +48,8 @@ def choose(
         The candidates, and notes for the user.
 
     Raises:
-        VSRError: named weights cannot be loaded, or belong to a network that needs priors or changes the frame rate.
+        VSRError: named weights cannot be loaded, or belong to a network that needs priors or
+            changes the frame rate.
     """
     notes = []
     if gpu and not named:
@@ -62,7 +69,8 @@ def choose(
         network, registered = networks.restorer(networks.load(path)), path != Path(text)
         if network.priors or network.time_scale > 1 or network.frozen:
             raise VSRError(
-                f"--weights {text}: {network.name} needs priors or a pipeline, or adds frames: compare it by `vsr repro`."
+                f"--weights {text}: {network.name} needs priors or a pipeline, or adds frames: "
+                f"compare it by `vsr repro`."
             )
         name = (
             text

@@ -1,4 +1,7 @@
-"""Cuts the user's clean footage into short, small clips, so that hours of it are as quick to ingest and degrade as the embedded corpus."""
+"""Cuts the user's clean footage into short, small training clips.
+
+Hours of footage are then as quick to ingest and degrade as the embedded corpus.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +49,8 @@ def cut(source: Path, folder: Path, count: int, frames: int, side: int) -> dict[
     with atomic_folder(folder) as building, Progress("footage", len(usable)) as progress:
         if unfit := [clip.name for clip in clips if clip.count < frames or min(clip.size) < side]:
             progress.note(
-                f"left out, as they have fewer than {frames} frames or {side} pixels a side: {', '.join(unfit)}."
+                f"left out, as they have fewer than {frames} frames or {side} pixels a side: "
+                f"{', '.join(unfit)}."
             )
         for clip in usable:
             spans = min(clip.count, _DECODED // len(usable)) // frames
@@ -68,7 +72,8 @@ def cut(source: Path, folder: Path, count: int, frames: int, side: int) -> dict[
             progress.clip()
         if len(names) < 3:
             raise VSRError(
-                f"--footage {source} yields {len(names)} excerpts of {frames} frames and {side}x{side} pixels, and three are needed: give "
+                f"--footage {source} yields {len(names)} excerpts of {frames} frames and "
+                f"{side}x{side} pixels, and three are needed: give "
                 "longer or larger clips, or leave the option out."
             )
     held_out = 2 * max(1, min(_HELD_OUT, len(names) // 8))

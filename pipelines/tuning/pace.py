@@ -24,7 +24,9 @@ _OVERHEAD = 1.2
 def steps_in(
     minutes: float, network: Network, training: Training, device: str, workers: int, threads: int
 ) -> int:
-    """The number of steps of a recipe that take this long, at least one. It trains the network on noise, so pass a copy.
+    """Time a few training steps, and return how many fit into `minutes`, at least one.
+
+    The network is trained on noise, so pass a copy.
 
     Args:
         workers: the processes that share a batch.

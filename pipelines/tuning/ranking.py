@@ -1,4 +1,4 @@
-"""Ranks the networks of a workspace of `vsr tune` by PSNR and by a perceptual metric, and says where the two disagree."""
+"""Ranks the networks of `vsr tune` by PSNR, and says whether a perceptual metric agrees."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pipelines.results import Cell
 
 @dataclass(frozen=True)
 class Ranking:
-    """`scores` has the values of the `metrics` for each method, in the order of the first metric, the best method first."""
+    """Methods with their `scores` for each of the `metrics`, best first by the first metric."""
 
     metrics: tuple[Metric, ...]
     scores: dict[str, tuple[float, ...]]
@@ -30,12 +30,13 @@ class Ranking:
         }
 
     def verdict(self) -> str:
-        """Sentences that name the best method by the first metric with its lead, and the best by every other metric."""
+        """Name the best method by the first metric, its lead, and each other metric's choice."""
         first, *others = self.metrics
         sentences = [f"{self.best} is best by {first.label}"]
         for method in list(self.scores)[1:2]:
             sentences[0] += (
-                f", {_written(first, abs(self.scores[self.best][0] - self.scores[method][0]))} ahead of {method}"
+                f", {_written(first, abs(self.scores[self.best][0] - self.scores[method][0]))} "
+                f"ahead of {method}"
             )
         for place, metric in enumerate(others, 1):
             values = {method: scores[place] for method, scores in self.scores.items()}

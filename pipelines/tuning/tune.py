@@ -21,7 +21,7 @@ from pipelines.footage.side_by_side import Sample
 from pipelines.report.render import player
 from pipelines.report.render.player import Preview
 from pipelines.restoring import devices
-from pipelines.support import atomic
+from pipelines.support import atomic, settings
 from pipelines.support.cpu import all_threads
 from pipelines.support.errors import VSRError
 from pipelines.training.saved_network import WEIGHTS
@@ -30,35 +30,39 @@ from pipelines.tuning.ranking import Ranking, rank
 from pipelines.tuning.workspace import BEST, BICUBIC, NAME, TUNED, Request
 
 OVERHEAD = 4
-"""The estimate of the minutes that all but the training takes on two cores, with the shipped networks."""
+"""Estimated minutes of all work but the training, on two cores with the shipped networks."""
 
 _REQUEST = Path(".vsr/tune.json")
 
 
 def tune(clip: Path, root: Path, request: Request) -> tuple[Preview, str]:
-    """Fine-tune a network for a clip in the workspace `root`, rank it, preview the clip, and leave the best network as `BEST`.
+    """Fine-tune a network for a clip, rank it, preview it, and save the best one as `BEST`.
+
+    `root` is the workspace, which is created or resumed.
 
     Returns:
-        The preview, whose tracks are in the order of the ranking, and the command that restores the whole clip.
+        The preview, whose tracks are in the order of the ranking, and the command that restores the
+            whole clip.
 
     Raises:
-        VSRError: the clip, the footage or the weights cannot be used, `root` holds something else, or a stage failed.
+        VSRError: the clip, the footage or the weights cannot be used, `root` holds something else,
+            or a stage failed.
     """
     asked = {"clip": str(clip.resolve()), **asdict(request)}
     _check_folder(root, asked)
-    sample, gpu = side_by_side.open_sample(clip), devices.choose(None) == "cuda"
+    sample = side_by_side.open_sample(clip)
+    gpu = devices.choose(None) == "cuda"
     if (root / "params.yaml").is_file():
         say(f"Resuming in {root}.")
     else:
         _begin(root, asked, sample, request, gpu)
     loaded = params.load(root / "params.yaml")
+    batch = workspace.training_of(loaded).batch
+    workers = settings.TRAIN_WORKERS.get() or workspace.workers(gpu, batch)
     environment = {
-        "VSR_TRAIN_WORKERS": str(workspace.workers(gpu, workspace.training_of(loaded).batch))
+        settings.TRAIN_WORKERS.name: str(workers),
+        settings.TRAIN_CPUS.name: str(all_threads() // workers or 1),
     }
-    environment["VSR_TRAIN_CPUS"] = str(
-        all_threads() // int(os.environ.get("VSR_TRAIN_WORKERS", environment["VSR_TRAIN_WORKERS"]))
-        or 1
-    )
     suite = loaded.suites[NAME]
     _repro(
         root,
@@ -101,7 +105,8 @@ def _check_folder(root: Path, asked: dict[str, object]) -> None:
             if before.get(name) != value
         ]:
             raise VSRError(
-                f"{root} was tuned with {' and '.join(changed)}: repeat that to resume, or choose another DIR."
+                f"{root} was tuned with {' and '.join(changed)}: repeat that to resume, or "
+                f"choose another DIR."
             )
     elif root.exists() and (not root.is_dir() or any(root.iterdir())):
         raise VSRError(
@@ -112,12 +117,13 @@ def _check_folder(root: Path, asked: dict[str, object]) -> None:
 def _begin(
     root: Path, asked: dict[str, object], sample: Sample, request: Request, gpu: bool
 ) -> None:
-    """Make the workspace. If that fails, the folder is left as it was."""
+    """Diagnose the clip and create the workspace. On failure, the folder is left as it was."""
     diagnosis = diagnose(sample.part)
     chosen, notes = candidates.choose(request.weights, gpu, (TUNED, BICUBIC))
     workspace.initial_recipe(chosen[0], request.scale)
     say(
-        f"This takes about {request.minutes + OVERHEAD:.0f} minutes, {request.minutes:g} of them for training. Ctrl-C loses nothing."
+        f"This takes about {request.minutes + OVERHEAD:.0f} minutes, {request.minutes:g} of them "
+        f"for training. Ctrl-C loses nothing."
     )
     say(
         f"{diagnosis.name}: {diagnosis.severity or 'too little detail to estimate blur and noise'}."
@@ -136,15 +142,14 @@ def _begin(
 
 
 def _repro(root: Path, defaults: dict[str, str], targets: list[str]) -> None:
-    """Run the outdated stages of the workspace that the targets need, or all of them."""
+    """Run the outdated stages that the targets need, or all, in a child process.
+
+    `defaults` are environment variables that apply unless the user has set them.
+    """
     command = [sys.executable, "-P", "-m", "pipelines.tuning", *targets]
     environment = defaults | dict(os.environ)
-    if folders := environment.get(
-        "VSR_WEIGHTS"
-    ):  # relative ones would mean others in the workspace
-        environment["VSR_WEIGHTS"] = os.pathsep.join(
-            os.path.abspath(folder) for folder in folders.split(os.pathsep) if folder
-        )
+    if folders := settings.WEIGHTS.get():  # relative paths would mean others in the workspace
+        environment[settings.WEIGHTS.name] = os.pathsep.join(map(os.path.abspath, folders))
     with subprocess.Popen(
         command, cwd=root, env=environment, stdout=sys.stderr.fileno(), start_new_session=True
     ) as process:
@@ -156,7 +161,8 @@ def _repro(root: Path, defaults: dict[str, str], targets: list[str]) -> None:
             raise
     if process.returncode:
         raise VSRError(
-            f"a stage in {root} failed: correct the error above, and run the same command again to resume."
+            f"a stage in {root} failed: correct the error above, and run the same command again "
+            f"to resume."
         )
 
 

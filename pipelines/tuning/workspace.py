@@ -1,4 +1,4 @@
-"""Writes the workspace of `vsr tune`: a corpus, the clip's degradation, the pretrained networks, and one experiment."""
+"""Writes the workspace of `vsr tune`: corpus, degradation, baselines and one experiment."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ from pipelines.tuning.candidates import Candidate
 from pipelines.workspace import creation, templates, yaml_editor
 
 NAME = "mine"
-"""Of the degradation and of the suite."""
+"""The name of the degradation and of the suite."""
 TUNED, BICUBIC, CORPUS = "tuned", "bicubic", "clean"
 BEST = "best.safetensors"
 
 PERCEPTUAL = ("lpips_alex", "lpips_squeeze", "vmaf", "ssim")
-"""The second metric of the ranking is the first of these that this machine can compute without a download."""
+"""The ranking's second metric is the first of these that needs no download on this machine."""
 
 _FRAMES, _SIDE = 16, 48
 """Length, and side in LR pixels, of the clips of the corpus."""
@@ -49,7 +49,10 @@ class Request:
 
 
 def workers(gpu: bool, batch: int = _MOST_WORKERS) -> int:
-    """The training processes. Small crops keep only one core of a process busy, so on a CPU the cores share the batch instead."""
+    """Return the number of training processes: one on a GPU, else one per core, up to `batch`.
+
+    Small crops keep only one core of a process busy, so the cores share the batch instead.
+    """
     return 1 if gpu else min(all_threads(), batch)
 
 
@@ -68,11 +71,13 @@ def initial_recipe(start: Candidate, scale: int) -> tuple[dict[str, Any], Traini
     if training is None:
         tunable = ", ".join(name for name, profiles in methods.items() if PROFILE in profiles)
         raise VSRError(
-            f"{network.name} has no recipe `{PROFILE}`: give the weights of one of {tunable} first, which is the one tuned."
+            f"{network.name} has no recipe `{PROFILE}`: give the weights of one of {tunable} "
+            f"first, which is the one tuned."
         )
     if network.scale != scale and "scale" not in network.options:
         raise VSRError(
-            f"{network.name} restores only at the scale {network.scale:g}: leave --scale out, or tune other weights."
+            f"{network.name} restores only at the scale {network.scale:g}: leave --scale out, or "
+            f"tune other weights."
         )
     return network.options | ({} if network.scale == scale else {"scale": scale}), training
 
@@ -96,7 +101,8 @@ def make(
     start = candidates[0]
     options, training = _training(start, request, diagnosis, gpu)
     say(
-        f"{request.minutes:g} minutes are {training.iterations} steps of {start.name} on this machine."
+        f"{request.minutes:g} minutes are {training.iterations} steps of {start.name} on this "
+        f"machine."
     )
     entries: dict[tuple[str, ...], dict[str, Any]] = {
         ("corpora",): {CORPUS: _corpus(root, request)}
@@ -163,7 +169,8 @@ def training_of(loaded: Params) -> Training:
     training = experiment.training(loaded.methods[experiment.method][experiment.profile])
     if training is None:
         raise VSRError(
-            f"the profile of the experiment {TUNED} has no `training`: restore it, or run `vsr repro` instead."
+            f"the profile of the experiment {TUNED} has no `training`: restore it, or run `vsr "
+            f"repro` instead."
         )
     return training
 
@@ -175,8 +182,8 @@ def _training(
     count = workers(gpu)
     changes: dict[str, object] = {
         "batch": max(training.batch, _MOST_WORKERS if gpu else count),
-        "upright": diagnosis.estimate("blur", "theta")
-        is not None,  # a flipped crop would have another blur
+        # A flipped crop would have another blur.
+        "upright": diagnosis.estimate("blur", "theta") is not None,
         "initial": training.initial if start.network.scale == request.scale else "near_base",
     }
     training = training.model_copy(update=changes)
@@ -222,7 +229,10 @@ def _experiment(method: str, profile: str, start: str = SCRATCH) -> dict[str, st
 
 
 def _weights(root: Path, candidate: Candidate) -> dict[str, str]:
-    """The keys of a baseline that name its weights. A file is copied into the workspace, which then depends on nothing outside it."""
+    """Return the keys that name a baseline's weights in params.yaml.
+
+    An unregistered file is copied into the workspace, which then depends on nothing outside it.
+    """
     if candidate.registered:
         return {"weights": candidate.name}
     copy = Path("weights", candidate.name + candidate.path.suffix)
@@ -242,7 +252,10 @@ def _params(entries: dict[tuple[str, ...], dict[str, Any]]) -> str:
 def _recipes(
     root: Path, steps: list[dict[str, Any]], profiles: dict[tuple[str, str], dict[str, Any]]
 ) -> dict[Path, str]:
-    """The two files of recipes: the shipped ones with the clip's degradation and with these profiles, by method and name."""
+    """Return the texts of both recipe files, by path, extended by `steps` and `profiles`.
+
+    `steps` become the clip's degradation. `profiles` are keyed by method and profile name.
+    """
     shipped, methods, degradations = (
         templates.files(root),
         params.FILES["methods"],

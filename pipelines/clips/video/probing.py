@@ -256,13 +256,13 @@ class _FirstFrame:
         self.primaries = PRIMARIES.get(int(frame.color_primaries))
         self.transfer = TRANSFERS.get(int(frame.color_trc))
         self.interlaced = (
-            bool(frame.interlaced_frame)
-            or str(stream.codec_context.field_order or "") in _FIELD_ORDERS
+            bool(frame.interlaced_frame) or stream.codec_context.field_order > _PROGRESSIVE
         )
         self.hdr = _hdr(frame)
 
 
-_FIELD_ORDERS = {"tt", "bb", "tb", "bt"}
+_PROGRESSIVE = 1
+"""libav's `AV_FIELD_PROGRESSIVE`. 0 is unknown, and higher values are orders of two fields."""
 
 
 def _hdr(frame: av.VideoFrame) -> HdrMetadata:

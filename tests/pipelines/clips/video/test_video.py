@@ -294,6 +294,13 @@ def test_interlaced_files_are_recognised(
     assert video.probe(tmp_path / "a.mp4").interlaced == interlaced
 
 
+def test_a_field_order_in_the_container_alone_is_recognised(tmp_path):
+    run_ffmpeg("-f", "lavfi", "-i", PLAIN, "-c:v", "utvideo", tmp_path / "plain.mkv")
+    run_ffmpeg("-i", tmp_path / "plain.mkv", "-c", "copy", "-field_order", "tt", tmp_path / "a.mkv")
+    assert video.probe(tmp_path / "a.mkv").interlaced
+    assert not video.probe(tmp_path / "plain.mkv").interlaced
+
+
 def test_untagged_colours_are_bt601(tmp_path: Path) -> None:
     run_ffmpeg("-f", "lavfi", "-i", "color=red:s=64x48:d=0.1", "-vf", "scale=out_color_matrix=bt601:out_range=tv,format=yuv420p",
                "-bsf:v", "h264_metadata=matrix_coefficients=2", "-crf", 5, tmp_path / "old.mp4")  # fmt: skip

@@ -1,6 +1,7 @@
 """Runs benchmarks and says which ratios have moved: `python -m benchmarks [--keep] [name …]`.
 
-Every benchmark prints its table and returns its ratios, where less is faster. They are compared with those in `benchmarks/ratios.csv`.
+Every benchmark prints its table and returns its ratios, where less is faster. They are compared
+with those in `benchmarks/ratios.csv`.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ def main() -> None:
     found: ratios.Ratios = {}
     for name in options.names or NAMES:
         module = importlib.import_module(f"benchmarks.{name}")
-        print(f"\n{(module.__doc__ or name).strip().splitlines()[0]}", flush=True)
+        print("", (module.__doc__ or name).partition("\n\n")[0].strip(), sep="\n", flush=True)
         found |= {(name, case): ratio for case, ratio in module.main().items()}
     kept = ratios.read()
     print(

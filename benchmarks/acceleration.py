@@ -1,6 +1,7 @@
 """Latency and accuracy of bfloat16, torch.compile and both, compared with float32 in eager mode.
 
-`python -m benchmarks.acceleration [--weights basicvsr=FILE …] [--lr 64x112] [--frames 5] [--device cuda] [--ways bfloat16 …]`
+`python -m benchmarks.acceleration [--weights basicvsr=FILE …] [--lr 64x112] [--frames 5] [--device
+cuda] [--ways bfloat16 …]`
 
 Networks without a file have random parameters.
 """
@@ -40,7 +41,9 @@ def main(
     names: Sequence[str] = NETWORKS,
     chosen: Sequence[str] = (),
 ) -> None:
-    """Print the table for a clip of LR frames, `float32` and the chosen ways, by default all but `tf32`."""
+    """Print the table for a clip of LR frames, `float32` and the chosen ways, by default all but
+    `tf32`.
+    """
     ways = {
         way: speed
         for way, speed in WAYS.items()

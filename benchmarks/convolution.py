@@ -1,4 +1,6 @@
-"""Native convolution, compared with PyTorch's on channels-last features, on one thread: restoring, and a training step."""
+"""Native convolution, compared with PyTorch's on channels-last features, on one thread: restoring,
+and a training step.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,9 @@ from models.common.threads import limit_threads
 from models.native.convolution import use_native
 
 CASES = ((3, 16, 16, 32), (3, 64, 64, 64), (3, 64, 64, 256), (3, 128, 128, 64), (7, 32, 64, 64))
-"""Side of the kernels, input and output channels, and side of the frame: of the demo, BasicVSR, its upsampler, EDVR-L and SPyNet."""
+"""Side of the kernels, input and output channels, and side of the frame: of the demo, BasicVSR, its
+upsampler, EDVR-L and SPyNet.
+"""
 
 
 def main() -> dict[str, float]:

@@ -15,7 +15,9 @@ HEIGHT, WIDTH, FRAMES, SIDE, CROPS = 576, 720, 64, 256, 200
 
 
 def main() -> dict[str, float]:
-    """Print the table and return its ratios, for frames of 720x576 that are as compressible as footage."""
+    """Print the table and return its ratios, for frames of 720x576 that are as compressible as
+    footage.
+    """
     random = np.random.default_rng(0)
     coarse = random.integers(0, 256, (FRAMES, HEIGHT // 8, WIDTH // 8, 3), np.uint8)
     frames = [cv2.resize(frame, (WIDTH, HEIGHT), interpolation=cv2.INTER_CUBIC) for frame in coarse]

@@ -1,4 +1,6 @@
-"""Deformable convolution on a CPU, compared with torchvision's operator: a training step, and restoring."""
+"""Deformable convolution on a CPU, compared with torchvision's operator: a training step, and
+restoring.
+"""
 
 from __future__ import annotations
 

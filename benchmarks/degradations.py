@@ -1,4 +1,6 @@
-"""All degradations of the recipes on 720p frames, 8 bits in and out, compared with torch's antialiased bicubic."""
+"""All degradations of the recipes on 720p frames, 8 bits in and out, compared with torch's
+antialiased bicubic.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,9 @@ FRAMES = 4
 
 
 def main() -> dict[str, float]:
-    """Print the table and return its ratios, on one thread as in the workers of a stage. ffmpeg runs in parallel."""
+    """Print the table and return its ratios, on one thread as in the workers of a stage. ffmpeg
+    runs in parallel.
+    """
     rng = np.random.default_rng(0)
     frames = list(rng.integers(0, 256, (FRAMES, 720, 1280, 3), np.uint8))
     threads = torch.get_num_threads()

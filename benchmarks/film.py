@@ -1,9 +1,10 @@
 """`vsr restore` from file to file, compared with its network alone, called on each frame once.
 
-`python -m benchmarks.film [VIDEO] [--weights FILE | --method basicvsr]`; without a file, parameters are random, and without a video, 300
-frames of 96x54 are rendered. Both restore the whole video once, and memory holds its frames. They take turns, so a machine whose speed varies
-slows both alike. Only `vsr restore` has to start, to decode, round and encode frames, to look for cuts and to overlap its passes.
-In the background, run it under `nohup`.
+`python -m benchmarks.film [VIDEO] [--weights FILE | --method basicvsr]`; without a file, parameters
+are random, and without a video, 300 frames of 96x54 are rendered. Both restore the whole video
+once, and memory holds its frames. They take turns, so a machine whose speed varies slows both
+alike. Only `vsr restore` has to start, to decode, round and encode frames, to look for cuts and to
+overlap its passes. In the background, run it under `nohup`.
 """
 
 from __future__ import annotations
@@ -33,7 +34,8 @@ from pipelines.support.errors import VSRError
 def main(
     video: Path | None = None, weights: Path | None = None, method: str = "basicvsr"
 ) -> dict[str, float]:
-    """Print the frames per second of both, and return the time of `vsr restore` relative to that of the network.
+    """Print the frames per second of both, and return the time of `vsr restore` relative to that of
+    the network.
 
     Raises:
         VSRError: the video or the weights cannot be read, or the network cannot restore it.

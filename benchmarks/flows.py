@@ -1,6 +1,7 @@
 """Accuracy of RAFT-small and DIS: endpoint error on parallax and warping error on Vid4.
 
-RAFT needs its weights (from VSR_WEIGHTS or a download) and Vid4 a folder VSR_DATA. Parts without them are skipped with a message.
+RAFT needs its weights (from VSR_WEIGHTS or a download) and Vid4 a folder VSR_DATA. Parts without
+them are skipped with a message.
 """
 
 from __future__ import annotations
@@ -57,7 +58,9 @@ RAFT_MORE = RAFT_LR | {
 
 
 def main() -> dict[str, float]:
-    """Print both tables and return the times relative to DIS medium, computed on one thread as in the workers of a stage."""
+    """Print both tables and return the times relative to DIS medium, computed on one thread as in
+    the workers of a stage.
+    """
     threads = torch.get_num_threads()
     torch.set_num_threads(1)
     raft = _has_raft()
@@ -160,8 +163,8 @@ def _real(root: Path, raft: bool) -> None:
 
 
 def warping_error(frames: Store, made: Mapping[str, Store]) -> dict[str, float]:
-    """The warping error of flows: the mean of |Y_t(p) - Y_t±1(p + flow(p))| over both directions of all frames. Y is `metrics.luma` in 8-bit levels,
-    and neighbours are sampled bilinearly.
+    """The warping error of flows: the mean of |Y_t(p) - Y_t±1(p + flow(p))| over both directions of
+    all frames. Y is `metrics.luma` in 8-bit levels, and neighbours are sampled bilinearly.
 
     All flows are compared on the same pixels, those that none of them marks as occluded.
 
@@ -236,7 +239,9 @@ def _means(array: np.ndarray, scale: int) -> np.ndarray:
 
 
 def _estimated(folder: Path, frames: Store, model: params.Raft | params.Dis) -> tuple[Store, float]:
-    """The flows of a store, and the seconds per pair of neighbouring frames for both directions, including storing."""
+    """The flows of a store, and the seconds per pair of neighbouring frames for both directions,
+    including storing.
+    """
     worker = flows.Flows(model, "cpu")
     start = time.perf_counter()
     made = _store(
@@ -262,7 +267,9 @@ def _store(folder: Path, clips: Mapping[str, Iterable[Frame]]) -> Store:
 
 
 def _occlusion(store: Store, truth: Store, scale: int) -> tuple[float, float, float]:
-    """Precision, recall and F1 of occluded pixels. An LR pixel counts as occluded if more than half of it is."""
+    """Precision, recall and F1 of occluded pixels. An LR pixel counts as occluded if more than half
+    of it is.
+    """
     right = found = exact = 0
     for clip in store.clips.values():
         for column, indices in (

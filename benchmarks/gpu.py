@@ -1,8 +1,11 @@
-"""Speed on a GPU: restoring, upsampling and training. Needs PyTorch, NumPy, llvmlite, PyArrow and PyYAML, but not Ray, DVC or MLflow.
+"""Speed on a GPU: restoring, upsampling and training. Needs PyTorch, NumPy, llvmlite, PyArrow and
+PyYAML, but not Ray, DVC or MLflow.
 
-`python -m benchmarks.gpu [--official FOLDER] [--weights basicvsr=FILE …] [--lr 180x320] [--frames 10]`
+`python -m benchmarks.gpu [--official FOLDER] [--weights basicvsr=FILE …] [--lr 180x320] [--frames
+10]`
 
-FOLDER is that of an unpacked source package of BasicSR (basicsr-1.4.2), to compare with. Networks without a file have random parameters.
+FOLDER is that of an unpacked source package of BasicSR (basicsr-1.4.2), to compare with. Networks
+without a file have random parameters.
 """
 
 from __future__ import annotations

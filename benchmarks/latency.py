@@ -1,7 +1,9 @@
-"""Latency of the online networks against the networks that their papers compare with, as ratios, beside the published ones.
+"""Latency of the online networks against the networks that their papers compare with, as ratios,
+beside the published ones.
 
-`python -m benchmarks.latency [--frames 3] [--rounds 3] [--threads 1] [--device cuda] [--profile]`; parameters are random. On one thread
-of a processor, time is processor time, which other work disturbs least. `--profile` prints the operators that take the most time.
+`python -m benchmarks.latency [--frames 3] [--rounds 3] [--threads 1] [--device cuda] [--profile]`;
+parameters are random. On one thread of a processor, time is processor time, which other work
+disturbs least. `--profile` prints the operators that take the most time.
 """
 
 from __future__ import annotations
@@ -22,7 +24,9 @@ from pipelines.restoring.measure import Calls, Footage, frame_times, hardware, p
 
 @dataclass(frozen=True)
 class Pair:
-    """Two methods, each `<method>.<profile>`, and the published ratio of their times per frame at an LR size (h, w)."""
+    """Two methods, each `<method>.<profile>`, and the published ratio of their times per frame at
+    an LR size (h, w).
+    """
 
     ours: str
     other: str

@@ -1,9 +1,11 @@
-"""Peak memory and accuracy of restoring a clip with BasicVSR++ in one pass, in several passes and in tiles.
+"""Peak memory and accuracy of restoring a clip with BasicVSR++ in one pass, in several passes and
+in tiles.
 
-`python -m benchmarks.memory [--frames 100] [--lr 180x320] [--tile 96] [--weights FILE] [--fast] [--cases whole windows …]`
+`python -m benchmarks.memory [--frames 100] [--lr 180x320] [--tile 96] [--weights FILE] [--fast]
+[--cases whole windows …]`
 
-Every case runs in its own process. `--fast` selects bfloat16. Without a file the network has random parameters, whose flow is zero; the accuracy
-of passes then says nothing about trained networks.
+Every case runs in its own process. `--fast` selects bfloat16. Without a file the network has random
+parameters, whose flow is zero; the accuracy of passes then says nothing about trained networks.
 """
 
 from __future__ import annotations
@@ -112,7 +114,9 @@ def _in_new_process(job: dict[str, Any]) -> Any:
 
 
 def _run(job: dict[str, Any]) -> None:
-    """Restore a clip and print memory and time, or make the random network, which would take memory too."""
+    """Restore a clip and print memory and time, or make the random network, which would take memory
+    too.
+    """
     import torch
 
     import models
@@ -139,7 +143,9 @@ def _run(job: dict[str, Any]) -> None:
 
 
 def _resident(which: str) -> int:
-    """The current or peak resident memory in bytes. `ru_maxrss` would include the parent process before `exec`."""
+    """The current or peak resident memory in bytes. `ru_maxrss` would include the parent process
+    before `exec`.
+    """
     found = re.search(rf"{which}:\s+(\d+) kB", Path("/proc/self/status").read_text())
     assert found is not None
     return int(found[1]) * 1024

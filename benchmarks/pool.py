@@ -1,4 +1,6 @@
-"""The time that the pool adds to each clip, and the driver's processor time for each clip of a store."""
+"""The time that the pool adds to each clip, and the driver's processor time for each clip of a
+store.
+"""
 
 from __future__ import annotations
 
@@ -81,7 +83,9 @@ def _worker() -> pool.Worker[None, object]:
 
 
 def _store(clips: int) -> tuple[float, list[str]]:
-    """The processor seconds of all threads of this process for building a store, and the SHA-256 of its files."""
+    """The processor seconds of all threads of this process for building a store, and the SHA-256 of
+    its files.
+    """
     with tempfile.TemporaryDirectory() as folder:
         out, jobs = Path(folder, "store"), {str(index): index for index in range(clips)}
         start = time.process_time()

@@ -1,4 +1,6 @@
-"""Size and writing time of a report with 30 methods on 10 degradations of 4 clips, made from copies of the demo's results."""
+"""Size and writing time of a report with 30 methods on 10 degradations of 4 clips, made from copies
+of the demo's results.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,9 @@ REFERENCE = "bicubic"
 
 
 def main() -> dict[str, float]:
-    """Print the size of the page and the seconds to write it. There is nothing to compare them with."""
+    """Print the size of the page and the seconds to write it. There is nothing to compare them
+    with.
+    """
     loaded = params.load()
     cells = [
         cell

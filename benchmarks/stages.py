@@ -31,7 +31,9 @@ COMMANDS = {
 
 
 def main() -> dict[str, float]:
-    """Print the seconds of both commands. Return those of `vsr repro` relative to those of `dvc repro`."""
+    """Print the seconds of both commands. Return those of `vsr repro` relative to those of
+    `dvc repro`.
+    """
     with tempfile.TemporaryDirectory() as folder:
         waiting = {
             name: _seconds(command, _project(Path(folder, name), WAITING, SECONDS))

@@ -1,4 +1,6 @@
-"""The time to start workers on a local Ray cluster, forked or by Ray: actors with torch, and a training of no steps."""
+"""The time to start workers on a local Ray cluster, forked or by Ray: actors with torch, and a
+training of no steps.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,9 @@ class Actor:
 
 
 def main() -> dict[str, float]:
-    """Print seconds and ratios and return the ratios, without the start of the cluster and of the fork server."""
+    """Print seconds and ratios and return the ratios, without the start of the cluster and of the
+    fork server.
+    """
     actors, trainings = {}, {}
     for name, workers in {"forked": forked_workers, "started by Ray": nullcontext}.items():
         with workers():

@@ -1,7 +1,9 @@
-"""The memory of a training step of every published recipe, as the table of README.md in this folder.
+"""The memory of a training step of every published recipe, as the table of README.md in this
+folder.
 
-`python -m benchmarks.step_memory [METHOD …]` estimates it, without a GPU.
-`python -m benchmarks.step_memory --check [--device cuda]` compares estimates with the allocations of real trainings on small crops.
+`python -m benchmarks.step_memory [METHOD …]` estimates it, without a GPU. `python -m
+benchmarks.step_memory --check [--device cuda]` compares estimates with the allocations of real
+trainings on small crops.
 """
 
 from __future__ import annotations
@@ -114,7 +116,9 @@ class _Noise:
 def measured(
     method: str, options: Mapping[str, Any], training: params.Training, device: str = "cpu"
 ) -> int:
-    """The most bytes that PyTorch's allocator has given out at one time during a real training, one sample at a time."""
+    """The most bytes that PyTorch's allocator has given out at one time during a real training, one
+    sample at a time.
+    """
 
     def train() -> None:
         network = networks.create(method, **options)
@@ -141,7 +145,9 @@ def measured(
 
 
 def shortened(training: params.Training, **changes: Any) -> params.Training:
-    """A recipe for `measured`: two steps of two samples, so that a pass meets Adam's moments and earlier gradients, with nothing frozen."""
+    """A recipe for `measured`: two steps of two samples, so that a pass meets Adam's moments and
+    earlier gradients, with nothing frozen.
+    """
     short = {
         "iterations": 2,
         "batch": 2,
@@ -154,7 +160,9 @@ def shortened(training: params.Training, **changes: Any) -> params.Training:
 
 
 def check(device: str) -> None:
-    """Print estimates and measurements for networks of published size, on at most three frames of 32x32."""
+    """Print estimates and measurements for networks of published size, on at most three frames of
+    32x32.
+    """
     print(f"{'':<14}{'estimated MB':>14}{'measured MB':>13}{'ratio':>7}")
     for method, name in CHECKED:
         chosen = published()[method][name]

@@ -1,9 +1,11 @@
-"""A whole training step with its data, compared with the same network and recipe in plain PyTorch as BasicSR trains it.
+"""A whole training step with its data, compared with the same network and recipe in plain PyTorch
+as BasicSR trains it.
 
 `python -m benchmarks.training [NETWORK …] [--cores 1 2]`
 
-The peer decodes PNG frames of Vimeo-90K's size for every crop, and uses PyTorch's own layers in their default layout. One core is timed
-by the CPU time of the process. Two are timed by the clock, which needs a quiet machine.
+The peer decodes PNG frames of Vimeo-90K's size for every crop, and uses PyTorch's own layers in
+their default layout. One core is timed by the CPU time of the process. Two are timed by the clock,
+which needs a quiet machine.
 """
 
 from __future__ import annotations
@@ -143,7 +145,9 @@ def _ours(name: str, training: Training, root: Path, clock: Clock) -> float:
 
 
 def _plain(name: str, training: Training, root: Path, cores: int, clock: Clock) -> float:
-    """The seconds of a step of a plain loop. With several cores, a process of its own reads the crops."""
+    """The seconds of a step of a plain loop. With several cores, a process of its own reads the
+    crops.
+    """
     network = initial_network(name, {}, training, None).train()
     kind = Muon if training.optimiser.kind == "muon" else torch.optim.Adam
     optimiser = kind(
@@ -163,7 +167,9 @@ def _plain(name: str, training: Training, root: Path, cores: int, clock: Clock) 
 
 
 def _step(ends: Sequence[float]) -> float:
-    """The median time between the ends of steps. The fastest would favour a step whose data was read ahead."""
+    """The median time between the ends of steps. The fastest would favour a step whose data was
+    read ahead.
+    """
     return float(np.median(np.diff(ends)))
 
 

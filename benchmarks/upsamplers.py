@@ -1,8 +1,11 @@
-"""Latency of BasicVSR++ with each upsampler at x4: backbone, upsampler and both, compared with pixel shuffle.
+"""Latency of BasicVSR++ with each upsampler at x4: backbone, upsampler and both, compared with
+pixel shuffle.
 
-`python -m benchmarks.upsamplers [--lr 180x320] [--rounds 3] [--threads 2] [--device cuda] [--heads dcgu liif …]`
+`python -m benchmarks.upsamplers [--lr 180x320] [--rounds 3] [--threads 2] [--device cuda] [--heads
+dcgu liif …]`
 
-Parameters are random. The first frame of a clip is not measured, because it includes the preparation of shared data.
+Parameters are random. The first frame of a clip is not measured, because it includes the
+preparation of shared data.
 """
 
 from __future__ import annotations
@@ -34,7 +37,9 @@ def main(
     device: str = "cpu",
     heads: Sequence[str] = HEADS,
 ) -> dict[str, float]:
-    """Print the table. Return the time of each upsampler relative to pixel shuffle, or to the first where that is left out."""
+    """Print the table. Return the time of each upsampler relative to pixel shuffle, or to the first
+    where that is left out.
+    """
     before = torch.get_num_threads()
     torch.set_num_threads(threads)
     torch.manual_seed(0)
@@ -51,7 +56,8 @@ def main(
                 pass
             backbone = min(backbone, (_now(device) - start) / FRAMES)
             for head in heads:
-                # Without its table, DCGU predicts filters at every point, as it does for sizes with too many distinct offsets.
+                # Without its table, DCGU predicts filters at every point, as it does for sizes with
+                # too many distinct offsets.
                 with patch.object(
                     dcgu, "FILTER_TABLE", 0 if head == EVERYWHERE else dcgu.FILTER_TABLE
                 ):

@@ -1,6 +1,7 @@
 """The degrade stage with 2 workers on 2 cores, compared with 1 worker on 1 core.
 
-The driver and ffmpeg are processes of their own, so a single worker gains from a second core, too. The last column compares with that.
+The driver and ffmpeg are processes of their own, so a single worker gains from a second core, too.
+The last column compares with that.
 """
 
 from __future__ import annotations
@@ -28,7 +29,9 @@ RECIPES = {"bi_x4": [BICUBIC], "crf25_x4": [BICUBIC, X264(op="x264", crf=25, pre
 
 
 def main() -> dict[str, float]:
-    """Print the seconds, including the start of the workers, and the efficiency T1 / (2 T2). Return T2 / T1."""
+    """Print the seconds, including the start of the workers, and the efficiency T1 / (2 T2). Return
+    T2 / T1.
+    """
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
         hr = _clip(root)

@@ -1,7 +1,7 @@
 """Networks for video super-resolution, in PyTorch.
 
-To add a network, add one file to this package that registers it under the file's name. The file is imported when the network is
-requested.
+To add a network, add one file to this package that registers it under the file's name. The file is
+imported when the network is requested.
 """
 
 from __future__ import annotations

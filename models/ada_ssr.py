@@ -1,8 +1,9 @@
 """Spatial network of Ada-VSR: ×4 single-image super-resolution.
 
-Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021, Sec. 3.1. The paper does not
-specify the layers. They are those of the EDSR baseline (Lim et al., "Enhanced Deep Residual Networks for Single Image
-Super-Resolution", CVPRW 2017, Sec. 3), whose output is added to the bicubically upsampled frame.
+Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021,
+Sec. 3.1. The paper does not specify the layers. They are those of the EDSR baseline (Lim et al.,
+"Enhanced Deep Residual Networks for Single Image Super-Resolution", CVPRW 2017, Sec. 3), whose
+output is added to the bicubically upsampled frame.
 """
 
 from __future__ import annotations
@@ -22,7 +23,8 @@ class AdaSSR(FramewiseNetwork):
     Args:
         channels: width of the features.
         blocks: residual blocks.
-        base: how the LR frames are upsampled before the output is added: "bicubic", "bilinear" or "none".
+        base: how the LR frames are upsampled before the output is added: "bicubic", "bilinear" or
+            "none".
 
     Raises:
         ValueError: an option has an invalid value.

@@ -1,9 +1,11 @@
-"""Temporal network of Ada-VSR: doubles the frame rate by adding a residual to temporally interpolated frames.
+"""Temporal network of Ada-VSR: doubles the frame rate by adding a residual to temporally
+interpolated frames.
 
-Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021, Sec. 3.1, Eq. 2. The paper
-does not specify the layers. The module "conv3d" uses those of Zuckerman et al., "Across Scales and Across Dimensions: Temporal
-Super-Resolution Using Deep Internal Learning", ECCV 2020, at half their width and without normalisation. The module "profile2d"
-applies 2D convolutions to space-time slices, which is closest to the paper's description.
+Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021,
+Sec. 3.1, Eq. 2. The paper does not specify the layers. The module "conv3d" uses those of Zuckerman
+et al., "Across Scales and Across Dimensions: Temporal Super-Resolution Using Deep Internal
+Learning", ECCV 2020, at half their width and without normalisation. The module "profile2d" applies
+2D convolutions to space-time slices, which is closest to the paper's description.
 """
 
 from __future__ import annotations
@@ -24,7 +26,8 @@ class AdaTSR(Network):
     """×2 temporal super-resolution, from T to 2T - 1 frames of the same size.
 
     Args:
-        module: "conv3d" for 3D convolutions, or "profile2d" for 2D convolutions on x-t and y-t slices, averaged.
+        module: "conv3d" for 3D convolutions, or "profile2d" for 2D convolutions on x-t and y-t
+            slices, averaged.
         channels: width of the features.
         blocks: for "conv3d", layers without temporal extent; for "profile2d", residual blocks.
 
@@ -55,7 +58,8 @@ class AdaTSR(Network):
         return self.residue.last
 
     def forward(self, clip: Tensor) -> Tensor:
-        """Double the frame rate: (N, T, 3, H, W) RGB in [0, 1], with T at least 2, to (N, 2T - 1, 3, H, W), not clamped.
+        """Double the frame rate: (N, T, 3, H, W) RGB in [0, 1], with T at least 2, to (N, 2T - 1,
+        3, H, W), not clamped.
 
         Raises:
             ValueError: the clip has a single frame.
@@ -67,8 +71,9 @@ class AdaTSR(Network):
 
 
 class Volume(nn.Module):
-    """Two space-time convolutions, `blocks` spatial ones and a final space-time one. At both ends of the clip, frames are
-    repeated."""
+    """Two space-time convolutions, `blocks` spatial ones and a final space-time one. At both ends
+    of the clip, frames are repeated.
+    """
 
     reach = 3
 
@@ -88,8 +93,9 @@ class Volume(nn.Module):
 
 
 class ReplicatedConv3d(nn.Conv3d):
-    """A 3D convolution of (N, C, T, H, W) with `frames` taps in time. Space is zero-padded and time is padded by repeating the
-    first and last frame, so that a static clip stays static."""
+    """A 3D convolution of (N, C, T, H, W) with `frames` taps in time. Space is zero-padded and time
+    is padded by repeating the first and last frame, so that a static clip stays static.
+    """
 
     def __init__(self, inputs: int, outputs: int, frames: int) -> None:
         super().__init__(inputs, outputs, (frames, 3, 3), padding=(0, 1, 1))

@@ -1,11 +1,14 @@
-"""Ada-VSR: joint temporal and spatial super-resolution with two networks that adapt quickly to a clip.
+"""Ada-VSR: joint temporal and spatial super-resolution with two networks that adapt quickly to a
+clip.
 
-Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021. `pipelines/training/meta.py`
-implements the meta-training and `pipelines/restoring/adaptation.py` the adaptation.
+Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021.
+`pipelines/training/meta.py` implements the meta-training and `pipelines/restoring/adaptation.py`
+the adaptation.
 
-The paper gives neither the number of iterations nor whether gradients pass through the inner steps. It makes 2M frames of M, the last of
-which would lie after the clip; here there are 2M - 1. Where LR frames are means of three, the targets are the sharp frames. Adaptation
-takes 5 steps of Adam at the paper's learning rate of 1e-4.
+The paper gives neither the number of iterations nor whether gradients pass through the inner steps.
+It makes 2M frames of M, the last of which would lie after the clip; here there are 2M - 1. Where LR
+frames are means of three, the targets are the sharp frames. Adaptation takes 5 steps of Adam at the
+paper's learning rate of 1e-4.
 """
 
 from __future__ import annotations
@@ -58,7 +61,8 @@ class AdaVSR(Network):
         return last
 
     def forward(self, clip: Tensor) -> Tensor:
-        """Restore a clip: (N, T, 3, h, w) RGB in [0, 1], with T at least 2, to (N, 2T - 1, 3, 4h, 4w), not clamped.
+        """Restore a clip: (N, T, 3, h, w) RGB in [0, 1], with T at least 2, to (N, 2T - 1, 3, 4h,
+        4w), not clamped.
 
         Raises:
             ValueError: the clip has a single frame.

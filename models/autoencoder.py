@@ -1,6 +1,7 @@
 """Autoencoder (VAE) for latent diffusion.
 
-Source: Rombach et al., "High-Resolution Image Synthesis with Latent Diffusion Models", CVPR 2022, Sec. 3.1, by diffusers.
+Source: Rombach et al., "High-Resolution Image Synthesis with Latent Diffusion Models", CVPR 2022,
+Sec. 3.1, by diffusers.
 """
 
 from __future__ import annotations
@@ -37,17 +38,20 @@ MOMENTUM = 0.05
 
 @register("autoencoder")
 class Autoencoder(Network):
-    """A VAE whose latents are normalised to zero mean and unit variance by running statistics, which are stored as buffers.
+    """A VAE whose latents are normalised to zero mean and unit variance by running statistics,
+    which are stored as buffers.
 
     Args:
-        channels: widths of the levels, finest first. Every level after the first halves the resolution.
+        channels: widths of the levels, finest first. Every level after the first halves the
+            resolution.
         layers: residual blocks per encoder level; decoder levels have one more.
         latents: latent channels.
         groups: groups of the group normalisations.
         attention: whether the coarsest level has self-attention.
-        base: "none" as published. With "bilinear" or "bicubic", the first three latents carry the average-pooled frame, and the
-            decoder output is added to the frame upsampled from them. Short trainings then start from a recognisable frame
-            (after the shortcuts of Chen et al., "Deep Compression Autoencoder", ICLR 2025, Sec. 3.2).
+        base: "none" as published. With "bilinear" or "bicubic", the first three latents carry the
+            average-pooled frame, and the decoder output is added to the frame upsampled from them.
+            Short trainings then start from a recognisable frame (after the shortcuts of Chen et
+            al., "Deep Compression Autoencoder", ICLR 2025, Sec. 3.2).
 
     Raises:
         ValueError: an option has an invalid value, or diffusers is not installed.
@@ -93,15 +97,16 @@ class Autoencoder(Network):
         """Encode frames (N, 3, H, W), RGB in [0, 1], with sides that are multiples of `reduction`.
 
         Returns:
-            The latents, which are the normalised means of their distributions; and the features of the encoder levels, finest
-            first.
+            The latents, which are the normalised means of their distributions; and the features of
+            the encoder levels, finest first.
         """
         hidden, features = self.moments(frames, run)
         return (hidden.chunk(2, dim=1)[0] - self.mean) / self.deviation, features
 
     def moments(self, frames: Tensor, run: Run = plainly) -> tuple[Tensor, list[Tensor]]:
-        """The means and log variances of the latents, concatenated to (N, 2 * latents, h, w); and the features of the encoder
-        levels."""
+        """The means and log variances of the latents, concatenated to (N, 2 * latents, h, w); and
+        the features of the encoder levels.
+        """
         hidden, features = encode(self.kl.encoder, 2 * frames - 1, run)
         moments = self.kl.quant_conv(hidden)
         if self.upsample_base is not None:
@@ -116,8 +121,9 @@ class Autoencoder(Network):
         after_level: AfterLevel = identity,
         run: Run = plainly,
     ) -> Tensor:
-        """Decode latents (N, C, h, w) to frames, RGB, not clamped. The callbacks refine decoder features, see
-        `models.diffusion.latent`."""
+        """Decode latents (N, C, h, w) to frames, RGB, not clamped. The callbacks refine decoder
+        features, see `models.diffusion.latent`.
+        """
         raw = latents * self.deviation + self.mean
         frames = decode(
             self.kl.decoder, self.kl.post_quant_conv(raw), after_block, after_level, run
@@ -128,8 +134,9 @@ class Autoencoder(Network):
         """The forward pass in training, which also updates the running statistics.
 
         Returns:
-            `frames`, decoded from sampled latents, and `divergence`, the Kullback-Leibler divergence from the standard normal
-            distribution per value (Kingma and Welling, ICLR 2014, Appendix B).
+            `frames`, decoded from sampled latents, and `divergence`, the Kullback-Leibler
+            divergence from the standard normal distribution per value (Kingma and Welling, ICLR
+            2014, Appendix B).
         """
         mean, log_variance = self.moments(frames)[0].chunk(2, dim=1)
         log_variance = log_variance.clamp(-30, 20)

@@ -1,7 +1,7 @@
 """BasicVSR: bidirectional recurrent propagation with flow-based feature alignment.
 
-Source: Chan et al., "BasicVSR: The Search for Essential Components in Video Super-Resolution and Beyond", CVPR 2021, Sec. 3.
-Parameter names match the published checkpoints.
+Source: Chan et al., "BasicVSR: The Search for Essential Components in Video Super-Resolution and
+Beyond", CVPR 2021, Sec. 3. Parameter names match the published checkpoints.
 """
 
 from __future__ import annotations
@@ -81,8 +81,10 @@ class BasicVSR(BasicVSRFeatures, RecurrentNetwork):
         channels: width of the propagated features.
         blocks: residual blocks per direction.
         upsample_channels: width of the layers at the output resolution.
-        base: how the LR frames are upsampled before the residual is added: "bilinear" as published, or "bicubic".
-        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or "given" to take it as a prior.
+        base: how the LR frames are upsampled before the residual is added: "bilinear" as published,
+            or "bicubic".
+        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
+            "given" to take it as a prior.
         scale: 4 as published, 2, or 1 to restore without upscaling.
 
     Raises:
@@ -104,12 +106,14 @@ class BasicVSR(BasicVSRFeatures, RecurrentNetwork):
     def forward(
         self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
     ) -> Tensor:
-        """(N, T, 3, H, W) to (N, T, 3, sH, sW); the keywords are those of `RecurrentNetwork.forward`. Other methods share each step."""
+        """(N, T, 3, H, W) to (N, T, 3, sH, sW); the keywords are those of
+        `RecurrentNetwork.forward`. Other methods share each step.
+        """
         kept = kept or range(clip.shape[1])
         # Alignment: flow between neighbours, by SPyNet (backbones/recurrent.py).
         to_next, to_previous = self.flows(clip, flow)
-        # Propagation: each direction warps its features to the next frame and refines them by residual blocks. A 1x1 convolution
-        # aggregates both (backbones/basicvsr.py).
+        # Propagation: each direction warps its features to the next frame and refines them by
+        # residual blocks. A 1x1 convolution aggregates both (backbones/basicvsr.py).
         features = self.features(clip, to_next, to_previous, kept)
         # Upsampling: pixel shuffle, added to the interpolated frame (common/blocks.py).
         return self.restore(features, clip, kept)
@@ -121,7 +125,9 @@ class BasicVSR(BasicVSRFeatures, RecurrentNetwork):
 
     @staticmethod
     def features_of(state: Mapping[str, Tensor]) -> Options | None:
-        """The options that match a checkpoint of BasicVSR or of a network that extends it; None for any other checkpoint."""
+        """The options that match a checkpoint of BasicVSR or of a network that extends it; None for
+        any other checkpoint.
+        """
         try:
             return {**feature_options(state), **upsampler_options(state)}
         except KeyError:

@@ -19,10 +19,13 @@ class BasicVSRDCGU(BasicVSRFeatures, AnyScaleNetwork):
     Args:
         channels: width of the propagated features.
         blocks: residual blocks per direction.
-        hidden, neighbours, patch, context, points, gate, gps, range_filter: see `models.heads.dcgu.DCGU`.
+        hidden, neighbours, patch, context, points, gate, gps, range_filter: see
+            `models.heads.dcgu.DCGU`.
         base: how the LR frames are upsampled before the residual is added: "bilinear" or "bicubic".
-        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or "given" to take it as a prior.
-        lps, tbfm: options of the first release. Either selects its head, see `models.heads.dcgu_version1`.
+        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
+            "given" to take it as a prior.
+        lps, tbfm: options of the first release. Either selects its head, see
+            `models.heads.dcgu_version1`.
 
     Raises:
         ValueError: an option has an invalid value.

@@ -20,7 +20,8 @@ class BasicVSRLTE(BasicVSRFeatures, AnyScaleNetwork):
         blocks: residual blocks per direction.
         hidden, clip_cell: see `models.heads.lte.LTE`.
         base: how the LR frames are upsampled before the residual is added: "bilinear" or "bicubic".
-        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or "given" to take it as a prior.
+        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
+            "given" to take it as a prior.
 
     Raises:
         ValueError: an option has an invalid value.

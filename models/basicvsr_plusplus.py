@@ -1,7 +1,7 @@
 """BasicVSR++: second-order grid propagation with flow-guided deformable alignment.
 
-Source: Chan et al., "BasicVSR++: Improving Video Super-Resolution with Enhanced Propagation and Alignment", CVPR 2022, Sec. 3.
-Parameter names match the published checkpoints.
+Source: Chan et al., "BasicVSR++: Improving Video Super-Resolution with Enhanced Propagation and
+Alignment", CVPR 2022, Sec. 3. Parameter names match the published checkpoints.
 """
 
 from __future__ import annotations
@@ -76,12 +76,16 @@ class BasicVSRPlusPlus(BasicVSRPlusPlusFeatures, RecurrentNetwork):
         outer_blocks: residual blocks of the feature extraction and of the reconstruction.
         groups: deformable groups; an even number that divides `2 * channels`.
         upsample_channels: width of the layers at the output resolution.
-        base: how the LR frames are upsampled before the residual is added: "bilinear" as published, or "bicubic".
-        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or "given" to take it as a prior.
-        extraction_blocks: residual blocks of the feature extraction, if different from `outer_blocks`.
-        scale: 4 as published, 2, or 1 to restore without upscaling. At 1, two strided convolutions reduce the frames four times, and flow
-            and propagation work at that size, as in the authors' networks for compressed video, deblurring and denoising (Chan et al., "On
-            the Generalization of BasicVSR++ to Video Deblurring and Denoising", arXiv:2204.05308).
+        base: how the LR frames are upsampled before the residual is added: "bilinear" as published,
+            or "bicubic".
+        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
+            "given" to take it as a prior.
+        extraction_blocks: residual blocks of the feature extraction, if different from
+            `outer_blocks`.
+        scale: 4 as published, 2, or 1 to restore without upscaling. At 1, two strided convolutions
+            reduce the frames four times, and flow and propagation work at that size, as in the
+            authors' networks for compressed video, deblurring and denoising (Chan et al., "On the
+            Generalization of BasicVSR++ to Video Deblurring and Denoising", arXiv:2204.05308).
 
     Raises:
         ValueError: an option has an invalid value.

@@ -21,10 +21,13 @@ class BasicVSRPlusPlusDCGU(BasicVSRPlusPlusFeatures, AnyScaleNetwork):
         blocks: residual blocks per propagation branch.
         outer_blocks: residual blocks of the feature extraction and of the reconstruction.
         groups: deformable groups; an even number that divides `2 * channels`.
-        hidden, neighbours, patch, context, points, gate, gps, range_filter: see `models.heads.dcgu.DCGU`.
+        hidden, neighbours, patch, context, points, gate, gps, range_filter: see
+            `models.heads.dcgu.DCGU`.
         base: how the LR frames are upsampled before the residual is added: "bilinear" or "bicubic".
-        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or "given" to take it as a prior.
-        lps, tbfm: options of the first release. Either selects its head, see `models.heads.dcgu_version1`.
+        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
+            "given" to take it as a prior.
+        lps, tbfm: options of the first release. Either selects its head, see
+            `models.heads.dcgu_version1`.
 
     Raises:
         ValueError: an option has an invalid value.

@@ -22,7 +22,8 @@ class BasicVSRPlusPlusLTE(BasicVSRPlusPlusFeatures, AnyScaleNetwork):
         groups: deformable groups; an even number that divides `2 * channels`.
         hidden, clip_cell: see `models.heads.lte.LTE`.
         base: how the LR frames are upsampled before the residual is added: "bilinear" or "bicubic".
-        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or "given" to take it as a prior.
+        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
+            "given" to take it as a prior.
 
     Raises:
         ValueError: an option has an invalid value.

@@ -39,7 +39,8 @@ class Bicubic(Network):
 
         Args:
             clip: (..., H, W) in [0, 1].
-            size: output size (rows, columns). Defaults to `scale` times the size of the clip, rounded.
+            size: output size (rows, columns). Defaults to `scale` times the size of the clip,
+                rounded.
 
         Returns:
             (..., rows, columns), not clamped.

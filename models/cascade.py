@@ -1,5 +1,6 @@
-"""Cascade of frame interpolation without learning and any network that restores all frames: the baseline for joint space-time
-methods."""
+"""Cascade of frame interpolation without learning and any network that restores all frames: the
+baseline for joint space-time methods.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +20,10 @@ class Cascade(Network):
     """Doubles the frame rate, then restores every frame with another network.
 
     Args:
-        interpolate: temporal interpolation: "linear", "cubic", or "flow" for motion compensation with the prior `flow`.
-        network: the network that restores the frames; it must not need priors. The default is bicubic upsampling.
+        interpolate: temporal interpolation: "linear", "cubic", or "flow" for motion compensation
+            with the prior `flow`.
+        network: the network that restores the frames; it must not need priors. The default is
+            bicubic upsampling.
         options: options of that network; None for its defaults.
 
     Raises:
@@ -58,8 +61,8 @@ class Cascade(Network):
         self.lookahead = INTERPOLATIONS[interpolate] if self.restorer.lookahead == 0 else None
 
     def forward(self, clip: Tensor, *, flow: Tensor | None = None) -> Tensor:
-        """Restore a clip: (N, T, 3, h, w) RGB in [0, 1], with T at least 2, to (N, 2T - 1, 3, sh, sw), not clamped. `flow` is
-        the prior, see `models.common.priors`.
+        """Restore a clip: (N, T, 3, h, w) RGB in [0, 1], with T at least 2, to (N, 2T - 1, 3, sh,
+        sw), not clamped. `flow` is the prior, see `models.common.priors`.
 
         Raises:
             ValueError: the clip has a single frame, or the flow is missing or does not match it.

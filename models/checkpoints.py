@@ -1,7 +1,9 @@
-"""Saving and loading networks: this project's files, published checkpoints of BasicSR and mmagic, and single-image networks.
+"""Saving and loading networks: this project's files, published checkpoints of BasicSR and mmagic,
+and single-image networks.
 
-This project saves safetensors whose metadata contain the name and options of the network. For published checkpoints, the
-network is recognised by the names and shapes of the parameters, which are then renamed.
+This project saves safetensors whose metadata contain the name and options of the network. For
+published checkpoints, the network is recognised by the names and shapes of the parameters, which
+are then renamed.
 """
 
 from __future__ import annotations
@@ -37,8 +39,10 @@ METADATA = "vsr"
 """The only metadata key. The order of several keys in the file would differ from run to run."""
 
 VERSION = 3
-"""Of the format of this project's files, which state it as `version` beside the name and options. Version 3 adds `frozen`, the sources
-of pretrained parts. Networks without any are written as version 2, which earlier releases read."""
+"""Of the format of this project's files, which state it as `version` beside the name and options.
+Version 3 adds `frozen`, the sources of pretrained parts. Networks without any are written as
+version 2, which earlier releases read.
+"""
 
 WRAPPERS = (
     *(
@@ -65,8 +69,10 @@ WRAPPERS = (
         "_orig_mod",
     ),
 )
-"""Keys under which checkpoints nest the parameters, or prefixes of the parameter names. Averaged parameters (EMA), with which
-papers report results, come first. Everything else, such as a discriminator, is ignored."""
+"""Keys under which checkpoints nest the parameters, or prefixes of the parameter names. Averaged
+parameters (EMA), with which papers report results, come first. Everything else, such as a
+discriminator, is ignored.
+"""
 
 OTHER_PARTS = re.compile(
     r"(?i).*(optim|sched|scaler|discr|critic|loss|percep|lpips|vgg|metric|psnr|ssim|preprocessor).*|(net_?|model_?)?d(_.*)?"
@@ -96,8 +102,9 @@ SIGNATURES = {
     "rdg": ("encoders.0.0.dfm.proj_in.0.weight", "first_conv.weight"),
     "raft": ("feature_encoder.convnormrelu.0.weight", "context_encoder.convnormrelu.0.weight"),
 }
-"""Parameter names that identify a network, for error messages about checkpoints that cannot be loaded: of networks that are not
-registered, and of variants and parts of registered ones."""
+"""Parameter names that identify a network, for error messages about checkpoints that cannot be
+loaded: of networks that are not registered, and of variants and parts of registered ones.
+"""
 
 
 VARIANT = "for a variant with other layers, add its network to the folder networks/"
@@ -108,7 +115,8 @@ FALLBACK = "image"
 
 
 def save(network: Network, path: Path | str) -> None:
-    """Write a network's parameters, buffers, name, options and the sources of its frozen parts to a safetensors file, atomically.
+    """Write a network's parameters, buffers, name, options and the sources of its frozen parts to a
+    safetensors file, atomically.
 
     The same parameters give the same bytes.
     """
@@ -122,7 +130,9 @@ def save(network: Network, path: Path | str) -> None:
 
 
 def identify(network: Network) -> str:
-    """The name and options of a network and the sources of its frozen parts, as the JSON text that its files hold under `METADATA`."""
+    """The name and options of a network and the sources of its frozen parts, as the JSON text that
+    its files hold under `METADATA`.
+    """
     sources = {name: asdict(source) for name, source in network.frozen_sources.items()}
     version = {"version": VERSION, "frozen": sources} if sources else {"version": 2}
     return json.dumps(
@@ -131,7 +141,9 @@ def identify(network: Network) -> str:
 
 
 def trained_weights(state: Mapping[str, Any]) -> dict[str, Tensor]:
-    """The weights in a training state of this project: those chosen at its end, else the first learner's, averaged if it has an average."""
+    """The weights in a training state of this project: those chosen at its end, else the first
+    learner's, averaged if it has an average.
+    """
     selection, first = state.get("selection") or {}, next(iter(state["learners"].values()))
     if selection.get("outcome") and selection["best"]:
         return selection["best"]
@@ -142,12 +154,14 @@ def load(path: Path | str, expect: str | None = None) -> Network:
     """Load a checkpoint and create its network, on the CPU and in evaluation mode.
 
     Args:
-        path: safetensors or a training state of this project; a checkpoint of BasicSR or mmagic, or one with the same parameter names, anywhere in
-            a training state or as a pickled module; or a single-image network that spandrel supports.
+        path: safetensors or a training state of this project; a checkpoint of BasicSR or mmagic, or
+            one with the same parameter names, anywhere in a training state or as a pickled module;
+            or a single-image network that spandrel supports.
         expect: the required network, or None for any.
 
     Raises:
-        ValueError: the file is missing, damaged or of a newer format, or it belongs to another network than `expect` or to an unknown one.
+        ValueError: the file is missing, damaged or of a newer format, or it belongs to another
+            network than `expect` or to an unknown one.
     """
     path = Path(path)
     if expect is not None and expect not in names():
@@ -193,10 +207,12 @@ Identity = tuple[str, Options]
 def _search(
     path: Path, content: object, expect: str | None
 ) -> tuple[dict[str, Tensor], Identity | None]:
-    """The parameters in a file of others and their network; if none is recognised, the likeliest parameters and None.
+    """The parameters in a file of others and their network; if none is recognised, the likeliest
+    parameters and None.
 
     Raises:
-        ValueError: the file has no parameters, or those of several networks with no hint which is meant.
+        ValueError: the file has no parameters, or those of several networks with no hint which is
+            meant.
     """
     candidates = list(_unwrap(content, (), set()))
     if not candidates:
@@ -237,7 +253,8 @@ def _identity(stored: Mapping[str, Any], path: Path) -> tuple[str, Options]:
     """The name and options of the network in a file of this project, from its metadata."""
     version = stored.get("version")
     if version is not None and version not in range(1, VERSION + 1):
-        # The sentence of `pipelines.support.errors.check_version`, which this package cannot import.
+        # The sentence of `pipelines.support.errors.check_version`, which this package cannot
+        # import.
         raise ValueError(
             f"the network {path} has format version {version!r}, and this vsr reads up to version {VERSION}: upgrade vsr."
         )
@@ -258,8 +275,10 @@ def _tensors(content: object) -> dict[str, Tensor]:
 def _unwrap(
     content: object, keys: tuple[str, ...], seen: set[int]
 ) -> Iterator[tuple[tuple[str, ...], dict[str, Tensor]]]:
-    """Yield the candidates for the parameters with the keys that lead to them, renamed to the names of this project: the content
-    itself, what it holds under `WRAPPERS`, and then under other keys. `seen` are the containers that were searched."""
+    """Yield the candidates for the parameters with the keys that lead to them, renamed to the names
+    of this project: the content itself, what it holds under `WRAPPERS`, and then under other keys.
+    `seen` are the containers that were searched.
+    """
     if (
         not isinstance(content, Mapping | list | tuple)
         or len(keys) > MAX_NESTING
@@ -318,7 +337,9 @@ def _rename(state: Mapping[str, Tensor]) -> dict[str, Tensor]:
 
 
 def _candidates(state: Mapping[str, Tensor]) -> list[str]:
-    """The networks that parameters are compared with, in order. `FALLBACK` takes seconds to import, and knows none of `SIGNATURES`."""
+    """The networks that parameters are compared with, in order. `FALLBACK` takes seconds to import,
+    and knows none of `SIGNATURES`.
+    """
     return [name for name in names() if name != FALLBACK] + [FALLBACK] * (_family(state) is None)
 
 
@@ -352,7 +373,9 @@ def _published_options(path: Path, name: str) -> Mapping[str, object]:
 def _mismatch(
     path: Path, state: Mapping[str, Tensor], found: str | None, expect: str | None
 ) -> str:
-    """The error message for a checkpoint of another network than the expected one, or of an unknown network."""
+    """The error message for a checkpoint of another network than the expected one, or of an unknown
+    network.
+    """
     like = found or _family(state)
     nearest = _nearest(state, like)
     reference = expect or next(iter(nearest), None)
@@ -382,7 +405,9 @@ def _mismatch(
 
 @functools.cache
 def _shapes(name: str) -> dict[str, Tensor]:
-    """The names and shapes of a network's parameters and buffers, as meta tensors; empty if an optional package is missing."""
+    """The names and shapes of a network's parameters and buffers, as meta tensors; empty if an
+    optional package is missing.
+    """
     try:
         with torch.device("meta"):
             return create(name).state_dict()
@@ -391,7 +416,9 @@ def _shapes(name: str) -> dict[str, Tensor]:
 
 
 def _nearest(state: Mapping[str, Tensor], family: str | None) -> list[str]:
-    """The networks of a family, those first that differ from a checkpoint in the fewest parameter names."""
+    """The networks of a family, those first that differ from a checkpoint in the fewest parameter
+    names.
+    """
     members = (
         [family]
         if family in names()
@@ -401,7 +428,9 @@ def _nearest(state: Mapping[str, Tensor], family: str | None) -> list[str]:
 
 
 def _difference(wanted: Mapping[str, Tensor], found: Mapping[str, Tensor]) -> str:
-    """Describe missing and unexpected parameters, or the first wrong shape; empty if the parameters match."""
+    """Describe missing and unexpected parameters, or the first wrong shape; empty if the parameters
+    match.
+    """
     missing = [key for key in wanted if key not in found]
     unexpected = [key for key in found if key not in wanted]
     parts = [f"lacks {_summarise(missing)}"] * bool(missing) + [

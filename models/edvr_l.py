@@ -1,4 +1,6 @@
-"""EDVR-L: restores the centre frame of a window after deformable alignment. See `models.backbones.edvr`."""
+"""EDVR-L: restores the centre frame of a window after deformable alignment. See
+`models.backbones.edvr`.
+"""
 
 from __future__ import annotations
 

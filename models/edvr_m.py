@@ -1,4 +1,6 @@
-"""EDVR-M: restores the centre frame of a window after deformable alignment. See `models.backbones.edvr`."""
+"""EDVR-M: restores the centre frame of a window after deformable alignment. See
+`models.backbones.edvr`.
+"""
 
 from __future__ import annotations
 

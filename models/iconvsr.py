@@ -1,7 +1,7 @@
 """IconVSR: BasicVSR with information refill from keyframes and coupled propagation.
 
-Source: Chan et al., "BasicVSR: The Search for Essential Components in Video Super-Resolution and Beyond", CVPR 2021, Sec. 4.
-Parameter names match the published checkpoints.
+Source: Chan et al., "BasicVSR: The Search for Essential Components in Video Super-Resolution and
+Beyond", CVPR 2021, Sec. 4. Parameter names match the published checkpoints.
 """
 
 from __future__ import annotations
@@ -65,19 +65,22 @@ WEIGHTS = {
 class IconVSR(RecurrentNetwork):
     """×4 super-resolution of whole clips.
 
-    Every `keyframe_stride`-th frame and the last frame are keyframes. An EDVR extractor computes their features from a window
-    of frames, and these refill the propagated features.
+    Every `keyframe_stride`-th frame and the last frame are keyframes. An EDVR extractor computes
+    their features from a window of frames, and these refill the propagated features.
 
     Args:
         channels: width of the propagated features.
         blocks: residual blocks per direction.
         keyframe_stride: distance between keyframes.
-        temporal_padding: frames on either side of a keyframe in its window: 2 for REDS, 3 for Vimeo-90K.
+        temporal_padding: frames on either side of a keyframe in its window: 2 for REDS, 3 for
+            Vimeo-90K.
         extraction_blocks: residual blocks before the alignment of a window.
         groups: deformable groups of the alignment.
         upsample_channels: width of the layers at the output resolution.
-        base: how the LR frames are upsampled before the residual is added: "bilinear" as published, or "bicubic".
-        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or "given" to take it as a prior.
+        base: how the LR frames are upsampled before the residual is added: "bilinear" as published,
+            or "bicubic".
+        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
+            "given" to take it as a prior.
 
     Raises:
         ValueError: an option has an invalid value.
@@ -144,7 +147,8 @@ class IconVSR(RecurrentNetwork):
             (N, T, 3, 4H, 4W), or the frames `kept` of it, not clamped.
 
         Raises:
-            ValueError: the clip is too short, or its frames are too small to be padded to multiples of 4; or see `flows`.
+            ValueError: the clip is too short, or its frames are too small to be padded to multiples
+                of 4; or see `flows`.
         """
         self.check_length(clip)
         height, width = clip.shape[-2:]
@@ -184,8 +188,8 @@ class IconVSR(RecurrentNetwork):
     def keyframes(self, clip: Tensor) -> dict[int, Tensor]:
         """The features of every keyframe, (N, channels, H, W), by frame index.
 
-        At the ends of the clip, windows are filled with the frames that are `temporal_padding` + 1 to 2 * `temporal_padding`
-        frames away from the end, as in the published code.
+        At the ends of the clip, windows are filled with the frames that are `temporal_padding` + 1
+        to 2 * `temporal_padding` frames away from the end, as in the published code.
         """
         frames, padding = clip.shape[1], self.temporal_padding
         before = range(2 * padding, padding, -1)

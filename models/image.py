@@ -1,7 +1,7 @@
 """Pretrained single-image networks, loaded by spandrel (the optional extra `image`).
 
-spandrel (MIT) recognises some forty architectures by the names and shapes of their parameters. The checkpoint alone defines the
-network, so it has no options.
+spandrel (MIT) recognises some forty architectures by the names and shapes of their parameters. The
+checkpoint alone defines the network, so it has no options.
 """
 
 from __future__ import annotations
@@ -26,11 +26,12 @@ PURPOSES = ("SR", "Restoration")
 
 @register("image")
 class Image(FramewiseNetwork):
-    """Any architecture known to spandrel that restores RGB images: Real-ESRGAN, SwinIR, HAT, DAT, SPAN and others. Frames are
-    restored independently. A network for grey images restores red, green and blue one by one.
+    """Any architecture known to spandrel that restores RGB images: Real-ESRGAN, SwinIR, HAT, DAT,
+    SPAN and others. Frames are restored independently. A network for grey images restores red,
+    green and blue one by one.
 
-    `build` creates the layers and sets the scale. Frames are padded by reflection to sizes that the architecture accepts, and
-    cropped afterwards. The output is clamped to [0, 1].
+    `build` creates the layers and sets the scale. Frames are padded by reflection to sizes that the
+    architecture accepts, and cropped afterwards. The output is clamped to [0, 1].
     """
 
     needs_weights = True
@@ -73,7 +74,8 @@ class Image(FramewiseNetwork):
             raise ValueError(
                 "the network 'image' is defined by its checkpoint: give one as its weights."
             )
-        # Unwrapped from spandrel's inference mode, under which the operations of some architectures cannot be counted.
+        # Unwrapped from spandrel's inference mode, under which the operations of some architectures
+        # cannot be counted.
         call = inspect.unwrap(type(self.descriptor).__call__)
         images = frames.unflatten(1, (-1, self.descriptor.input_channels)).flatten(0, 1)
         restored = torch.cat([call(self.descriptor, image[None]) for image in images])

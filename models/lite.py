@@ -1,12 +1,13 @@
 """Lite: this project's own small video network, whose trained weights come with the package.
 
-It carries an estimate of the luma at four times the resolution through the clip, backwards and then forwards. In each frame the estimate
-is warped at that resolution, which keeps the sub-pixel detail that warping LR features would blur. A small trunk compares it with the LR
-frame, and decides for every pixel how much of it to keep and what to add.
+It carries an estimate of the luma at four times the resolution through the clip, backwards and then
+forwards. In each frame the estimate is warped at that resolution, which keeps the sub-pixel detail
+that warping LR features would blur. A small trunk compares it with the LR frame, and decides for
+every pixel how much of it to keep and what to add.
 
-Sources: Sajjadi et al., "Frame-Recurrent Video Super-Resolution", CVPR 2018, for warping the HR estimate; Irani and Peleg, "Improving
-Resolution by Image Registration", CVGIP 1991, for the back-projection error; Chan et al., "BasicVSR", CVPR 2021, Sec. 4, for coupled
-propagation.
+Sources: Sajjadi et al., "Frame-Recurrent Video Super-Resolution", CVPR 2018, for warping the HR
+estimate; Irani and Peleg, "Improving Resolution by Image Registration", CVGIP 1991, for the
+back-projection error; Chan et al., "BasicVSR", CVPR 2021, Sec. 4, for coupled propagation.
 """
 
 from __future__ import annotations
@@ -33,12 +34,15 @@ PHASES = FINE**2
 MEMORY = 16
 """Channels of the features that are propagated beside the estimate."""
 GAIN = 8.0
-"""Factor on luma inside the network, which brings its fine detail to the magnitude of the features."""
+"""Factor on luma inside the network, which brings its fine detail to the magnitude of the features.
+"""
 TRAINED_FRAMES = 8
 """Length of the clips that the shipped weights were trained on."""
 AT_REST, LEAK_AT_REST = 0.1, 0.25
-"""Flow in LR pixels below which a pixel is at rest, and the share of the state that it then loses in every frame after `TRAINED_FRAMES`.
-Warping smooths the state of moving pixels. Without that, small errors add up over a long static shot."""
+"""Flow in LR pixels below which a pixel is at rest, and the share of the state that it then loses
+in every frame after `TRAINED_FRAMES`. Warping smooths the state of moving pixels. Without that,
+small errors add up over a long static shot.
+"""
 LUMA = (0.299, 0.587, 0.114)
 """Weights of red, green and blue (ITU-R BT.601)."""
 
@@ -97,8 +101,8 @@ class Propagation(nn.Module):
             context: returns the next frame's features from the other direction, (N, C, h, w) each.
 
         Yields:
-            For each frame its features (N, channels, h, w), and the detail (N, `PHASES`, h, w) that the estimate has beyond bicubic
-            upscaling, times `GAIN`.
+            For each frame its features (N, channels, h, w), and the detail (N, `PHASES`, h, w) that
+            the estimate has beyond bicubic upscaling, times `GAIN`.
         """
         count, _, _, height, width = clip.shape
         estimate, memory = None, clip.new_zeros(count, MEMORY, height, width)
@@ -166,7 +170,9 @@ class Lite(RecurrentFeatures, Network):
     def forward(
         self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
     ) -> Tensor:
-        """(N, T, 3, h, w) to (N, T, 3, sh, sw); the keywords are those of `RecurrentNetwork.forward`."""
+        """(N, T, 3, h, w) to (N, T, 3, sh, sw); the keywords are those of
+        `RecurrentNetwork.forward`.
+        """
         kept = kept or range(clip.shape[1])
         to_next, to_previous = self.flows(clip, flow)
         backward = list(self.backward_trunk(clip, to_next, range(clip.shape[1] - 1, -1, -1), tuple))
@@ -179,7 +185,9 @@ class Lite(RecurrentFeatures, Network):
             return torch.stack(list(self.counted(restored)), dim=1)
 
     def upsample(self, frame: Tensor, features: Tensor, detail: Tensor) -> Tensor:
-        """The restored frame (N, 3, sh, sw), from the LR frame and the results of the forward `Propagation`."""
+        """The restored frame (N, 3, sh, sw), from the LR frame and the results of the forward
+        `Propagation`.
+        """
         luma = _unpack(detail)
         if self.scale != FINE:
             luma = F.avg_pool2d(luma, FINE // int(self.scale))
@@ -196,7 +204,9 @@ def _warp(estimate: Tensor, flow: Tensor) -> Tensor:
 
 
 def _pack(plane: Tensor) -> Tensor:
-    """`pixel_unshuffle` of (N, 1, 4h, 4w) to (N, 16, h, w), directly into the channels-last layout of the features."""
+    """`pixel_unshuffle` of (N, 1, 4h, 4w) to (N, 16, h, w), directly into the channels-last layout
+    of the features.
+    """
     count, _, height, width = plane.shape
     squares = plane.reshape(count, height // FINE, FINE, width // FINE, FINE).transpose(2, 3)
     return squares.flatten(3).permute(0, 3, 1, 2)

@@ -1,4 +1,6 @@
-"""RDG-s: the small variant of RDG, online super-resolution guided by G-buffers. See `models.backbones.rdg`."""
+"""RDG-s: the small variant of RDG, online super-resolution guided by G-buffers. See
+`models.backbones.rdg`.
+"""
 
 from __future__ import annotations
 

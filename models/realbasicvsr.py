@@ -1,7 +1,7 @@
 """RealBasicVSR: a cleaning module removes noise and artefacts before BasicVSR restores the frames.
 
-Source: Chan et al., "Investigating Tradeoffs in Real-World Video Super-Resolution", CVPR 2022, Sec. 4. Parameter names match
-the published checkpoints, without the prefix `basicvsr.`.
+Source: Chan et al., "Investigating Tradeoffs in Real-World Video Super-Resolution", CVPR 2022, Sec.
+4. Parameter names match the published checkpoints, without the prefix `basicvsr.`.
 """
 
 from __future__ import annotations
@@ -44,9 +44,10 @@ WEIGHTS = {
 class RealBasicVSR(BasicVSR):
     """Super-resolution of whole clips, of any length and frame size, with unknown degradation.
 
-    In training, frames are cleaned once. In inference, cleaning repeats until a pass changes the frames by less than
-    `threshold` on average, at most three times (Sec. 4.2, dynamic refinement). The average is over the frames that are restored
-    together, which may be a part of the clip or a tile.
+    In training, frames are cleaned once. In inference, cleaning repeats until a pass changes the
+    frames by less than `threshold` on average, at most three times (Sec. 4.2, dynamic refinement).
+    The average is over the frames that are restored together, which may be a part of the clip or a
+    tile.
 
     Args:
         channels: width of the features.
@@ -54,9 +55,10 @@ class RealBasicVSR(BasicVSR):
         upsample_channels: width of the layers at the output resolution.
         cleaning_blocks: residual blocks of the cleaning module.
         threshold: in 8-bit levels; 5 for the published network and 1.5 for its first stage.
-        base: how the LR frames are upsampled before the residual is added: "bilinear" as published, or "bicubic".
-        flow: "own" to estimate flow on the cleaned frames with an internal SPyNet, "dis" with dense inverse search, or "given" to
-            take it as a prior.
+        base: how the LR frames are upsampled before the residual is added: "bilinear" as published,
+            or "bicubic".
+        flow: "own" to estimate flow on the cleaned frames with an internal SPyNet, "dis" with dense
+            inverse search, or "given" to take it as a prior.
         scale: 4 as published, 2, or 1 to restore without upscaling.
 
     Raises:
@@ -108,7 +110,8 @@ class RealBasicVSR(BasicVSR):
         for _ in range(PASSES):
             residual = run_in_batches(self.image_cleaning, frames)
             frames = frames + residual
-            # Meta tensors, which only count operations, have no values: one pass, as in published tables.
+            # Meta tensors, which only count operations, have no values: one pass, as in published
+            # tables.
             if residual.is_meta or residual.abs().mean() < self.threshold:
                 break
         return frames

@@ -1,10 +1,11 @@
 """Real-ESRGAN with the network of ESRGAN: residual-in-residual dense blocks on single frames.
 
-Source: Wang et al., "ESRGAN: Enhanced Super-Resolution Generative Adversarial Networks", ECCVW 2018, Sec. 3.1, and Wang et al.,
-"Real-ESRGAN: Training Real-World Blind Super-Resolution with Pure Synthetic Data", ICCVW 2021, Sec. 3.3. Parameter names match
-the published checkpoints.
+Source: Wang et al., "ESRGAN: Enhanced Super-Resolution Generative Adversarial Networks", ECCVW
+2018, Sec. 3.1, and Wang et al., "Real-ESRGAN: Training Real-World Blind Super-Resolution with Pure
+Synthetic Data", ICCVW 2021, Sec. 3.3. Parameter names match the published checkpoints.
 
-The authors draw batches from a pool of 180 degraded crops, and keep 256 of 400 pixels. Here every crop is degraded anew and used whole.
+The authors draw batches from a pool of 180 degraded crops, and keep 256 of 400 pixels. Here every
+crop is degraded anew and used whole.
 """
 
 from __future__ import annotations
@@ -23,7 +24,9 @@ from models.common.weights import Published
 from models.unet_discriminator import UNetDiscriminator
 
 UNSHUFFLE = {4: 1, 2: 2, 1: 4}
-"""Factor of the initial pixel unshuffle, by scale. Upsampling is always ×4, so smaller scales start from a smaller grid."""
+"""Factor of the initial pixel unshuffle, by scale. Upsampling is always ×4, so smaller scales start
+from a smaller grid.
+"""
 
 SOURCE = "Real-ESRGAN, docs/model_zoo.md"
 IMAGES = "trained on images: DIV2K, Flickr2K and OutdoorScene"
@@ -59,8 +62,8 @@ class RealESRGAN(FramewiseNetwork):
         blocks: residual-in-residual dense blocks.
         growth: growth channels of the dense blocks.
         scale: 4, 2 or 1. For 2 and 1, the input is first pixel-unshuffled.
-        base: "none" as published, or how the LR frames are upsampled before the output is added: "bicubic", "bilinear" or
-            "nearest".
+        base: "none" as published, or how the LR frames are upsampled before the output is added:
+            "bicubic", "bilinear" or "nearest".
 
     Raises:
         ValueError: an option has an invalid value.

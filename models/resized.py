@@ -1,4 +1,6 @@
-"""A network of a fixed scale followed by a resize: the baseline for networks that restore at any scale."""
+"""A network of a fixed scale followed by a resize: the baseline for networks that restore at any
+scale.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,8 @@ class Resized(Network):
     """Restores with another network, then resizes bicubically with antialiasing.
 
     Args:
-        network: the network that restores the frames; it must restore all frames of a clip and have neither priors nor a state.
+        network: the network that restores the frames; it must restore all frames of a clip and have
+            neither priors nor a state.
         options: options of that network; None for its defaults.
 
     Raises:
@@ -49,7 +52,9 @@ class Resized(Network):
         )
 
     def forward(self, clip: Tensor, size: tuple[int, int] | None = None) -> Tensor:
-        """Restore a clip: (N, T, 3, h, w) RGB in [0, 1] to (N, T, 3, *size), by default at the other network's scale; not clamped."""
+        """Restore a clip: (N, T, 3, h, w) RGB in [0, 1] to (N, T, 3, *size), by default at the
+        other network's scale; not clamped.
+        """
         restored: Tensor = self.restorer(clip)
         if size is None or tuple(size) == restored.shape[-2:]:
             return restored

@@ -1,7 +1,8 @@
 """SAFMN: single-image super-resolution with multi-scale spatially-adaptive feature modulation.
 
-Source: Sun et al., "Spatially-Adaptive Feature Modulation for Efficient Image Super-Resolution", ICCV 2023, Sec. 3, and the
-authors' entry to the NTIRE 2023 challenge on efficient super-resolution. Parameter names match the published checkpoints.
+Source: Sun et al., "Spatially-Adaptive Feature Modulation for Efficient Image Super-Resolution",
+ICCV 2023, Sec. 3, and the authors' entry to the NTIRE 2023 challenge on efficient super-resolution.
+Parameter names match the published checkpoints.
 """
 
 from __future__ import annotations
@@ -44,8 +45,9 @@ class SAFMN(FeatureNetwork):
     Args:
         channels: width of the features, a multiple of 4.
         blocks: number of blocks.
-        variant: "paper", or "ntire" for the challenge entry: one global response normalisation instead of a layer normalisation
-            in every block, no biases in the blocks, scales coarser by a factor of 2, and no skip connection over the blocks.
+        variant: "paper", or "ntire" for the challenge entry: one global response normalisation
+            instead of a layer normalisation in every block, no biases in the blocks, scales coarser
+            by a factor of 2, and no skip connection over the blocks.
         base: see `FeatureNetwork.add_layers`. The challenge entry uses "bilinear".
 
     Raises:
@@ -103,7 +105,8 @@ class Block(nn.Module):
 class Modulation(nn.Module):
     """Spatially-adaptive feature modulation (SAFM): features are multiplied by multi-scale context.
 
-    One channel group is processed at full resolution, the others after max pooling over increasingly large areas.
+    One channel group is processed at full resolution, the others after max pooling over
+    increasingly large areas.
     """
 
     def __init__(self, channels: int, entry: bool) -> None:
@@ -128,7 +131,9 @@ class Modulation(nn.Module):
 
 
 class ChannelMixer(nn.Module):
-    """Convolutional channel mixer (CCM): a 3x3 convolution to twice the channels, GELU, and a 1x1 convolution back."""
+    """Convolutional channel mixer (CCM): a 3x3 convolution to twice the channels, GELU, and a 1x1
+    convolution back.
+    """
 
     def __init__(self, channels: int, bias: bool) -> None:
         super().__init__()
@@ -153,15 +158,17 @@ class ChannelNorm(nn.Module):
         self.bias = nn.Parameter(torch.zeros(channels))
 
     def forward(self, x: Tensor) -> Tensor:
-        # One kernel instead of five; with channels last, as on a processor, `permute` copies nothing.
+        # One kernel instead of five; with channels last, as on a processor, `permute` copies
+        # nothing.
         return F.layer_norm(
             x.permute(0, 2, 3, 1), self.weight.shape, self.weight, self.bias, EPSILON
         ).permute(0, 3, 1, 2)
 
 
 class ResponseNorm(nn.Module):
-    """Global response normalisation of (N, C, h, w): scales each channel by its energy relative to the mean over all channels
-    (Woo et al., "ConvNeXt V2", CVPR 2023)."""
+    """Global response normalisation of (N, C, h, w): scales each channel by its energy relative to
+    the mean over all channels (Woo et al., "ConvNeXt V2", CVPR 2023).
+    """
 
     def __init__(self, channels: int) -> None:
         super().__init__()

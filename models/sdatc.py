@@ -1,16 +1,20 @@
 """SDATC: latent diffusion for compressed video.
 
-Source: "Spatial Degradation-Aware and Temporal Consistent Diffusion Model for Compressed Video Super-Resolution",
-arXiv:2502.07381, on Stable Diffusion 2.1 (Rombach et al., CVPR 2022) by diffusers. The authors published no code. Docstrings
-say where this implementation fills gaps of the paper.
+Source: "Spatial Degradation-Aware and Temporal Consistent Diffusion Model for Compressed Video
+Super-Resolution", arXiv:2502.07381, on Stable Diffusion 2.1 (Rombach et al., CVPR 2022) by
+diffusers. The authors published no code. Docstrings say where this implementation fills gaps of the
+paper.
 
-- All added modules start with no effect. Untrained, the network samples and decodes as Stable Diffusion does.
-- A copy of the UNet's encoder would have 364 M parameters, but the paper trains 135.1 M in all. The control encoder is therefore 320
-  channels wide and has no attention. The distortion control module has SwinIR's 180 channels. The prompts have a quarter of the features'
-  channels, and their Transformer block half. Together that is 133.1 M.
-- Flow is that of the LR frames. The losses beyond that of the noise, and the number of iterations, are not in the paper.
-- Sampling starts from pure noise, without guidance by text. The motion error is scaled by the variance of the step (Eq. 13), not by its
-  logarithm.
+- All added modules start with no effect. Untrained, the network samples and decodes as Stable
+  Diffusion does.
+- A copy of the UNet's encoder would have 364 M parameters, but the paper trains 135.1 M in all. The
+  control encoder is therefore 320 channels wide and has no attention. The distortion control module
+  has SwinIR's 180 channels. The prompts have a quarter of the features' channels, and their
+  Transformer block half. Together that is 133.1 M.
+- Flow is that of the LR frames. The losses beyond that of the noise, and the number of iterations,
+  are not in the paper.
+- Sampling starts from pure noise, without guidance by text. The motion error is scaled by the
+  variance of the step (Eq. 13), not by its logarithm.
 - AdaIN gives the result the colours of the LR frames last, which also changes PSNR.
 """
 
@@ -54,30 +58,36 @@ MODULES = ("dcm", "capm", "stam", "cfw")
 class SDATC(Network):
     """×4 super-resolution of compressed clips by latent diffusion.
 
-    The distortion control module upsamples and cleans the LR frames. The result conditions the denoiser, which samples latents
-    from noise. The decoder of the autoencoder also uses neighbouring frames and the encoder features of the condition.
+    The distortion control module upsamples and cleans the LR frames. The result conditions the
+    denoiser, which samples latents from noise. The decoder of the autoencoder also uses
+    neighbouring frames and the encoder features of the condition.
 
-    All modules added to Stable Diffusion are initially neutral: before any training, sampling and decoding are those of Stable
-    Diffusion. A clip is restored in chunks, whose noise depends only on `seed` and on the position within the chunk. At the
-    end, the colour statistics of the LR frames are transferred to the output. The prior `flow` is that of the LR frames.
+    All modules added to Stable Diffusion are initially neutral: before any training, sampling and
+    decoding are those of Stable Diffusion. A clip is restored in chunks, whose noise depends only
+    on `seed` and on the position within the chunk. At the end, the colour statistics of the LR
+    frames are transferred to the output. The prior `flow` is that of the LR frames.
 
     Args:
-        stage: the training stage: "denoiser" for the distortion control module and the denoiser, "decoder" to add the modules
-            of the decoder.
-        predicts: the output of the denoiser: "noise" as published, "velocity" as in Stable Diffusion's models for 768 pixels, or
-            "residual", the difference between the clean latents and the condition, which is initially 0.
-        modules: those of the paper's modules that are used, for its ablations: "dcm" (distortion control; without it, bicubically
-            upsampled frames are the condition), "capm" (prompts), "stam" (attention over time) and "cfw" (encoder features).
-        dcm_channels, dcm_blocks, dcm_layers, dcm_heads, window: of the distortion control module, see `DistortionControl`.
+        stage: the training stage: "denoiser" for the distortion control module and the denoiser,
+            "decoder" to add the modules of the decoder.
+        predicts: the output of the denoiser: "noise" as published, "velocity" as in Stable
+            Diffusion's models for 768 pixels, or "residual", the difference between the clean
+            latents and the condition, which is initially 0.
+        modules: those of the paper's modules that are used, for its ablations: "dcm" (distortion
+            control; without it, bicubically upsampled frames are the condition), "capm" (prompts),
+            "stam" (attention over time) and "cfw" (encoder features).
+        dcm_channels, dcm_blocks, dcm_layers, dcm_heads, window: of the distortion control module,
+            see `DistortionControl`.
         dcm_hidden: width of its layers at the output resolution.
-        base: "none" as published, or how frames are upsampled before the outputs of the distortion control module and of the
-            decoder are added.
+        base: "none" as published, or how frames are upsampled before the outputs of the distortion
+            control module and of the decoder are added.
         control_channels, control_multiples: of the control encoder, see `ControlEncoder`.
         channels: widths of the denoiser's levels, finest first.
         attention: for each level, whether it has self-attention and cross-attention to the text.
         layers: residual blocks per level.
         head: channels per attention head.
-        context, tokens: size and number of the text embeddings, which are those of the empty prompt.
+        context, tokens: size and number of the text embeddings, which are those of the empty
+            prompt.
         vae_channels, vae_layers, vae_attention: of the autoencoder, see `Autoencoder`.
         latents: latent channels.
         groups: groups of the group normalisations.
@@ -87,9 +97,10 @@ class SDATC(Network):
         fidelity: strength of the encoder features in the decoder; always 1 in training.
         chunk, overlap: frames per chunk, and frames dropped from each side where two chunks meet.
         seed: of the noise.
-        pretrained: those of "unet" and "vae" that are frozen parts of a pretrained pipeline, which the start of a training supplies. The
-            others are submodules with random initial weights.
-        tile: a pretrained autoencoder restores larger frames in tiles of at most this side, in output pixels.
+        pretrained: those of "unet" and "vae" that are frozen parts of a pretrained pipeline, which
+            the start of a training supplies. The others are submodules with random initial weights.
+        tile: a pretrained autoencoder restores larger frames in tiles of at most this side, in
+            output pixels.
 
     Raises:
         ValueError: an option has an invalid value, or diffusers is not installed.
@@ -247,7 +258,8 @@ class SDATC(Network):
         self.control = ControlEncoder(latents, control_channels, multiples, 2, levels, groups)
         self.unet_prompts = self._prompts(levels, prompts, "capm" in modules)
         self.register_buffer("prompt", torch.zeros(1, tokens, context))
-        # LR frames are padded so that attention windows, latents and all levels of the denoiser have whole sizes.
+        # LR frames are padded so that attention windows, latents and all levels of the denoiser
+        # have whole sizes.
         coarsest = self.reduction * 2 ** (len(levels) - 1)
         self.multiple = math.lcm(window, coarsest // math.gcd(coarsest, self.scale))
         if stage == "decoder":
@@ -275,7 +287,9 @@ class SDATC(Network):
         return self.chunk - 2 * self.overlap
 
     def attach(self, parts: Mapping[str, Frozen]) -> None:
-        """See `Network`. With a UNet, the scheduler is checked, and the text encoder embeds the empty prompt; neither is needed again."""
+        """See `Network`. With a UNet, the scheduler is checked, and the text encoder embeds the
+        empty prompt; neither is needed again.
+        """
         with_unet = ("scheduler", "text_encoder") if "unet" in self.frozen else ()
         for name in (name for name in (*self.frozen, *with_unet) if name in parts):
             for option, value in stable_diffusion.options_of(parts[name]).items():
@@ -307,7 +321,8 @@ class SDATC(Network):
             (N, T, 3, 4H, 4W), clamped to [0, 1].
 
         Raises:
-            ValueError: the flow is missing or does not match the clip, or frames are too small to be padded.
+            ValueError: the flow is missing or does not match the clip, or frames are too small to
+                be padded.
         """
         flow = check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS)
         size = (4 * clip.shape[-2], 4 * clip.shape[-1])
@@ -330,14 +345,16 @@ class SDATC(Network):
         flow: Tensor | None = None,
         latents: Tensor | None = None,
     ) -> dict[str, Tensor]:
-        """See `Network`. The stage "denoiser" returns the mean squared error of what the denoiser predicts, under
-        that name, and `cleaned`, the condition as frames. The stage "decoder" returns `restored`, decoded from the denoiser's latents
-        with a fidelity of 1 and without colour transfer.
+        """See `Network`. The stage "denoiser" returns the mean squared error of what the denoiser
+        predicts, under that name, and `cleaned`, the condition as frames. The stage "decoder"
+        returns `restored`, decoded from the denoiser's latents with a fidelity of 1 and without
+        colour transfer.
 
         Args:
             clip, flow: see `forward`.
             truth: (N, T, 3, 4H, 4W), the HR clip.
-            latents: those of `sample_latents` for the stage "decoder"; without them, they are sampled now.
+            latents: those of `sample_latents` for the stage "decoder"; without them, they are
+                sampled now.
         """
         flow = pad_flow(check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS), self.multiple)
         height, width = truth.shape[-2:]
@@ -385,7 +402,9 @@ class SDATC(Network):
         learning: bool = False,
         latents: Tensor | None = None,
     ) -> Tensor:
-        """Restore one padded chunk, (N, T, 3, h, w) to (N, T, 3, 4h, 4w), without colour transfer. Given `latents` are not sampled again."""
+        """Restore one padded chunk, (N, T, 3, h, w) to (N, T, 3, 4h, 4w), without colour transfer.
+        Given `latents` are not sampled again.
+        """
         with torch.set_grad_enabled(torch.is_grad_enabled() and not learning):
             condition, features = self._condition(clip)
             flat = (self.sample(condition, flow) if latents is None else latents).flatten(0, 1)
@@ -394,16 +413,20 @@ class SDATC(Network):
         return self.decode(padded, features, clip.shape[1], fidelity).unflatten(0, clip.shape[:2])
 
     def sample_latents(self, clip: Tensor, *, flow: Tensor | None = None) -> Tensor:
-        """The latents that `forward` decodes for a clip of at most `chunk` frames, so that they can be stored for the stage "decoder".
+        """The latents that `forward` decodes for a clip of at most `chunk` frames, so that they can
+        be stored for the stage "decoder".
 
         Returns:
-            (N, T, C, H, W). A latent covers `reduction` output pixels along each side, from the top left of the padded frame.
+            (N, T, C, H, W). A latent covers `reduction` output pixels along each side, from the top
+            left of the padded frame.
         """
         flow = pad_flow(check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS), self.multiple)
         return self.sample(self._condition(pad_to_multiple(clip, self.multiple))[0], flow)
 
     def _condition(self, clip: Tensor) -> tuple[Tensor, list[Tensor]]:
-        """The latents of the cleaned frames of a padded chunk, (N, T, C, H, W), and the features of the encoder."""
+        """The latents of the cleaned frames of a padded chunk, (N, T, C, H, W), and the features of
+        the encoder.
+        """
         frames, run = clip.flatten(0, 1), self._run(clip, self.scale)
         cleaned = (
             torch.cat([self.dcm(frame) for frame in frames.split(1)])
@@ -414,7 +437,9 @@ class SDATC(Network):
         return condition.unflatten(0, clip.shape[:2]), features
 
     def _run(self, like: Tensor, factor: int) -> Run:
-        """How to call the blocks of the autoencoder for frames that are `factor` times as large as a tensor."""
+        """How to call the blocks of the autoencoder for frames that are `factor` times as large as
+        a tensor.
+        """
         if (
             "vae" in self.frozen
             and not torch.is_grad_enabled()
@@ -424,7 +449,9 @@ class SDATC(Network):
         return latent.recomputing if self.recomputes else latent.plainly
 
     def sample(self, condition: Tensor, flow: Tensor) -> Tensor:
-        """Sample latents (N, T, C, h, w) for a condition of the same shape, guided by flow in LR pixels (Eq. 13)."""
+        """Sample latents (N, T, C, h, w) for a condition of the same shape, guided by flow in LR
+        pixels (Eq. 13).
+        """
         _, frames, *shape = condition.shape
         generator = torch.Generator().manual_seed(self.seed)
         # All clips of a batch get the same noise, so that the result does not depend on the batch.
@@ -460,7 +487,9 @@ class SDATC(Network):
         return latents
 
     def predict(self, noisy: Tensor, condition: Tensor, times: Tensor) -> Tensor:
-        """The output of the denoiser for latents (N, C, h, w) at the time steps (N,), and for a condition of the same shape."""
+        """The output of the denoiser for latents (N, C, h, w) at the time steps (N,), and for a
+        condition of the same shape.
+        """
         control = self.control(noisy, condition, times)
         context = self.prompt.expand(len(noisy), -1, -1)
         unet = self.frozen["unet"].module(noisy) if "unet" in self.frozen else self.unet
@@ -472,7 +501,9 @@ class SDATC(Network):
     def decode(
         self, latents: Tensor, features: list[Tensor], frames: int, fidelity: float
     ) -> Tensor:
-        """Decode latents (N * T, C, h, w) to frames. `features` are the encoder features of the condition, and `frames` is T."""
+        """Decode latents (N * T, C, h, w) to frames. `features` are the encoder features of the
+        condition, and `frames` is T.
+        """
         run = self._run(latents, self.reduction)
         if self.stage == "denoiser":
             return self.vae.decode(latents, run=run)

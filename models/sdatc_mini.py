@@ -1,7 +1,8 @@
-"""SDATC at a size that can be trained quickly: the same modules with a small denoiser and a small autoencoder.
+"""SDATC at a size that can be trained quickly: the same modules with a small denoiser and a small
+autoencoder.
 
-Source: "Spatial Degradation-Aware and Temporal Consistent Diffusion Model for Compressed Video Super-Resolution",
-arXiv:2502.07381.
+Source: "Spatial Degradation-Aware and Temporal Consistent Diffusion Model for Compressed Video
+Super-Resolution", arXiv:2502.07381.
 """
 
 from __future__ import annotations
@@ -14,11 +15,12 @@ from models.sdatc import MODULES, SDATC
 
 @register("sdatc_mini")
 class SDATCMini(SDATC):
-    """`SDATC` with small defaults. Latents have the size of the LR clip and eight channels, and outputs are added to
-    bicubically upsampled frames.
+    """`SDATC` with small defaults. Latents have the size of the LR clip and eight channels, and
+    outputs are added to bicubically upsampled frames.
 
-    The denoiser predicts a residual. If it predicts noise, its errors in the first steps are enlarged up to 15 times in the
-    clean latents, and a short training leaves grain. An untrained residual leaves the condition as it is.
+    The denoiser predicts a residual. If it predicts noise, its errors in the first steps are
+    enlarged up to 15 times in the clean latents, and a short training leaves grain. An untrained
+    residual leaves the condition as it is.
     """
 
     def __init__(

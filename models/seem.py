@@ -1,8 +1,9 @@
 """SEEM: refines features with the semantic masks of a frame.
 
-Source: Lu et al., "Can SAM Boost Video Super-Resolution?", arXiv:2305.06524, Sec. 3.2 and 3.3. The paper leaves open the kernel
-sizes (here 3x3), the order of layers in `Representation`, and the reduction and activations of the channel attention. The
-latter follow Zhang et al., RCAN, ECCV 2018: ReLUs between the layers and a final sigmoid.
+Source: Lu et al., "Can SAM Boost Video Super-Resolution?", arXiv:2305.06524, Sec. 3.2 and 3.3. The
+paper leaves open the kernel sizes (here 3x3), the order of layers in `Representation`, and the
+reduction and activations of the channel attention. The latter follow Zhang et al., RCAN, ECCV 2018:
+ReLUs between the layers and a final sigmoid.
 """
 
 from __future__ import annotations
@@ -35,13 +36,16 @@ class Representation(nn.Module):
         self.conv_out = nn.Conv2d(channels, channels, 3, padding=1)
 
     def forward(self, frame: Tensor, masks: Tensor) -> Tensor:
-        """A frame (N, 3, H, W), RGB in [0, 1], and its binary masks (N, MASK_CHANNELS, H, W) to (N, channels, H, W)."""
+        """A frame (N, 3, H, W), RGB in [0, 1], and its binary masks (N, MASK_CHANNELS, H, W) to
+        (N, channels, H, W).
+        """
         x = leaky_relu(self.conv_in(torch.cat([frame, masks.to(frame.dtype)], dim=1)))
         return self.conv_out(self.block(x))
 
 
 class SEEM(nn.Module):
-    """SAM-guided refinement module: the residual that the masks add to features (Fig. 3, Eq. 2 to 4).
+    """SAM-guided refinement module: the residual that the masks add to features (Fig. 3, Eq. 2 to
+    4).
 
     It is initially zero, so that inserting SEEM into a trained network does not change its output.
 
@@ -67,9 +71,11 @@ class SEEM(nn.Module):
 
 
 def with_three_layers(state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
-    """The parameters of a network, where those of the first release are converted to ones that compute the same.
+    """The parameters of a network, where those of the first release are converted to ones that
+    compute the same.
 
-    Its attention had no `fc`. Its `fc_up` becomes `fc`, and the new `fc_up` passes the bottleneck on, which is never negative.
+    Its attention had no `fc`. Its `fc_up` becomes `fc`, and the new `fc_up` passes the bottleneck
+    on, which is never negative.
     """
     if any(key.endswith(".fc.weight") for key in state):
         return state
@@ -89,7 +95,9 @@ def with_three_layers(state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
 
 
 def modules(channels: int, places: tuple[str, ...]) -> nn.ModuleDict:
-    """One `Representation`, named `fr`, and one `SEEM` for each place in a network where features are refined."""
+    """One `Representation`, named `fr`, and one `SEEM` for each place in a network where features
+    are refined.
+    """
     return nn.ModuleDict(
         {"fr": Representation(channels), **{place: SEEM(channels) for place in places}}
     )

@@ -25,9 +25,10 @@ BRANCHES = {"both": ("backward", "forward"), "forward": ("forward",), "backward"
 class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
     """BasicVSR with SEEM at two places in each direction.
 
-    BasicVSR's parameters keep their names; the additional ones start with `seem.`. The features refined after the residual
-    blocks (Eq. 14) are fused. The paper does not say whether they are also propagated. By default they are not, so that a
-    trained recurrence receives the features it was trained on.
+    BasicVSR's parameters keep their names; the additional ones start with `seem.`. The features
+    refined after the residual blocks (Eq. 14) are fused. The paper does not say whether they are
+    also propagated. By default they are not, so that a trained recurrence receives the features it
+    was trained on.
 
     Args:
         channels: width of the propagated features.
@@ -35,8 +36,10 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
         branches: the directions with SEEM: "both", "forward" or "backward".
         propagate_enhanced: whether the refined features are propagated.
         upsample_channels: width of the layers at the output resolution.
-        base: how the LR frames are upsampled before the residual is added: "bilinear" as published, or "bicubic".
-        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or "given" to take it as a prior.
+        base: how the LR frames are upsampled before the residual is added: "bilinear" as published,
+            or "bicubic".
+        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
+            "given" to take it as a prior.
 
     Raises:
         ValueError: an option has an invalid value.
@@ -106,8 +109,9 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
     def guided_step(
         self, representation: Tensor, direction: str, t: int, inputs: Tensor
     ) -> tuple[Tensor, Tensor]:
-        """The propagation step with SEEM (Eq. 13 and 14), see `models.backbones.basicvsr.Step`. `representation` is
-        (N, T, channels, H, W)."""
+        """The propagation step with SEEM (Eq. 13 and 14), see `models.backbones.basicvsr.Step`.
+        `representation` is (N, T, channels, H, W).
+        """
         if direction not in self.directions:
             return self.step(direction, t, inputs)
         conv, activation, blocks = self.trunk(direction).main

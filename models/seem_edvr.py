@@ -1,4 +1,5 @@
-"""EDVR with SEEM, which refines the reference of the alignment, the fused features and the reconstructed features.
+"""EDVR with SEEM, which refines the reference of the alignment, the fused features and the
+reconstructed features.
 
 Source: Lu et al., "Can SAM Boost Video Super-Resolution?", arXiv:2305.06524, Sec. 3.4.
 """
@@ -21,10 +22,11 @@ from models.common.registry import register
 class SEEMEDVR(EDVR):
     """`models.backbones.edvr.EDVR`, by default EDVR-M, with SEEM at three places.
 
-    EDVR's parameters keep their names; the additional ones start with `seem.`. All three places use the representation of the
-    centre frame. The refined reference predicts the offsets of the alignment. The paper does not say at which resolution it is
-    refined; here the smaller pyramid levels are computed from the refined full-resolution features. The features that are
-    sampled, also those of the centre frame, are not refined.
+    EDVR's parameters keep their names; the additional ones start with `seem.`. All three places use
+    the representation of the centre frame. The refined reference predicts the offsets of the
+    alignment. The paper does not say at which resolution it is refined; here the smaller pyramid
+    levels are computed from the refined full-resolution features. The features that are sampled,
+    also those of the centre frame, are not refined.
     """
 
     priors = ("masks",)
@@ -66,8 +68,8 @@ class SEEMEDVR(EDVR):
             (N, 3, 4H, 4W), not clamped.
 
         Raises:
-            ValueError: the window has another length, the frames are too small to be padded to multiples of 4, or the masks are
-                missing or do not match the clip.
+            ValueError: the window has another length, the frames are too small to be padded to
+                multiples of 4, or the masks are missing or do not match the clip.
         """
         middle = clip.shape[1] // 2
         window = self.pad(clip)
@@ -77,8 +79,8 @@ class SEEMEDVR(EDVR):
         features = self.extract(window)
         reference = features[:, middle]
         reference = reference + self.seem["align"](reference, representation)
-        # One batch for all: convolution kernels depend on the batch size, and an untrained SEEM must reproduce EDVR bit for
-        # bit.
+        # One batch for all: convolution kernels depend on the batch size, and an untrained SEEM
+        # must reproduce EDVR bit for bit.
         levels = self.pyramid(torch.cat([features, reference[:, None]], dim=1))
         x = self.fuse([level[:, :-1] for level in levels], [level[:, -1] for level in levels])
         x = self.reconstruction(x + self.seem["fusion"](x, representation))

@@ -1,7 +1,8 @@
 """SMFANet: single-image super-resolution with self-modulation feature aggregation.
 
-Source: Zheng et al., "SMFANet: A Lightweight Self-Modulation Feature Aggregation Network for Efficient Image Super-Resolution",
-ECCV 2024, Sec. 3. Parameter names match the published checkpoints.
+Source: Zheng et al., "SMFANet: A Lightweight Self-Modulation Feature Aggregation Network for
+Efficient Image Super-Resolution", ECCV 2024, Sec. 3. Parameter names match the published
+checkpoints.
 """
 
 from __future__ import annotations
@@ -61,7 +62,9 @@ class SMFANet(FeatureNetwork):
 
 
 class Block(nn.Module):
-    """Feature aggregation and channel mixing, both with skip connections and with pixels normalised to unit length."""
+    """Feature aggregation and channel mixing, both with skip connections and with pixels normalised
+    to unit length.
+    """
 
     def __init__(self, channels: int) -> None:
         super().__init__()
@@ -74,10 +77,11 @@ class Block(nn.Module):
 
 
 class Aggregation(nn.Module):
-    """Self-modulation feature aggregation (SMFA): half of the features are modulated by global context, the other half pass a
-    local convolution.
+    """Self-modulation feature aggregation (SMFA): half of the features are modulated by global
+    context, the other half pass a local convolution.
 
-    The modulation is computed from local maxima and from the variance over the frame, with learnt weights.
+    The modulation is computed from local maxima and from the variance over the frame, with learnt
+    weights.
     """
 
     def __init__(self, channels: int) -> None:
@@ -91,7 +95,9 @@ class Aggregation(nn.Module):
         self.belt = nn.Parameter(torch.zeros(1, channels, 1, 1))
 
     def forward(self, x: Tensor, normalise: bool = False, skip: Tensor | None = None) -> Tensor:
-        """(N, C, h, w) to the same shape, plus `skip`. `normalise` first scales the pixels to unit length."""
+        """(N, C, h, w) to the same shape, plus `skip`. `normalise` first scales the pixels to unit
+        length.
+        """
         height, width = x.shape[-2:]
         local, context = fused(self.linear_0, x, normalise=normalise).chunk(2, dim=1)
         maxima = adaptive_max_pool(context, (max(1, height // AREA), max(1, width // AREA)))
@@ -104,8 +110,9 @@ class Aggregation(nn.Module):
 
 
 class LocalDetail(nn.Module):
-    """Local detail estimation: a depthwise convolution to twice the channels, a 1x1 convolution, GELU, and a 1x1 convolution
-    back."""
+    """Local detail estimation: a depthwise convolution to twice the channels, a 1x1 convolution,
+    GELU, and a 1x1 convolution back.
+    """
 
     def __init__(self, channels: int) -> None:
         super().__init__()
@@ -126,8 +133,9 @@ class LocalDetail(nn.Module):
 
 
 class PartialMixer(nn.Module):
-    """Partial convolution-based feed-forward network (PCFN): 1x1 convolutions to twice the channels and back, with a 3x3
-    convolution of a quarter of them in between."""
+    """Partial convolution-based feed-forward network (PCFN): 1x1 convolutions to twice the channels
+    and back, with a 3x3 convolution of a quarter of them in between.
+    """
 
     def __init__(self, channels: int) -> None:
         super().__init__()
@@ -138,7 +146,9 @@ class PartialMixer(nn.Module):
         self.conv_2 = nn.Conv2d(wide, channels, 1)
 
     def forward(self, x: Tensor, normalise: bool = False, skip: Tensor | None = None) -> Tensor:
-        """(N, C, h, w) to the same shape, plus `skip`. `normalise` first scales the pixels to unit length."""
+        """(N, C, h, w) to the same shape, plus `skip`. `normalise` first scales the pixels to unit
+        length.
+        """
         convolved, kept = fused(self.conv_0, x, normalise=normalise, gelu=True).split(
             self.parts, dim=1
         )

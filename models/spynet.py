@@ -1,7 +1,8 @@
 """SPyNet: optical flow from a coarse-to-fine pyramid of small networks.
 
-Source: Ranjan and Black, "Optical Flow Estimation using a Spatial Pyramid Network", CVPR 2017, in the version used by BasicVSR
-(CVPR 2021): six levels and no batch normalisation. Parameter names match the published checkpoints.
+Source: Ranjan and Black, "Optical Flow Estimation using a Spatial Pyramid Network", CVPR 2017, in
+the version used by BasicVSR (CVPR 2021): six levels and no batch normalisation. Parameter names
+match the published checkpoints.
 """
 
 from __future__ import annotations
@@ -23,7 +24,9 @@ LEVELS = 6
 WIDTHS = (8, 32, 64, 32, 16, 2)
 """Channels between the convolutions of a level."""
 MULTIPLE = 2 ** (LEVELS - 1)
-"""Frames are resized to multiples of this, so that every level has exactly half the size of the next."""
+"""Frames are resized to multiples of this, so that every level has exactly half the size of the
+next.
+"""
 
 WEIGHTS = {
     # Converted by BasicSR and republished by the authors of VRT.
@@ -42,7 +45,9 @@ WEIGHTS = {
 
 
 class BasicModule(nn.Module):
-    """Predicts the residual flow of one level by five 7x7 convolutions: (N, 8, H, W) to (N, 2, H, W)."""
+    """Predicts the residual flow of one level by five 7x7 convolutions: (N, 8, H, W) to
+    (N, 2, H, W).
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -59,7 +64,8 @@ class BasicModule(nn.Module):
 class SPyNet(Network, OwnInitialisation):
     """Optical flow between two frames, such that `ref(p)` matches `supp(p + flow(p))`.
 
-    Computes in float32 or float64 even under autocast, because half precision cannot represent sub-pixel positions.
+    Computes in float32 or float64 even under autocast, because half precision cannot represent
+    sub-pixel positions.
     """
 
     mean: Tensor
@@ -120,7 +126,8 @@ class SPyNet(Network, OwnInitialisation):
             zip(self.basic_module, refs, supps, strict=True)
         ):
             if level:
-                # Only this upsampling aligns the corners, as in the training of the pretrained weights.
+                # Only this upsampling aligns the corners, as in the training of the pretrained
+                # weights.
                 flow = 2 * F.interpolate(flow, scale_factor=2, mode="bilinear", align_corners=True)
             flow = flow + module(
                 torch.cat([ref, flow_warp(supp, flow, padding="border"), flow], dim=1)

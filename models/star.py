@@ -1,8 +1,10 @@
-"""STAR: ×4 super-resolution by a text-to-video diffusion model. Parameter names match the published checkpoints.
+"""STAR: ×4 super-resolution by a text-to-video diffusion model. Parameter names match the published
+checkpoints.
 
-Source: Xie et al., "STAR: Spatial-Temporal Augmentation with Text-to-Video Models for Real-World Video Super-Resolution",
-arXiv:2501.02976. The pretrained weights (`light_deg.pt` and `heavy_deg.pt`; MIT, the licence of I2VGen-XL) are those of the
-denoiser. The autoencoder of Stable Video Diffusion and the text encoder of OpenCLIP are frozen parts.
+Source: Xie et al., "STAR: Spatial-Temporal Augmentation with Text-to-Video Models for Real-World
+Video Super-Resolution", arXiv:2501.02976. The pretrained weights (`light_deg.pt` and
+`heavy_deg.pt`; MIT, the licence of I2VGen-XL) are those of the denoiser. The autoencoder of Stable
+Video Diffusion and the text encoder of OpenCLIP are frozen parts.
 """
 
 from __future__ import annotations
@@ -38,10 +40,12 @@ WITHOUT_PROMPT = 0.5
 
 @register("star")
 class STAR(ControlledVideoUNet, Network, Prompted):
-    """Restores a clip by sampling from the noisy latents of its upsampled frames, which also condition the denoiser.
+    """Restores a clip by sampling from the noisy latents of its upsampled frames, which also
+    condition the denoiser.
 
-    The latents of the whole clip are sampled together: in every step the denoiser sees them in overlapping chunks. Frames are
-    decoded three at a time, and get the colour statistics of the LR frames.
+    The latents of the whole clip are sampled together: in every step the denoiser sees them in
+    overlapping chunks. Frames are decoded three at a time, and get the colour statistics of the LR
+    frames.
 
     Args:
         channels: widths of the levels, finest first.
@@ -54,11 +58,12 @@ class STAR(ControlledVideoUNet, Network, Prompted):
         groups: groups of the group normalisations.
         liem: the local information enhancement module: "none", "released" or "paper".
         learns: "all" parameters, or as published only those of the "control" branch and the gates.
-        frequency: the dynamic frequency loss: "none", "released" (without gradients), "paper", or the paper's ablations
-            "unseparated" and "inverse".
+        frequency: the dynamic frequency loss: "none", "released" (without gradients), "paper", or
+            the paper's ablations "unseparated" and "inverse".
         steps: "fast", the release's 14 sampling steps, or a number of evenly spaced ones.
         guidance: strength of the classifier-free guidance; 1 for none, which halves the time.
-        canvas: (H, W) in output pixels. Smaller frames are put in the middle of a white frame of this size.
+        canvas: (H, W) in output pixels. Smaller frames are put in the middle of a white frame of
+            this size.
         chunk, overlap: frames per chunk, and frames dropped from each side where two chunks meet.
         tile: the autoencoder takes larger frames in tiles of at most this side, in output pixels.
         seed: of the noise.
@@ -164,7 +169,9 @@ class STAR(ControlledVideoUNet, Network, Prompted):
 
     @property
     def pass_frames(self) -> int:
-        """Frames per pass for footage: four chunks. Details change where two passes meet, since they share no latents."""
+        """Frames per pass for footage: four chunks. Details change where two passes meet, since
+        they share no latents.
+        """
         return self.chunk + 3 * self.period
 
     def forward(
@@ -174,7 +181,9 @@ class STAR(ControlledVideoUNet, Network, Prompted):
         times: Tensor | None = None,
         text: Tensor | None = None,
     ) -> Tensor:
-        """`restore` for one argument, the LR clip; the denoiser alone for all four, see `ControlledVideoUNet.predict`."""
+        """`restore` for one argument, the LR clip; the denoiser alone for all four, see
+        `ControlledVideoUNet.predict`.
+        """
         if hint is None and times is None and text is None:
             return self.restore(noisy)
         if hint is None or times is None or text is None:
@@ -182,7 +191,8 @@ class STAR(ControlledVideoUNet, Network, Prompted):
         return self.predict(noisy, hint, times, text)
 
     def restore(self, clip: Tensor) -> Tensor:
-        """Restore a clip that shows `prompt`: (N, T, 3, H, W) RGB in [0, 1] to (N, T, 3, 4H, 4W), clamped to [0, 1].
+        """Restore a clip that shows `prompt`: (N, T, 3, H, W) RGB in [0, 1] to (N, T, 3, 4H, 4W),
+        clamped to [0, 1].
 
         Raises:
             ValueError: a frozen part does not fit, or cannot be read.
@@ -205,7 +215,9 @@ class STAR(ControlledVideoUNet, Network, Prompted):
         return restored
 
     def sample(self, hint: Tensor, generator: torch.Generator) -> Tensor:
-        """Sample latents (N, T, C, h, w), conditioned on those of the LR clip and on `prompt`; `generator` is on the CPU."""
+        """Sample latents (N, T, C, h, w), conditioned on those of the LR clip and on `prompt`;
+        `generator` is on the CPU.
+        """
         texts = self._embed((f"{self.prompt} {star_release.POSITIVE}", star_release.NEGATIVE), hint)
         wanted, unwanted = texts[:, None].expand(-1, len(hint), -1, -1)
 
@@ -227,11 +239,12 @@ class STAR(ControlledVideoUNet, Network, Prompted):
         )
 
     def learn(self, clip: Tensor, *, truth: Tensor) -> dict[str, Tensor]:  # type: ignore[override]
-        """See `Network`. Returns `velocity`, the mean squared error of the denoiser, and, if there is a frequency loss,
-        `frequency`, with a weight that falls from 1 without noise to 0 for pure noise (Sec. 3.3).
+        """See `Network`. Returns `velocity`, the mean squared error of the denoiser, and, if there
+        is a frequency loss, `frequency`, with a weight that falls from 1 without noise to 0 for
+        pure noise (Sec. 3.3).
 
-        The frequency loss is that of three neighbouring frames, drawn at random: the decoder's gradients for all frames would
-        take ten times the memory.
+        The frequency loss is that of three neighbouring frames, drawn at random: the decoder's
+        gradients for all frames would take ten times the memory.
 
         Args:
             clip: see `restore`.
@@ -276,7 +289,9 @@ class STAR(ControlledVideoUNet, Network, Prompted):
         super().attach(parts)
 
     def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
-        """See `Network`. Also takes the parameters of VEnhancer, which the published training begins with."""
+        """See `Network`. Also takes the parameters of VEnhancer, which the published training
+        begins with.
+        """
         return star_release.from_venhancer(state, self.state_dict())
 
     @staticmethod
@@ -284,13 +299,17 @@ class STAR(ControlledVideoUNet, Network, Prompted):
         return star_release.options_of(state)
 
     def _autoencoder(self, like: Tensor, tile: int | None) -> TemporalAutoencoder:
-        """The autoencoder on the device of `like`. All parts are checked first: the default ones fit only the published sizes."""
+        """The autoencoder on the device of `like`. All parts are checked first: the default ones
+        fit only the published sizes.
+        """
         for part in self.frozen.values():
             star_release.check_part(part, self.latents, self._context)
         return TemporalAutoencoder(self.frozen["vae"].module(like), tile, self.recomputes)
 
     def _embed(self, texts: tuple[str, ...], like: Tensor) -> Tensor:
-        """Embeddings (len(texts), tokens, size). They are kept, so that the text encoder need not stay in memory."""
+        """Embeddings (len(texts), tokens, size). They are kept, so that the text encoder need not
+        stay in memory.
+        """
         tokenizer, encoder = self.frozen["tokenizer"], self.frozen["text_encoder"]
         kind = like.device.type
         reduced = torch.amp.is_autocast_available(kind) and torch.is_autocast_enabled(kind)
@@ -302,8 +321,9 @@ class STAR(ControlledVideoUNet, Network, Prompted):
     def _padding(
         self, size: tuple[int, int], canvas: Sequence[int], reduction: int
     ) -> tuple[int, int, int, int]:
-        """Pixels to add at the left, right, top and bottom of frames of `size`, to fill the canvas and then to reach the next
-        size that the denoiser takes, see `ControlledVideoUNet`."""
+        """Pixels to add at the left, right, top and bottom of frames of `size`, to fill the canvas
+        and then to reach the next size that the denoiser takes, see `ControlledVideoUNet`.
+        """
         multiple = reduction * 2**self.halvings
 
         def around(side: int, least: int, rest: int) -> tuple[int, int]:
@@ -321,8 +341,10 @@ class STAR(ControlledVideoUNet, Network, Prompted):
         padding: tuple[int, int, int, int],
         draw: Callable[[Tensor], Tensor],
     ) -> Tensor:
-        """Latents (N, T, C, h, w) of a clip that is enlarged and padded with white frame by frame. They are a sample of the
-        encoder's distribution, with the standard normal noise that `draw` returns for a tensor like them."""
+        """Latents (N, T, C, h, w) of a clip that is enlarged and padded with white frame by frame.
+        They are a sample of the encoder's distribution, with the standard normal noise that `draw`
+        returns for a tensor like them.
+        """
         moments: Tensor | None = None
         for index in alike(range(clip.shape[1])):
             found = torch.stack(vae.encode(F.pad(enlarge(clip[:, index]), padding, value=1)))

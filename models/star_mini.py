@@ -1,7 +1,7 @@
 """STAR at a size that can be trained quickly: its denoiser on the latents of a small autoencoder.
 
-Source: Xie et al., "STAR: Spatial-Temporal Augmentation with Text-to-Video Models for Real-World Video Super-Resolution",
-arXiv:2501.02976.
+Source: Xie et al., "STAR: Spatial-Temporal Augmentation with Text-to-Video Models for Real-World
+Video Super-Resolution", arXiv:2501.02976.
 """
 
 from __future__ import annotations
@@ -29,13 +29,13 @@ PREDICTIONS = ("velocity", "residual")
 
 @register("star_mini")
 class STARMini(Network):
-    """×4 super-resolution by latent video diffusion. Sampling starts from the latents of the upsampled LR clip plus noise, and
-    these latents also condition the denoiser.
+    """×4 super-resolution by latent video diffusion. Sampling starts from the latents of the
+    upsampled LR clip plus noise, and these latents also condition the denoiser.
 
-    The noise schedule is the released one, and sampling uses the stochastic DPM-Solver++(2M). There is no text, hence no
-    classifier-free guidance. A clip is restored in chunks, whose noise depends only on `seed` and on the chunk length. At the
-    end, the colour statistics of the LR frames are transferred to the output. Frames are padded by reflection, whereas the
-    release pads with white.
+    The noise schedule is the released one, and sampling uses the stochastic DPM-Solver++(2M). There
+    is no text, hence no classifier-free guidance. A clip is restored in chunks, whose noise depends
+    only on `seed` and on the chunk length. At the end, the colour statistics of the LR frames are
+    transferred to the output. Frames are padded by reflection, whereas the release pads with white.
 
     Args:
         channels: widths of the denoiser's levels, finest first.
@@ -43,11 +43,12 @@ class STARMini(Network):
         blocks: residual blocks per level.
         head: channels per attention head.
         context: size of the single text embedding, which is zero.
-        predicts: the output of the denoiser: "velocity" as published, or "residual", the difference between the clean latents
-            and those of the LR clip. It is initially 0, so that even a short training improves on the LR clip.
+        predicts: the output of the denoiser: "velocity" as published, or "residual", the difference
+            between the clean latents and those of the LR clip. It is initially 0, so that even a
+            short training improves on the LR clip.
         liem: the local information enhancement module: "none", "released" or "paper".
-        frequency: the dynamic frequency loss: "none", "released" (on decoded frames, without gradients) or "paper" (on
-            latents).
+        frequency: the dynamic frequency loss: "none", "released" (on decoded frames, without
+            gradients) or "paper" (on latents).
         vae_channels, vae_layers, latents, base: of the autoencoder, see `Autoencoder`.
         groups: groups of the group normalisations.
         steps: sampling steps.
@@ -158,8 +159,9 @@ class STARMini(Network):
         return torch.cat(restored, dim=1)
 
     def learn(self, clip: Tensor, *, truth: Tensor) -> dict[str, Tensor]:  # type: ignore[override]
-        """See `Network`. Returns the mean squared error of what the denoiser predicts, `velocity` or `residual`, and, if there
-        is a frequency loss, `frequency`, with a weight that falls from 1 without noise to 0 for pure noise (Sec. 3.3).
+        """See `Network`. Returns the mean squared error of what the denoiser predicts, `velocity`
+        or `residual`, and, if there is a frequency loss, `frequency`, with a weight that falls from
+        1 without noise to 0 for pure noise (Sec. 3.3).
 
         Args:
             clip: see `forward`.
@@ -233,8 +235,9 @@ class STARMini(Network):
 
     @property
     def _multiple(self) -> int:
-        """Frames at the output resolution are padded to multiples of this, so that latents and all levels of the denoiser have
-        whole sizes."""
+        """Frames at the output resolution are padded to multiples of this, so that latents and all
+        levels of the denoiser have whole sizes.
+        """
         return self.vae.reduction * 2**self.denoiser.halvings
 
     def _upsample(self, clip: Tensor) -> Tensor:

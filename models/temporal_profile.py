@@ -1,8 +1,10 @@
-"""Space-time super-resolution on temporal profiles: space-time slices of the clip are super-resolved along time, their features
-are rearranged to frames, and the frames are refined and upsampled.
+"""Space-time super-resolution on temporal profiles: space-time slices of the clip are
+super-resolved along time, their features are rearranged to frames, and the frames are refined and
+upsampled.
 
-Source: Xiao et al., "Space-Time Video Super-Resolution Using Temporal Profiles", ACM MM 2020. The authors published no code.
-The order and purpose of the modules follow the paper; their layers and widths are chosen here.
+Source: Xiao et al., "Space-Time Video Super-Resolution Using Temporal Profiles", ACM MM 2020. The
+authors published no code. The order and purpose of the modules follow the paper; their layers and
+widths are chosen here.
 """
 
 from __future__ import annotations
@@ -26,7 +28,8 @@ class TemporalProfile(SubPixelNetwork):
         channels: width of the features.
         profile_blocks: residual blocks on temporal profiles.
         blocks: residual blocks on frames.
-        base: how the frames are upsampled before the output is added: "bicubic", "bilinear" or "none".
+        base: how the frames are upsampled before the output is added: "bicubic", "bilinear" or
+            "none".
 
     Raises:
         ValueError: an option has an invalid value.
@@ -53,7 +56,8 @@ class TemporalProfile(SubPixelNetwork):
         self.add_sub_pixel_layers(channels, channels)
 
     def forward(self, clip: Tensor) -> Tensor:
-        """Restore a clip: (N, T, 3, h, w) RGB in [0, 1], with T at least 2, to (N, 2T - 1, 3, 4h, 4w), not clamped.
+        """Restore a clip: (N, T, 3, h, w) RGB in [0, 1], with T at least 2, to (N, 2T - 1, 3, 4h,
+        4w), not clamped.
 
         Raises:
             ValueError: the clip has a single frame.
@@ -70,7 +74,8 @@ class TemporalProfile(SubPixelNetwork):
             for features, axis in zip(profile_features, (3, 4), strict=True)
         )
         between = profile + residue / 2
-        # Each frame is refined from itself, its two neighbours, and the profile features of its rows and columns.
+        # Each frame is refined from itself, its two neighbours, and the profile features of its
+        # rows and columns.
         around = torch.cat([_shift_frames(between, -1), between, _shift_frames(between, 1)], dim=2)
         frames = run_in_batches(
             self._restore, *(part.flatten(0, 1) for part in (between, around, *profile_features))
@@ -88,6 +93,8 @@ class TemporalProfile(SubPixelNetwork):
 
 
 def _shift_frames(clip: Tensor, by: int) -> Tensor:
-    """Replace every frame of (N, T, ...) by the previous one (-1) or the next one (1), repeating the frame at the end."""
+    """Replace every frame of (N, T, ...) by the previous one (-1) or the next one (1), repeating
+    the frame at the end.
+    """
     last = clip.shape[1] - 1
     return clip[:, [min(max(t + by, 0), last) for t in range(last + 1)]]

@@ -1,8 +1,8 @@
 """U-Net discriminator of Real-ESRGAN and RealBasicVSR, which judges every pixel.
 
-Source: Wang et al., "Real-ESRGAN: Training Real-World Blind Super-Resolution with Pure Synthetic Data", ICCVW 2021, Sec. 3.3,
-after Schönfeld et al., "A U-Net Based Discriminator for Generative Adversarial Networks", CVPR 2020, with the spectral
-normalisation of Miyato et al., ICLR 2018.
+Source: Wang et al., "Real-ESRGAN: Training Real-World Blind Super-Resolution with Pure Synthetic
+Data", ICCVW 2021, Sec. 3.3, after Schönfeld et al., "A U-Net Based Discriminator for Generative
+Adversarial Networks", CVPR 2020, with the spectral normalisation of Miyato et al., ICLR 2018.
 """
 
 from __future__ import annotations

@@ -1,8 +1,10 @@
-"""Zooming Slow-Mo: one-stage space-time super-resolution by feature interpolation and a bidirectional deformable ConvLSTM.
+"""Zooming Slow-Mo: one-stage space-time super-resolution by feature interpolation and a
+bidirectional deformable ConvLSTM.
 
-Source: Xiang et al., "Zooming Slow-Mo: Fast and Accurate One-Stage Space-Time Video Super-Resolution", CVPR 2020, Sec. 3.
-Implemented from the paper. Its 11.10 million parameters are matched if the ConvLSTM aligns its states with modules of the same
-structure as the feature interpolation.
+Source: Xiang et al., "Zooming Slow-Mo: Fast and Accurate One-Stage Space-Time Video
+Super-Resolution", CVPR 2020, Sec. 3. Implemented from the paper. Its 11.10 million parameters are
+matched if the ConvLSTM aligns its states with modules of the same structure as the feature
+interpolation.
 
 That module is EDVR's pyramid without its cascade, and both directions of time share their weights.
 """
@@ -34,7 +36,8 @@ class ZoomingSlowMo(SubPixelNetwork):
         extraction_blocks: residual blocks before the feature interpolation (k1 in the paper).
         reconstruction_blocks: residual blocks after the ConvLSTM (k2 in the paper).
         groups: deformable groups.
-        base: "none" as published, or how the frames are upsampled before the output is added: "bilinear" or "bicubic".
+        base: "none" as published, or how the frames are upsampled before the output is added:
+            "bilinear" or "bicubic".
 
     Raises:
         ValueError: an option has an invalid value.
@@ -69,10 +72,12 @@ class ZoomingSlowMo(SubPixelNetwork):
         self.add_sub_pixel_layers(channels, channels)
 
     def forward(self, clip: Tensor) -> Tensor:
-        """Restore a clip: (N, T, 3, h, w) RGB in [0, 1], with T at least 2, to (N, 2T - 1, 3, 4h, 4w), not clamped.
+        """Restore a clip: (N, T, 3, h, w) RGB in [0, 1], with T at least 2, to (N, 2T - 1, 3, 4h,
+        4w), not clamped.
 
         Raises:
-            ValueError: the clip has a single frame, or frames are too small to be padded to multiples of 4.
+            ValueError: the clip has a single frame, or frames are too small to be padded to
+                multiples of 4.
         """
         self.check_length(clip)
         height, width = clip.shape[-2:]
@@ -98,8 +103,9 @@ class ZoomingSlowMo(SubPixelNetwork):
 
 
 class FeatureInterpolation(nn.Module):
-    """Interpolates the features between two frames: deformable sampling from each frame, blended by a 1x1 convolution (Sec.
-    3.1)."""
+    """Interpolates the features between two frames: deformable sampling from each frame, blended by
+    a 1x1 convolution (Sec. 3.1).
+    """
 
     def __init__(self, channels: int, groups: int) -> None:
         super().__init__()
@@ -114,7 +120,9 @@ class FeatureInterpolation(nn.Module):
         self.blend = nn.Conv2d(2 * channels, channels, 1)
 
     def forward(self, first: Tensor, second: Tensor) -> Tensor:
-        """Two feature maps (N, channels, H, W) to one of the same shape. H and W are multiples of 4."""
+        """Two feature maps (N, channels, H, W) to one of the same shape. H and W are multiples of
+        4.
+        """
         one, other = self._pyramid(first), self._pyramid(second)
         sampled = torch.cat([self.from_first(one, other), self.from_second(other, one)], dim=1)
         blended: Tensor = self.blend(sampled)
@@ -126,7 +134,9 @@ class FeatureInterpolation(nn.Module):
 
 
 class DeformableConvLSTM(nn.Module):
-    """A ConvLSTM that aligns its hidden and cell states with the features of the current frame (Sec. 3.2)."""
+    """A ConvLSTM that aligns its hidden and cell states with the features of the current frame
+    (Sec. 3.2).
+    """
 
     def __init__(self, channels: int, groups: int) -> None:
         super().__init__()
@@ -137,7 +147,9 @@ class DeformableConvLSTM(nn.Module):
         self.gates = nn.Conv2d(2 * channels, 4 * channels, 3, padding=1)
 
     def forward(self, features: Tensor) -> Tensor:
-        """The hidden states of all frames, of the shape of the features, (N, T, channels, H, W). H and W are multiples of 4."""
+        """The hidden states of all frames, of the shape of the features, (N, T, channels, H, W). H
+        and W are multiples of 4.
+        """
         hidden = cell = torch.zeros_like(features[:, 0])
         states = []
         for current in features.unbind(1):

@@ -62,7 +62,9 @@ LONGEST = (
     "test_outbox.py",
     "test_pool.py",
 )
-"""Modules that begin first where several processes share the tests, so that none of them is left for the end."""
+"""Modules that begin first where several processes share the tests, so that none of them is left
+for the end.
+"""
 
 
 def pytest_collectstart() -> None:
@@ -148,7 +150,9 @@ def one_thread() -> Iterator[None]:
 
 @pytest.fixture(scope="module")
 def narrow_flow_network() -> Iterator[tuple[int, ...]]:
-    """SPyNet with few channels: small recurrent networks would spend nearly all of their time in it. Gives its real ones."""
+    """SPyNet with few channels: small recurrent networks would spend nearly all of their time in
+    it. Gives its real ones.
+    """
     from models import spynet
 
     full = spynet.WIDTHS

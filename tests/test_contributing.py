@@ -1,4 +1,6 @@
-"""The examples of CONTRIBUTING.md, typed into a copy of the project: a method, a degradation step, a metric and a kind of corpus."""
+"""The examples of CONTRIBUTING.md, typed into a copy of the project: a method, a degradation step,
+a metric and a kind of corpus.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +50,9 @@ for clip in readers.list_clips(loaded.corpora["photos"], Path.cwd()):
         shown.setdefault("photos", []).append([clip.name, clip.split, [int(frame["rgb"].max()) for frame in opened.frames]])
 Path("shown.json").write_text(json.dumps(shown))
 """
-"""Runs commands and reads the corpus, all in one process, since importing torch takes longer than they do."""
+"""Runs commands and reads the corpus, all in one process, since importing torch takes longer than
+they do.
+"""
 
 
 def type_in(project: Path, language: str, block: str) -> None:
@@ -78,7 +82,9 @@ def type_in(project: Path, language: str, block: str) -> None:
 
 @pytest.fixture(scope="module")
 def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The copy, after the commands of the page but `vsr repro`, which takes minutes, and after `vsr degrade` with the new recipe."""
+    """The copy, after the commands of the page but `vsr repro`, which takes minutes, and after
+    `vsr degrade` with the new recipe.
+    """
     root = tmp_path_factory.mktemp("contributing")
     for folder in ("models", "pipelines", "stages", "recipes"):
         shutil.copytree(ROOT / folder, root / folder)

@@ -1,4 +1,6 @@
-"""The documentation: its links, the files that it names, its commands and YAML examples, and its tense. Nothing is run."""
+"""The documentation: its links, the files that it names, its commands and YAML examples, and its
+tense. Nothing is run.
+"""
 
 from __future__ import annotations
 
@@ -112,7 +114,9 @@ def _blocks(page: str, *languages: str) -> list[str]:
 
 @dataclass(frozen=True)
 class Call:
-    """A command that a page shows. One in a block is `complete`; one in a sentence may lack arguments."""
+    """A command that a page shows. One in a block is `complete`; one in a sentence may lack
+    arguments.
+    """
 
     program: str
     words: list[str]
@@ -120,7 +124,9 @@ class Call:
 
 
 def _calls(code: str, complete: bool) -> Iterator[Call]:
-    """The calls of `PROGRAMS` in shell code, without variables before them and redirections after them."""
+    """The calls of `PROGRAMS` in shell code, without variables before them and redirections after
+    them.
+    """
     for line in code.replace("\\\n", " ").splitlines():
         if not re.search(rf"\b({'|'.join(PROGRAMS)}) ", line):
             continue
@@ -157,7 +163,9 @@ def _vsr() -> Any:
 
 @cache
 def _names() -> dict[str, set[str]]:
-    """The names that commands and examples may use, by kind, with those that the pages tell the reader to make."""
+    """The names that commands and examples may use, by kind, with those that the pages tell the
+    reader to make.
+    """
     shipped = studies.shipped().values()
     examples = [yaml.safe_load(block) for page in MANUAL for block in _blocks(page, "yaml")]
     trees = [*(study.tree for study in shipped), *examples]
@@ -184,7 +192,9 @@ def _names() -> dict[str, set[str]]:
 
 
 def _check_names(kind: str, values: Iterable[str]) -> None:
-    """Check the values that are neither placeholders nor files. Of a stage, the part before `@` counts."""
+    """Check the values that are neither placeholders nor files. Of a stage, the part before `@`
+    counts.
+    """
     for name in (value.partition("@")[0] for value in values):
         if not _is_placeholder(name) and not re.search(r"/|\.[a-z]+$", name):
             assert name in _names()[kind], f"there is no {kind} {name}"
@@ -245,7 +255,9 @@ def _check_dvc(call: Call) -> None:
 
 
 def _check_python(call: Call) -> None:
-    """Check a module's options against its calls of `add_argument`, since most build their parser only when they are run."""
+    """Check a module's options against its calls of `add_argument`, since most build their parser
+    only when they are run.
+    """
     if call.words[0] != "-m":
         return
     module, *words = call.words[1:]
@@ -324,7 +336,9 @@ def _merged(tree: dict[str, Any], fragment: dict[str, Any]) -> dict[str, Any]:
 
 
 def _placed(example: dict[str, Any]) -> dict[str, Any]:
-    """An example under the key that it belongs to. It may show bare recipes, experiments or profiles of a method."""
+    """An example under the key that it belongs to. It may show bare recipes, experiments or
+    profiles of a method.
+    """
     first = next(iter(example.values()))
     if example.keys() & params.Params.model_fields.keys():
         return example
@@ -339,7 +353,9 @@ def _placed(example: dict[str, Any]) -> dict[str, Any]:
 
 
 def _check_examples(blocks: Iterable[str]) -> None:
-    """Add YAML examples one after the other to the shipped params.yaml with the study `benchmark`, and check it after each."""
+    """Add YAML examples one after the other to the shipped params.yaml with the study `benchmark`,
+    and check it after each.
+    """
     tree = params.load().model_dump(exclude_unset=True)
     tree = _merged(
         tree,

@@ -31,7 +31,8 @@ LAYERS = (
     {"pipelines.tuning"},
     {"pipelines.api", "pipelines.cli", "stages"},
 )
-"""Layers from the lowest to the highest. A package imports only from lower layers and from itself."""
+"""Layers from the lowest to the highest. A package imports only from lower layers and from itself.
+"""
 
 RUNTIME = {"ray", "mlflow", "dvc"}
 """Libraries that only `runtime` imports."""

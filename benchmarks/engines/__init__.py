@@ -17,11 +17,15 @@ AVX2 = {
     "ONEDNN_MAX_CPU_ISA": "AVX2",
     "MKL_ENABLE_INSTRUCTIONS": "AVX2",
 }
-"""Holds our code, PyTorch and OpenVINO to AVX2. ONNX Runtime has no such switch, and keeps the advantage of AVX-512."""
+"""Holds our code, PyTorch and OpenVINO to AVX2. ONNX Runtime has no such switch, and keeps the
+advantage of AVX-512.
+"""
 
 
 def main() -> dict[str, float]:
-    """Print a table for each instruction set of this processor. Return our times relative to that of the faster engine."""
+    """Print a table for each instruction set of this processor. Return our times relative to that
+    of the faster engine.
+    """
     import torch
 
     from benchmarks.engines import (

@@ -1,9 +1,11 @@
 """Restoring as `vsr restore` does, compared with BasicSR's networks with the same parameters.
 
-`python -m benchmarks.engines.official PATH [--lr 64x80] [--frames 5] [--threads 1] [--weights basicvsr=FILE …]`
+`python -m benchmarks.engines.official PATH [--lr 64x80] [--frames 5] [--threads 1] [--weights
+basicvsr=FILE …]`
 
-PATH is the folder of an unpacked source package of BasicSR (basicsr-1.4.2, Apache-2.0). Networks without a file have random parameters with a
-residual of some levels. BasicSR runs in another process, with the default treatment of memory that `pipelines.support.cpu` changes.
+PATH is the folder of an unpacked source package of BasicSR (basicsr-1.4.2, Apache-2.0). Networks
+without a file have random parameters with a residual of some levels. BasicSR runs in another
+process, with the default treatment of memory that `pipelines.support.cpu` changes.
 """
 
 from __future__ import annotations
@@ -58,7 +60,8 @@ def main(
     device: str = "cpu",
     speed: Speed = PLAIN,
 ) -> None:
-    """Print the table for a clip of LR frames. `speed` is that of our networks; BasicSR's run in single precision.
+    """Print the table for a clip of LR frames. `speed` is that of our networks; BasicSR's run in
+    single precision.
 
     Raises:
         VSRError: the folder is not a source package of BasicSR.
@@ -106,8 +109,9 @@ def _restore(network: Callable[[Tensor], Tensor], clip: Tensor, speed: Speed) ->
 
 
 def _start(folder: Path, threads: int) -> None:
-    """Prepare the process of BasicSR: treat memory as glibc does by default, and make its networks importable without its other modules, which
-    need more packages."""
+    """Prepare the process of BasicSR: treat memory as glibc does by default, and make its networks
+    importable without its other modules, which need more packages.
+    """
     keep_freed_memory(64 * 2**20)
     torch.set_num_threads(threads)
     for name in ("basicsr", "basicsr.archs", "basicsr.utils", "basicsr.ops"):

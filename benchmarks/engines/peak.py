@@ -15,7 +15,9 @@ from models.native.convolution import NativeConv2d, use_native
 from models.native.routine import LANES, Routine
 
 CHAINS = 12
-"""Independent sums: enough for two units with a latency of five cycles, and few enough for the registers of AVX2."""
+"""Independent sums: enough for two units with a latency of five cycles, and few enough for the
+registers of AVX2.
+"""
 
 STEPS = 10**7
 
@@ -44,7 +46,8 @@ def print_share(network: nn.Module, clip: Tensor, seconds: float, training: bool
 
     Args:
         clip: (N, T, 3, h, w), which takes `seconds` on one thread.
-        training: the time includes the gradients of inputs and weights, each of which takes as many multiplications again.
+        training: the time includes the gradients of inputs and weights, each of which takes as many
+            multiplications again.
     """
     direct, done = (count * (3 if training else 1) for count in _multiplications(network, clip))
     with limit_threads(1):
@@ -59,7 +62,9 @@ def print_share(network: nn.Module, clip: Tensor, seconds: float, training: bool
 
 @torch.inference_mode()
 def _multiplications(network: nn.Module, clip: Tensor) -> tuple[float, float]:
-    """The multiplications of a network's convolutions: by their definition, and by Winograd's algorithm without its transforms."""
+    """The multiplications of a network's convolutions: by their definition, and by Winograd's
+    algorithm without its transforms.
+    """
     direct = done = 0.0
 
     def count(conv: nn.Module, inputs: tuple[Tensor, ...]) -> None:

@@ -1,4 +1,6 @@
-"""RAFT as the stage `flows` runs it, compared with torchvision's called pair by pair, on one thread."""
+"""RAFT as the stage `flows` runs it, compared with torchvision's called pair by pair, on one
+thread.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,9 @@ SIZE, FRAMES = (184, 320), 5
 
 
 def main() -> dict[str, float]:
-    """Print the seconds per pair of frames, in both directions, and return ours relative to torchvision's."""
+    """Print the seconds per pair of frames, in both directions, and return ours relative to
+    torchvision's.
+    """
     try:
         path = weights.resolve("raft_small")
     except VSRError as error:

@@ -1,9 +1,12 @@
-"""Restoring as `vsr restore` does, compared with the exported network in ONNX Runtime and OpenVINO, all in float32.
+"""Restoring as `vsr restore` does, compared with the exported network in ONNX Runtime and OpenVINO,
+all in float32.
 
-`python -m benchmarks.engines.runtimes [NETWORK …] [--lr 180x320] [--threads 1 2] [--frames 3] [--rounds 8]`
+`python -m benchmarks.engines.runtimes [NETWORK …] [--lr 180x320] [--threads 1 2] [--frames 3]
+[--rounds 8]`
 
-The parameters are the published ones whose files lie anywhere below the folder `VSR_WEIGHTS`, else random. The graphs have a fixed size,
-which lets the engines plan the most. One thread is timed by the CPU time of the process, and more by the clock, which needs a quiet machine.
+The parameters are the published ones whose files lie anywhere below the folder `VSR_WEIGHTS`, else
+random. The graphs have a fixed size, which lets the engines plan the most. One thread is timed by
+the CPU time of the process, and more by the clock, which needs a quiet machine.
 """
 
 from __future__ import annotations
@@ -64,7 +67,8 @@ def main(
         names: of `NETWORKS`.
         lr: (h, w) of the frames.
         threads: the numbers of threads to compare on.
-        frames: length of BasicVSR's clip. The others take one step, with the state of the step before.
+        frames: length of BasicVSR's clip. The others take one step, with the state of the step
+            before.
         rounds: calls of each, of which the fastest counts; at most two of a whole clip.
 
     Raises:
@@ -98,7 +102,8 @@ def main(
                     engine: partial(start(file, count), inputs)
                     for engine, start in engines.ENGINES.items()
                 }
-                # `OnlineNetwork.unroll` recycles memory from step to step, as the engines do from call to call.
+                # `OnlineNetwork.unroll` recycles memory from step to step, as the engines do from
+                # call to call.
                 with (
                     limit_threads(count),
                     torch.inference_mode(),
@@ -160,7 +165,9 @@ def _ours(call: calls.Call, arguments: Sequence[Tensor]) -> Callable[[], list[np
 def _compare(
     candidates: Mapping[str, Callable[[], list[np.ndarray]]], threads: int, rounds: int
 ) -> tuple[dict[str, float], int]:
-    """The seconds of each candidate, and the most levels by which the frames of another differ from ours."""
+    """The seconds of each candidate, and the most levels by which the frames of another differ from
+    ours.
+    """
     restored: dict[str, np.ndarray] = {}
 
     def run(name: str) -> None:

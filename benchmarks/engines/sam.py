@@ -1,6 +1,8 @@
-"""SAM 2.1 tiny as the stage `masks` runs it, compared with the mask-generation pipeline of transformers, on one thread.
+"""SAM 2.1 tiny as the stage `masks` runs it, compared with the mask-generation pipeline of
+transformers, on one thread.
 
-The frame is square, because the pipeline places its points differently in others. Both take the same batches of points.
+The frame is square, because the pipeline places its points differently in others. Both take the
+same batches of points.
 """
 
 from __future__ import annotations

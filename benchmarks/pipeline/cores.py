@@ -1,4 +1,6 @@
-"""The stage `restore` on a test set of one clip, with the spare cores and without: BasicVSR on 10 frames of 160x90."""
+"""The stage `restore` on a test set of one clip, with the spare cores and without: BasicVSR on 10
+frames of 160x90.
+"""
 
 from __future__ import annotations
 

@@ -1,9 +1,11 @@
-"""What the stages `restore` and `score` take beyond their work, on 80 frames of 384x216 with the small BasicVSR.
+"""What the stages `restore` and `score` take beyond their work, on 80 frames of 384x216 with the
+small BasicVSR.
 
-The work is that of a warm process on one thread: reading, restoring and storing the frames, or reading and scoring them. All else is overhead:
-imports, checks of params and code, pictures and MLflow. Under `vsr repro` it includes DVC. Under `dvc repro` it is that of the stage's
-command, to which DVC adds its own time. The stages run one at a time and may use a second core. Each is compared with the work of the
-same round, since the speed of a shared machine drifts.
+The work is that of a warm process on one thread: reading, restoring and storing the frames, or
+reading and scoring them. All else is overhead: imports, checks of params and code, pictures and
+MLflow. Under `vsr repro` it includes DVC. Under `dvc repro` it is that of the stage's command, to
+which DVC adds its own time. The stages run one at a time and may use a second core. Each is
+compared with the work of the same round, since the speed of a shared machine drifts.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
-"""Time and memory of the stages at ten times the clips and at ten times the frames, from 4 clips of 20 frames of 384x216.
+"""Time and memory of the stages at ten times the clips and at ten times the frames, from 4 clips of
+20 frames of 384x216.
 
-All stages run on Ray under `vsr repro`, one at a time. Memory is the peak of the largest process, a driver or a worker, without mapped files.
+All stages run on Ray under `vsr repro`, one at a time. Memory is the peak of the largest process, a
+driver or a worker, without mapped files.
 """
 
 from __future__ import annotations

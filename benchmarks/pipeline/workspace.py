@@ -1,4 +1,6 @@
-"""A workspace whose stages the benchmarks run: folders of frames, restored by bicubic and by the small BasicVSR with random parameters."""
+"""A workspace whose stages the benchmarks run: folders of frames, restored by bicubic and by the
+small BasicVSR with random parameters.
+"""
 
 from __future__ import annotations
 

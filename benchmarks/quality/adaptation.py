@@ -1,7 +1,10 @@
-"""Internal learning of Ada-VSR: what a few steps on a clip gain, for networks that were trained to be adapted and for those that were not.
+"""Internal learning of Ada-VSR: what a few steps on a clip gain, for networks that were trained to
+be adapted and for those that were not.
 
-`python -m benchmarks.quality.adaptation NAME=FOLDER … [--hr data/hr/parallax] [--split test]`; a folder is one of `data/trained`. Networks whose names differ
-in a last `_0`, `_1`, … are the same with other seeds: a row has their mean, and the first and the last network are compared seed by seed.
+`python -m benchmarks.quality.adaptation NAME=FOLDER … [--hr data/hr/parallax] [--split
+test]`; a folder is one of `data/trained`. Networks whose names differ in a last `_0`, `_1`, … are
+the same with other seeds: a row has their mean, and the first and the last network are compared
+seed by seed.
 """
 
 from __future__ import annotations
@@ -126,7 +129,9 @@ def _pair(store: Store, clip: str, degradation: str) -> Pair:
 
 
 def _restored(network: Network, pair: Pair, how: Adaptation | None) -> tuple[float, float, float]:
-    """Adapt a network to an LR clip and restore it: PSNR in dB and SSIM on Y, and seconds of one core per restored frame."""
+    """Adapt a network to an LR clip and restore it: PSNR in dB and SSIM on Y, and seconds of one
+    core per restored frame.
+    """
     began = time.process_time()
     learnt = adapted(network, pair.lr, how, drawn=pair.drawn) if how else network
     restored = list(restore(learnt, pair.lr, window=len(pair.lr), overlap=0))
@@ -140,7 +145,7 @@ def _restored(network: Network, pair: Pair, how: Adaptation | None) -> tuple[flo
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser = argparse.ArgumentParser(description=__doc__.partition("\n\n")[0])
     parser.add_argument("networks", type=named_path, nargs="+", metavar="NAME=FOLDER")
     parser.add_argument("--hr", type=Path, default=Path("data/hr/parallax"))
     parser.add_argument("--split", default="test")

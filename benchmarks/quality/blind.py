@@ -2,8 +2,8 @@
 
     python -m benchmarks.quality.blind FOOTAGE WEIGHTS… [--frames N]
 
-FOOTAGE is a folder of HR clips. PSNR is on luma over all frames, and LPIPS (SqueezeNet) over every tenth. Time is processor time on one
-thread, per frame of 180x144 pixels.
+FOOTAGE is a folder of HR clips. PSNR is on luma over all frames, and LPIPS (SqueezeNet) over every
+tenth. Time is processor time on one thread, per frame of 180x144 pixels.
 """
 
 from __future__ import annotations
@@ -27,7 +27,9 @@ PIXELS = 180 * 144
 
 
 def main(footage: Path, weights: list[str], frames: int | None) -> None:
-    """Print a row for each recipe and network: means over the clips, and the smallest gain over bicubic on any clip."""
+    """Print a row for each recipe and network: means over the clips, and the smallest gain over
+    bicubic on any clip.
+    """
     torch.set_num_threads(1)
     models = {"bicubic": api.load(method="bicubic", device="cpu")} | {
         Path(name).name: api.load(name, device="cpu") for name in weights

@@ -1,7 +1,9 @@
-"""Fits the scales of `pipelines/diagnosis/compression.py`: `python -m benchmarks.quality.compression FOOTAGE`.
+"""Fits the scales of `pipelines/diagnosis/compression.py`:
+`python -m benchmarks.quality.compression FOOTAGE`.
 
-FOOTAGE holds real clips. Sixteen frames of each are downscaled, which removes their own compression, and encoded by every encoder at three
-qualities. A result counts as the CRF at which x264 reaches the same luma PSNR on that clip.
+FOOTAGE holds real clips. Sixteen frames of each are downscaled, which removes their own
+compression, and encoded by every encoder at three qualities. A result counts as the CRF at which
+x264 reaches the same luma PSNR on that clip.
 """
 
 from __future__ import annotations

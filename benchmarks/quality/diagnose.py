@@ -2,7 +2,8 @@
 
     python -m benchmarks.quality.diagnose FOOTAGE [part …]
 
-FOOTAGE has `Vid4/GT/<clip>` and `video/*.mp4`. Videos are first reduced by 2 to remove their own coding artifacts.
+FOOTAGE has `Vid4/GT/<clip>` and `video/*.mp4`. Videos are first reduced by 2 to remove their own
+coding artifacts.
 """
 
 from __future__ import annotations
@@ -46,7 +47,9 @@ Clip = np.ndarray
 
 
 class Real:
-    """The first frames of the clips, read once. `take` draws consecutive frames of one, or a crop of them."""
+    """The first frames of the clips, read once. `take` draws consecutive frames of one, or a crop
+    of them.
+    """
 
     def __init__(self, folder: Path, most: int = 96) -> None:
         self.clips: dict[str, Clip] = {}
@@ -224,7 +227,9 @@ def blur_errors(rows: list[tuple[tuple[float, float, float], int, dict[str, Any]
 
 
 def blur_x4(real: Real) -> None:
-    """Anisotropic Gaussians of σ 0.6 to 4 HR pixels, then every fourth pixel (`aniso_x4`): on the grid of the clip σ 0.15 to 1."""
+    """Anisotropic Gaussians of σ 0.6 to 4 HR pixels, then every fourth pixel (`aniso_x4`): on the
+    grid of the clip σ 0.15 to 1.
+    """
     blur_errors(
         [
             (sigmas := kernel(rng), 4, found(pixels(blurred(clip, sigmas, 4)))["blur"])
@@ -244,7 +249,9 @@ def blur_x1(real: Real) -> None:
 
 
 def noise(real: Real) -> None:
-    """Gaussian and shot noise of σ 2 to 30 levels in each channel, grey or not, on clips as they are."""
+    """Gaussian and shot noise of σ 2 to 30 levels in each channel, grey or not, on clips as they
+    are.
+    """
     rows = []
     for rng, _, clip in drawn("noise", real, 4, size=WINDOW):
         sigma, grey, shot = (
@@ -325,7 +332,9 @@ def crf(real: Real) -> None:
 
 
 def chain(real: Real) -> None:
-    """Blur and reduction by 4, Gaussian noise in luma of σ 1 to 10 and x264 at CRF 15 to 35, one after the other."""
+    """Blur and reduction by 4, Gaussian noise in luma of σ 1 to 10 and x264 at CRF 15 to 35, one
+    after the other.
+    """
     rows, sigmas_of, factors = [], [], []
     for rng, _, clip in drawn("chain", real, 8, 100):
         sigmas, sigma, factor = kernel(rng), rng.uniform(1, 10), int(rng.integers(15, 36))
@@ -426,7 +435,9 @@ def doubled(real: Real) -> None:
 
 
 def fields(real: Real) -> None:
-    """Clips woven of fields, every second line from the frame after; by 2:3 pulldown; and as they are."""
+    """Clips woven of fields, every second line from the frame after; by 2:3 pulldown; and as they
+    are.
+    """
     head("clips", "drawn", "said interlaced", "telecine", "progressive", "cannot tell")
     for way in ("interlaced", "telecine", "progressive"):
         said = []
@@ -461,7 +472,9 @@ def _woven(clip: Clip, phase: int) -> np.ndarray:
 
 
 def upscaled(real: Real) -> None:
-    """Clips enlarged by 2, bicubic or bilinear, beside the same reduced alone, sharp or blurred by σ up to 1 pixel."""
+    """Clips enlarged by 2, bicubic or bilinear, beside the same reduced alone, sharp or blurred by
+    σ up to 1 pixel.
+    """
     rows = []
     for rng, _, clip in drawn("upscaled", real, 4, 120, WINDOW):
         large, blur, mode = (
@@ -516,7 +529,9 @@ def jpegs(real: Real) -> None:
 
 
 def sharpened(real: Real) -> None:
-    """Clips as they are, and sharpened by unsharp masking: 0.5 to 2 times the difference from the clip blurred by σ 1 to 2."""
+    """Clips as they are, and sharpened by unsharp masking: 0.5 to 2 times the difference from the
+    clip blurred by σ 1 to 2.
+    """
     rows = []
     for rng, name, clip in drawn("sharpened", real, 4, 100):
         amount, sigma = rng.uniform(0.5, 2), rng.uniform(1, 2)

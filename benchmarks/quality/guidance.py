@@ -1,7 +1,9 @@
-"""RDG-s with its authors' parameters on rendered frames of `parallax`: the gain from each buffer, drift, and seams.
+"""RDG-s with its authors' parameters on rendered frames of `parallax`: the gain from each buffer,
+drift, and seams.
 
-`python -m benchmarks.quality.guidance [--weights FILE] [--lr 270x480] [--frames 200] [--clips test_000_orbit …]`; the default weights are
-the published `rdg_s_rdg`. HR frames are rendered only where they are compared.
+`python -m benchmarks.quality.guidance [--weights FILE] [--lr 270x480] [--frames 200] [--clips
+test_000_orbit …]`; the default weights are the published `rdg_s_rdg`. HR frames are rendered only
+where they are compared.
 """
 
 from __future__ import annotations
@@ -96,7 +98,9 @@ def _compare_buffers(network: OnlineNetwork, spec: Parallax, clips: Sequence[str
 
 
 def _drift(network: OnlineNetwork, spec: Parallax, clip: str, compared: Sequence[int]) -> None:
-    """Print PSNR along a clip, and measures of seams between the 4x4 blocks of LR pixels and at the frame's border."""
+    """Print PSNR along a clip, and measures of seams between the 4x4 blocks of LR pixels and at the
+    frame's border.
+    """
     print(
         f"  {clip}, frame".ljust(22)
         + "".join(f"{name:>14}" for name in ("bicubic", "RDG-s", "bias", "steps", "border"))

@@ -1,10 +1,13 @@
-"""Train the demo's small methods in this process, without Ray, and print what they gain over bicubic.
+"""Train the demo's small methods in this process, without Ray, and print what they gain over
+bicubic.
 
-Needs the demo's data (`dvc repro ingest degrade masks`). What a method starts from is taken from data/trained, or trained first, once.
-`python -m benchmarks.quality.train_small [method …] [--profiles PROFILE …] [--seeds SEED …] [--degradations NAME …] [--iterations N]
-[--zero-priors]`: `--profiles` replaces the profile of `params.yaml` by each of these, for ablations; `--seeds` trains with each of these
-seeds, and the last table has the mean and the standard deviation; `--degradations` tests under these alone; `--iterations` replaces the
-number of steps; `--zero-priors` trains and tests a guided network with priors that are all zero.
+Needs the demo's data (`dvc repro ingest degrade masks`). What a method starts from is taken from
+data/trained, or trained first, once. `python -m benchmarks.quality.train_small [method …]
+[--profiles PROFILE …] [--seeds SEED …] [--degradations NAME …] [--iterations N]
+[--zero-priors]`: `--profiles` replaces the profile of `params.yaml` by each of these, for ablations; `--seeds`
+trains with each of these seeds, and the last table has the mean and the standard deviation;
+`--degradations` tests under these alone; `--iterations` replaces the number of steps;
+`--zero-priors` trains and tests a guided network with priors that are all zero.
 """
 
 from __future__ import annotations
@@ -50,7 +53,9 @@ def main(
     iterations: int | None = None,
     zero_priors: bool = False,
 ) -> None:
-    """Train each method, and what it starts from, on one thread, and print PSNR on Y of the test clips."""
+    """Train each method, and what it starts from, on one thread, and print PSNR on Y of the test
+    clips.
+    """
     torch.set_num_threads(1)
     loaded = params.load()
     found: dict[tuple[str, str], list[float]] = {}
@@ -158,7 +163,8 @@ def _table(
 ) -> dict[str, float]:
     """Print a line per test clip and return the mean PSNR under every degradation.
 
-    Tests under `degradations`; if there are none, under the degradation learnt, or under every tested one if it is drawn in the step.
+    Tests under `degradations`; if there are none, under the degradation learnt, or under every
+    tested one if it is drawn in the step.
     """
     chosen = loaded.experiments[name]
     test = params.entry("tested corpus", loaded.tests.corpora, chosen.corpus)

@@ -2,8 +2,9 @@
 
     python -m benchmarks.quality.tune FOOTAGE FOLDER [WEIGHTS…] [--draws 0 1 …] [--minutes 5]
 
-Each draw degrades a clip of FOOTAGE by blur, noise and compression, and gives the compressed file to `vsr tune`. The workspaces stay in
-FOLDER, so an interrupted run continues. The fixed choices are bicubic, the shipped networks and WEIGHTS.
+Each draw degrades a clip of FOOTAGE by blur, noise and compression, and gives the compressed file
+to `vsr tune`. The workspaces stay in FOLDER, so an interrupted run continues. The fixed choices are
+bicubic, the shipped networks and WEIGHTS.
 """
 
 from __future__ import annotations

@@ -32,7 +32,9 @@ def write(ratios: Mapping[tuple[str, str], float], file: Path = FILE) -> None:
 
 
 def moved(before: Ratios, now: Ratios) -> list[str]:
-    """A line per ratio that changed by more than `TOLERANCE`, the largest change first, and per case without a kept ratio."""
+    """A line per ratio that changed by more than `TOLERANCE`, the largest change first, and per
+    case without a kept ratio.
+    """
     changes = {key: ratio / before[key] for key, ratio in now.items() if key in before}
     changes = {
         key: change for key, change in changes.items() if max(change, 1 / change) > 1 + TOLERANCE

@@ -14,7 +14,9 @@ from models import Network
 from pipelines.clips.levels import to_frame, to_tensor
 
 RESIDUAL = 10
-"""RMS of the residual that networks with random parameters add to the upsampled frames, in 8-bit levels; about that of trained networks."""
+"""RMS of the residual that networks with random parameters add to the upsampled frames, in 8-bit
+levels; about that of trained networks.
+"""
 
 
 def clip(frames: int, height: int, width: int) -> list[np.ndarray]:
@@ -37,7 +39,9 @@ def clip(frames: int, height: int, width: int) -> list[np.ndarray]:
 
 
 def texture(frames: int, height: int, width: int) -> list[np.ndarray]:
-    """LR frames (height, width, 3) uint8 of a random texture that moves by a pixel per frame in both directions."""
+    """LR frames (height, width, 3) uint8 of a random texture that moves by a pixel per frame in
+    both directions.
+    """
     coarse = torch.rand(1, 3, height // 3, width // 3, generator=torch.Generator().manual_seed(0))
     whole = torch.nn.functional.interpolate(
         coarse, (height, width), mode="bicubic", align_corners=False
@@ -48,7 +52,8 @@ def texture(frames: int, height: int, width: int) -> list[np.ndarray]:
 def network(name: str, weights: Path | None = None) -> Network:
     """A network of published size with parameters from a file or random ones.
 
-    The residual of a random network is almost zero and would hide all differences, so its last layer is scaled up.
+    The residual of a random network is almost zero and would hide all differences, so its last
+    layer is scaled up.
     """
     if weights is not None:
         return models.load(weights, name).eval()
@@ -69,7 +74,9 @@ def network(name: str, weights: Path | None = None) -> Network:
 
 
 def difference(ours: np.ndarray, theirs: np.ndarray) -> tuple[float, int]:
-    """PSNR in dB, infinite if equal, and the maximum difference in levels of two 8-bit frames or clips."""
+    """PSNR in dB, infinite if equal, and the maximum difference in levels of two 8-bit frames or
+    clips.
+    """
     error = ours.astype(np.int16) - theirs
     mse = float(np.mean(np.square(error, dtype=np.int32)))
     return (10 * np.log10(255**2 / mse) if mse else float("inf")), int(np.abs(error).max())

@@ -13,7 +13,8 @@ def best(
     rounds: int = 5,
     clock: Callable[[], float] = time.perf_counter,
 ) -> dict[str, float]:
-    """The seconds of the fastest of `rounds` calls of each candidate. Calls alternate, so that noise affects all candidates equally.
+    """The seconds of the fastest of `rounds` calls of each candidate. Calls alternate, so that
+    noise affects all candidates equally.
 
     For work on one thread, `time.process_time` as the clock leaves out the turns of other programs.
     """
@@ -27,8 +28,10 @@ def best(
 
 
 def in_turns(pids: Sequence[int], turn: float = 1.0) -> list[float]:
-    """The seconds that running child processes take until they end, for work that is too long to repeat. Only one runs at a time, with its
-    own children, for `turn` seconds. A process that sleeps or waits for a disk goes on doing so in the turns of the others."""
+    """The seconds that running child processes take until they end, for work that is too long to
+    repeat. Only one runs at a time, with its own children, for `turn` seconds. A process that
+    sleeps or waits for a disk goes on doing so in the turns of the others.
+    """
     import psutil  # `benchmarks.gpu` runs without it
 
     def send(process: psutil.Process, number: signal.Signals) -> None:
@@ -61,7 +64,9 @@ def in_turns(pids: Sequence[int], turn: float = 1.0) -> list[float]:
 def table(
     seconds: Mapping[str, float], base: str, unit: float = 1.0, of: str = "call"
 ) -> dict[str, float]:
-    """Print the milliseconds per `of` and the ratio to `base`, and return the ratios of the others. A call processes `unit` of them."""
+    """Print the milliseconds per `of` and the ratio to `base`, and return the ratios of the others.
+    A call processes `unit` of them.
+    """
     ratios = {name: value / seconds[base] for name, value in seconds.items()}
     for name, value in seconds.items():
         print(f"  {name:<42} {1000 * value / unit:10.3f} ms/{of} {ratios[name]:9.2f} x {base}")

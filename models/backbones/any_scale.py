@@ -18,8 +18,8 @@ Size = tuple[int, int]
 class Head(nn.Module):
     """Base class of upsampling heads: they turn LR features into a residual of any size.
 
-    A subclass defines `last` and `forward`. A head whose frames depend on the previous frame defines `frames` instead of
-    `forward`.
+    A subclass defines `last` and `forward`. A head whose frames depend on the previous frame
+    defines `frames` instead of `forward`.
     """
 
     @property
@@ -38,7 +38,8 @@ class Head(nn.Module):
 
         Args:
             features: T times (N, channels, h, w).
-            to_previous: (N, T-1, 2, h, w) in LR pixels. Entry t is the flow from frame t+1 to frame t.
+            to_previous: (N, T-1, 2, h, w) in LR pixels. Entry t is the flow from frame t+1 to frame
+                t.
             size: of the output.
 
         Yields:
@@ -62,7 +63,8 @@ class AnyScaleNetwork(RecurrentFeatures, Network):
 
         Args:
             head: the upsampling head.
-            base: how the LR frames are upsampled before the residual is added: "bilinear" or "bicubic".
+            base: how the LR frames are upsampled before the residual is added: "bilinear" or
+                "bicubic".
 
         Raises:
             ValueError: there is no such base.
@@ -87,7 +89,8 @@ class AnyScaleNetwork(RecurrentFeatures, Network):
 
         Args:
             clip: (N, T, 3, h, w) RGB in [0, 1].
-            size: output size (H, W), at least that of the clip. Defaults to `scale` times the size of the clip, rounded.
+            size: output size (H, W), at least that of the clip. Defaults to `scale` times the size
+                of the clip, rounded.
             flow: see `flows`.
             kept: indices of the frames to restore; None for all.
 

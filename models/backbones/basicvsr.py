@@ -1,7 +1,7 @@
 """The recurrent part of BasicVSR: bidirectional propagation with flow-based alignment.
 
-Source: Chan et al., "BasicVSR: The Search for Essential Components in Video Super-Resolution and Beyond", CVPR 2021, Sec. 3.
-Parameter names match the published checkpoints.
+Source: Chan et al., "BasicVSR: The Search for Essential Components in Video Super-Resolution and
+Beyond", CVPR 2021, Sec. 3. Parameter names match the published checkpoints.
 """
 
 from __future__ import annotations
@@ -18,10 +18,11 @@ from models.common.warp import flow_warp
 from models.native.fused import fused
 
 Step = Callable[[str, int, Tensor], tuple[Tensor, Tensor]]
-"""One propagation step, `step(direction, t, x)`, with the direction "backward" or "forward" and the frame index t.
+"""One propagation step, `step(direction, t, x)`, with the direction "backward" or "forward" and the
+frame index t.
 
-`x` is the frame concatenated with the aligned features of the previous step, (N, 3 + channels, H, W). Returns the features to
-propagate and the features to fuse, (N, channels, H, W) each.
+`x` is the frame concatenated with the aligned features of the previous step, (N, 3 + channels, H,
+W). Returns the features to propagate and the features to fuse, (N, channels, H, W) each.
 """
 
 
@@ -63,7 +64,9 @@ class BasicVSRFeatures(RecurrentFeatures):
     def propagate(
         self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range, step: Step
     ) -> Iterator[Tensor]:
-        """Propagate in both directions, and fuse the features of the frames `kept`. `step` computes the features of a frame."""
+        """Propagate in both directions, and fuse the features of the frames `kept`. `step` computes
+        the features of a frame.
+        """
         backward, forward = run_both(
             self._propagate(
                 "backward", reversed(range(kept.start, clip.shape[1])), clip, to_next, step
@@ -79,7 +82,9 @@ class BasicVSRFeatures(RecurrentFeatures):
     def _propagate(
         self, direction: str, order: Iterator[int], clip: Tensor, flows: Tensor, step: Step
     ) -> Iterator[Tensor]:
-        """The features to fuse of the frames in `order`, with the flow between each and the one before it."""
+        """The features to fuse of the frames in `order`, with the flow between each and the one
+        before it.
+        """
         state = clip.new_zeros(clip.shape[0], self.channels, *clip.shape[-2:])
         for index, t in enumerate(order):
             if index:

@@ -1,7 +1,8 @@
-"""The recurrent part of BasicVSR++: second-order grid propagation with flow-guided deformable alignment.
+"""The recurrent part of BasicVSR++: second-order grid propagation with flow-guided deformable
+alignment.
 
-Source: Chan et al., "BasicVSR++: Improving Video Super-Resolution with Enhanced Propagation and Alignment", CVPR 2022, Sec. 3.
-Parameter names match the published checkpoints.
+Source: Chan et al., "BasicVSR++: Improving Video Super-Resolution with Enhanced Propagation and
+Alignment", CVPR 2022, Sec. 3. Parameter names match the published checkpoints.
 """
 
 from __future__ import annotations
@@ -22,10 +23,11 @@ BRANCHES = ("backward_1", "forward_1", "backward_2", "forward_2")
 
 
 class BasicVSRPlusPlusFeatures(RecurrentFeatures):
-    """Features propagated through the clip four times, with second-order alignment to the two previous frames.
+    """Features propagated through the clip four times, with second-order alignment to the two
+    previous frames.
 
-    The published code rejects frames smaller than 64 pixels because flow is unreliable there. This implementation accepts them,
-    as BasicVSR does.
+    The published code rejects frames smaller than 64 pixels because flow is unreliable there. This
+    implementation accepts them, as BasicVSR does.
 
     Args:
         channels: width of the propagated features.
@@ -33,7 +35,8 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
         outer_blocks: residual blocks of the feature extraction and of the reconstruction.
         groups: deformable groups; an even number that divides `2 * channels`.
         flow: see `RecurrentFeatures.add_flow`.
-        extraction_blocks: residual blocks of the feature extraction, if different from `outer_blocks`.
+        extraction_blocks: residual blocks of the feature extraction, if different from
+            `outer_blocks`.
 
     Raises:
         ValueError: an option has an invalid value.
@@ -95,8 +98,10 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
 
         Args:
             branch: one of `BRANCHES`.
-            features: for each frame, its own features and those of earlier branches, (N, channels, H, W) each.
-            flows: (N, T-1, 2, H, W) in pixels, from each frame to the one before it in the order of the branch.
+            features: for each frame, its own features and those of earlier branches,
+                (N, channels, H, W) each.
+            flows: (N, T-1, 2, H, W) in pixels, from each frame to the one before it in the order of
+                the branch.
 
         Yields:
             The index of a frame and its new features, (N, channels, H, W).
@@ -104,7 +109,8 @@ class BasicVSRPlusPlusFeatures(RecurrentFeatures):
         backward = branch.startswith("backward")
         frames = len(features)
         zeros = torch.zeros_like(features[0][0])
-        # The features of the previous frame and of the frame before that, in the order of the branch.
+        # The features of the previous frame and of the frame before that, in the order of the
+        # branch.
         feature1, feature2 = zeros, zeros
         for step, t in enumerate(reversed(range(frames)) if backward else range(frames)):
             state = zeros

@@ -1,7 +1,7 @@
 """Image cleaning module of RealBasicVSR, which removes noise and artefacts before super-resolution.
 
-Source: Chan et al., "Investigating Tradeoffs in Real-World Video Super-Resolution", CVPR 2022, Sec. 4.1. Parameter names match
-the published checkpoints.
+Source: Chan et al., "Investigating Tradeoffs in Real-World Video Super-Resolution", CVPR 2022, Sec.
+4.1. Parameter names match the published checkpoints.
 """
 
 from __future__ import annotations

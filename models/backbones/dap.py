@@ -1,9 +1,10 @@
-"""DAP: online super-resolution with a deformable attention pyramid, which aligns the hidden state with the current frame.
+"""DAP: online super-resolution with a deformable attention pyramid, which aligns the hidden state
+with the current frame.
 
-Source: Fuoli et al., "Fast Online Video Super-Resolution with Deformable Attention Pyramid", WACV 2023, Sec. 3. The authors
-published no code. Encoder width, levels, samples, blocks and attention heads are chosen so that the operation counts match the
-paper's tables: 64 channels, four levels, four samples, five blocks and one head. Initial sample positions, padding and base are
-free choices.
+Source: Fuoli et al., "Fast Online Video Super-Resolution with Deformable Attention Pyramid", WACV
+2023, Sec. 3. The authors published no code. Encoder width, levels, samples, blocks and attention
+heads are chosen so that the operation counts match the paper's tables: 64 channels, four levels,
+four samples, five blocks and one head. Initial sample positions, padding and base are free choices.
 """
 
 from __future__ import annotations
@@ -21,7 +22,9 @@ from models.common.warp import flow_warp
 from models.common.zero_init import zero_init
 
 INITIAL_OFFSETS = ((0, 0), (1, 0), (-1, 0), (0, 1), (0, -1), (1, 1), (-1, -1), (1, -1), (-1, 1))
-"""Initial offsets (right, down) of the samples, in pixels. Samples that start at the same position would learn the same."""
+"""Initial offsets (right, down) of the samples, in pixels. Samples that start at the same position
+would learn the same.
+"""
 
 LEAK_IMDB = 0.05
 """Negative slope of the leaky ReLUs in `IMDB`, as in its authors' code."""
@@ -56,7 +59,9 @@ class Encoder(nn.Module):
         )
 
     def forward(self, frame: Tensor) -> list[Tensor]:
-        """(N, 3, H, W) to one tensor (N, channels, ceil(H / 2^l), ceil(W / 2^l)) per level l, the finest first."""
+        """(N, 3, H, W) to one tensor (N, channels, ceil(H / 2^l), ceil(W / 2^l)) per level l, the
+        finest first.
+        """
         x = self.blocks[0](leaky_relu(self.first(frame)))
         levels = [x]
         for down, block in zip(self.downs, self.blocks[1:], strict=True):
@@ -127,10 +132,11 @@ def _sample(features: Tensor, offsets: Tensor) -> Tensor:
 
 
 class IMDB(nn.Module, OwnInitialisation):
-    """Information multi-distillation block: a quarter of each layer's output is kept, and the rest is processed further.
+    """Information multi-distillation block: a quarter of each layer's output is kept, and the rest
+    is processed further.
 
-    Source: Hui et al., "Lightweight Image Super-Resolution with Information Multi-distillation Network", ACM MM 2019, Fig. 3,
-    without the contrast-aware channel attention.
+    Source: Hui et al., "Lightweight Image Super-Resolution with Information Multi-distillation
+    Network", ACM MM 2019, Fig. 3, without the contrast-aware channel attention.
 
     Args:
         channels: width of the input and output, (N, channels, H, W); a multiple of 4.
@@ -159,17 +165,22 @@ class IMDB(nn.Module, OwnInitialisation):
 class DAP(OnlineNetwork):
     """×4 online super-resolution.
 
-    The recurrent state consists of the previous frame's feature pyramid, which is thus computed only once, and the hidden
-    state. For the first frame, the previous frame is the frame itself and the hidden state is zero.
+    The recurrent state consists of the previous frame's feature pyramid, which is thus computed
+    only once, and the hidden state. For the first frame, the previous frame is the frame itself and
+    the hidden state is zero.
 
     Args:
-        channels: width of the hidden state and of the reconstruction, a multiple of 4; 64 or 128 in the paper.
-        encoder_channels: width of the encoder features, from which offsets and attention are computed.
+        channels: width of the hidden state and of the reconstruction, a multiple of 4; 64 or 128 in
+            the paper.
+        encoder_channels: width of the encoder features, from which offsets and attention are
+            computed.
         levels: levels of the pyramid.
         samples: samples per pixel.
         blocks: information multi-distillation blocks.
-        offsets: whether offsets are predicted. Otherwise the samples stay at their initial positions.
-        pyramid: whether offsets are predicted from coarse to fine. Otherwise only the finest level predicts them.
+        offsets: whether offsets are predicted. Otherwise the samples stay at their initial
+            positions.
+        pyramid: whether offsets are predicted from coarse to fine. Otherwise only the finest level
+            predicts them.
         attention: whether samples are weighted by attention. Otherwise there is one sample.
         base: how the LR frames are upsampled before the residual is added: "bilinear" or "bicubic".
 
@@ -251,7 +262,9 @@ class DAP(OnlineNetwork):
         return self._upsample(x, frame), (*current, self.head_h(x))
 
     def learn(self, clip: Tensor, **inputs: Tensor) -> dict[str, Tensor]:
-        """See `Network`. What does not depend on the hidden state is computed for all frames in one batch."""
+        """See `Network`. What does not depend on the hidden state is computed for all frames in one
+        batch.
+        """
         if inputs or (type(self).step, type(self).forward) != (
             DAP.step,
             DAP.forward,
@@ -304,7 +317,9 @@ class DAP(OnlineNetwork):
 
 
 def upsample_x2_like(x: Tensor, like: Tensor) -> Tensor:
-    """Bilinear upsampling ×2 of (N, C, h, w), without the last row or column if `like`, (N, ..., H, W), does not have it."""
+    """Bilinear upsampling ×2 of (N, C, h, w), without the last row or column if `like`, (N, ..., H,
+    W), does not have it.
+    """
     height, width = x.shape[-2:]
     return bilinear(x, (2 * height, 2 * width))[..., : like.shape[-2], : like.shape[-1]]
 

@@ -1,7 +1,9 @@
-"""EDVR: restores the centre frame of a window after aligning the neighbours by deformable convolutions.
+"""EDVR: restores the centre frame of a window after aligning the neighbours by deformable
+convolutions.
 
-Source: Wang et al., "EDVR: Video Restoration with Enhanced Deformable Convolutional Networks", CVPRW 2019. Parameter names
-match the published checkpoints. The PreDeblur module is not implemented.
+Source: Wang et al., "EDVR: Video Restoration with Enhanced Deformable Convolutional Networks",
+CVPRW 2019. Parameter names match the published checkpoints. The PreDeblur module is not
+implemented.
 """
 
 from __future__ import annotations
@@ -33,8 +35,8 @@ MEDIUM = 64
 
 
 class PyramidAlignment(nn.Module):
-    """Pyramid and deformable alignment of a neighbour with the reference, from coarse to fine (Sec. 3.2, Eq. 3 and 4), without
-    the cascade.
+    """Pyramid and deformable alignment of a neighbour with the reference, from coarse to fine (Sec.
+    3.2, Eq. 3 and 4), without the cascade.
 
     Args:
         channels: width of the features.
@@ -63,7 +65,8 @@ class PyramidAlignment(nn.Module):
         """Align the features of a neighbour with those of the reference.
 
         Args:
-            neighbour: three pyramid levels at full, half and quarter resolution, (N, channels, H, W) and smaller.
+            neighbour: three pyramid levels at full, half and quarter resolution,
+                (N, channels, H, W) and smaller.
             reference: likewise.
 
         Returns:
@@ -75,7 +78,8 @@ class PyramidAlignment(nn.Module):
         offset_features = leaky_relu(self.offset_conv2["l3"](offset_features))
         aligned = leaky_relu(self.dcn_pack["l3"](neighbour[2], offset_features))
         for index, level in ((1, "l2"), (0, "l1")):
-            # Offsets are in pixels, so they double with the resolution, and so do the features that predict them.
+            # Offsets are in pixels, so they double with the resolution, and so do the features that
+            # predict them.
             coarse_offsets, coarse = (
                 2 * upsample_bilinear_x2(offset_features),
                 upsample_bilinear_x2(aligned),
@@ -95,7 +99,9 @@ class PyramidAlignment(nn.Module):
 
 
 class PCDAlignment(PyramidAlignment):
-    """Pyramid, cascading and deformable (PCD) alignment: `PyramidAlignment` with a second alignment at full resolution."""
+    """Pyramid, cascading and deformable (PCD) alignment: `PyramidAlignment` with a second alignment
+    at full resolution.
+    """
 
     def __init__(self, channels: int, groups: int) -> None:
         super().__init__(channels, groups)
@@ -194,7 +200,9 @@ class EDVRFeatures(nn.Module):
         )
 
     def forward(self, window: Tensor) -> Tensor:
-        """A window (N, frames, 3, H, W), RGB in [0, 1], to features (N, channels, H, W). H and W are multiples of 4."""
+        """A window (N, frames, 3, H, W), RGB in [0, 1], to features (N, channels, H, W). H and W
+        are multiples of 4.
+        """
         levels = self.pyramid(self.extract(window))
         return self.fuse(levels, [level[:, window.shape[1] // 2] for level in levels])
 
@@ -226,7 +234,9 @@ class EDVRFeatures(nn.Module):
 
 
 class PlainFusion(nn.Conv2d):
-    """Fusion by a 1x1 convolution, without attention: (N, T, channels, H, W) to (N, channels, H, W)."""
+    """Fusion by a 1x1 convolution, without attention: (N, T, channels, H, W) to
+    (N, channels, H, W).
+    """
 
     def forward(self, aligned: Tensor) -> Tensor:
         return super().forward(aligned.flatten(1, 2))
@@ -241,9 +251,11 @@ class EDVR(EDVRFeatures, SubPixelNetwork):
         extraction_blocks: residual blocks before the alignment.
         reconstruction_blocks: residual blocks after the fusion.
         groups: deformable groups.
-        tsa: whether TSA attention fuses the frames. The first training stage of the paper goes without.
+        tsa: whether TSA attention fuses the frames. The first training stage of the paper goes
+            without.
         upsample_channels: width of the layers at the output resolution.
-        base: how the LR frame is upsampled before the residual is added: "bilinear" as published, or "bicubic".
+        base: how the LR frame is upsampled before the residual is added: "bilinear" as published,
+            or "bicubic".
 
     Raises:
         ValueError: an option has an invalid value.
@@ -287,7 +299,8 @@ class EDVR(EDVRFeatures, SubPixelNetwork):
             (N, 3, 4H, 4W), not clamped.
 
         Raises:
-            ValueError: the window has another length, or the frames are too small to be padded to multiples of 4.
+            ValueError: the window has another length, or the frames are too small to be padded to
+                multiples of 4.
         """
         window = self.pad(clip)
         return self.restore(self.reconstruction(super().forward(window)), window, clip)
@@ -305,7 +318,9 @@ class EDVR(EDVRFeatures, SubPixelNetwork):
         return pad_to_multiple(clip, MULTIPLE)
 
     def restore(self, features: Tensor, window: Tensor, clip: Tensor) -> Tensor:
-        """Upsample the features of the centre frame, add them to the upsampled frame and crop the padding."""
+        """Upsample the features of the centre frame, add them to the upsampled frame and crop the
+        padding.
+        """
         height, width = clip.shape[-2:]
         return self.upsample(features, window[:, window.shape[1] // 2])[
             ..., : 4 * height, : 4 * width
@@ -313,7 +328,8 @@ class EDVR(EDVRFeatures, SubPixelNetwork):
 
 
 def feature_options(state: Mapping[str, Tensor], prefix: str = "") -> Options:
-    """Infer the options of `EDVRFeatures` from the names, after `prefix`, and shapes of its parameters.
+    """Infer the options of `EDVRFeatures` from the names, after `prefix`, and shapes of its
+    parameters.
 
     Raises:
         KeyError: the parameters belong to another network.
@@ -349,7 +365,9 @@ def upsample_bilinear_x2(x: Tensor) -> Tensor:
 
 
 def pool_x2(x: Tensor) -> Tensor:
-    """Max pooling and average pooling of (N, C, H, W), concatenated to (N, 2C, H/2, W/2). H and W are even."""
+    """Max pooling and average pooling of (N, C, H, W), concatenated to (N, 2C, H/2, W/2). H and W
+    are even.
+    """
     return torch.cat(
         [F.max_pool2d(x, 3, stride=2, padding=1), F.avg_pool2d(x, 3, stride=2, padding=1)], dim=1
     )

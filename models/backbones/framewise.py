@@ -20,7 +20,9 @@ class FramewiseNetwork(OnlineNetwork):
         raise NotImplementedError
 
     def forward(self, clip: Tensor) -> Tensor:
-        """Restore a clip, (N, T, 3, h, w) RGB in [0, 1] to (N, T, 3, sh, sw), not clamped; or single frames, (N, 3, h, w)."""
+        """Restore a clip, (N, T, 3, h, w) RGB in [0, 1] to (N, T, 3, sh, sw), not clamped; or
+        single frames, (N, 3, h, w).
+        """
         if clip.ndim == 4:
             return run_in_batches(self.restore, clip)
         return run_in_batches(self.restore, clip.flatten(0, 1)).unflatten(0, clip.shape[:2])
@@ -44,7 +46,8 @@ class FeatureNetwork(FramewiseNetwork):
         Args:
             channels: width of the features.
             blocks: modules that map (N, channels, h, w) to the same shape.
-            base: "none" as published, or how the LR frames are upsampled before the output is added: "bilinear" or "bicubic".
+            base: "none" as published, or how the LR frames are upsampled before the output is
+                added: "bilinear" or "bicubic".
 
         Raises:
             ValueError: there is no such base.
@@ -71,7 +74,8 @@ class FeatureNetwork(FramewiseNetwork):
 
 
 def feature_options(state: Mapping[str, Tensor]) -> Options:
-    """Infer `channels` and `blocks` of a ×4 `FeatureNetwork` from the names and shapes of its parameters.
+    """Infer `channels` and `blocks` of a ×4 `FeatureNetwork` from the names and shapes of its
+    parameters.
 
     Raises:
         KeyError: the parameters belong to another network.

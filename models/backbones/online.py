@@ -21,9 +21,9 @@ Step = Callable[..., tuple[Tensor, State]]
 class OnlineNetwork(Network):
     """A network defined by a recurrent step, so that no frame can depend on a later one.
 
-    `step(frame, state, **priors)` takes a frame (N, 3, h, w) in [0, 1], the state of the previous step or None for the first
-    frame, and the priors of the frame, (N, channels, h, w). It returns the restored frame (N, 3, sh, sw), not clamped, and the
-    new state.
+    `step(frame, state, **priors)` takes a frame (N, 3, h, w) in [0, 1], the state of the previous
+    step or None for the first frame, and the priors of the frame, (N, channels, h, w). It returns
+    the restored frame (N, 3, sh, sw), not clamped, and the new state.
     """
 
     lookahead = 0
@@ -36,8 +36,9 @@ class OnlineNetwork(Network):
     def unroll(
         self, clip: Tensor, state: State | None, **priors: Tensor
     ) -> tuple[Tensor, State | None]:
-        """Run `step` over a clip (N, T, 3, h, w) with priors (N, T, channels, h, w), starting from `state`. Returns the
-        restored clip and the last state."""
+        """Run `step` over a clip (N, T, 3, h, w) with priors (N, T, channels, h, w), starting from
+        `state`. Returns the restored clip and the last state.
+        """
         outputs = []
         with recycling():
             for t in range(clip.shape[1]):

@@ -1,6 +1,7 @@
 """Layers on temporal profiles: x-t and y-t slices of a clip, processed as images.
 
-Time is padded by repeating the first and last frame, so that a static clip stays static. Space is zero-padded.
+Time is padded by repeating the first and last frame, so that a static clip stays static. Space is
+zero-padded.
 """
 
 from __future__ import annotations

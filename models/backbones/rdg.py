@@ -1,10 +1,11 @@
 """RDG: online super-resolution of rendered frames, guided by the renderer's G-buffers.
 
-Source: Zheng et al., "Efficient Video Super-Resolution for Real-time Rendering with Decoupled G-buffer Guidance", CVPR 2025.
-Parameter names and the variant "release" follow the authors' code.
+Source: Zheng et al., "Efficient Video Super-Resolution for Real-time Rendering with Decoupled
+G-buffer Guidance", CVPR 2025. Parameter names and the variant "release" follow the authors' code.
 
-Depth and reflectance are normalised per frame before cropping, as in the release. The authors' normals are in world axes, so crops are
-not flipped; those of the corpus `parallax` are in camera axes.
+Depth and reflectance are normalised per frame before cropping, as in the release. The authors'
+normals are in world axes, so crops are not flipped; those of the corpus `parallax` are in camera
+axes.
 """
 
 from __future__ import annotations
@@ -58,9 +59,11 @@ Shift = tuple[int, int]
 
 
 class ShiftConv(nn.Module):
-    """A 1x1 convolution in which every channel is sampled at its own spatial shift, with zero padding.
+    """A 1x1 convolution in which every channel is sampled at its own spatial shift, with zero
+    padding.
 
-    Source: Chen et al., "CycleMLP", ICLR 2022, Sec. 3.2. Slicing replaces their deformable convolution with constant offsets.
+    Source: Chen et al., "CycleMLP", ICLR 2022, Sec. 3.2. Slicing replaces their deformable
+    convolution with constant offsets.
 
     Args:
         shifts: the shift (down, right) of every channel, in pixels.
@@ -102,7 +105,8 @@ class ShiftConv(nn.Module):
 
 
 class CCM(nn.Module):
-    """Convolutional channel mixer: a 3x3 convolution to twice the channels, GELU, and a 1x1 convolution back.
+    """Convolutional channel mixer: a 3x3 convolution to twice the channels, GELU, and a 1x1
+    convolution back.
 
     Args:
         channels: width of the input and output, (N, channels, H, W).
@@ -122,8 +126,8 @@ class CCM(nn.Module):
 
 
 class DFM(nn.Module):
-    """Dynamic feature modulator: gated features with a large receptive field. The released code uses two shifted convolutions,
-    the paper one.
+    """Dynamic feature modulator: gated features with a large receptive field. The released code
+    uses two shifted convolutions, the paper one.
 
     Args:
         channels: width of the input and output, (N, channels, H, W).
@@ -154,7 +158,8 @@ class DFM(nn.Module):
 
 
 class HFB(nn.Module):
-    """High-frequency feature booster: transfers details of the G-buffers, with features and buffers gating each other.
+    """High-frequency feature booster: transfers details of the G-buffers, with features and buffers
+    gating each other.
 
     Args:
         channels: width of the features.
@@ -173,8 +178,8 @@ class HFB(nn.Module):
 
 
 class CTR(nn.Module):
-    """Cross-frame temporal refiner: channel attention with queries from the current features, keys and values from those of the
-    previous frame.
+    """Cross-frame temporal refiner: channel attention with queries from the current features, keys
+    and values from those of the previous frame.
 
     Args:
         channels: width of the features, a multiple of `HEADS`.
@@ -202,7 +207,8 @@ class CTR(nn.Module):
         Args:
             x: (N, channels, H, W).
             depth: (N, 1, H, W).
-            previous: (N, channels, H, W), features of the previous frame, warped to the current one.
+            previous: (N, channels, H, W), features of the previous frame, warped to the current
+                one.
             skip: like the result, and added to it.
 
         Returns:
@@ -233,7 +239,9 @@ class EncodeLayer(nn.Module, OwnInitialisation):
 
 
 class DecodeLayer(nn.Module, OwnInitialisation):
-    """A decoder layer: refines features with the G-buffers and with the features of the previous frame."""
+    """A decoder layer: refines features with the G-buffers and with the features of the previous
+    frame.
+    """
 
     def __init__(self, channels: int) -> None:
         super().__init__()
@@ -249,7 +257,8 @@ class DecodeLayer(nn.Module, OwnInitialisation):
         Args:
             x: (N, channels, h, w).
             guide, depth: (N, 6, H, W) and (N, 1, H, W), at the resolution of the frame.
-            previous: (N, channels, h, w), output of this layer for the previous frame; None for the first frame.
+            previous: (N, channels, h, w), output of this layer for the previous frame; None for the
+                first frame.
             motion: (N, 2, h, w), (right, down) in pixels of this level.
         """
         guide, depth = (_resize_like(part, x) for part in (guide, depth))
@@ -272,18 +281,21 @@ class Upsampling(nn.Module):
 class RDG(OnlineNetwork):
     """×4 online super-resolution guided by G-buffers.
 
-    The recurrent state consists of the outputs of the three decoder layers for the previous frame, and its motion vectors.
-    Frames are zero-padded at the right and bottom edges to multiples of 4.
+    The recurrent state consists of the outputs of the three decoder layers for the previous frame,
+    and its motion vectors. Frames are zero-padded at the right and bottom edges to multiples of 4.
 
-    The variant "release" is the network of the published checkpoints. It differs from the paper: encoder channels come from
-    seven positions along rows, then columns; the state is warped by the motion of the previous frame, in full-resolution pixels
-    at every level. The variant "paper" takes encoder channels from a 3x3 square of positions and warps by the motion of the
-    current frame, scaled to each level.
+    The variant "release" is the network of the published checkpoints. It differs from the paper:
+    encoder channels come from seven positions along rows, then columns; the state is warped by the
+    motion of the previous frame, in full-resolution pixels at every level. The variant "paper"
+    takes encoder channels from a 3x3 square of positions and warps by the motion of the current
+    frame, scaled to each level.
 
     Args:
-        channels: width of the finest level, a multiple of 4. The coarser levels have twice and three times as many.
+        channels: width of the finest level, a multiple of 4. The coarser levels have twice and
+            three times as many.
         variant: "release" or "paper".
-        base: "none" as published, or how the LR frames are upsampled before the output is added: "bilinear" or "bicubic".
+        base: "none" as published, or how the LR frames are upsampled before the output is added:
+            "bilinear" or "bicubic".
 
     Raises:
         ValueError: an option has an invalid value.
@@ -315,7 +327,8 @@ class RDG(OnlineNetwork):
         self.middle_decoders = DecodeLayer(three)
         self.ups = nn.ModuleList(Upsampling(width + one, width) for width in (two, one))
         self.decoders = nn.ModuleList(DecodeLayer(width) for width in (two, one))
-        # Finest level first, like the encoders. Initially zero, which disables the skip connections.
+        # Finest level first, like the encoders. Initially zero, which disables the skip
+        # connections.
         self.skip_alphas = nn.ParameterList(
             nn.Parameter(torch.zeros(1, width, 1, 1)) for width in (one, two)
         )
@@ -396,7 +409,9 @@ class RDG(OnlineNetwork):
         return add_base(restored, frame, self.upsample_base), (*decoded, motion)
 
     def motion_at_level(self, motion: Tensor, like: Tensor) -> Tensor:
-        """Resize motion (N, 2, H, W) to a level of size (h, w). The variant "paper" also scales it to pixels of that level."""
+        """Resize motion (N, 2, H, W) to a level of size (h, w). The variant "paper" also scales it
+        to pixels of that level.
+        """
         resized = _resize_like(motion, like)
         return (
             resized if self.variant == "release" else resized * (like.shape[-1] / motion.shape[-1])

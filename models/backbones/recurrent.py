@@ -18,13 +18,17 @@ FLOWS = ("own", "dis", "given")
 """Source of the optical flow: the network's own SPyNet, dense inverse search, or a prior."""
 
 SMALL_BATCH = 2**17
-"""The most HR pixels of a training step that are upsampled in one batch. With so few, a call costs as much as its arithmetic."""
+"""The most HR pixels of a training step that are upsampled in one batch. With so few, a call costs
+as much as its arithmetic.
+"""
 
 
 class RecurrentFeatures(nn.Module):
-    """The recurrent part of a network, up to the features of every frame (BasicVSR, CVPR 2021, Sec. 3).
+    """The recurrent part of a network, up to the features of every frame (BasicVSR, CVPR 2021, Sec.
+    3).
 
-    A subclass sets `channels`, the width of its features, calls `add_flow` in `__init__` and defines `features`.
+    A subclass sets `channels`, the width of its features, calls `add_flow` in `__init__` and
+    defines `features`.
     """
 
     name: str
@@ -33,7 +37,8 @@ class RecurrentFeatures(nn.Module):
     channels: int
 
     def add_flow(self, flow: str) -> None:
-        """Set the source of the optical flow: "own" creates a SPyNet, "dis" a `DenseInverseSearch`, "given" adds the prior `flow`.
+        """Set the source of the optical flow: "own" creates a SPyNet, "dis" a `DenseInverseSearch`,
+        "given" adds the prior `flow`.
 
         Raises:
             ValueError: `flow` is none of them.
@@ -78,14 +83,16 @@ class RecurrentFeatures(nn.Module):
 
         Args:
             clip: (N, T, 3, H, W).
-            flow: the prior, (N, T, 4, H, W), see `models.common.priors.FLOW_CHANNELS`; only for networks created with `flow="given"`.
+            flow: the prior, (N, T, 4, H, W), see `models.common.priors.FLOW_CHANNELS`; only for
+                networks created with `flow="given"`.
 
         Returns:
-            `to_next` and `to_previous`, (N, T-1, 2, H, W) each, in pixels. `to_next[:, t]` warps frame t+1 to frame t,
-            `to_previous[:, t]` warps frame t to frame t+1.
+            `to_next` and `to_previous`, (N, T-1, 2, H, W) each, in pixels. `to_next[:, t]` warps
+            frame t+1 to frame t, `to_previous[:, t]` warps frame t to frame t+1.
 
         Raises:
-            ValueError: the flow is missing or does not match the clip, or the network computes its own.
+            ValueError: the flow is missing or does not match the clip, or the network computes its
+                own.
         """
         if "flow" in self.priors:
             flow = check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS)

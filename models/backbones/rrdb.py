@@ -1,7 +1,7 @@
 """Residual-in-residual dense blocks (RRDB) of ESRGAN.
 
-Source: Wang et al., "ESRGAN: Enhanced Super-Resolution Generative Adversarial Networks", ECCVW 2018, Sec. 3.1. Parameter names
-match the published checkpoints.
+Source: Wang et al., "ESRGAN: Enhanced Super-Resolution Generative Adversarial Networks", ECCVW
+2018, Sec. 3.1. Parameter names match the published checkpoints.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Flow of the frames that two passes over a long clip share: it is estimated in the first one, and kept for the second."""
+"""Flow of the frames that two passes over a long clip share: it is estimated in the first one, and
+kept for the second.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,9 @@ Flows = tuple[Tensor, Tensor]
 """To the next frame and back from there, (N, T-1, 2, H, W) each."""
 
 Estimator = Callable[[Tensor], Flows]
-"""The flow of a clip (N, T, 3, H, W), with T at least 2. That of a pair of frames depends on no other frame."""
+"""The flow of a clip (N, T, 3, H, W), with T at least 2. That of a pair of frames depends on no
+other frame.
+"""
 
 _sharing: ContextVar[Callable[[Estimator, Tensor], Flows] | None] = ContextVar(
     "sharing", default=None
@@ -30,7 +34,8 @@ def estimate_once(estimate: Estimator, clip: Tensor) -> Flows:
 class SharedFlow:
     """The last frames of a pass with their flow, for one network.
 
-    Shared frames are always a batch of their own. A pass therefore gives the same bits after an interruption, when their flow is not known.
+    Shared frames are always a batch of their own. A pass therefore gives the same bits after an
+    interruption, when their flow is not known.
     """
 
     def __init__(self) -> None:
@@ -38,7 +43,9 @@ class SharedFlow:
 
     @contextmanager
     def around(self, head: int, tail: int) -> Iterator[None]:
-        """Context of a pass whose first `head` frames may have ended the pass before it, and whose last `tail` frames begin the next."""
+        """Context of a pass whose first `head` frames may have ended the pass before it, and whose
+        last `tail` frames begin the next.
+        """
         before = _sharing.set(partial(self._estimate, max(head, 1), max(tail, 1)))
         try:
             yield

@@ -1,6 +1,8 @@
-"""Compact networks of Real-ESRGAN (SRVGGNet): a chain of convolutions at LR resolution and pixel shuffle.
+"""Compact networks of Real-ESRGAN (SRVGGNet): a chain of convolutions at LR resolution and pixel
+shuffle.
 
-Source: Real-ESRGAN, releases v0.2.5 and later; there is no paper. Parameter names match the published checkpoints.
+Source: Real-ESRGAN, releases v0.2.5 and later; there is no paper. Parameter names match the
+published checkpoints.
 """
 
 from __future__ import annotations
@@ -18,7 +20,8 @@ from models.common.registry import Options, check_positive
 class CompactNetwork(FramewiseNetwork):
     """Super-resolution of single frames.
 
-    A subclass calls `add_layers` in its `__init__`, and `published_options` with its number of layers in `options_of`.
+    A subclass calls `add_layers` in its `__init__`, and `published_options` with its number of
+    layers in `options_of`.
     """
 
     def add_layers(self, channels: int, layers: int, scale: int, base: str) -> None:
@@ -28,8 +31,8 @@ class CompactNetwork(FramewiseNetwork):
             channels: width of the features.
             layers: convolutions between the first and the last one, each followed by a PReLU.
             scale: output size over input size.
-            base: how the LR frames are upsampled before the output is added: "nearest" as published, "bilinear", "bicubic" or
-                "none".
+            base: how the LR frames are upsampled before the output is added: "nearest" as
+                published, "bilinear", "bicubic" or "none".
 
         Raises:
             ValueError: an option has an invalid value.
@@ -53,7 +56,9 @@ class CompactNetwork(FramewiseNetwork):
 
 
 def published_options(state: Mapping[str, Tensor], layers: int) -> Options | None:
-    """Infer the options of a published network with this number of layers; None if the parameters belong to another network."""
+    """Infer the options of a published network with this number of layers; None if the parameters
+    belong to another network.
+    """
     last = 2 * (layers + 1)
     if not all(key in state for key in ("body.0.weight", "body.1.weight", f"body.{last}.weight")):
         return None

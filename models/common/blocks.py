@@ -14,18 +14,22 @@ from models.common.near_base import OwnInitialisation
 from models.common.registry import Network, check_positive
 
 RESIDUAL_GAIN = 0.1
-"""Residual blocks start close to the identity: He initialisation times this factor (ESRGAN, Sec. 3.1)."""
+"""Residual blocks start close to the identity: He initialisation times this factor (ESRGAN, Sec.
+3.1).
+"""
 
 LEAK = 0.1
 """Negative slope of leaky ReLUs."""
 
 BATCH_PIXELS = 2**19
-"""Maximum number of pixels in a batch where a network processes all frames of a clip independently. Keeps the device busy and
-bounds the memory for activations on long clips."""
+"""Maximum number of pixels in a batch where a network processes all frames of a clip independently.
+Keeps the device busy and bounds the memory for activations on long clips.
+"""
 
 
 class ResidualBlockNoBN(nn.Module, OwnInitialisation):
-    """Convolution, ReLU and convolution with a skip connection, without normalisation (EDSR, Fig. 2c).
+    """Convolution, ReLU and convolution with a skip connection, without normalisation (EDSR, Fig.
+    2c).
 
     Args:
         channels: width of the input and output, (N, channels, H, W).
@@ -84,10 +88,12 @@ class LeakyConv2d(nn.Conv2d):
 
 
 class SubPixelNetwork(Network):
-    """A network that upsamples features ×4 by two pixel-shuffle layers and adds the result to the upsampled frame (EDVR, CVPRW
-    2019, Fig. 2; BasicVSR, CVPR 2021). With one such layer it upsamples ×2, and with none it keeps the size.
+    """A network that upsamples features ×4 by two pixel-shuffle layers and adds the result to the
+    upsampled frame (EDVR, CVPRW 2019, Fig. 2; BasicVSR, CVPR 2021). With one such layer it
+    upsamples ×2, and with none it keeps the size.
 
-    A subclass ends its `__init__` with `add_upsampler`, or with `add_sub_pixel_layers` if it sets `upsample_base` itself.
+    A subclass ends its `__init__` with `add_upsampler`, or with `add_sub_pixel_layers` if it sets
+    `upsample_base` itself.
     """
 
     scale: float = 4
@@ -101,7 +107,8 @@ class SubPixelNetwork(Network):
         Args:
             channels: width of the features.
             upsample_channels: width of the layers at the output resolution.
-            base: how the LR frames are upsampled before the residual is added: "bilinear" as published, or "bicubic".
+            base: how the LR frames are upsampled before the residual is added: "bilinear" as
+                published, or "bicubic".
             scale: 4, 2 or 1.
 
         Raises:
@@ -193,8 +200,10 @@ def leaky_relu(x: Tensor) -> Tensor:
 
 
 def concatenate(*parts: Tensor) -> Tensor:
-    """Concatenate the channels of (N, C, H, W) tensors. On a CPU the result is channels-last, as convolutions need it; `torch.cat` would give
-    up that layout if a single part, such as a frame, lacks it."""
+    """Concatenate the channels of (N, C, H, W) tensors. On a CPU the result is channels-last, as
+    convolutions need it; `torch.cat` would give up that layout if a single part, such as a frame,
+    lacks it.
+    """
     if parts[0].is_cpu and not torch.compiler.is_compiling():
         parts = tuple(part.contiguous(memory_format=torch.channels_last) for part in parts)
     return torch.cat(parts, dim=1)
@@ -216,7 +225,8 @@ def run_in_batches(network: Callable[..., Tensor], *inputs: Tensor, scale: int =
 
 
 def pad_to_multiple(clip: Tensor, multiple: int) -> Tensor:
-    """Pad frames to sides that are multiples of a number, by reflection at the right and bottom edges.
+    """Pad frames to sides that are multiples of a number, by reflection at the right and bottom
+    edges.
 
     Args:
         clip: (N, T, C, H, W).

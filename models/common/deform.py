@@ -1,7 +1,8 @@
-"""Modulated deformable convolution (DCNv2): every tap of the kernel has an offset and a modulation at every pixel.
+"""Modulated deformable convolution (DCNv2): every tap of the kernel has an offset and a modulation
+at every pixel.
 
-Source: Zhu et al., "Deformable ConvNets v2: More Deformable, Better Results", CVPR 2019, Eq. 1. Parameter names match the
-published checkpoints of EDVR and BasicVSR++.
+Source: Zhu et al., "Deformable ConvNets v2: More Deformable, Better Results", CVPR 2019, Eq. 1.
+Parameter names match the published checkpoints of EDVR and BasicVSR++.
 """
 
 from __future__ import annotations
@@ -23,7 +24,9 @@ PREDICTED_CHANNELS = 3 * TAPS
 """Channels to predict per deformable group: two offsets and one modulation for every tap."""
 
 BAND = 2**18
-"""Values per frame and thread that `by_gather` samples at once without gradients, so that they stay in the cache."""
+"""Values per frame and thread that `by_gather` samples at once without gradients, so that they stay
+in the cache.
+"""
 
 
 class ModulatedDeformConv(nn.Module, OwnInitialisation):
@@ -53,12 +56,13 @@ class ModulatedDeformConv(nn.Module, OwnInitialisation):
     def sample(self, x: Tensor, offset: Tensor, mask: Tensor) -> Tensor:
         """Apply the convolution.
 
-        Computes in float32 or float64 even under autocast, because half precision cannot represent sub-pixel positions.
+        Computes in float32 or float64 even under autocast, because half precision cannot represent
+        sub-pixel positions.
 
         Args:
             x: (N, inputs, H, W), zero outside the frame.
-            offset: (N, groups * 9 * 2, H, W) in pixels. For every group and tap, in row-major order, the displacement (down,
-                right) from the regular kernel position.
+            offset: (N, groups * 9 * 2, H, W) in pixels. For every group and tap, in row-major
+                order, the displacement (down, right) from the regular kernel position.
             mask: (N, groups * 9, H, W), the modulation of every tap.
 
         Returns:
@@ -89,7 +93,9 @@ def by_operator(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, bias: T
 
 
 def by_gather(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, bias: Tensor) -> Tensor:
-    """Equivalent to `by_operator`, by native sampling and a matrix product, for tensors that `sampling.fits`."""
+    """Equivalent to `by_operator`, by native sampling and a matrix product, for tensors that
+    `sampling.fits`.
+    """
     _, inputs, height, width = x.shape
     x, kernel = channels_last(x), weight.permute(0, 2, 3, 1).flatten(1)
 
@@ -110,7 +116,9 @@ def by_gather(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, bias: Ten
 
 
 def by_grid(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, bias: Tensor) -> Tensor:
-    """Equivalent to `by_operator`, built on `grid_sample`, whose gradient takes a tenth of the operator's time on a CPU."""
+    """Equivalent to `by_operator`, built on `grid_sample`, whose gradient takes a tenth of the
+    operator's time on a CPU.
+    """
     count, inputs, height, width = x.shape
     groups = mask.shape[1] // TAPS
     columns = torch.arange(width, dtype=x.dtype, device=x.device)
@@ -132,8 +140,8 @@ def by_grid(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, bias: Tenso
 
 
 class GuidedDeformConv(ModulatedDeformConv):
-    """A deformable convolution that predicts offsets and modulation from other features by one convolution (EDVR, CVPRW 2019,
-    Eq. 2).
+    """A deformable convolution that predicts offsets and modulation from other features by one
+    convolution (EDVR, CVPRW 2019, Eq. 2).
 
     Initially, all offsets are 0 and all modulations 1/2.
 
@@ -143,7 +151,9 @@ class GuidedDeformConv(ModulatedDeformConv):
     """
 
     mean_offset: Tensor | None = None
-    """Mean absolute offset in pixels in the last training pass. Offsets are unbounded, so training logs it to show divergence."""
+    """Mean absolute offset in pixels in the last training pass. Offsets are unbounded, so training
+    logs it to show divergence.
+    """
 
     def __init__(self, channels: int, groups: int) -> None:
         super().__init__(channels, channels, groups)
@@ -154,7 +164,9 @@ class GuidedDeformConv(ModulatedDeformConv):
         nn.init.kaiming_normal_(self.weight, a=LEAK).mul_(2)
 
     def forward(self, x: Tensor, offset_features: Tensor) -> Tensor:
-        """Convolve `x` with offsets and modulation predicted from `offset_features`; all (N, channels, H, W)."""
+        """Convolve `x` with offsets and modulation predicted from `offset_features`; all
+        (N, channels, H, W).
+        """
         offset, mask = split(self.conv_offset(offset_features))
         if self.training:
             self.mean_offset = offset.detach().abs().mean()
@@ -162,14 +174,16 @@ class GuidedDeformConv(ModulatedDeformConv):
 
 
 class SecondOrderDeformAlignment(ModulatedDeformConv):
-    """Flow-guided deformable alignment of the features of the two previous frames with the current frame: the offsets are the
-    optical flow plus a predicted residual (BasicVSR++, CVPR 2022, Sec. 3.2, Eq. 4 to 7).
+    """Flow-guided deformable alignment of the features of the two previous frames with the current
+    frame: the offsets are the optical flow plus a predicted residual (BasicVSR++, CVPR 2022, Sec.
+    3.2, Eq. 4 to 7).
 
     Initially, the residual offsets are 0 and all modulations 1/2.
 
     Args:
         channels: width of the features of one frame.
-        groups: see `ModulatedDeformConv`. The first half samples the previous frame, the second half the frame before that.
+        groups: see `ModulatedDeformConv`. The first half samples the previous frame, the second
+            half the frame before that.
 
     Raises:
         ValueError: `groups` is odd or does not divide `2 * channels`.
@@ -198,9 +212,11 @@ class SecondOrderDeformAlignment(ModulatedDeformConv):
         """Align the features of the two previous frames.
 
         Args:
-            features: (N, 2 * channels, H, W), the features of the previous frame and of the frame before that, not warped.
-            condition: (N, 3 * channels, H, W), the features of the previous frame warped by `flow1`, those of the current
-                frame, and those of the frame before the previous one warped by `flow2`.
+            features: (N, 2 * channels, H, W), the features of the previous frame and of the frame
+                before that, not warped.
+            condition: (N, 3 * channels, H, W), the features of the previous frame warped by
+                `flow1`, those of the current frame, and those of the frame before the previous one
+                warped by `flow2`.
             flow1: (N, 2, H, W) in pixels, from the current frame to the previous one.
             flow2: (N, 2, H, W) in pixels, from the current frame to the one before that.
 

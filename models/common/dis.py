@@ -1,6 +1,7 @@
 """Optical flow by dense inverse search (DIS), which needs no training.
 
-Source: Kroeger et al., "Fast Optical Flow using Dense Inverse Search", ECCV 2016, as implemented by OpenCV.
+Source: Kroeger et al., "Fast Optical Flow using Dense Inverse Search", ECCV 2016, as implemented by
+OpenCV.
 """
 
 from __future__ import annotations
@@ -34,7 +35,9 @@ LUMA = (0.299, 0.587, 0.114)
 
 
 class DenseInverseSearch(nn.Module):
-    """Flow between LR frames, on the CPU and without gradients. Stands in for a SPyNet where there is no time to train one."""
+    """Flow between LR frames, on the CPU and without gradients. Stands in for a SPyNet where there
+    is no time to train one.
+    """
 
     def forward(self, clip: Tensor) -> tuple[Tensor, Tensor]:
         """Flow from every frame of a clip to the next one, and back from there.
@@ -85,8 +88,9 @@ def search(frames: Tensor, preset: str) -> tuple[Tensor, Tensor]:
 
 
 def _sparse_flow(first: np.ndarray, second: np.ndarray) -> np.ndarray:
-    """The flow of LR frames from enlarged ones, with a quarter of the patches of the preset and about half of its iterations. Networks
-    restore as well with that (docs/priors.md)."""
+    """The flow of LR frames from enlarged ones, with a quarter of the patches of the preset and
+    about half of its iterations. Networks restore as well with that (docs/priors.md).
+    """
     searcher = _create("medium")
     searcher.setFinestScale(0)
     searcher.setPatchStride(6)
@@ -102,7 +106,9 @@ def _sparse_flow(first: np.ndarray, second: np.ndarray) -> np.ndarray:
 def _search_pairs(
     frames: np.ndarray, flow: Callable[[np.ndarray, np.ndarray], np.ndarray]
 ) -> Tensor:
-    """Forward and backward flow, (2, T-1, 2, h, w), of grey frames (T, H, W). The threads share the pairs."""
+    """Forward and backward flow, (2, T-1, 2, h, w), of grey frames (T, H, W). The threads share the
+    pairs.
+    """
     cv2.setNumThreads(1)  # a fixed order of sums gives the same bytes on every machine
     earlier, later = [*frames[:-1]], [*frames[1:]]
     with ThreadPoolExecutor(routine.threads()) as threads:

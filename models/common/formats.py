@@ -71,7 +71,8 @@ _LEGACY = b"\x8a\x0a\x6c\xfc\x9c\x46\xf9\x20\x6a\xa8\x50\x19"
 
 
 def read(path: Path) -> tuple[object, dict[str, str]]:
-    """The content of a checkpoint and the metadata of safetensors. Objects other than tensors and containers are `inert.Inert`.
+    """The content of a checkpoint and the metadata of safetensors. Objects other than tensors and
+    containers are `inert.Inert`.
 
     Raises:
         ValueError: the file is missing, damaged, or of another kind.
@@ -139,7 +140,8 @@ def _pickled(path: Path) -> object:
             try:
                 return torch.load(file, map_location="cpu", weights_only=True)
             except pickle.UnpicklingError:
-                # Not for TorchScript, which `torch.load` would run here: it has raised another error above.
+                # Not for TorchScript, which `torch.load` would run here: it has raised another
+                # error above.
                 file.seek(0)
                 return torch.load(file, map_location="cpu", weights_only=False, pickle_module=inert)
     except Exception as error:  # torch raises many different errors for damaged files

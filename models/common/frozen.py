@@ -1,7 +1,8 @@
 """Frozen parts of a pretrained diffusion pipeline, in the folder layout of diffusers.
 
-A network holds a handle to each part, not the part itself. The gigabytes of Stable Diffusion are therefore in no state dict,
-optimiser, moving average or file of this project: these say only where the part is and what its checksum is.
+A network holds a handle to each part, not the part itself. The gigabytes of Stable Diffusion are
+therefore in no state dict, optimiser, moving average or file of this project: these say only where
+the part is and what its checksum is.
 """
 
 from __future__ import annotations
@@ -23,7 +24,8 @@ INSTALL = "latent diffusion needs diffusers, which is not installed: `pip instal
 
 @dataclass(frozen=True)
 class Layout:
-    """The files of a part: its configuration, and those with its content, of which the first complete set counts.
+    """The files of a part: its configuration, and those with its content, of which the first
+    complete set counts.
 
     Only the `classes` are ever created, whatever a configuration names.
     """
@@ -63,7 +65,8 @@ class Source:
 
     Attributes:
         location: `owner/name[/subfolder]@revision` on huggingface.co, or a folder.
-        sha256: of the file with its weights, else of its vocabulary or configuration; empty if it is not known.
+        sha256: of the file with its weights, else of its vocabulary or configuration; empty if it
+            is not known.
         licence: as its model card states it.
     """
 
@@ -73,7 +76,9 @@ class Source:
 
 
 Locate = Callable[[str, Source, bool], Path]
-"""Returns the folder of a part, given its name, its source, and whether more than its configuration is needed."""
+"""Returns the folder of a part, given its name, its source, and whether more than its configuration
+is needed.
+"""
 
 
 def _in_folder(part: str, source: Source, whole: bool) -> Path:
@@ -90,7 +95,9 @@ _loading = threading.Lock()
 
 
 def locate_with(locate: Locate) -> None:
-    """Find all parts with this function from now on. This package itself neither downloads nor knows of other nodes."""
+    """Find all parts with this function from now on. This package itself neither downloads nor
+    knows of other nodes.
+    """
     global _locate
     _locate = locate
 
@@ -128,10 +135,11 @@ class Frozen:
         return read_config(self.folder(whole=False) / LAYOUTS[self.part].config)
 
     def module(self, like: Tensor) -> Any:
-        """The part in evaluation mode and without gradients, on the device of `like`, and in the type of autocast where that is on.
+        """The part in evaluation mode and without gradients, on the device of `like`, and in the
+        type of autocast where that is on.
 
-        A process keeps one copy of a part, for all networks that use it. In float32 on a CPU, that copy is the mapped file, so the
-        processes of a node share it too.
+        A process keeps one copy of a part, for all networks that use it. In float32 on a CPU, that
+        copy is the mapped file, so the processes of a node share it too.
 
         Raises:
             ValueError: its files are damaged, or do not belong together.
@@ -185,12 +193,16 @@ def read_config(path: Path) -> dict[str, object]:
 
 
 def class_of(config: Mapping[str, Any]) -> str:
-    """The name of the class in a configuration of diffusers or transformers; empty if there is none."""
+    """The name of the class in a configuration of diffusers or transformers; empty if there is
+    none.
+    """
     return str(config.get("_class_name") or next(iter(config.get("architectures") or ()), ""))
 
 
 def contents(part: str, folder: Path) -> list[Path] | None:
-    """The files of a part besides its configuration; None if the folder has no complete set of them."""
+    """The files of a part besides its configuration; None if the folder has no complete set of
+    them.
+    """
     sets = ([folder / name for name in names] for names in LAYOUTS[part].contents)
     return next((files for files in sets if all(file.is_file() for file in files)), None)
 
@@ -213,7 +225,9 @@ def _create(part: str, config: Mapping[str, object]) -> nn.Module:
 
 
 def _read(part: str, folder: Path, device: torch.device, dtype: torch.dtype) -> nn.Module:
-    """Load a part without first filling it with random numbers, which takes as long and as much memory again."""
+    """Load a part without first filling it with random numbers, which takes as long and as much
+    memory again.
+    """
     with torch.device("meta"):
         module = _create(part, read_config(folder / LAYOUTS[part].config))
     files = contents(part, folder)
@@ -226,7 +240,8 @@ def _read(part: str, folder: Path, device: torch.device, dtype: torch.dtype) -> 
     except safetensors.SafetensorError as error:
         raise ValueError(f"{files[0]} is damaged ({error}): download it again.") from error
     wanted = module.state_dict()
-    # Normalisations compute in float32 under autocast, so only matrices and kernels take the reduced type.
+    # Normalisations compute in float32 under autocast, so only matrices and kernels take the
+    # reduced type.
     state = {
         name: tensor.to(device, dtype if tensor.dim() > 1 else torch.float32)
         for name, tensor in current_names(stored, wanted).items()
@@ -247,7 +262,9 @@ def _read(part: str, folder: Path, device: torch.device, dtype: torch.dtype) -> 
 
 
 def current_names(stored: Mapping[str, Tensor], wanted: Mapping[str, Tensor]) -> dict[str, Tensor]:
-    """The tensors of a published file under the names that today's classes give them, which are those of `wanted`."""
+    """The tensors of a published file under the names that today's classes give them, which are
+    those of `wanted`.
+    """
     prefix = "text_model." if any(name.startswith("text_model.") for name in wanted) else ""
     return {
         prefix

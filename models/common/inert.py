@@ -1,7 +1,8 @@
-"""Reads the tensors of a PyTorch checkpoint that also holds other objects, without importing or running any of them.
+"""Reads the tensors of a PyTorch checkpoint that also holds other objects, without importing or
+running any of them.
 
-The module is a `pickle_module` for `torch.load`. Every class or function that a file names becomes a placeholder that only keeps its
-content, except the few that make tensors and plain containers.
+The module is a `pickle_module` for `torch.load`. Every class or function that a file names becomes
+a placeholder that only keeps its content, except the few that make tensors and plain containers.
 """
 
 from __future__ import annotations
@@ -23,7 +24,9 @@ class _Sealed(type):
 
 
 class Inert(dict[Any, Any], metaclass=_Sealed):
-    """An object of a file as a mapping of its items or attributes. It accepts whatever unpickling does with an object."""
+    """An object of a file as a mapping of its items or attributes. It accepts whatever unpickling
+    does with an object.
+    """
 
     origin = "object"
     """The name of its class in the file."""

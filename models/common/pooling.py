@@ -1,4 +1,6 @@
-"""Pooling of features: adaptive maxima that are the same on every device, and statistics over the whole frame."""
+"""Pooling of features: adaptive maxima that are the same on every device, and statistics over the
+whole frame.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,8 @@ def adaptive_max_pool(x: Tensor, size: tuple[int, int]) -> Tensor:
         return torch.ops.vsr.adaptive_max_pool(x, size)
     if _is_native(x):
         return channelwise.max_pool(x, size)
-    # Apple's GPU takes windows of one size, and so returns other values unless `size` divides the sides (pytorch/pytorch#190064).
+    # Apple's GPU takes windows of one size, and so returns other values unless `size` divides the
+    # sides (pytorch/pytorch#190064).
     if x.is_mps and (x.shape[-2] % size[0] or x.shape[-1] % size[1]):
         return _along(_along(x, 2, size[0]), 3, size[1])
     return F.adaptive_max_pool2d(x, size)

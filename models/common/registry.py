@@ -1,6 +1,8 @@
-"""Registry of networks by name. The file `models/<name>.py` is imported when its network is requested.
+"""Registry of networks by name. The file `models/<name>.py` is imported when its network is
+requested.
 
-The files in the folder that `VSR_NETWORKS` names count as files of `models/`: they are the user's own networks.
+The files in the folder that `VSR_NETWORKS` names count as files of `models/`: they are the user's
+own networks.
 """
 
 from __future__ import annotations
@@ -23,7 +25,9 @@ from models.common.frozen import Frozen, Source
 from models.common.weights import Published
 
 Options = dict[str, Any]
-"""The keyword arguments of a network's class. They are JSON values, whose types differ from class to class."""
+"""The keyword arguments of a network's class. They are JSON values, whose types differ from class
+to class.
+"""
 
 
 class Network(nn.Module):
@@ -32,26 +36,33 @@ class Network(nn.Module):
     Attributes:
         name, options: recreate the network by `create(name, **options)`.
         scale: output size over input size.
-        time_scale: frame rate factor. A clip of T frames becomes `time_scale * (T - 1) + 1` frames: the given ones, restored,
-            and the interpolated ones between them.
+        time_scale: frame rate factor. A clip of T frames becomes `time_scale * (T - 1) + 1` frames:
+            the given ones, restored, and the interpolated ones between them.
         min_frames: length of the shortest clip that the network accepts.
-        window: None if the network restores all frames of a clip, (N, T, 3, H, W) to (N, T, 3, sH, sW). Otherwise the number of
-            input frames from which it restores the centre frame, (N, 3, sH, sW).
+        window: None if the network restores all frames of a clip, (N, T, 3, H, W) to
+            (N, T, 3, sH, sW). Otherwise the number of input frames from which it restores the
+            centre frame, (N, 3, sH, sW).
         period: number of frames after which the computation on a long clip repeats.
-        skips: whether `forward` takes the keyword `kept`, the range of the frames to restore, and saves work on the others.
-        any_scale: whether `forward` takes the keyword `size`, the output size (H, W). Its default is `round(scale * side)`.
-        priors: keywords of the priors that `forward` takes, each (N, T, channels, H, W) on the grid of the clip.
+        skips: whether `forward` takes the keyword `kept`, the range of the frames to restore, and
+            saves work on the others.
+        any_scale: whether `forward` takes the keyword `size`, the output size (H, W). Its default
+            is `round(scale * side)`.
+        priors: keywords of the priors that `forward` takes, each (N, T, channels, H, W) on the grid
+            of the clip.
         lookahead: number of future frames that a restored frame depends on; None for all of them.
         chunk: number of frames that the network processes jointly in longer clips.
-        needs_truth: whether `learn` takes the keyword `truth`, the HR clip (N, T, 3, sH, sW). Diffusion models do, since they
-            learn to denoise it.
-        recomputes: whether `learn` saves memory by computing activations twice; a recipe with `recompute` sets it.
+        needs_truth: whether `learn` takes the keyword `truth`, the HR clip (N, T, 3, sH, sW).
+            Diffusion models do, since they learn to denoise it.
+        recomputes: whether `learn` saves memory by computing activations twice; a recipe with
+            `recompute` sets it.
         adjustable: options that any parameters work with, so that a profile may change them.
         restores: False for networks that are only parts of others and do not map clips to clips.
-        discriminator: class of the discriminator for adversarial training. The network's own file imports it, so that DVC
-            tracks its code.
-        frozen: the parts of a pretrained pipeline that it uses, by name. They are not among its parameters.
-        on_frame: if set, a recurrent network calls it with the number of frames that its current pass has made so far.
+        discriminator: class of the discriminator for adversarial training. The network's own file
+            imports it, so that DVC tracks its code.
+        frozen: the parts of a pretrained pipeline that it uses, by name. They are not among its
+            parameters.
+        on_frame: if set, a recurrent network calls it with the number of frames that its current
+            pass has made so far.
     """
 
     name: str
@@ -96,7 +107,9 @@ class Network(nn.Module):
 
     @property
     def last_layer(self) -> nn.Module | None:
-        """The attribute `last`, if the network has one: the layer whose output is added to the base."""
+        """The attribute `last`, if the network has one: the layer whose output is added to the
+        base.
+        """
         return getattr(self, "last", None)  # a default in this class would hide the submodule
 
     @property
@@ -118,13 +131,14 @@ class Network(nn.Module):
         """The forward pass in training.
 
         Returns:
-            `restored`, the output of `forward` for the same arguments, and whatever else the losses of this network need, by
-            name: further frames, or a loss as a scalar.
+            `restored`, the output of `forward` for the same arguments, and whatever else the losses
+            of this network need, by name: further frames, or a loss as a scalar.
         """
         return {"restored": self(clip, **keywords)}
 
     def attach(self, parts: Mapping[str, Frozen]) -> None:
-        """Use these parts of a pretrained pipeline, which a start supplies, for those of the same names in `frozen`.
+        """Use these parts of a pretrained pipeline, which a start supplies, for those of the same
+        names in `frozen`.
 
         Raises:
             ValueError: a part does not fit the network.
@@ -133,8 +147,8 @@ class Network(nn.Module):
             self.frozen[name].source = parts[name].source
 
     def build(self, state: Mapping[str, Tensor]) -> Mapping[str, Tensor]:
-        """Map the parameters of a checkpoint to this network's names. A network whose options do not define its layers creates
-        them here first.
+        """Map the parameters of a checkpoint to this network's names. A network whose options do
+        not define its layers creates them here first.
 
         Raises:
             ValueError: the parameters do not fit this kind of network.
@@ -143,7 +157,9 @@ class Network(nn.Module):
 
     @staticmethod
     def options_of(state: Mapping[str, Tensor]) -> Options | None:
-        """Infer the options from the names and shapes of pretrained weights; None if they belong to another network."""
+        """Infer the options from the names and shapes of pretrained weights; None if they belong to
+        another network.
+        """
         return None
 
 
@@ -153,7 +169,9 @@ NetworkClass = TypeVar("NetworkClass", bound=type[Network])
 
 
 def register(name: str) -> Callable[[NetworkClass], NetworkClass]:
-    """Class decorator that makes a network available to `create`. `name` must be the name of its file."""
+    """Class decorator that makes a network available to `create`. `name` must be the name of its
+    file.
+    """
 
     def add(network: NetworkClass) -> NetworkClass:
         network.name = name
@@ -174,7 +192,9 @@ def _folders() -> list[Path]:
 
 @functools.cache
 def _files(folder: Path) -> frozenset[str]:
-    """The files of a folder that register a network under their own name, found without importing them."""
+    """The files of a folder that register a network under their own name, found without importing
+    them.
+    """
     texts = {
         path.stem: path.read_text(encoding="utf-8", errors="replace")
         for path in folder.glob("*.py")
@@ -268,7 +288,9 @@ def check_booleans(network: str, **options: object) -> None:
 
 
 def unknown_name(kind: str, name: str, valid: Iterable[str]) -> str:
-    """The error message for an unknown name: suggests the closest match, and lists the valid names, or the nearest of many."""
+    """The error message for an unknown name: suggests the closest match, and lists the valid names,
+    or the nearest of many.
+    """
     choices = sorted(valid)
     closest = difflib.get_close_matches(name, choices, n=3, cutoff=0.5)
     hint = f"did you mean {closest[0]!r}? " if closest else ""

@@ -1,6 +1,7 @@
 """Loops whose rounds all cost the same, so that counting the operations of one round is enough.
 
-A sampler calls its denoiser a hundred times, and each call takes seconds even on tensors without data.
+A sampler calls its denoiser a hundred times, and each call takes seconds even on tensors without
+data.
 """
 
 from __future__ import annotations
@@ -16,7 +17,9 @@ _WEIGHTS: ContextVar[list[int] | None] = ContextVar("weights", default=None)
 
 
 def alike(rounds: Iterable[Item]) -> Iterator[Item]:
-    """All rounds of a loop; within `abridged` only the first. The shapes of the loop's results must not depend on the others."""
+    """All rounds of a loop; within `abridged` only the first. The shapes of the loop's results must
+    not depend on the others.
+    """
     weights = _WEIGHTS.get()
     if weights is None:
         yield from rounds

@@ -1,11 +1,11 @@
 """MATLAB's `imresize(…, 'bicubic')`, the resampling that super-resolution papers call "bicubic".
 
-Source: MATLAB's documentation of `imresize`, and R. Keys, "Cubic Convolution Interpolation for Digital Image Processing", IEEE
-Trans. ASSP 29(6), 1981, eq. (15) with a = -1/2.
+Source: MATLAB's documentation of `imresize`, and R. Keys, "Cubic Convolution Interpolation for
+Digital Image Processing", IEEE Trans. ASSP 29(6), 1981, eq. (15) with a = -1/2.
 
-Resizing one axis is a multiplication by a banded matrix. The band is stored as dense blocks, each of which computes `BLOCK`
-outputs (more when upsampling) from a contiguous run of inputs. This combines the small operation count of a band with the speed
-of a dense matrix product.
+Resizing one axis is a multiplication by a banded matrix. The band is stored as dense blocks, each
+of which computes `BLOCK` outputs (more when upsampling) from a contiguous run of inputs. This
+combines the small operation count of a band with the speed of a dense matrix product.
 """
 
 from __future__ import annotations
@@ -20,7 +20,9 @@ import torch
 from torch import Tensor
 
 BLOCK = 8
-"""Outputs per block when downsampling. Smaller blocks are dominated by call overhead, larger ones by zeros outside the band."""
+"""Outputs per block when downsampling. Smaller blocks are dominated by call overhead, larger ones
+by zeros outside the band.
+"""
 
 SHORT = 32
 """Longest side that is upsampled by a single block, such as that of a training crop."""
@@ -39,9 +41,10 @@ class Block(NamedTuple):
 def imresize(x: Tensor, scale: float) -> Tensor:
     """Resize the last two axes with the bicubic kernel, antialiased when downsampling.
 
-    For downsampling, the kernel is widened by `1/scale`, which makes it a low-pass filter for the output resolution. Borders
-    are padded symmetrically (the edge pixel is repeated) and weights are normalised. Values are neither clamped nor rounded.
-    Differentiable any number of times with respect to `x`.
+    For downsampling, the kernel is widened by `1/scale`, which makes it a low-pass filter for the
+    output resolution. Borders are padded symmetrically (the edge pixel is repeated) and weights are
+    normalised. Values are neither clamped nor rounded. Differentiable any number of times with
+    respect to `x`.
 
     Args:
         x: (..., H, W), float32 or float64.
@@ -95,7 +98,9 @@ def _check(x: Tensor) -> None:
 
 
 def weight_matrix(size: int, scale: float, outputs: int | None = None) -> np.ndarray:
-    """The (outputs, size) float64 matrix that resizes one axis. `outputs` defaults to ceil(size * scale)."""
+    """The (outputs, size) float64 matrix that resizes one axis. `outputs` defaults to ceil(size *
+    scale).
+    """
     outputs = math.ceil(size * scale) if outputs is None else outputs
     stretch = min(scale, 1.0)
     centre = (np.arange(outputs) + 0.5) / scale - 0.5
@@ -138,8 +143,9 @@ def _blocks(
 def resize_rows(
     planes: Tensor, scale: float, dtype: torch.dtype, outputs: int | None = None
 ) -> Tensor:
-    """The vertical pass of `imresize`: (N, H, W) of any dtype to (N, outputs, W) of `dtype`. `outputs` defaults to
-    ceil(H * scale)."""
+    """The vertical pass of `imresize`: (N, H, W) of any dtype to (N, outputs, W) of `dtype`.
+    `outputs` defaults to ceil(H * scale).
+    """
     count, height, width = planes.shape
     outputs = math.ceil(height * scale) if outputs is None else outputs
     out = planes.new_empty(count, outputs, width, dtype=dtype)
@@ -153,7 +159,9 @@ def resize_rows(
 
 
 def resize_columns(lines: Tensor, scale: float, outputs: int | None = None) -> Tensor:
-    """The horizontal pass of `imresize`: (N, W) to (N, outputs). `outputs` defaults to ceil(W * scale)."""
+    """The horizontal pass of `imresize`: (N, W) to (N, outputs). `outputs` defaults to ceil(W *
+    scale).
+    """
     count, width = lines.shape
     outputs = math.ceil(width * scale) if outputs is None else outputs
     out = lines.new_empty(count, outputs)
@@ -174,8 +182,9 @@ def _into(out: Tensor, multiply: Callable[..., Tensor], first: Tensor, second: T
         multiply(first, second, out=out)
 
 
-# A custom operator, which autocast leaves in full precision and which FLOP counters can tell from the layers of a network. It
-# is registered by hand because `torch.library.custom_op` imports the compiler, which takes seconds.
+# A custom operator, which autocast leaves in full precision and which FLOP counters can tell from
+# the layers of a network. It is registered by hand because `torch.library.custom_op` imports the
+# compiler, which takes seconds.
 _LIBRARY = torch.library.Library("vsr", "DEF")
 _LIBRARY.define("imresize(Tensor x, float[] scales, SymInt[] size) -> Tensor")
 _LIBRARY.define("imresize_backward(Tensor gradient, SymInt[] size, float[] scales) -> Tensor")
@@ -243,7 +252,8 @@ def _setup_context_backward(
 def _double_backward(
     ctx: torch.autograd.function.FunctionCtx, direction: Tensor
 ) -> tuple[Tensor, None, None]:
-    # The gradient multiplies by the transposed matrix, so its own gradient multiplies by the matrix again.
+    # The gradient multiplies by the transposed matrix, so its own gradient multiplies by the matrix
+    # again.
     return torch.ops.vsr.imresize(direction, ctx.scales, ctx.size), None, None  # type: ignore[attr-defined]
 
 

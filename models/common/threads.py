@@ -34,8 +34,9 @@ def run_both(
 ) -> tuple[list[Item], Iterator[Item]]:
     """Run two iterators that do not depend on each other.
 
-    In inference on a processor with several threads, both run at the same time with half of the threads each. That is faster than to share every
-    operation among all threads, which wait for each other each time. Otherwise `second` runs when its items are taken, which needs less memory.
+    In inference on a processor with several threads, both run at the same time with half of the
+    threads each. That is faster than to share every operation among all threads, which wait for
+    each other each time. Otherwise `second` runs when its items are taken, which needs less memory.
 
     Args:
         first, second: the iterators.

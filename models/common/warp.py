@@ -43,7 +43,9 @@ def flow_warp(x: Tensor, flow: Tensor, padding: str = "zeros") -> Tensor:
 
 
 def by_gather(x: Tensor, columns: Tensor, rows: Tensor, padding: str) -> Tensor:
-    """Sample (N, C, H, W) bilinearly at positions (N, H, W) in pixels, as `flow_warp` does, by reading the four neighbours of each."""
+    """Sample (N, C, H, W) bilinearly at positions (N, H, W) in pixels, as `flow_warp` does, by
+    reading the four neighbours of each.
+    """
     height, width = x.shape[-2:]
 
     def neighbours(position: Tensor, length: int) -> list[tuple[Tensor, Tensor]]:

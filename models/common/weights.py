@@ -12,18 +12,22 @@ SHIPPED = "models/shipped/"
 
 @dataclass(frozen=True)
 class Published:
-    """A published checkpoint. Each network lists its own as `WEIGHTS`, under names that start with the name of the network.
+    """A published checkpoint. Each network lists its own as `WEIGHTS`, under names that start with
+    the name of the network.
 
     Attributes:
-        url: address of `file`, or, if it ends in a slash, of the folder that contains it; `SHIPPED` for a file in the package.
+        url: address of `file`, or, if it ends in a slash, of the folder that contains it; `SHIPPED`
+            for a file in the package.
         file: name of the file.
-        sha256: all 64 hex digits, or the 8 digits that the publisher includes in the file name if no more are known.
+        sha256: all 64 hex digits, or the 8 digits that the publisher includes in the file name if
+            no more are known.
         licence, source: the licence, and the document that states these facts.
         options: options of the network that differ from its defaults.
         trained_on: `<corpus>/<degradation>`, by the names used in this project.
         differs: how the checkpoint differs from the paper's network.
-        reported: results that the publishers report for this file, by `<test set>/<degradation>` and metric: PSNR in dB and
-            SSIM, on RGB for REDS4 and RDG's scenes and on luma otherwise.
+        reported: results that the publishers report for this file, by `<test set>/<degradation>`
+            and metric: PSNR in dB and SSIM, on RGB for REDS4 and RDG's scenes and on luma
+            otherwise.
     """
 
     url: str
@@ -38,8 +42,8 @@ class Published:
 
 
 def openmmlab(folder: str, file: str, source: str, **known: Any) -> Published:
-    """A checkpoint of OpenMMLab's model zoo (mmagic). File names end in the first 8 digits of the sha256, which is not
-    published in full.
+    """A checkpoint of OpenMMLab's model zoo (mmagic). File names end in the first 8 digits of the
+    sha256, which is not published in full.
 
     Args:
         folder: folder among OpenMMLab's restorers.
@@ -52,10 +56,12 @@ def openmmlab(folder: str, file: str, source: str, **known: Any) -> Published:
 
 
 def basicsr(drive: str, file: str, sha256: str | None = None, **known: Any) -> Published:
-    """A checkpoint of BasicSR's model zoo on Google Drive. File names end in the first 8 digits of the sha256.
+    """A checkpoint of BasicSR's model zoo on Google Drive. File names end in the first 8 digits of
+    the sha256.
 
     Args:
-        drive: identifier of the file on Google Drive, from BasicSR's `scripts/download_pretrained_models.py`.
+        drive: identifier of the file on Google Drive, from BasicSR's
+            `scripts/download_pretrained_models.py`.
         file: name of the file.
         sha256: all of its digits, if they are known.
         known: other fields of `Published`.

@@ -8,8 +8,9 @@ from collections.abc import Iterator
 def chunks(frames: int, length: int, overlap: int) -> Iterator[tuple[slice, slice]]:
     """Split a clip into chunks.
 
-    Where two chunks meet, `overlap` frames of each are dropped and taken from the other chunk. If the clip is longer than a
-    chunk, all chunks have exactly `length` frames; the last one starts earlier to achieve this.
+    Where two chunks meet, `overlap` frames of each are dropped and taken from the other chunk. If
+    the clip is longer than a chunk, all chunks have exactly `length` frames; the last one starts
+    earlier to achieve this.
 
     Args:
         frames: length of the clip.
@@ -17,7 +18,8 @@ def chunks(frames: int, length: int, overlap: int) -> Iterator[tuple[slice, slic
         overlap: frames dropped from each side where two chunks meet.
 
     Yields:
-        The frames of a chunk, as a slice of the clip; and the frames to keep, as a slice of the chunk.
+        The frames of a chunk, as a slice of the clip; and the frames to keep, as a slice of the
+        chunk.
     """
     done = start = 0
     while done < frames:

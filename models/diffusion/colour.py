@@ -9,10 +9,12 @@ EPS = 1e-5
 
 
 def adain(frames: Tensor, like: Tensor) -> Tensor:
-    """Adaptive instance normalisation: give `frames` the mean and standard deviation of `like`, per frame and channel.
+    """Adaptive instance normalisation: give `frames` the mean and standard deviation of `like`, per
+    frame and channel.
 
-    Huang and Belongie, "Arbitrary Style Transfer in Real-time with Adaptive Instance Normalization", ICCV 2017, Eq. 8. Applied
-    to frames instead of features, it is the last step of SDATC (arXiv:2502.07381, Sec. III-E) and STAR (arXiv:2501.02976).
+    Huang and Belongie, "Arbitrary Style Transfer in Real-time with Adaptive Instance
+    Normalization", ICCV 2017, Eq. 8. Applied to frames instead of features, it is the last step of
+    SDATC (arXiv:2502.07381, Sec. III-E) and STAR (arXiv:2501.02976).
 
     Args:
         frames: (..., 3, H, W).

@@ -1,9 +1,9 @@
 """Control encoder of SDATC: conditions every level of the denoiser on the cleaned LR frames.
 
-SDATC (arXiv:2502.07381, Sec. III-B) trains a copy of the denoiser's encoder, as ControlNet does (Zhang et al., ICCV 2023). For
-Stable Diffusion 2.1 this copy has about 364 M parameters, but the paper reports 135.1 M trained parameters in total. This
-implementation therefore follows the encoder of StableSR (IJCV 2024), narrower and without attention. Its outputs are initially
-zero.
+SDATC (arXiv:2502.07381, Sec. III-B) trains a copy of the denoiser's encoder, as ControlNet does
+(Zhang et al., ICCV 2023). For Stable Diffusion 2.1 this copy has about 364 M parameters, but the
+paper reports 135.1 M trained parameters in total. This implementation therefore follows the encoder
+of StableSR (IJCV 2024), narrower and without attention. Its outputs are initially zero.
 """
 
 from __future__ import annotations
@@ -18,7 +18,9 @@ from models.common.zero_init import zero_init
 
 
 def timestep_embedding(times: Tensor, channels: int) -> Tensor:
-    """Sinusoidal embedding of time steps, (N,) to (N, channels) (Vaswani et al., NeurIPS 2017, Sec. 3.5)."""
+    """Sinusoidal embedding of time steps, (N,) to (N, channels) (Vaswani et al., NeurIPS 2017, Sec.
+    3.5).
+    """
     half = channels // 2
     rates = torch.exp(-math.log(10000) * torch.arange(half, device=times.device) / half)
     angles = times[:, None].float() * rates
@@ -44,7 +46,8 @@ class TimedBlock(nn.Module):
 
 
 class ControlEncoder(nn.Module):
-    """Features for every level of a denoiser and for its middle block, from noisy latents concatenated with the condition.
+    """Features for every level of a denoiser and for its middle block, from noisy latents
+    concatenated with the condition.
 
     Args:
         latents: channels of the latents and of the condition.
@@ -87,8 +90,9 @@ class ControlEncoder(nn.Module):
         self.out.append(zero_init(nn.Conv2d(inputs, outputs[-1], 1)))
 
     def forward(self, noisy: Tensor, condition: Tensor, times: Tensor) -> list[Tensor]:
-        """Latents and condition (N, C, h, w) and time steps (N,) to the features of every level, finest first, and of the
-        middle block."""
+        """Latents and condition (N, C, h, w) and time steps (N,) to the features of every level,
+        finest first, and of the middle block.
+        """
         embedding = self.time(timestep_embedding(times, self.channels).to(noisy.dtype))
         x = self.conv_in(torch.cat([noisy, condition], dim=1))
         features = []

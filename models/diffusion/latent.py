@@ -1,7 +1,8 @@
-"""Denoiser and autoencoder of latent diffusion, from diffusers (Apache-2.0, the optional extra `diffusion`).
+"""Denoiser and autoencoder of latent diffusion, from diffusers (Apache-2.0, the optional extra
+`diffusion`).
 
-Source: Rombach et al., "High-Resolution Image Synthesis with Latent Diffusion Models", CVPR 2022. Parameter names are those of
-diffusers.
+Source: Rombach et al., "High-Resolution Image Synthesis with Latent Diffusion Models", CVPR 2022.
+Parameter names are those of diffusers.
 """
 
 from __future__ import annotations
@@ -44,7 +45,8 @@ def autoencoder(
     """Create an `AutoencoderKL`.
 
     Args:
-        channels: widths of the levels, finest first. Every level after the first halves the resolution.
+        channels: widths of the levels, finest first. Every level after the first halves the
+            resolution.
         layers: residual blocks per level.
         latents: latent channels.
         groups: groups of the group normalisations.
@@ -121,10 +123,14 @@ def _check(channels: tuple[int, ...], groups: int) -> None:
 
 
 AfterLevel = Callable[[Tensor, int], Tensor]
-"""Callback that refines the features (N, C, H, W) of a decoder level, given the level's index, finest first."""
+"""Callback that refines the features (N, C, H, W) of a decoder level, given the level's index,
+finest first.
+"""
 
 AfterBlock = Callable[[Tensor, int, int], Tensor]
-"""Callback that refines the features of a residual block, given the index of the level and of the block within it."""
+"""Callback that refines the features of a residual block, given the index of the level and of the
+block within it.
+"""
 
 
 def identity(features: Tensor, *position: int) -> Tensor:
@@ -133,7 +139,9 @@ def identity(features: Tensor, *position: int) -> Tensor:
 
 
 Run = Callable[..., Any]
-"""Calls a block with its arguments: `plainly`, `recomputing`, or by `models.diffusion.tiling.InTiles`."""
+"""Calls a block with its arguments: `plainly`, `recomputing`, or by
+`models.diffusion.tiling.InTiles`.
+"""
 
 
 def plainly(block: Callable[..., Any], *arguments: Any) -> Any:
@@ -154,7 +162,8 @@ def encode(encoder: Encoder, frames: Tensor, run: Run = plainly) -> tuple[Tensor
     """Run the encoder of an `AutoencoderKL` on frames (N, 3, H, W) in [-1, 1].
 
     Returns:
-        The output of the encoder; and the features of its levels, finest first, before downsampling.
+        The output of the encoder; and the features of its levels, finest first, before
+        downsampling.
     """
     x, features = run(encoder.conv_in, frames), []
     for block in encoder.down_blocks:
@@ -208,8 +217,8 @@ def predict_noise(
         noisy: latents (N, C, h, w), with sides that the levels can halve.
         times: time steps, (N,).
         context: text embeddings, (N, tokens, size).
-        control: features that are added to the skip connections: one tensor per level, finest first, and last one for the
-            middle block.
+        control: features that are added to the skip connections: one tensor per level, finest
+            first, and last one for the middle block.
         after_level: refines the output of every decoder level, before upsampling.
     """
     embedding = unet.time_embedding(unet.time_proj(times).to(noisy.dtype))

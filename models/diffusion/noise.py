@@ -1,7 +1,8 @@
 """Noise schedules and sampling steps of diffusion models.
 
-A noisy latent is `alpha * x + sigma * noise` with `alpha² + sigma² = 1`, the variance-preserving process of Song et al.,
-"Score-Based Generative Modeling through Stochastic Differential Equations", ICLR 2021.
+A noisy latent is `alpha * x + sigma * noise` with `alpha² + sigma² = 1`, the variance-preserving
+process of Song et al., "Score-Based Generative Modeling through Stochastic Differential Equations",
+ICLR 2021.
 """
 
 from __future__ import annotations
@@ -19,7 +20,9 @@ LEVELS = 1000
 
 @dataclass(frozen=True)
 class Schedule:
-    """The noise level `sigma` at every time step, (LEVELS,) float64, increasing; `alpha` is the remaining signal level."""
+    """The noise level `sigma` at every time step, (LEVELS,) float64, increasing; `alpha` is the
+    remaining signal level.
+    """
 
     sigma: Tensor
 
@@ -28,14 +31,18 @@ class Schedule:
         return (1 - self.sigma.square()).sqrt()
 
     def at(self, times: Tensor, like: Tensor) -> tuple[Tensor, Tensor]:
-        """`alpha` and `sigma` at time steps (N,), with the dtype and device of `like`, (N, …), and broadcastable to it."""
+        """`alpha` and `sigma` at time steps (N,), with the dtype and device of `like`, (N, …), and
+        broadcastable to it.
+        """
         shape = (-1, *(1,) * (like.dim() - 1))
         places = times.cpu()
         return tuple(part[places].to(like).view(shape) for part in (self.alpha, self.sigma))  # type: ignore[return-value]
 
 
 def scaled_linear(first: float = 0.00085, last: float = 0.012) -> Schedule:
-    """The schedule of Stable Diffusion: the square roots of the added variances increase linearly (Rombach et al., CVPR 2022)."""
+    """The schedule of Stable Diffusion: the square roots of the added variances increase linearly
+    (Rombach et al., CVPR 2022).
+    """
     added = torch.linspace(
         first**0.5, last**0.5, LEVELS, dtype=torch.float64, device="cpu"
     ).square()
@@ -45,9 +52,10 @@ def scaled_linear(first: float = 0.00085, last: float = 0.012) -> Schedule:
 def shifted_cosine(bound: float = 15, least: float = 2, most: float = 4) -> Schedule:
     """The interpolated shifted cosine schedule of STAR (arXiv:2501.02976).
 
-    The log signal-to-noise ratio falls from `bound` to `-bound` along a cosine. It is shifted for images `least` (no noise) to
-    `most` (pure noise) times as large as 64 pixels (Hoogeboom et al., "simple diffusion", ICML 2023, Sec. 3.1 and 3.2). Finally
-    sigma is stretched to 1, so that the last time step has zero signal-to-noise ratio.
+    The log signal-to-noise ratio falls from `bound` to `-bound` along a cosine. It is shifted for
+    images `least` (no noise) to `most` (pure noise) times as large as 64 pixels (Hoogeboom et al.,
+    "simple diffusion", ICML 2023, Sec. 3.1 and 3.2). Finally sigma is stretched to 1, so that the
+    last time step has zero signal-to-noise ratio.
     """
     clean = torch.linspace(1, 0, LEVELS, dtype=torch.float64, device="cpu")
     steep, flat = math.atan(math.exp(bound / 2)), math.atan(math.exp(-bound / 2))
@@ -58,7 +66,9 @@ def shifted_cosine(bound: float = 15, least: float = 2, most: float = 4) -> Sche
 
 
 def steps(count: int, first: int = LEVELS - 1) -> Iterator[tuple[int, int | None]]:
-    """The time steps of a sampling, evenly spaced from `first` to 0, each with the next one; the last has None."""
+    """The time steps of a sampling, evenly spaced from `first` to 0, each with the next one; the
+    last has None.
+    """
     times = (
         torch.linspace(first, 0, count, dtype=torch.float64, device="cpu").round().int().tolist()
     )
@@ -68,14 +78,16 @@ def steps(count: int, first: int = LEVELS - 1) -> Iterator[tuple[int, int | None
 def posterior(
     schedule: Schedule, time: int, following: int | None, noisy: Tensor, clean: Tensor
 ) -> tuple[Tensor, float]:
-    """The Gaussian posterior of a latent at the next time step, given the noisy latent and an estimate of the clean one.
+    """The Gaussian posterior of a latent at the next time step, given the noisy latent and an
+    estimate of the clean one.
 
-    Ho et al., "Denoising Diffusion Probabilistic Models", NeurIPS 2020, Eq. 6 and 7. This is also the first-order step of
-    SDE-DPM-Solver++ (Lu et al., arXiv:2211.01095).
+    Ho et al., "Denoising Diffusion Probabilistic Models", NeurIPS 2020, Eq. 6 and 7. This is also
+    the first-order step of SDE-DPM-Solver++ (Lu et al., arXiv:2211.01095).
 
     Args:
         schedule: the noise schedule.
-        time, following: as returned by `steps`. If `following` is None, the next latent is the clean one.
+        time, following: as returned by `steps`. If `following` is None, the next latent is the
+            clean one.
         noisy, clean: latents of the same shape.
 
     Returns:
@@ -92,15 +104,19 @@ def posterior(
 
 
 def draw(shape: tuple[int, ...], like: Tensor, generator: torch.Generator) -> Tensor:
-    """Standard normal noise with the dtype and device of `like`, drawn on the CPU so that it is the same for every device."""
+    """Standard normal noise with the dtype and device of `like`, drawn on the CPU so that it is the
+    same for every device.
+    """
     if like.device.type == "meta":
         return like.new_empty(shape)
     return torch.randn(shape, generator=generator).to(like)
 
 
 class SecondOrder:
-    """Second-order correction of the clean latent in DPM-Solver++(2M) (Lu et al., arXiv:2211.01095, Algorithm 2): extrapolates
-    from the estimates of the previous and the current step. Its result replaces the clean latent in `posterior`."""
+    """Second-order correction of the clean latent in DPM-Solver++(2M) (Lu et al., arXiv:2211.01095,
+    Algorithm 2): extrapolates from the estimates of the previous and the current step. Its result
+    replaces the clean latent in `posterior`.
+    """
 
     def __init__(self, schedule: Schedule) -> None:
         self._ratio = torch.log(schedule.alpha / schedule.sigma)

@@ -2,6 +2,8 @@
 
 
 class Prompted:
-    """A network that is guided by text. `prompt` says what the clips show. It belongs to them, and is not saved with the network."""
+    """A network that is guided by text. `prompt` says what the clips show. It belongs to them, and
+    is not saved with the network.
+    """
 
     prompt: str = ""

@@ -1,9 +1,10 @@
 """Runs the blocks of an autoencoder in tiles, with the result of whole frames.
 
-A group normalisation takes its statistics from the whole frame. Tiles that take their own differ in colour and contrast, which no overlap
-hides, and estimated statistics are not enough either: Stable Diffusion's encoder amplifies small errors. So the tiles are run up to
-each normalisation in turn, which gives its exact statistics. That is cheap only for a function with few of them: tile an autoencoder
-block by block, with `InTiles`.
+A group normalisation takes its statistics from the whole frame. Tiles that take their own differ in
+colour and contrast, which no overlap hides, and estimated statistics are not enough either: Stable
+Diffusion's encoder amplifies small errors. So the tiles are run up to each normalisation in turn,
+which gives its exact statistics. That is cheap only for a function with few of them: tile an
+autoencoder block by block, with `InTiles`.
 """
 
 from __future__ import annotations
@@ -37,7 +38,9 @@ class Moments(NamedTuple):
 
 
 def spans(length: int, side: int, margin: int) -> list[Span]:
-    """Divide an axis evenly into parts of at most `side`, each read with `margin` more at its inner ends."""
+    """Divide an axis evenly into parts of at most `side`, each read with `margin` more at its inner
+    ends.
+    """
     count = math.ceil(length / side)
     ends = [length * index // count for index in range(count + 1)]
     return [
@@ -52,7 +55,8 @@ class InTiles:
     A block whose attribute `sees_whole_frames` is true is called frame by frame instead.
 
     Args:
-        side: of a tile in a frame, in pixels; blocks of lower resolution get tiles that cover as much.
+        side: of a tile in a frame, in pixels; blocks of lower resolution get tiles that cover as
+            much.
         width: of the frame.
         device: of the blocks.
     """
@@ -61,7 +65,9 @@ class InTiles:
         self._side, self._width, self._device = side, width, device
 
     def __call__(self, block: nn.Module, x: Tensor, *arguments: object) -> Tensor:
-        """`block(x, *arguments)`. Arguments with four axes are feature maps like `x`, (N, C, H, W), and are cut with it."""
+        """`block(x, *arguments)`. Arguments with four axes are feature maps like `x`, (N, C, H, W),
+        and are cut with it.
+        """
         if getattr(block, "sees_whole_frames", False):
             place = _place(x.nbytes, self._device)
             return torch.cat(
@@ -97,14 +103,18 @@ def tiled(
     unit: int = 1,
     device: torch.device | None = None,
 ) -> Tensor:
-    """`function(*inputs)`, with the intermediate results of only one tile in memory. Every group normalisation adds a partial pass.
+    """`function(*inputs)`, with the intermediate results of only one tile in memory. Every group
+    normalisation adds a partial pass.
 
     Args:
-        function: takes and returns tensors (..., H, W) of any resolution. Only its group normalisations may reach further than `margin`.
+        function: takes and returns tensors (..., H, W) of any resolution. Only its group
+            normalisations may reach further than `margin`.
         inputs: their sides are multiples of those of the smallest.
         side, margin: of a tile, and what it reads beyond that, in cells.
-        unit: the side of a cell in pixels of the smallest input. Every feature map must have whole pixels per cell.
-        device: where the function runs, if the inputs may be on the host. A large output is then put there too.
+        unit: the side of a cell in pixels of the smallest input. Every feature map must have whole
+            pixels per cell.
+        device: where the function runs, if the inputs may be on the host. A large output is then
+            put there too.
     """
     height, width = (min(tensor.shape[axis] for tensor in inputs) // unit for axis in (-2, -1))
     tiles = list(itertools.product(spans(height, side, margin), spans(width, side, margin)))
@@ -146,7 +156,9 @@ def _place(size: int, device: torch.device) -> torch.device:
 
 
 def _crop(tensor: Tensor, covers: tuple[range, range], wanted: tuple[range, range]) -> Tensor:
-    """A view of the cells `wanted` of a tensor (..., H, W) that `covers` these rows and columns of cells."""
+    """A view of the cells `wanted` of a tensor (..., H, W) that `covers` these rows and columns of
+    cells.
+    """
     for axis, (outer, inner) in enumerate(zip(covers, wanted, strict=True), -2):
         factor = tensor.shape[axis] // len(outer)
         tensor = tensor.narrow(axis, (inner.start - outer.start) * factor, len(inner) * factor)
@@ -154,7 +166,9 @@ def _crop(tensor: Tensor, covers: tuple[range, range], wanted: tuple[range, rang
 
 
 def _pooled(tiles: Sequence[tuple[float, Moments]]) -> Moments:
-    """The moments of a frame from those of its tiles with their shares of it, by the law of total variance."""
+    """The moments of a frame from those of its tiles with their shares of it, by the law of total
+    variance.
+    """
     mean = torch.stack([share * own.mean for share, own in tiles]).sum(0)
     return Moments(
         torch.stack([share * (own.variance + (own.mean - mean) ** 2) for share, own in tiles]).sum(

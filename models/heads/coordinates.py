@@ -1,8 +1,9 @@
 """Positions of output pixels relative to LR pixels, in exact integer arithmetic.
 
-Pixels are areas: when an axis of `h` pixels is resized to `H`, the outer edges coincide and an output pixel is `h / H` LR
-pixels long. Positions are therefore fractions with denominator `H`. If `h` and `H` have a large common divisor, few sub-pixel
-offsets are distinct (four at scale 4, five at scale 2.5), and whatever depends only on the offset is computed once for each.
+Pixels are areas: when an axis of `h` pixels is resized to `H`, the outer edges coincide and an
+output pixel is `h / H` LR pixels long. Positions are therefore fractions with denominator `H`. If
+`h` and `H` have a large common divisor, few sub-pixel offsets are distinct (four at scale 4, five
+at scale 2.5), and whatever depends only on the offset is computed once for each.
 """
 
 from __future__ import annotations
@@ -18,8 +19,9 @@ from torch import Tensor
 class Axis(NamedTuple):
     """Output pixels located by their near edge (Meta-SR, CVPR 2019, Eq. 3 and 4).
 
-    Pixel i starts at `i * h / H` on the input axis: in the LR pixel `lower[i]`, at the offset `offsets[phase[i]]` from its
-    edge. Phases repeat after `len(offsets)` output pixels, which span `step` LR pixels.
+    Pixel i starts at `i * h / H` on the input axis: in the LR pixel `lower[i]`, at the offset
+    `offsets[phase[i]]` from its edge. Phases repeat after `len(offsets)` output pixels, which span
+    `step` LR pixels.
     """
 
     lower: Tensor
@@ -31,7 +33,9 @@ class Axis(NamedTuple):
     step: int
 
     def to(self, features: Tensor) -> Axis:
-        """Move to the device of `features`, with offsets in float64 for float64 features and in float32 otherwise."""
+        """Move to the device of `features`, with offsets in float64 for float64 features and in
+        float32 otherwise.
+        """
         lower, phase, offsets = _to(features, self.lower, self.phase, self.offsets)
         return Axis(lower, phase, offsets, self.step)
 
@@ -45,12 +49,15 @@ class Neighbours(NamedTuple):
     pixel: Tensor
     """(H, 2) int64, the previous and the next LR pixel."""
     distance: Tensor
-    """(H, 2) float64, from the centre of each LR pixel to that of the output pixel, in LR pixels."""
+    """(H, 2) float64, from the centre of each LR pixel to that of the output pixel, in LR pixels.
+    """
     weight: Tensor
     """(H, 2) float64, weights of linear interpolation."""
 
     def to(self, features: Tensor) -> Neighbours:
-        """Move to the device of `features`, with numbers in float64 for float64 features and in float32 otherwise."""
+        """Move to the device of `features`, with numbers in float64 for float64 features and in
+        float32 otherwise.
+        """
         return Neighbours(*_to(features, *self))
 
     def select(self, pixels: slice) -> Neighbours:

@@ -1,8 +1,8 @@
-"""Dynamic context-guided upsampling (DCGU): an HR pixel is a filtered sum of similar LR pixels, found locally and anywhere in
-the frame.
+"""Dynamic context-guided upsampling (DCGU): an HR pixel is a filtered sum of similar LR pixels,
+found locally and anywhere in the frame.
 
-Source: Huang et al., "Arbitrary-Scale Video Super-Resolution Guided by Dynamic Context", AAAI 2024, Eq. 2 to 7. The docstring
-of `DCGU` lists what the paper leaves open and how it is chosen here.
+Source: Huang et al., "Arbitrary-Scale Video Super-Resolution Guided by Dynamic Context", AAAI 2024,
+Eq. 2 to 7. The docstring of `DCGU` lists what the paper leaves open and how it is chosen here.
 """
 
 from __future__ import annotations
@@ -46,8 +46,9 @@ POINTS = ("searched", "square", "deformable")
 RANGES = ("similarity", "distance", "none")
 
 SHARPNESS = 4.0
-"""Factor on the cosine similarity of two embeddings before the softmax (an inverse temperature). With 16, the gate would drop
-most candidates from the start."""
+"""Factor on the cosine similarity of two embeddings before the softmax (an inverse temperature).
+With 16, the gate would drop most candidates from the start.
+"""
 
 MIN_SQUARED_NORM = 1e-24
 """Embeddings with a smaller squared norm are not normalised to unit length."""
@@ -59,13 +60,16 @@ LARGE_CHUNK = 2**20
 """HR pixels to filter at once on a GPU, without gradients."""
 
 LEARNING_CHUNK = 2**17
-"""HR pixels to filter at once on a GPU, with gradients: the backward pass needs some kB for each."""
+"""HR pixels to filter at once on a GPU, with gradients: the backward pass needs some kB for each.
+"""
 
 MATCH_SIDE = 3
 """Side of the window of candidates in a matched patch."""
 
 FILTER_TABLE = 2**27
-"""Maximum number of precomputed filter weights: enough for 80,000 distinct sub-pixel offsets at the published sizes."""
+"""Maximum number of precomputed filter weights: enough for 80,000 distinct sub-pixel offsets at the
+published sizes.
+"""
 
 
 class Plan(NamedTuple):
@@ -82,52 +86,60 @@ class Plan(NamedTuple):
     """Positions of the HR rows and columns within the groups, see `group_axis`."""
     scale: float
     filters: Tensor | None = None
-    """(neighbours + 1, phases, C), see `DCGU._spatial_filters`; None if they exceed `FILTER_TABLE`."""
+    """(neighbours + 1, phases, C), see `DCGU._spatial_filters`; None if they exceed `FILTER_TABLE`.
+    """
 
 
 class DCGU(Head):
     """Upsampling head that filters the LR pixels most similar to the context of an HR pixel.
 
-    For every HR pixel, the candidates are the LR pixels in a window around it (local patch search) and those in a window around
-    the matched pixel (global patch search). Choices that the paper leaves open:
+    For every HR pixel, the candidates are the LR pixels in a window around it (local patch search)
+    and those in a window around the matched pixel (global patch search). Choices that the paper
+    leaves open:
 
-    - Context: the state that is propagated from frame to frame is the HR features before the output layers. The first frame has
-      only its own upsampled features as context.
-    - Output layers: the two convolutions that BasicVSR has after its own upsampling. They fit the 6.4 M and 7.4 M parameters
-      that the paper prints; a single one does too, unless digits are cut off there as for LTE.
-    - Confidence: one channel, from a 1x1 convolution to 16 channels, a leaky ReLU and a 3x3 convolution with zero weights and a
-      bias of 2, which initially favours the current frame.
-    - Local candidates: the window is centred on the LR pixel that contains the HR pixel, and is as large as the spatial filter.
-      Features are reflected at the borders.
-    - Global candidates: patches have 4x4 pixels, and each gets one match. The window is centred on the pixel at the same
-      position within the matched patch. A global candidate has the filter tap of the local candidate at the same position in the
-      window, times a learnt factor that is 0 at first.
-    - Similarity: the cosine of two embeddings with 16 channels, times 4. Both embedding layers start from the same weights.
-      With a scaled dot product of independent embeddings, the initial matches are random, and short trainings that start from a
-      single-scale network learn nothing.
-    - Gate: the threshold is a fraction of the largest similarity. An MLP with 16 hidden units predicts it from all
-      similarities; it starts at 2 %. The gate is hard in training too, with the gradient of s / (s + T) for a similarity s and
-      a threshold T. The paper keeps the n most similar points; here all that pass count.
-    - Spatial filter: 25 taps per channel, from an MLP of the HR pixel's offset (down, right) in its LR pixel and of 1 / r,
-      where r is the geometric mean of the scales of both axes. They are added to those of linear interpolation, and are 0 at
-      first. They apply to differences from the centre pixel, so that constant features stay constant, whatever is gated.
-      A tap belongs to an offset, as in a bilateral filter, and not to a rank of similarity.
-    - Gradient of the search: matches are discrete. A factor with the value 1 and the gradient of the logarithm of the attention
-      trains it.
+    - Context: the state that is propagated from frame to frame is the HR features before the output
+      layers. The first frame has only its own upsampled features as context.
+    - Output layers: the two convolutions that BasicVSR has after its own upsampling. They fit the
+      6.4 M and 7.4 M parameters that the paper prints; a single one does too, unless digits are cut
+      off there as for LTE.
+    - Confidence: one channel, from a 1x1 convolution to 16 channels, a leaky ReLU and a 3x3
+      convolution with zero weights and a bias of 2, which initially favours the current frame.
+    - Local candidates: the window is centred on the LR pixel that contains the HR pixel, and is as
+      large as the spatial filter. Features are reflected at the borders.
+    - Global candidates: patches have 4x4 pixels, and each gets one match. The window is centred on
+      the pixel at the same position within the matched patch. A global candidate has the filter tap
+      of the local candidate at the same position in the window, times a learnt factor that is 0 at
+      first.
+    - Similarity: the cosine of two embeddings with 16 channels, times 4. Both embedding layers
+      start from the same weights. With a scaled dot product of independent embeddings, the initial
+      matches are random, and short trainings that start from a single-scale network learn nothing.
+    - Gate: the threshold is a fraction of the largest similarity. An MLP with 16 hidden units
+      predicts it from all similarities; it starts at 2 %. The gate is hard in training too, with
+      the gradient of s / (s + T) for a similarity s and a threshold T. The paper keeps the n most
+      similar points; here all that pass count.
+    - Spatial filter: 25 taps per channel, from an MLP of the HR pixel's offset (down, right) in its
+      LR pixel and of 1 / r, where r is the geometric mean of the scales of both axes. They are
+      added to those of linear interpolation, and are 0 at first. They apply to differences from the
+      centre pixel, so that constant features stay constant, whatever is gated. A tap belongs to an
+      offset, as in a bilateral filter, and not to a rank of similarity.
+    - Gradient of the search: matches are discrete. A factor with the value 1 and the gradient of
+      the logarithm of the attention trains it.
 
     Args:
         channels: width of the features.
         hidden: hidden units of the MLP that predicts spatial filters.
         neighbours: taps of the spatial filter, the square of an odd number.
         patch: side of the patches of the global search, in LR pixels.
-        context: what the similarity compares LR pixels with: "confidence" as published; "bicubic", upsampled features alone;
-            "metasr", features upsampled by `MetaSR` (Table 4).
-        points: the candidates: "searched" as published; "square", the local window without any comparison; "deformable", the
-            local window with offsets predicted from the context (Table 5).
+        context: what the similarity compares LR pixels with: "confidence" as published; "bicubic",
+            upsampled features alone; "metasr", features upsampled by `MetaSR` (Table 4).
+        points: the candidates: "searched" as published; "square", the local window without any
+            comparison; "deformable", the local window with offsets predicted from the context
+            (Table 5).
         gate: whether candidates below the threshold are dropped.
         gps: whether there are candidates from the global patch search.
-        range_filter: what is added to the spatial filter: "similarity" as published, normalised over the remaining candidates;
-            "distance", the negative distance between features and context; or "none" (Table 6).
+        range_filter: what is added to the spatial filter: "similarity" as published, normalised
+            over the remaining candidates; "distance", the negative distance between features and
+            context; or "none" (Table 6).
 
     Raises:
         ValueError: an option has an invalid value, or excludes another.
@@ -267,7 +279,9 @@ class DCGU(Head):
         )
 
     def _spatial_filters(self, phases: Tensor, plan: Plan) -> Tensor:
-        """The taps of the spatial filters for P sub-pixel offsets, (P,), and last the sum of all taps: (neighbours + 1, P, C)."""
+        """The taps of the spatial filters for P sub-pixel offsets, (P,), and last the sum of all
+        taps: (neighbours + 1, P, C).
+        """
         down = plan.rows.offsets[phases // len(plan.columns.offsets)]
         right = plan.columns.offsets[phases % len(plan.columns.offsets)]
         inputs = torch.stack([down, right, torch.full_like(down, 1 / plan.scale)], dim=1)
@@ -283,9 +297,11 @@ class DCGU(Head):
         return torch.cat([filters, filters.sum(dim=0, keepdim=True)])
 
     def _projections(self) -> tuple[Tensor, Tensor]:
-        """Linear layers on the current LR features and on the HR features that are propagated, (outputs, C) each.
+        """Linear layers on the current LR features and on the HR features that are propagated,
+        (outputs, C) each.
 
-        Upsampling and warping are linear per channel, so these layers can run before them, on fewer channels.
+        Upsampling and warping are linear per channel, so these layers can run before them, on fewer
+        channels.
         """
         none = self.conv_last.weight.new_zeros(0, self.conv_last.in_channels)
         if not self.guided or self.enlarged is not None:
@@ -307,7 +323,8 @@ class DCGU(Head):
 
         Args:
             features: (N, C, h, w).
-            state: (N, Q + EMBEDDING, H, W), HR features of the previous frame after `_projections`; None for the first frame.
+            state: (N, Q + EMBEDDING, H, W), HR features of the previous frame after `_projections`;
+                None for the first frame.
             flow: (N, 2, h, w), to the previous frame, in LR pixels.
             size: of the output.
 
@@ -341,7 +358,8 @@ class DCGU(Head):
         radius = self.side // 2
         padded = pad_reflect(features.permute(0, 2, 3, 1), radius, self.patch)
         stride = padded.shape[2]
-        # Candidates are indices into the flattened padded frame, relative to the centre of their window.
+        # Candidates are indices into the flattened padded frame, relative to the centre of their
+        # window.
         pixel = torch.arange(height * width, device=padded.device)
         centres = ((pixel // width + radius) * stride + pixel % width + radius).expand(count, -1)
         matches: Tensor | None = None
@@ -379,7 +397,8 @@ class DCGU(Head):
             parts = []
             for chunk in self._chunks(group, padded.device):
                 if torch.is_grad_enabled():
-                    # Recomputed in the backward pass: the intermediate tensors of all chunks would not fit into memory.
+                    # Recomputed in the backward pass: the intermediate tensors of all chunks would
+                    # not fit into memory.
                     parts.append(
                         checkpoint(
                             filter_chunk, clip, chunk, use_reentrant=False, preserve_rng_state=False
@@ -472,13 +491,13 @@ class DCGU(Head):
     ) -> Tensor:
         """The features of the P HR pixels in each of L LR pixels (Eq. 2 and 7).
 
-        The spatial filter applies to differences from the centre pixel, to which the sum of all taps is then applied. So the
-        weight of a tap without a candidate goes to the centre pixel.
+        The spatial filter applies to differences from the centre pixel, to which the sum of all
+        taps is then applied. So the weight of a tap without a candidate goes to the centre pixel.
 
         Args:
             candidates: (L, J, C), features of the local candidates, then of the global ones.
-            embeddings: queries of the HR pixels, (L, Q, P), see `_query`, and keys of the candidates, (L, J, EMBEDDING), of
-                norm `SHARPNESS`.
+            embeddings: queries of the HR pixels, (L, Q, P), see `_query`, and keys of the
+                candidates, (L, J, EMBEDDING), of norm `SHARPNESS`.
             match_weights: (L,), factors on the taps of global candidates.
             phases: (L or 1, P), see `PixelGroup`.
             plan: of the clip.
@@ -526,7 +545,9 @@ class DCGU(Head):
         return out.baddbmm_(weights.mT, candidates)
 
     def _compare(self, query: Tensor, keys: Tensor) -> tuple[Tensor, Tensor]:
-        """The similarities of HR pixels to their candidates (Eq. 6) and which candidates the gate keeps, 1 or 0: (L, J, P) each."""
+        """The similarities of HR pixels to their candidates (Eq. 6) and which candidates the gate
+        keeps, 1 or 0: (L, J, P) each.
+        """
         embedding = query[:, :EMBEDDING]
         embedding = (
             embedding
@@ -542,7 +563,9 @@ class DCGU(Head):
 
 
 def hard_gate(similarity: Tensor, threshold: Tensor) -> Tensor:
-    """1 where the similarity reaches the threshold and 0 elsewhere, with the gradient of s / (s + T) (straight-through)."""
+    """1 where the similarity reaches the threshold and 0 elsewhere, with the gradient of s / (s +
+    T) (straight-through).
+    """
     hard = (similarity >= threshold).to(similarity)
     if not threshold.requires_grad:
         return hard
@@ -551,14 +574,17 @@ def hard_gate(similarity: Tensor, threshold: Tensor) -> Tensor:
 
 
 def _linear_taps(side: int, offsets: Tensor, along: Axis) -> Tensor:
-    """The taps of linear interpolation at the centres of HR pixels, whose near edges have these offsets, (P,): (side, P)."""
+    """The taps of linear interpolation at the centres of HR pixels, whose near edges have these
+    offsets, (P,): (side, P).
+    """
     length = along.step / len(along.offsets)
     taps = torch.arange(side, device=offsets.device) - side // 2
     return (1 - (taps[:, None] - offsets - (length - 1) / 2).abs()).clamp_min(0)
 
 
 def _window(side: int, stride: int, like: Tensor) -> Tensor:
-    """Index offsets from a pixel to the window centred on it, (side * side,), in a flattened frame with rows of `stride`
-    pixels."""
+    """Index offsets from a pixel to the window centred on it, (side * side,), in a flattened frame
+    with rows of `stride` pixels.
+    """
     step = torch.arange(side, device=like.device) - side // 2
     return (step[:, None] * stride + step).flatten()

@@ -1,7 +1,9 @@
-"""DCGU as the first release defined it, so that the networks trained with it give the frames that they gave.
+"""DCGU as the first release defined it, so that the networks trained with it give the frames that
+they gave.
 
-Its candidates are the whole patch that an HR pixel lies in and a whole matched patch, and it has one output layer. No weights of
-`models.heads.dcgu` compute the same. Whatever is changed here changes the frames of stored networks.
+Its candidates are the whole patch that an HR pixel lies in and a whole matched patch, and it has
+one output layer. No weights of `models.heads.dcgu` compute the same. Whatever is changed here
+changes the frames of stored networks.
 """
 
 from __future__ import annotations
@@ -53,7 +55,8 @@ class DCGUVersion1(Head):
     Args:
         channels, hidden, neighbours, patch, gate, gps: see `models.heads.dcgu.DCGU`.
         context: "confidence" or "bicubic".
-        lps: whether the candidates are searched for; otherwise they are the square around the LR pixel. None for true.
+        lps: whether the candidates are searched for; otherwise they are the square around the LR
+            pixel. None for true.
         tbfm: whether the similarity is added to the filter. None for true.
         points, range_filter: the options that replaced these two; they must have their defaults.
 
@@ -136,9 +139,11 @@ class DCGUVersion1(Head):
     def _query(
         self, features: Tensor, hr: Tensor | None, flow: Tensor | None, size: Size
     ) -> Tensor:
-        """The embedded context, (N, EMBEDDING, H, W), from LR features, and the HR features of the previous frame with the flow to it.
+        """The embedded context, (N, EMBEDDING, H, W), from LR features, and the HR features of the
+        previous frame with the flow to it.
 
-        Linear layers run before upsampling and warping, on fewer channels. Without an embedding the result has no channels.
+        Linear layers run before upsampling and warping, on fewer channels. Without an embedding the
+        result has no channels.
         """
         if not self.guided:
             return features.new_empty(len(features), 0, *size)
@@ -155,7 +160,9 @@ class DCGUVersion1(Head):
         return torch.lerp(previous, current, second(leaky_relu(hidden + previous_hidden)).sigmoid())
 
     def _candidates(self, features: Tensor) -> Tensor:
-        """Features (N, C, h, w) to the K candidates of each of M patches, its own pixels first: (N, M, K, C)."""
+        """Features (N, C, h, w) to the K candidates of each of M patches, its own pixels first:
+        (N, M, K, C).
+        """
         if not self.lps:
             below, right = (self.margin + -length % self.patch for length in features.shape[2:])
             padded = F.pad(features, (self.margin, right, self.margin, below))
@@ -222,7 +229,8 @@ class DCGUVersion1(Head):
 
         pixels = torch.arange(height * width, device=features.device).split(PIXELS)
         chunks = zip(pixels, query.flatten(2).mT.split(PIXELS, dim=1), strict=True)
-        # Recomputed in the backward pass: the candidates of all HR pixels would not fit into memory.
+        # Recomputed in the backward pass: the candidates of all HR pixels would not fit into
+        # memory.
         parts = [
             checkpoint(filtered, *chunk, use_reentrant=False)
             if torch.is_grad_enabled()
@@ -232,7 +240,9 @@ class DCGUVersion1(Head):
         return torch.cat(parts, dim=1).mT.unflatten(2, (height, width))
 
     def _kept(self, similarity: Tensor) -> Tensor:
-        """How much candidates count, (..., K) in [0, 1]: the `neighbours` most similar ones, as far as the gate keeps them."""
+        """How much candidates count, (..., K) in [0, 1]: the `neighbours` most similar ones, as far
+        as the gate keeps them.
+        """
         ordered = similarity.sort(dim=-1, descending=True).values
         best = ordered[..., :1]
         least = (

@@ -1,7 +1,7 @@
 """Deformable sampling as an alternative to DCGU's searched points (DCGU, AAAI 2024, Table 5).
 
-The operation is that of Dai et al., "Deformable Convolutional Networks", ICCV 2017, Eq. 2. The DCGU paper does not say how its
-baseline adapts it to HR pixels.
+The operation is that of Dai et al., "Deformable Convolutional Networks", ICCV 2017, Eq. 2. The DCGU
+paper does not say how its baseline adapts it to HR pixels.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from models.heads.search import EMBEDDING
 
 
 class DeformableSampling(nn.Module):
-    """Samples LR features around every HR pixel, at the positions of a square window plus predicted offsets, which are
-    initially 0.
+    """Samples LR features around every HR pixel, at the positions of a square window plus predicted
+    offsets, which are initially 0.
 
     Args:
         side: of the window.

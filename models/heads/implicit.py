@@ -1,4 +1,6 @@
-"""The local ensemble that LIIF and LTE share: every output pixel queries an implicit function at four LR pixels."""
+"""The local ensemble that LIIF and LTE share: every output pixel queries an implicit function at
+four LR pixels.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +12,13 @@ from models.heads.coordinates import neighbours, queries_per_chunk
 
 
 class LocalEnsemble(Head):
-    """Base class of implicit heads. An output pixel is the weighted mean of the predictions from its four nearest LR pixels.
-    Each weight is the area between the output pixel and the diagonally opposite LR pixel (LIIF, CVPR 2021, Eq. 4).
+    """Base class of implicit heads. An output pixel is the weighted mean of the predictions from
+    its four nearest LR pixels. Each weight is the area between the output pixel and the diagonally
+    opposite LR pixel (LIIF, CVPR 2021, Eq. 4).
 
-    These areas are the weights of bilinear interpolation. Outside the outermost pixel centres, the border pixels are repeated.
-    Exactly on such a centre line all areas are zero and the published code takes the plain mean; here the weights remain those
-    of interpolation.
+    These areas are the weights of bilinear interpolation. Outside the outermost pixel centres, the
+    border pixels are repeated. Exactly on such a centre line all areas are zero and the published
+    code takes the plain mean; here the weights remain those of interpolation.
 
     A subclass defines `codes` and `predict`.
     """
@@ -29,8 +32,8 @@ class LocalEnsemble(Head):
 
         Args:
             codes: (N, Q, any) each, from the queried LR pixels.
-            dy: (Q, 1), vertical offset of the output pixel from the centre of the LR pixel, in half LR pixels, the unit of the
-                pretrained weights.
+            dy: (Q, 1), vertical offset of the output pixel from the centre of the LR pixel, in half
+                LR pixels, the unit of the pretrained weights.
             dx: (Q, 1), horizontal offset, likewise.
             cell: (2,), height and width of an output pixel, in the same unit.
 

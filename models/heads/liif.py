@@ -1,7 +1,7 @@
 """Local implicit image function (LIIF).
 
-Source: Chen et al., "Learning Continuous Image Representation with Local Implicit Image Function", CVPR 2021, Sec. 3. Parameter
-names match the published checkpoints.
+Source: Chen et al., "Learning Continuous Image Representation with Local Implicit Image Function",
+CVPR 2021, Sec. 3. Parameter names match the published checkpoints.
 """
 
 from __future__ import annotations
@@ -16,10 +16,11 @@ from models.heads.mlp import MLP
 
 
 class LIIF(LocalEnsemble):
-    """An MLP of the 3x3 features around an LR pixel, the relative position of the output pixel, and its size.
+    """An MLP of the 3x3 features around an LR pixel, the relative position of the output pixel, and
+    its size.
 
-    The first layer is linear, so its part for the features is computed once per LR pixel, as a convolution. Only the remaining
-    layers run for every output pixel.
+    The first layer is linear, so its part for the features is computed once per LR pixel, as a
+    convolution. Only the remaining layers run for every output pixel.
 
     Args:
         channels: width of the features.

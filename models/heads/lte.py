@@ -1,7 +1,7 @@
 """Local texture estimator (LTE).
 
-Source: Lee and Jin, "Local Texture Estimator for Implicit Representation Function", CVPR 2022, Sec. 3. Parameter names match
-the published checkpoints.
+Source: Lee and Jin, "Local Texture Estimator for Implicit Representation Function", CVPR 2022, Sec.
+3. Parameter names match the published checkpoints.
 """
 
 from __future__ import annotations
@@ -21,15 +21,15 @@ MAX_TRAINED_SCALE = 4
 
 
 class LTE(LocalEnsemble):
-    """An MLP of Fourier features: the LR pixel gives their amplitudes and frequencies, the size of the output pixel their
-    phases (Eq. 5 to 7).
+    """An MLP of Fourier features: the LR pixel gives their amplitudes and frequencies, the size of
+    the output pixel their phases (Eq. 5 to 7).
 
     Args:
         channels: width of the features.
-        hidden: number of Fourier features, half cosines and half sines, and size of each of the three hidden layers; an even
-            number.
-        clip_cell: whether the size of an output pixel is clamped to that at scale `MAX_TRAINED_SCALE`, as in the authors' test
-            code.
+        hidden: number of Fourier features, half cosines and half sines, and size of each of the
+            three hidden layers; an even number.
+        clip_cell: whether the size of an output pixel is clamped to that at scale
+            `MAX_TRAINED_SCALE`, as in the authors' test code.
 
     Raises:
         ValueError: an option has an invalid value.
@@ -55,7 +55,8 @@ class LTE(LocalEnsemble):
 
     def codes(self, features: Tensor) -> tuple[Tensor, ...]:
         frequencies = self.freq(features)
-        # Even channels are vertical frequencies, odd channels horizontal ones, in half cycles per unit.
+        # Even channels are vertical frequencies, odd channels horizontal ones, in half cycles per
+        # unit.
         return self.coef(features), frequencies[:, 0::2], frequencies[:, 1::2]
 
     def predict(self, codes: tuple[Tensor, ...], dy: Tensor, dx: Tensor, cell: Tensor) -> Tensor:

@@ -1,7 +1,8 @@
-"""Meta-SR's upsampling: the filter of an output pixel is predicted from its sub-pixel position, not from the image.
+"""Meta-SR's upsampling: the filter of an output pixel is predicted from its sub-pixel position, not
+from the image.
 
-Source: Hu et al., "Meta-SR: A Magnification-Arbitrary Network for Super-Resolution", CVPR 2019, Sec. 3.2, with the inputs used
-by Chen et al., CVPR 2021 (LIIF).
+Source: Hu et al., "Meta-SR: A Magnification-Arbitrary Network for Super-Resolution", CVPR 2019,
+Sec. 3.2, with the inputs used by Chen et al., CVPR 2021 (LIIF).
 """
 
 from __future__ import annotations
@@ -22,15 +23,17 @@ from models.heads.mlp import MLP
 
 
 class MetaSR(Head):
-    """A 3x3 filter for every output pixel. An MLP predicts it from the offset (down, right) in [0, 1) of the output pixel's
-    upper left corner in its LR pixel, and from the inverse scale.
+    """A 3x3 filter for every output pixel. An MLP predicts it from the offset (down, right) in [0,
+    1) of the output pixel's upper left corner in its LR pixel, and from the inverse scale.
 
-    If the axes have different scales, the scale is their geometric mean, so that transposing the frame only swaps the offsets.
+    If the axes have different scales, the scale is their geometric mean, so that transposing the
+    frame only swaps the offsets.
 
-    Filters depend on the sub-pixel offset alone. If there are few distinct offsets, each filter is predicted once and applied
-    as a convolution to all output pixels that share it. If there are more than LR pixels, the order of the sums changes: the
-    filter is linear in the hidden units of the MLP, so the LR features are first convolved with the last layer's weights, one
-    filter per hidden unit, and every output pixel then sums these with its own hidden units as weights.
+    Filters depend on the sub-pixel offset alone. If there are few distinct offsets, each filter is
+    predicted once and applied as a convolution to all output pixels that share it. If there are
+    more than LR pixels, the order of the sums changes: the filter is linear in the hidden units of
+    the MLP, so the LR features are first convolved with the last layer's weights, one filter per
+    hidden unit, and every output pixel then sums these with its own hidden units as weights.
 
     Args:
         channels: width of the features.
@@ -56,7 +59,8 @@ class MetaSR(Head):
         height, width = features.shape[-2:]
         rows, columns = axis(height, size[0]).to(features), axis(width, size[1]).to(features)
         inverse = math.sqrt(height * width / (size[0] * size[1]))
-        # Use whichever needs less memory: a filter per offset, or the features filtered for each hidden unit.
+        # Use whichever needs less memory: a filter per offset, or the features filtered for each
+        # hidden unit.
         if len(rows.offsets) * len(columns.offsets) * 9 * self.channels <= height * width * (
             self.imnet.last.in_features + 1
         ):
@@ -76,7 +80,9 @@ class MetaSR(Head):
         )
 
     def _filters(self, rows: Axis, columns: Axis, inverse: float) -> Tensor:
-        """The filters of one period of both axes, in the order of the output pixels: (R, S, outputs, channels, 3, 3)."""
+        """The filters of one period of both axes, in the order of the output pixels: (R, S,
+        outputs, channels, 3, 3).
+        """
         down, right = (axis.offsets[axis.phase[: len(axis.offsets)]] for axis in (rows, columns))
         with full_precision(down.device):
             filters = self.imnet.last(self._hidden(down, right, inverse))
@@ -85,8 +91,9 @@ class MetaSR(Head):
     def _sum_hidden_units(
         self, features: Tensor, rows: Axis, columns: Axis, inverse: float
     ) -> Tensor:
-        """Upsample without explicit filters, (N, outputs, H, W): convolve the features once per hidden unit, then sum with the
-        hidden units of each output pixel as weights."""
+        """Upsample without explicit filters, (N, outputs, H, W): convolve the features once per
+        hidden unit, then sum with the hidden units of each output pixel as weights.
+        """
         count, _, _, width = features.shape
         last = self.imnet.last
         # The bias belongs to a hidden unit that is always 1.
@@ -111,7 +118,8 @@ def _convolve(features: Tensor, filters: Tensor, step_down: int, step_right: int
 
     Args:
         features: (N, C, g * step_down, k * step_right).
-        filters: (R, S, outputs, C, 3, 3), for the R x S output pixels that lie in step_down x step_right LR pixels.
+        filters: (R, S, outputs, C, 3, 3), for the R x S output pixels that lie in step_down x
+            step_right LR pixels.
 
     Returns:
         (N, outputs, g * R, k * S).
@@ -130,7 +138,9 @@ def _convolve(features: Tensor, filters: Tensor, step_down: int, step_right: int
 
 
 def _split_by_lr_pixel(filters: Tensor, dim: int, step: int) -> Sequence[Tensor]:
-    """Split filters along an axis by the LR pixel, out of `step`, that contains their output pixels."""
+    """Split filters along an axis by the LR pixel, out of `step`, that contains their output
+    pixels.
+    """
     phases = filters.shape[dim]
     starts = [-(-pixel * phases // step) for pixel in range(step + 1)]
     return filters.split([stop - start for start, stop in pairwise(starts)], dim=dim)

@@ -1,4 +1,6 @@
-"""BasicVSR and BasicVSR++ with any upsampling head that needs only the feature width and the size of its MLP."""
+"""BasicVSR and BasicVSR++ with any upsampling head that needs only the feature width and the size
+of its MLP.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +12,16 @@ from models.backbones.basicvsr_plusplus import BasicVSRPlusPlusFeatures
 
 
 class OnBasicVSR(BasicVSRFeatures, AnyScaleNetwork):
-    """Arbitrary-scale super-resolution with the recurrent features of BasicVSR. A subclass sets `head_class`.
+    """Arbitrary-scale super-resolution with the recurrent features of BasicVSR. A subclass sets
+    `head_class`.
 
     Args:
         channels: width of the propagated features.
         blocks: residual blocks per direction.
         hidden: hidden units of the head's MLP.
         base: how the LR frames are upsampled before the residual is added: "bilinear" or "bicubic".
-        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or "given" to take it as a prior.
+        flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
+            "given" to take it as a prior.
 
     Raises:
         ValueError: an option has an invalid value.
@@ -38,7 +42,8 @@ class OnBasicVSR(BasicVSRFeatures, AnyScaleNetwork):
 
 
 class OnBasicVSRPlusPlus(BasicVSRPlusPlusFeatures, AnyScaleNetwork):
-    """Arbitrary-scale super-resolution with the recurrent features of BasicVSR++. A subclass sets `head_class`.
+    """Arbitrary-scale super-resolution with the recurrent features of BasicVSR++. A subclass sets
+    `head_class`.
 
     Args:
         channels: width of the propagated features.

@@ -29,7 +29,9 @@ class PixelGroup(NamedTuple):
     hr: Tensor
     """(L, P) int64, HR pixels as indices into a flattened frame."""
     phases: Tensor
-    """(L, P) int64, index of the sub-pixel offset (down, right) of each HR pixel; (1, P) if all LR pixels share them."""
+    """(L, P) int64, index of the sub-pixel offset (down, right) of each HR pixel; (1, P) if all LR
+    pixels share them.
+    """
 
 
 def group_axis(axis: Axis, split: bool) -> tuple[list[AxisGroup], Tensor]:
@@ -37,11 +39,13 @@ def group_axis(axis: Axis, split: bool) -> tuple[list[AxisGroup], Tensor]:
 
     Args:
         axis: the axis.
-        split: whether LR indices with different numbers of HR indices, of which a fractional scale has two, form groups of
-            their own. Otherwise there is one group, where shorter lists repeat their last HR index.
+        split: whether LR indices with different numbers of HR indices, of which a fractional scale
+            has two, form groups of their own. Otherwise there is one group, where shorter lists
+            repeat their last HR index.
 
     Returns:
-        The groups; and (H,) int64, the position of every HR index in the concatenated `hr` of all groups.
+        The groups; and (H,) int64, the position of every HR index in the concatenated `hr` of all
+        groups.
     """
     counts = axis.lower.bincount()
     first = counts.cumsum(0) - counts
@@ -139,8 +143,9 @@ def pad_reflect(x: Tensor, margin: int, patch: int) -> Tensor:
 
 
 def extract_patches(x: Tensor, margin: int, patch: int) -> Tensor:
-    """Split a padded frame, without its margin, into patches: (N, h' + 2 * margin, w' + 2 * margin, C) to (N, patches, pixels,
-    C)."""
+    """Split a padded frame, without its margin, into patches: (N, h' + 2 * margin, w' + 2 * margin,
+    C) to (N, patches, pixels, C).
+    """
     inner = x[:, margin : x.shape[1] - margin, margin : x.shape[2] - margin]
     return (
         inner.unflatten(2, (-1, patch))

@@ -1,7 +1,8 @@
 """Global patch search of DCGU: finds the most similar patch of LR features anywhere in the frame.
 
-Source: Huang et al., "Arbitrary-Scale Video Super-Resolution Guided by Dynamic Context", AAAI 2024, Eq. 4 and 5.
-Locality-sensitive hashing (LSH) follows Andoni et al., "Practical and Optimal LSH for Angular Distance", NIPS 2015, Sec. 3.
+Source: Huang et al., "Arbitrary-Scale Video Super-Resolution Guided by Dynamic Context", AAAI 2024,
+Eq. 4 and 5. Locality-sensitive hashing (LSH) follows Andoni et al., "Practical and Optimal LSH for
+Angular Distance", NIPS 2015, Sec. 3.
 """
 
 from __future__ import annotations
@@ -28,9 +29,9 @@ SEED = 0
 class PatchSearch(nn.Module):
     """Finds for every patch the other patch with the highest attention.
 
-    The paper leaves the sizes open. This implementation finds one patch (k = 1 in the paper), embeds pixels by one shared
-    linear layer, and sorts the patches by one round of hashing with up to `HASHES` directions. If the last chunk is not full,
-    it extends back into the previous one.
+    The paper leaves the sizes open. This implementation finds one patch (k = 1 in the paper),
+    embeds pixels by one shared linear layer, and sorts the patches by one round of hashing with up
+    to `HASHES` directions. If the last chunk is not full, it extends back into the previous one.
 
     Args:
         channels: width of the features.
@@ -45,7 +46,9 @@ class PatchSearch(nn.Module):
         self.theta = nn.Linear(patch * patch * EMBEDDING, EMBEDDING, bias=False)
 
     def arrange(self, patches: Tensor) -> tuple[Tensor, int]:
-        """The order of patches (N, M, pixels, C) by their hashes, (N, M) int64, and the length of the chunks that it is cut into."""
+        """The order of patches (N, M, pixels, C) by their hashes, (N, M) int64, and the length of
+        the chunks that it is cut into.
+        """
         return lsh(patches.flatten(2)).argsort(dim=1, stable=True), min(patches.shape[1], CHUNK)
 
     def forward(self, patches: Tensor) -> tuple[Tensor, Tensor]:
@@ -55,8 +58,8 @@ class PatchSearch(nn.Module):
             patches: (N, M, pixels, C).
 
         Returns:
-            The index of the match of every patch, (N, M) int64; a patch matches itself only if it is the only one. And the
-            attention of the match within its chunk, (N, M) in (0, 1].
+            The index of the match of every patch, (N, M) int64; a patch matches itself only if it
+            is the only one. And the attention of the match within its chunk, (N, M) in (0, 1].
         """
         embedded = self.embed(patches).flatten(2)
         queries, keys = self.phi(embedded), self.theta(embedded)
@@ -83,7 +86,8 @@ class PatchSearch(nn.Module):
 
 
 def lsh(vectors: Tensor, count: int | None = None) -> Tensor:
-    """Cross-polytope hash (Eq. 4): the index of the nearest in angle among random directions and their opposites.
+    """Cross-polytope hash (Eq. 4): the index of the nearest in angle among random directions and
+    their opposites.
 
     Args:
         vectors: (N, M, D), of any length.
@@ -100,6 +104,8 @@ def lsh(vectors: Tensor, count: int | None = None) -> Tensor:
 @lru_cache(maxsize=16)
 @torch.inference_mode(False)
 def _directions(size: int, count: int) -> Tensor:
-    """(size, count) standard normal numbers, drawn on the CPU so that they are the same for every device."""
+    """(size, count) standard normal numbers, drawn on the CPU so that they are the same for every
+    device.
+    """
     generator = torch.Generator("cpu").manual_seed(SEED)
     return torch.randn(size, count, generator=generator, dtype=torch.float64, device="cpu")

@@ -15,7 +15,8 @@ from models.native.routine import Context, supported
 class SpatialFilter(torch.autograd.Function):
     """Filters weighted LR candidates channel by channel, as differences from the centre pixel:
 
-    `out[l, p, c] = sum over j of filters[tap(j), phases[l, p], c] * weights[l, j, p] * (candidates[l, j, c] - centre[l, c])`.
+    `out[l, p, c] = sum over j of filters[tap(j), phases[l, p], c] * weights[l, j, p] *
+    (candidates[l, j, c] - centre[l, c])`.
 
     Saves no tensor of the size of the HR features for the backward pass.
 

@@ -1,1 +1,3 @@
-"""Convolution and bilinear sampling as machine code for the CPU at hand. They equal PyTorch's operators up to rounding."""
+"""Convolution and bilinear sampling as machine code for the CPU at hand. They equal PyTorch's
+operators up to rounding.
+"""

@@ -1,6 +1,7 @@
 """Operators that treat every channel alone: depthwise convolution, gates, max pooling and moments.
 
-They take tensors that are `supported`, have no gradients, and do not check shapes. The lanes of a vector are channels.
+They take tensors that are `supported`, have no gradients, and do not check shapes. The lanes of a
+vector are channels.
 """
 
 from __future__ import annotations
@@ -21,7 +22,9 @@ RUN = 32
 
 
 def convolve(x: Tensor, weight: Tensor, bias: Tensor | None) -> Tensor:
-    """Depthwise `conv2d` with zero padding, of (N, C, H, W) by (K, 1, 3, 3) to (N, K, H, W), channels-last. K / C is in `REPEATS`."""
+    """Depthwise `conv2d` with zero padding, of (N, C, H, W) by (K, 1, 3, 3) to (N, K, H, W),
+    channels-last. K / C is in `REPEATS`.
+    """
     count, inputs, height, width = x.shape
     out = empty_features(count, len(weight), height, width)
     taps = torch.cat(
@@ -115,7 +118,9 @@ def _max_pool(code: Code, x: Array, out: Array) -> None:
 
 
 def moments(x: Tensor) -> tuple[Tensor, Tensor]:
-    """The mean of every channel of (N, C, H, W), and the sum of the squared deviations from it: both (N, C, 1, 1), float64."""
+    """The mean of every channel of (N, C, H, W), and the sum of the squared deviations from it:
+    both (N, C, 1, 1), float64.
+    """
     count, channels, height, width = x.shape
     rows = empty_features(count, channels, height, 2)
     _moments_of_rows(channels_last(x), rows)
@@ -126,7 +131,9 @@ def moments(x: Tensor) -> tuple[Tensor, Tensor]:
 
 @Routine
 def _moments_of_rows(code: Code, x: Array, out: Array) -> None:
-    """In two passes over a row, because the mean square minus the squared mean loses the digits of a small variance."""
+    """In two passes over a row, because the mean square minus the squared mean loses the digits of
+    a small variance.
+    """
     frames, channels, height, width = x.shape
     for job in code.jobs(frames * height):
         frame, row = job // height, job % height

@@ -1,6 +1,8 @@
-"""A small language for loops over vectors. Running a Python function that uses it writes LLVM's intermediate representation.
+"""A small language for loops over vectors. Running a Python function that uses it writes LLVM's
+intermediate representation.
 
-Python's own `for` and `if` are therefore unrolled or decided while the code is written; `Code.range` and `Code.when` are those of the machine.
+Python's own `for` and `if` are therefore unrolled or decided while the code is written;
+`Code.range` and `Code.when` are those of the machine.
 """
 
 from __future__ import annotations
@@ -30,7 +32,9 @@ FLUSH = 0x8040
 """The bits of x86's register MXCSR that turn denormal results and operands into zeros."""
 
 ERF = (1.0, 0.0705230784, 0.0422820123, 0.0092705272, 0.0001520143, 0.0002765672, 0.0000430638)
-"""Coefficients of a polynomial p with erf(x) = 1 - p(x)^-16 to within 3e-7 for x >= 0 (Abramowitz and Stegun, 7.1.28)."""
+"""Coefficients of a polynomial p with erf(x) = 1 - p(x)^-16 to within 3e-7 for x >= 0 (Abramowitz
+and Stegun, 7.1.28).
+"""
 
 
 def _operator(
@@ -45,7 +49,9 @@ def _operator(
 
 @dataclass(frozen=True)
 class Value:
-    """An integer, a float32 or a truth value, or a vector of them. The right operand of an operator is broadcast to the left one."""
+    """An integer, a float32 or a truth value, or a vector of them. The right operand of an operator
+    is broadcast to the left one.
+    """
 
     code: Code
     raw: ir.Value
@@ -199,8 +205,9 @@ class Variable:
 
 @dataclass(frozen=True)
 class Array:
-    """A view of float32 in memory. Indexing moves its start and keeps its axes. No bounds are checked, but lanes outside a mask are never
-    read or written."""
+    """A view of float32 in memory. Indexing moves its start and keeps its axes. No bounds are
+    checked, but lanes outside a mask are never read or written.
+    """
 
     code: Code
     start: ir.Value
@@ -274,7 +281,8 @@ class Array:
             return
         with ExitStack() as branches:
             if self.code.lanes == 8:
-                # AMD's processors run the masked store of AVX2 from microcode, ten times as slowly as a plain one.
+                # AMD's processors run the masked store of AVX2 from microcode, ten times as slowly
+                # as a plain one.
                 bits = Value(self.code, builder.bitcast(mask.raw, ir.IntType(8)))
                 for lanes in (8, 4):
                     plain, otherwise = branches.enter_context(
@@ -290,7 +298,8 @@ class Array:
 
 
 class Code:
-    """The function `void run(void *)` of every thread of an OpenMP team while it is written, with vectors of `lanes` floats.
+    """The function `void run(void *)` of every thread of an OpenMP team while it is written, with
+    vectors of `lanes` floats.
 
     Its argument points to `COUNTERS` integers that are 0, by which the threads share jobs.
     """
@@ -341,7 +350,9 @@ class Code:
 
     @contextmanager
     def flushing(self) -> Iterator[None]:
-        """A block in which floats below 1.2e-38 count as 0. They take ten times as long, and weight decay leaves whole layers of them."""
+        """A block in which floats below 1.2e-38 count as 0. They take ten times as long, and weight
+        decay leaves whole layers of them.
+        """
         before, during = self.allocate(INT32), self.allocate(INT32)
         self._call("llvm.x86.sse.stmxcsr", VOID, before)
         self.builder.store(self.builder.or_(self.builder.load(before), INT32(FLUSH)), during)
@@ -354,7 +365,9 @@ class Code:
         return self._loop(self.integer(start), stop, lambda index: index + step)
 
     def walk(self, steps: Index, *arrays: tuple[Array, Index]) -> Iterator[list[Array]]:
-        """A loop in which each array moves on by its number of floats, which takes fewer instructions than indexing."""
+        """A loop in which each array moves on by its number of floats, which takes fewer
+        instructions than indexing.
+        """
         starts = [Variable(Value(self, array.start)) for array, _ in arrays]
         for _ in self.range(0, steps):
             moved = [
@@ -366,7 +379,9 @@ class Code:
                 start.value = Value(self, (array + floats).start)
 
     def jobs(self, stop: Index) -> Iterator[Value]:
-        """An outermost loop that the threads share. It begins when all of them have finished the one before."""
+        """An outermost loop that the threads share. It begins when all of them have finished the
+        one before.
+        """
         if len(self._counters) < COUNTERS - 1:
             self._call(BARRIER, VOID)
         counter = self._counters.pop()

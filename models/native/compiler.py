@@ -1,4 +1,6 @@
-"""Turns LLVM's intermediate representation into machine code in memory. Like Python's bytecode, it is kept in `__pycache__`."""
+"""Turns LLVM's intermediate representation into machine code in memory. Like Python's bytecode, it
+is kept in `__pycache__`.
+"""
 
 from __future__ import annotations
 

@@ -14,7 +14,9 @@ from models.native.routine import channels_last, inferring, supported
 from models.native.winograd import ROWS, TILE
 
 MIN_PIXELS, KERNELS_PER_PIXEL = 16 * 16, 64
-"""Limits of the frames that repay the transform of the kernels, of which there are input channels times output channels."""
+"""Limits of the frames that repay the transform of the kernels, of which there are input channels
+times output channels.
+"""
 
 MAX_KERNELS = 512 * 512
 """Limits the memory of the transformed kernels, to 38 MB for 3x3."""
@@ -24,7 +26,9 @@ SHUFFLED = 32
 
 
 def use_native(network: nn.Module) -> None:
-    """Let the convolutions of a network use native code wherever they can, in place. Its parameters stay as they are."""
+    """Let the convolutions of a network use native code wherever they can, in place. Its parameters
+    stay as they are.
+    """
     for module in network.modules():
         if type(module) is nn.Conv2d and _fits(module):
             module.__class__ = NativeConv2d
@@ -44,7 +48,9 @@ def use_native(network: nn.Module) -> None:
 
 
 def has_hooks(layer: nn.Module) -> bool:
-    """Whether a layer has to be called, and cannot be fused with others: pruning, normalised weights and profilers work by hooks."""
+    """Whether a layer has to be called, and cannot be fused with others: pruning, normalised
+    weights and profilers work by hooks.
+    """
     return bool(
         layer._forward_pre_hooks
         or layer._forward_hooks
@@ -55,7 +61,9 @@ def has_hooks(layer: nn.Module) -> bool:
 
 @cache
 def _load_inference() -> None:
-    """Load the routines without gradients. LLVM ends the process if memory runs out, so it should not run in the midst of a pass."""
+    """Load the routines without gradients. LLVM ends the process if memory runs out, so it should
+    not run in the midst of a pass.
+    """
     x = torch.zeros(1, 1, 1, 1, dtype=torch.float32, device="cpu")
     if supported(x):
         pointwise.convolve([x], x, None)
@@ -102,7 +110,9 @@ class NativeConv2d(nn.Conv2d):
     """A convolution that uses native code in float32 on a CPU, and PyTorch's operator otherwise."""
 
     def forward(self, x: Tensor, relu: bool = False, skip: Tensor | None = None) -> Tensor:
-        """(N, C, H, W) to (N, K, H, W), followed by either a ReLU or the addition of `skip`, which is like the result."""
+        """(N, C, H, W) to (N, K, H, W), followed by either a ReLU or the addition of `skip`, which
+        is like the result.
+        """
         if self.is_native(x):
             return Convolution.apply(
                 channels_last(x), self.weight, self.bias, skip, 0.0 if relu else 1.0, False
@@ -121,7 +131,9 @@ class NativeConv2d(nn.Conv2d):
 
 
 class PointwiseConv2d(nn.Conv2d):
-    """A 1x1 convolution that uses native code in float32 on a CPU while gradients are off, and PyTorch's operator otherwise."""
+    """A 1x1 convolution that uses native code in float32 on a CPU while gradients are off, and
+    PyTorch's operator otherwise.
+    """
 
     def forward(self, x: Tensor) -> Tensor:
         return (
@@ -131,7 +143,9 @@ class PointwiseConv2d(nn.Conv2d):
         )
 
     def is_native(self, *parts: Tensor) -> bool:
-        """Whether native code can convolve the concatenated channels of these tensors, and is faster."""
+        """Whether native code can convolve the concatenated channels of these tensors, and is
+        faster.
+        """
         if not inferring(*parts, self.weight) or len(parts) > pointwise.MAX_PARTS:
             return False
         if any(part.dim() != 4 or len(part) != len(parts[0]) for part in parts):
@@ -143,7 +157,9 @@ class PointwiseConv2d(nn.Conv2d):
 
 
 class DepthwiseConv2d(nn.Conv2d):
-    """A depthwise 3x3 convolution that uses native code in float32 on a CPU while gradients are off, and PyTorch's operator otherwise."""
+    """A depthwise 3x3 convolution that uses native code in float32 on a CPU while gradients are
+    off, and PyTorch's operator otherwise.
+    """
 
     def forward(self, x: Tensor) -> Tensor:
         if inferring(x, self.weight) and x.dim() == 4 and x.shape[1] == self.in_channels:
@@ -152,7 +168,9 @@ class DepthwiseConv2d(nn.Conv2d):
 
 
 class NativePixelShuffle(nn.PixelShuffle):
-    """Pixel shuffle that uses native code for RGB frames in float32 on a CPU while gradients are off, and PyTorch's operator otherwise."""
+    """Pixel shuffle that uses native code for RGB frames in float32 on a CPU while gradients are
+    off, and PyTorch's operator otherwise.
+    """
 
     def forward(self, x: Tensor) -> Tensor:
         if inferring(x) and x.dim() == 4 and x.shape[1] == 3 * self.upscale_factor**2:
@@ -177,7 +195,9 @@ class FusedLeakyConv2d(LeakyConv2d, NativeConv2d):
 
 
 class FusedResidualBlock(ResidualBlockNoBN):
-    """A residual block whose convolutions apply the ReLU and the skip connection before they store their results."""
+    """A residual block whose convolutions apply the ReLU and the skip connection before they store
+    their results.
+    """
 
     def forward(self, x: Tensor) -> Tensor:
         first, second = self.conv1, self.conv2

@@ -1,4 +1,6 @@
-"""DCGU's spatial filter in one pass. With PyTorch's operators, every candidate takes two passes over the HR features."""
+"""DCGU's spatial filter in one pass. With PyTorch's operators, every candidate takes two passes
+over the HR features.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,9 @@ def filter_candidates(
     phases: Tensor,
     taps: Sequence[Sequence[int]],
 ) -> Tensor:
-    """`models.heads.spatial_filter.SpatialFilter` without gradients, for tensors that are `supported`. Shapes and indices are not checked."""
+    """`models.heads.spatial_filter.SpatialFilter` without gradients, for tensors that are
+    `supported`. Shapes and indices are not checked.
+    """
     count, _, channels = candidates.shape
     out = candidates.new_empty(count, phases.shape[1], channels)
     terms = phases.new_tensor(

@@ -1,4 +1,6 @@
-"""A convolution together with the elementwise work around it: one pass of native code where that is possible, else PyTorch's operators."""
+"""A convolution together with the elementwise work around it: one pass of native code where that is
+possible, else PyTorch's operators.
+"""
 
 from __future__ import annotations
 
@@ -32,12 +34,14 @@ def fused(
     skip: Tensor | None = None,
     skip_gate: Tensor | None = None,
 ) -> Tensor:
-    """`conv(cat(parts + coarse)) * gate + skip * skip_gate`. Native code needs a layer prepared by `use_native`, and no gradients.
+    """`conv(cat(parts + coarse)) * gate + skip *
+    skip_gate`. Native code needs a layer prepared by `use_native`, and no gradients.
 
     Args:
         conv: a convolution to K channels that keeps the size.
         parts: (N, channels, H, W) each.
-        coarse: further parts, (N, channels, h, w) each, which are enlarged to (H, W) by the nearest neighbour.
+        coarse: further parts, (N, channels, h, w) each, which are enlarged to (H, W) by the nearest
+            neighbour.
         normalise: scale the pixels to unit length before the convolution.
         gelu: apply GELU directly after the convolution.
         gate, skip: (N, K, H, W).

@@ -53,7 +53,9 @@ def _shift(code: Code, x: Array, distances: Array, chosen: Array, out: Array) ->
 
 
 def pixel_shuffle(x: Tensor, scale: int) -> Tensor:
-    """`F.pixel_shuffle` of (N, C * scale², H, W) to (N, C, scale * H, scale * W), in planes. `scale` is at most `MAX_SCALE`."""
+    """`F.pixel_shuffle` of (N, C * scale², H, W) to (N, C, scale * H, scale * W), in planes.
+    `scale` is at most `MAX_SCALE`.
+    """
     count, channels, height, width = x.shape
     colours, rows, columns = channels // scale**2, scale * height, scale * width
     out = empty_features(count * colours, 1, rows, columns).view(count, colours, rows, columns)

@@ -1,7 +1,8 @@
 """1x1 convolution with the elementwise work before and after it, in one pass over the features.
 
-With few channels, PyTorch spends more time on moving features through memory than on multiplying them. Here a few pixels at a time are
-collected, multiplied and finished while they are in the first-level cache.
+With few channels, PyTorch spends more time on moving features through memory than on multiplying
+them. Here a few pixels at a time are collected, multiplied and finished while they are in the
+first-level cache.
 """
 
 from __future__ import annotations
@@ -17,7 +18,8 @@ from models.native.routine import LANES, Routine, channels_last, empty_features,
 from models.native.winograd import PANEL, ROWS, multiply
 
 MAX_CHANNELS = 192
-"""Most input and output channels. With more, the arithmetic dominates, which PyTorch does as fast."""
+"""Most input and output channels. With more, the arithmetic dominates, which PyTorch does as fast.
+"""
 
 MAX_PARTS = 4
 """Most tensors that are concatenated."""
@@ -40,10 +42,12 @@ def convolve(
     skip: Tensor | None = None,
     skip_gate: Tensor | None = None,
 ) -> Tensor:
-    """`conv2d(cat(parts)) * gate + skip * skip_gate` without gradients, for tensors that are `supported`. Shapes are not checked.
+    """`conv2d(cat(parts)) * gate + skip * skip_gate` without gradients, for tensors that are
+    `supported`. Shapes are not checked.
 
     Args:
-        parts: at most `MAX_PARTS`, the first (N, C, H, W). Others of another size are resized to it by the nearest neighbour.
+        parts: at most `MAX_PARTS`, the first (N, C, H, W). Others of another size are resized to it
+            by the nearest neighbour.
         weight: (K, all channels, 1, 1), both at most `MAX_CHANNELS`.
         bias: (K,).
         normalise: scale the concatenated pixels to unit length.
@@ -96,7 +100,8 @@ def _pointwise(
     )
     parts = [each for each in rest if isinstance(each, Array)]
     (frames, outputs, height, width), inputs = out.shape, weight.shape[1]
-    # The axes are those that `multiply` expects: the vector of channels, none, and the input channel or the pixel.
+    # The axes are those that `multiply` expects: the vector of channels, none, and the input
+    # channel or the pixel.
     kernels = memory.with_strides(inputs * LANES, 0, LANES)
     pixels = code.vectors(ROWS, (MAX_CHANNELS + WIDEST) // LANES).with_strides(
         LANES, 0, MAX_CHANNELS + WIDEST
@@ -151,7 +156,9 @@ def _pointwise(
 
 
 class _Resized:
-    """A row of features at the size of `like`. Positions are rounded down in float32, as `F.interpolate` does for the nearest neighbour."""
+    """A row of features at the size of `like`. Positions are rounded down in float32, as
+    `F.interpolate` does for the nearest neighbour.
+    """
 
     def __init__(self, features: Array, like: Array, frame: Value, row: Value) -> None:
         _, self.channels, height, self._width = features.shape
@@ -169,7 +176,9 @@ class _Resized:
 
 
 def _collect(code: Code, row: _Resized, left: Value, width: Value, pixels: Array) -> None:
-    """Copy `ROWS` pixels, each followed by zeros up to a whole vector. The last one of the row is repeated."""
+    """Copy `ROWS` pixels, each followed by zeros up to a whole vector. The last one of the row is
+    repeated.
+    """
     with code.when(row.channels > 0):
         for index in code.range(0, ROWS):
             source = row.pixel((left + index).at_most(width - 1))
@@ -180,7 +189,9 @@ def _collect(code: Code, row: _Resized, left: Value, width: Value, pixels: Array
 
 
 def _normalise(code: Code, pixels: Array, channels: Value) -> None:
-    """Scale `ROWS` pixels to unit length, in place. Narrow vectors sum in the order of the widest, which gives the same bits."""
+    """Scale `ROWS` pixels to unit length, in place. Narrow vectors sum in the order of the widest,
+    which gives the same bits.
+    """
     for index in code.range(0, ROWS):
         pixel, squares = (
             pixels[0, 0, index],

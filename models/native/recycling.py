@@ -1,5 +1,7 @@
-"""Reuses the memory of large features. The C library returns blocks above 32 MB to the system, and often cannot fit a block that is aligned to
-huge pages into the gap that another has left. The system then clears new pages, which can take longer than the convolution that fills them."""
+"""Reuses the memory of large features. The C library returns blocks above 32 MB to the system, and
+often cannot fit a block that is aligned to huge pages into the gap that another has left. The
+system then clears new pages, which can take longer than the convolution that fills them.
+"""
 
 from __future__ import annotations
 
@@ -35,8 +37,9 @@ class _Block:
 
 @contextmanager
 def recycling() -> Iterator[None]:
-    """Keep the memory of large features until the block ends, for a loop that makes the same ones for frame after frame. It only has an
-    effect in inference mode."""
+    """Keep the memory of large features until the block ends, for a loop that makes the same ones
+    for frame after frame. It only has an effect in inference mode.
+    """
     if (
         torch.compiler.is_compiling()
         or not torch.is_inference_mode_enabled()

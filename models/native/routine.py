@@ -1,4 +1,6 @@
-"""Routines: functions in the language of `models.native.code` that take tensors and run on PyTorch's threads."""
+"""Routines: functions in the language of `models.native.code` that take tensors and run on
+PyTorch's threads.
+"""
 
 from __future__ import annotations
 
@@ -19,16 +21,22 @@ from models.native.code import BARRIER, COUNTERS, FLOAT, INTEGER, POINTER, Array
 from models.native.recycling import recycled
 
 LANES = {"AVX512": 16, "AVX2": 8}.get(torch.backends.cpu.get_cpu_capability(), 0)
-"""Floats in a vector register; 0 on processors that the routines are not made for. `ATEN_CPU_CAPABILITY` can lower it."""
+"""Floats in a vector register; 0 on processors that the routines are not made for.
+`ATEN_CPU_CAPABILITY` can lower it.
+"""
 
 _PROCESSORS = {16: "skylake-avx512", 8: "haswell"}
 """LLVM's names of the oldest processors with that many lanes."""
 
 _OPENMP = ctypes.CDLL(torch._C.__file__)
-"""Has the functions of the OpenMP library that PyTorch uses. Threads of our own would compete with its threads, which spin between operators."""
+"""Has the functions of the OpenMP library that PyTorch uses. Threads of our own would compete with
+its threads, which spin between operators.
+"""
 
 Context = Any
-"""What the two passes of a `torch.autograd.Function` share. PyTorch's type for it lacks the attributes that they read."""
+"""What the two passes of a `torch.autograd.Function` share. PyTorch's type for it lacks the
+attributes that they read.
+"""
 
 _AVAILABLE = LANES > 0 and hasattr(_OPENMP, BARRIER)
 _compiling, _of_thread = Lock(), local()
@@ -36,7 +44,9 @@ _added = 0
 
 
 def add_threads(count: int) -> None:
-    """Give the routines of this process, and the search for flow, so many threads more than PyTorch's operators, whose results would change with their threads."""
+    """Give the routines of this process, and the search for flow, so many threads more than
+    PyTorch's operators, whose results would change with their threads.
+    """
     global _added
     _added = count
 
@@ -47,8 +57,9 @@ def threads() -> int:
 
 
 def supported(*tensors: Tensor) -> bool:
-    """Whether routines can work on these tensors: float32 on a CPU with AVX2, while PyTorch does not record operators to compile, export or
-    count them."""
+    """Whether routines can work on these tensors: float32 on a CPU with AVX2, while PyTorch does
+    not record operators to compile, export or count them.
+    """
     if (
         torch.compiler.is_compiling()
         or torch.jit.is_tracing()
@@ -67,7 +78,9 @@ def supported(*tensors: Tensor) -> bool:
 
 
 def inferring(*tensors: Tensor) -> bool:
-    """Whether routines without gradients can work on these tensors: they are `supported`, and neither gradients nor autocast are on."""
+    """Whether routines without gradients can work on these tensors: they are `supported`, and
+    neither gradients nor autocast are on.
+    """
     return (
         supported(*tensors) and not torch.is_grad_enabled() and not torch.is_autocast_enabled("cpu")
     )
@@ -97,15 +110,19 @@ def workspace(floats: int) -> Tensor:
 
 
 class Routine:
-    """Decorates `write(code, *arguments, **constants)`, which gets tensors as `Array` and numbers as `Value`. Its code is compiled at the
-    first call with these constants, for tensors of any size."""
+    """Decorates `write(code, *arguments, **constants)`, which gets tensors as `Array` and numbers
+    as `Value`. Its code is compiled at the first call with these constants, for tensors of any
+    size.
+    """
 
     def __init__(self, write: Callable[..., None]) -> None:
         self._write = write
         self._compiled: dict[tuple[object, ...], ctypes.c_void_p] = {}
 
     def __call__(self, *arguments: Tensor | float, lanes: int = LANES, **constants: object) -> None:
-        """Run the code on all threads. The tensors must be `supported`, and types and numbers of axes the same in every call."""
+        """Run the code on all threads. The tensors must be `supported`, and types and numbers of
+        axes the same in every call.
+        """
         key = (lanes, *constants.items())
         if key not in self._compiled:
             name = "-".join(

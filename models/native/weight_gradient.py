@@ -1,6 +1,7 @@
 """The gradients of a convolution's weight and bias, from its input and the gradient of its output.
 
-Each job sums over one band of pixels, and the bands are then added in their order, so the number of threads changes no bit.
+Each job sums over one band of pixels, and the bands are then added in their order, so the number of
+threads changes no bit.
 """
 
 from __future__ import annotations
@@ -22,7 +23,9 @@ WIDE = 32
 _SIDE, _SPAN = winograd.TILE[3], winograd.span(3)
 _PLACES, _TILES = _SPAN**2, BAND // _SIDE**2
 _PLACE = (_TILES + 1) * LANES
-"""Floats from one place in the transformed tiles to the next. The gap spreads them over the sets of the cache."""
+"""Floats from one place in the transformed tiles to the next. The gap spreads them over the sets of
+the cache.
+"""
 
 
 def gradients(x: Tensor, gradient: Tensor, size: int) -> tuple[Tensor, Tensor]:
@@ -87,7 +90,8 @@ def _by_winograd(
     *,
     panel: int,
 ) -> None:
-    """The adjoint of `winograd.convolve` in its kernels: Gᵀ (Σ (Bᵀ x B) ⊙ (A gradient Aᵀ)) G, summed over the tiles.
+    """The adjoint of `winograd.convolve` in its kernels: Gᵀ (Σ (Bᵀ x B) ⊙ (A gradient Aᵀ)) G,
+    summed over the tiles.
 
     The products of `panel` vectors of output channels are kept in registers at a time.
     """
@@ -157,7 +161,9 @@ def _by_winograd(
 def _outer_products(
     code: Code, pixels: Array, errors: Array, sums: Array, count: Value, lanes: Value, panel: int
 ) -> None:
-    """Sum over `count` tiles of one place the products of the first `lanes` input channels with `panel` vectors of output channels."""
+    """Sum over `count` tiles of one place the products of the first `lanes` input channels with
+    `panel` vectors of output channels.
+    """
     rows = LANES // 2
     for first in code.range(0, lanes, rows):
         totals = {index: Variable(code.zeros) for index in product(range(rows), range(panel))}
@@ -220,7 +226,9 @@ def _correlate(
 
 
 def _shares(memory: Array, inputs: Value, outputs: Value, size: int) -> Array:
-    """The sums of the bands, by band, row and column of the kernel, and input channel. The row after the last holds the bias."""
+    """The sums of the bands, by band, row and column of the kernel, and input channel. The row
+    after the last holds the bias.
+    """
     return memory.with_strides(
         (size**2 * inputs + 1) * outputs, size * inputs * outputs, inputs * outputs, outputs
     )

@@ -1,9 +1,12 @@
-"""Convolution by Winograd's minimal filtering: tiles and kernels are transformed, multiplied element by element, and transformed back.
+"""Convolution by Winograd's minimal filtering: tiles and kernels are transformed, multiplied
+element by element, and transformed back.
 
-That takes a quarter of the multiplications for 3x3 kernels and a third for 7x7. A job takes a few tiles through all steps, so they stay in the
-cache. The lanes of a vector are channels, so neither their number nor that of the threads changes a result.
+That takes a quarter of the multiplications for 3x3 kernels and a third for 7x7. A job takes a few
+tiles through all steps, so they stay in the cache. The lanes of a vector are channels, so neither
+their number nor that of the threads changes a result.
 
-Source: Lavin and Gray, "Fast Algorithms for Convolutional Neural Networks", CVPR 2016, Eq. 8 and Algorithm 1.
+Source: Lavin and Gray, "Fast Algorithms for Convolutional Neural Networks", CVPR 2016, Eq. 8 and
+Algorithm 1.
 """
 
 from __future__ import annotations
@@ -27,10 +30,14 @@ JOB = 24
 """Tiles of a job, a multiple of `ROWS`."""
 
 PLACE = (JOB + 1) * LANES
-"""Floats from one place in the transformed tiles of a job to the next. The gap spreads them over the sets of the cache."""
+"""Floats from one place in the transformed tiles of a job to the next. The gap spreads them over
+the sets of the cache.
+"""
 
 AHEAD = 4
-"""Pixels by which features are fetched ahead of a tile. The processor does not foresee so many rows at once."""
+"""Pixels by which features are fetched ahead of a tile. The processor does not foresee so many rows
+at once.
+"""
 
 ROWS, PANEL = 12, LANES // 4
 """Most tiles, and most vectors of output channels, whose sums are kept in registers."""
@@ -57,10 +64,12 @@ def convolve(
         slope: factor of negative results, in [0, 1]: 0 for a ReLU.
         gelu: apply GELU after that.
         skip: (N, K, H, W), added last.
-        where: (N, K, H, W), in place of `skip`; results are 0 unless it is positive, as in the gradient of a ReLU.
-        shuffle: spread the quarters of the K channels over 2x2 pixels, row by row, which gives (N, K / 4, 2H, 2W). K must be a multiple
-            of 2 * `LANES`.
-        transposed: apply `conv_transpose2d` instead, which is the gradient of `conv2d`; `weight` is then (C, K, S, S).
+        where: (N, K, H, W), in place of `skip`; results are 0 unless it is positive, as in the
+            gradient of a ReLU.
+        shuffle: spread the quarters of the K channels over 2x2 pixels, row by row, which gives (N,
+            K / 4, 2H, 2W). K must be a multiple of 2 * `LANES`.
+        transposed: apply `conv_transpose2d` instead, which is the gradient of `conv2d`; `weight` is
+            then (C, K, S, S).
 
     Returns:
         (N, K, H, W), channels-last.
@@ -76,7 +85,8 @@ def convolve(
             (count, outputs, height, width), (out.stride(0), 1, width * outputs, outputs // 2)
         )
         gap = (width - 1) * outputs // 2
-    # Kernels are transformed in every call: weights may change, and kept ones would be four times as much to read from memory.
+    # Kernels are transformed in every call: weights may change, and kept ones would be four times
+    # as much to read from memory.
     shared = -(-outputs // LANES) * span(size) ** 2 * (inputs + 1) * LANES
     own = (PANEL + max(PANEL, -(-inputs // LANES))) * span(size) ** 2 * PLACE
     memory = workspace(shared + own * threads())
@@ -104,7 +114,9 @@ def convolve(
 
 
 def matrices(size: int) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
-    """The transforms of inputs, of kernels with this side and of outputs: Bᵀ, G and Aᵀ, by Lagrange interpolation (Toom-Cook)."""
+    """The transforms of inputs, of kernels with this side and of outputs: Bᵀ, G and Aᵀ, by Lagrange
+    interpolation (Toom-Cook).
+    """
     points = np.array(POINTS[: span(size) - 1], float)
     others = [np.delete(points, index) for index in range(len(points))]
     inputs = [[*np.poly(roots)[::-1], 0] for roots in others] + [[*np.poly(points)[::-1]]]
@@ -165,7 +177,8 @@ def _convolve(
                 )
         for first in code.range(0, outputs.parts(LANES), PANEL):
             vectors = (outputs.parts(LANES) - first).at_most(PANEL)
-            # The last products replace the tiles, which nothing needs after them: less has to stay in the cache.
+            # The last products replace the tiles, which nothing needs after them: less has to stay
+            # in the cache.
             products = spare[code.integer(PANEL).unless(first + PANEL < outputs.parts(LANES), 0)]
             for known in range(1, PANEL + 1):
                 with code.when(vectors.equals(known)):
@@ -213,7 +226,9 @@ def _convolve(
 def transform(
     code: Code, matrix: np.ndarray, read: Callable[[Value, int], Value]
 ) -> Iterator[tuple[int, Value, Value]]:
-    """A loop over row, column and value of `matrix @ square @ matrix.T`, where `read(row, column)` is the square."""
+    """A loop over row, column and value of `matrix @ square @ matrix.T`, where `read(row, column)`
+    is the square.
+    """
 
     def dot(factors: np.ndarray, values: Sequence[Value]) -> Value:
         used = sorted(np.flatnonzero(factors).tolist(), key=lambda index: factors[index] != 1)
@@ -297,8 +312,10 @@ def multiply(
     inputs: Value,
     vectors: int,
 ) -> None:
-    """The matrix product for one place: `count` tiles of `inputs` channels to `vectors` vectors of output channels, which may
-    overwrite them. The axes are the vector of channels, any, and the tile, or for `kernels` the input channel."""
+    """The matrix product for one place: `count` tiles of `inputs` channels to `vectors` vectors of
+    output channels, which may overwrite them. The axes are the vector of channels, any, and the
+    tile, or for `kernels` the input channel.
+    """
     rows = ROWS if vectors == 1 else ROWS // 2
     for first in code.range(0, count, rows):
         sums = {index: Variable(code.zeros) for index in product(range(rows), range(vectors))}

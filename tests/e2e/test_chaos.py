@@ -18,7 +18,9 @@ from tests.support.project import SCORE, TRAIN, clone, smallest
 def test_what_random_kills_leave_is_what_none_leave(
     tmp_path: Path, faults: int, stages: tuple[str, ...]
 ) -> None:
-    """In the short forms, test_repro.py kills a training, test_pool.py workers, and test_orchestration.py the command."""
+    """In the short forms, test_repro.py kills a training, test_pool.py workers, and
+    test_orchestration.py the command.
+    """
     chaos = Chaos(clone(tmp_path / "clone", smallest), random.Random(1), stages)
     chaos.make(faults, time.monotonic() + 300)
     assert chaos.made == 1

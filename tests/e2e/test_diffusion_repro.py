@@ -1,4 +1,5 @@
-"""SDATC and STAR through `dvc repro`, from tiny random pipelines with the classes and the folder layout of the published ones.
+"""SDATC and STAR through `dvc repro`, from tiny random pipelines with the classes and the folder
+layout of the published ones.
 
 The short forms, without DVC, are in test_latent_training.py and test_star_commands.py.
 """
@@ -53,7 +54,9 @@ def tiny(profile, options, **training):
 
 @pytest.fixture(scope="module")
 def project(tmp_path_factory):
-    """After `dvc repro`, whose first training was killed once. `output` is what the run after that printed."""
+    """After `dvc repro`, whose first training was killed once. `output` is what the run after that
+    printed.
+    """
     given = tmp_path_factory.mktemp("given")
     save_stable_diffusion(given / "sd")
     tiny_star.save_parts(given / "svd")

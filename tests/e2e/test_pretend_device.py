@@ -1,4 +1,6 @@
-"""Training, resuming, restoring, priors and metrics on a device that has the rules of a GPU, see `pretend_device.py`."""
+"""Training, resuming, restoring, priors and metrics on a device that has the rules of a GPU, see
+`pretend_device.py`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The front door: the real `dvc repro` on a tiny corpus in a clone of its own, also when stages are killed or their inputs edited."""
+"""The front door: the real `dvc repro` on a tiny corpus in a clone of its own, also when stages are
+killed or their inputs edited.
+"""
 
 from __future__ import annotations
 
@@ -130,7 +132,9 @@ def add_file(folder: Path) -> Callable[[], None]:
 
 
 def edit_during(project: Project, stage: str, edits: Callable[[], None], *command: str) -> str:
-    """Run a stage and edit its inputs as soon as it has computed its run key. The stage must fail; returns its output."""
+    """Run a stage and edit its inputs as soon as it has computed its run key. The stage must fail;
+    returns its output.
+    """
     before = (project.root / "dvc.lock").read_bytes()
     folders = {path.name for path in (project.root / ".vsr/work").iterdir()}
     process = project.start(
@@ -148,7 +152,9 @@ def edit_during(project: Project, stage: str, edits: Callable[[], None], *comman
 
 
 def rerun(project: Project, stage: str) -> str:
-    """Run a stage again without DVC's run cache, check that its outputs have the same bytes, and return what it prints."""
+    """Run a stage again without DVC's run cache, check that its outputs have the same bytes, and
+    return what it prints.
+    """
     before = project.locked()[stage]
     output = project.run("dvc", "repro", "--force", "--no-run-cache", "--single-item", stage)
     assert project.locked()[stage] == before
@@ -417,8 +423,9 @@ def _ingest_many(project: Project) -> None:
 
 
 def _killed_and_resumed(project: Project, name: str, finished: str, out: str) -> None:
-    """A stage with one worker is killed. With all workers it resumes without the clips that are `finished` in its work folder, and its output
-    is that of a run that nothing disturbs."""
+    """A stage with one worker is killed. With all workers it resumes without the clips that are
+    `finished` in its work folder, and its output is that of a run that nothing disturbs.
+    """
 
     def done() -> int:
         return len(list((project.root / ".vsr" / "work").glob(finished)))
@@ -451,7 +458,9 @@ def test_a_killed_degrade_stage_goes_on_and_ends_with_the_same_bytes(project: Pr
 def test_a_killed_test_of_a_pair_goes_on_and_ends_with_the_same_bytes(
     project: Project, stage: str
 ) -> None:
-    """The short forms are in test_pool.py, and in test_saved_results.py for what scoring keeps of a clip."""
+    """The short forms are in test_pool.py, and in test_saved_results.py for what scoring keeps of a
+    clip.
+    """
     _ingest_many(project)
     before = (project.root / "params.yaml").read_bytes()
 

@@ -1,4 +1,6 @@
-"""The front door of the installed package: a wheel, `vsr init`, a network and two clips of one's own, the report."""
+"""The front door of the installed package: a wheel, `vsr init`, a network and two clips of one's
+own, the report.
+"""
 
 import json
 import os

@@ -1,4 +1,6 @@
-"""The clusters of infra/: valid for Ray and KubeRay, not exposed to the internet, with the tested versions."""
+"""The clusters of infra/: valid for Ray and KubeRay, not exposed to the internet, with the tested
+versions.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The MLflow server of infra/: compose.yaml is valid, and its command serves runs from PostgreSQL and artifacts from S3."""
+"""The MLflow server of infra/: compose.yaml is valid, and its command serves runs from PostgreSQL
+and artifacts from S3.
+"""
 
 from __future__ import annotations
 
@@ -166,7 +168,9 @@ def postgres() -> Iterator[tuple[str, str]]:
 
 @pytest.fixture
 def server(postgres: tuple[str, str], s3: Any, tmp_path: Path) -> Iterator[tuple[str, str]]:
-    """Run the server with the flags and environment of compose.yaml, except for addresses; yields its address and flags."""
+    """Run the server with the flags and environment of compose.yaml, except for addresses; yields
+    its address and flags.
+    """
     pytest.importorskip("psycopg2", reason="needs psycopg2: pip install psycopg2-binary")
     database, password = postgres
     given = {

@@ -19,7 +19,9 @@ from tests.support.processes import run_ranks
 
 
 def job(folder: Path, vsr: str, seconds: int) -> tuple[subprocess.CompletedProcess[str], list[str]]:
-    """Run the script as a job of two nodes with four GPUs each, that has `seconds` left; also returns the commands that it gave."""
+    """Run the script as a job of two nodes with four GPUs each, that has `seconds` left; also
+    returns the commands that it gave.
+    """
     bodies = {
         "srun": "",
         "scontrol": "",

@@ -1,4 +1,6 @@
-"""Arbitrary-scale networks: heads against their formulas, pixel by pixel, and exact pixel positions."""
+"""Arbitrary-scale networks: heads against their formulas, pixel by pixel, and exact pixel
+positions.
+"""
 
 from __future__ import annotations
 
@@ -138,7 +140,9 @@ def plain_metasr(features: np.ndarray, state: State, size: Size) -> np.ndarray:
 
 
 def ensemble(features: np.ndarray, size: Size, predict) -> np.ndarray:  # type: ignore[no-untyped-def]
-    """LIIF's local ensemble in its own coordinates, where an image extends from -1 to 1; NaN where all areas vanish."""
+    """LIIF's local ensemble in its own coordinates, where an image extends from -1 to 1; NaN where
+    all areas vanish.
+    """
     sides = features.shape[1:]
     out = np.zeros((3, *size))
     for place in product(range(size[0]), range(size[1])):
@@ -216,7 +220,9 @@ def test_heads_are_the_plain_ones(kind: str, size: Size) -> None:
     st.sampled_from([4, 600]),
 )
 def test_filters_per_phase_are_those_per_pixel(down: Size, along: Size, hidden: int) -> None:
-    """A large hidden layer favours one filter per sub-pixel offset, a small one the sum over hidden units."""
+    """A large hidden layer favours one filter per sub-pixel offset, a small one the sum over hidden
+    units.
+    """
     features = torch.randn(1, 2, down[0], along[0], dtype=torch.float64)
     head = new_head("metasr", channels=2, hidden=hidden)
     state = {key: value.numpy() for key, value in head.state_dict().items()}

@@ -297,8 +297,9 @@ def test_a_network_stands_in_the_file_of_its_name() -> None:
 
 @pytest.mark.slow
 def test_a_network_is_imported_when_it_is_asked_for(tmp_path: Path) -> None:
-    """Loading a checkpoint imports only its network: our files name it, and for published files the expected network is tried
-    first."""
+    """Loading a checkpoint imports only its network: our files name it, and for published files the
+    expected network is tried first.
+    """
     models.save(models.create("spynet"), tmp_path / "ours.safetensors")
     torch.save(
         {"params": models.create("edvr_m", channels=8, groups=2).state_dict()},

@@ -1,4 +1,6 @@
-"""BasicVSR++ against a slow reference implementation, published parameter counts and costs, and its symmetries."""
+"""BasicVSR++ against a slow reference implementation, published parameter counts and costs, and its
+symmetries.
+"""
 
 from __future__ import annotations
 
@@ -112,7 +114,9 @@ def plain_basicvsr_plusplus(
 
 
 def test_alignment_starts_as_half_a_convolution_of_what_the_flow_shows() -> None:
-    """The first frame is warped by the first flow, the second by the second; both are given unwarped."""
+    """The first frame is warped by the first flow, the second by the second; both are given
+    unwarped.
+    """
     torch.manual_seed(0)
     layer = SecondOrderDeformAlignment(4, 4)
     before, condition = torch.randn(1, 8, 12, 14), torch.randn(1, 12, 12, 14)
@@ -188,7 +192,9 @@ def test_basicvsr_plusplus_is_the_plain_one(
 
 
 def test_branches_mirror_each_other() -> None:
-    """With the same weights, the first forward branch does to a reversed clip what the first backward branch does to the clip."""
+    """With the same weights, the first forward branch does to a reversed clip what the first
+    backward branch does to the clip.
+    """
     clip = torch.rand(1, 5, 3, 10, 12, dtype=torch.float64)
     backward, forward = small(blocks=1).double(), small(blocks=1).double()
     only = backward.reconstruction.main[0].weight.data
@@ -243,7 +249,9 @@ def test_what_is_moved_is_restored_moved(motion: tuple[int, int], axis: int) -> 
 
 
 def test_moving_frames_are_aligned_to_one() -> None:
-    """Along the exact flow of a clip that moves by whole pixels, all frames are aligned to the features of the first one."""
+    """Along the exact flow of a clip that moves by whole pixels, all frames are aligned to the
+    features of the first one.
+    """
     torch.manual_seed(0)
     layer = SecondOrderDeformAlignment(3, 2)
     still = torch.rand(1, 3, 20, 20)

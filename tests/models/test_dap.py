@@ -151,8 +151,9 @@ def test_it_is_the_plain_one(row: str) -> None:
 def test_operations_are_those_published(
     name: str, gmacs: float, within: float, parameters: int
 ) -> None:
-    """At 180x320, with the features of the previous frame kept. 164.8 is from the paper; the others are counted by hand for the
-    same design."""
+    """At 180x320, with the features of the previous frame kept. 164.8 is from the paper; the others
+    are counted by hand for the same design.
+    """
     with torch.device("meta"):
         found = cost(models.create(name), 180, 320, frames=2)
     assert found["gmacs"] == pytest.approx(gmacs, rel=within) and found["parameters"] == parameters

@@ -1,4 +1,6 @@
-"""Dynamic context-guided upsampling against a slow reference implementation, pixel by pixel, and its properties."""
+"""Dynamic context-guided upsampling against a slow reference implementation, pixel by pixel, and
+its properties.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +53,9 @@ SWITCHES: list[dict[str, Any]] = [
 
 
 def small(seed: int = 0, **options: Any) -> DCGU:
-    """A head with random parameters, whose similarities, thresholds and confidences vary over the frame."""
+    """A head with random parameters, whose similarities, thresholds and confidences vary over the
+    frame.
+    """
     torch.manual_seed(seed)
     head = DCGU(**{**TINY, **options})
     for parameter in head.parameters():
@@ -127,8 +131,9 @@ def check_plain(options: dict[str, Any], height: int, width: int, size: tuple[in
 def test_what_is_the_same_everywhere_stays_so(
     options: dict[str, Any], size: tuple[int, int]
 ) -> None:
-    """Constant features give an output that repeats with every LR pixel, whatever is matched or gated: there is no visible grid
-    of patches."""
+    """Constant features give an output that repeats with every LR pixel, whatever is matched or
+    gated: there is no visible grid of patches.
+    """
     training = size == (24, 28)
     head = small(**options).float().train(training)
     height, width = 12, 14
@@ -240,7 +245,9 @@ def test_the_gate_is_hard_with_a_gradient_as_wide_as_the_threshold() -> None:
 
 
 def test_filters_know_which_side_a_point_lies_on() -> None:
-    """A filter with a single weight shifts features by whole LR pixels, and adds them to interpolated ones."""
+    """A filter with a single weight shifts features by whole LR pixels, and adds them to
+    interpolated ones.
+    """
     head = DCGU(**{**TINY, **CHOSEN, "range_filter": "none"}).double().eval()
     show_features(head)
     features, flows = clip_of(6, 9, frames=1)
@@ -267,8 +274,9 @@ def test_filters_know_which_side_a_point_lies_on() -> None:
 
 
 def test_a_point_found_has_the_weight_of_its_place() -> None:
-    """A filter with a single weight adds the corresponding pixel of the matched patch, as a difference from the pixel itself, in
-    the share that the head has learnt."""
+    """A filter with a single weight adds the corresponding pixel of the matched patch, as a
+    difference from the pixel itself, in the share that the head has learnt.
+    """
     head = (
         DCGU(**{**TINY, "gate": False, "range_filter": "none", "context": "bicubic"})
         .double()
@@ -300,7 +308,9 @@ def test_a_point_found_has_the_weight_of_its_place() -> None:
 
 
 def test_offsets_move_points() -> None:
-    """Initially the samples are those of the square window; an offset of one pixel shifts the window by one pixel."""
+    """Initially the samples are those of the square window; an offset of one pixel shifts the
+    window by one pixel.
+    """
     square, moved = small(**SQUARE), small(**{**DEFORMABLE, "range_filter": "none"})
     moved.load_state_dict(square.state_dict(), strict=False)
     assert moved.offsets is not None
@@ -345,7 +355,9 @@ def test_what_a_frame_sees() -> None:
 
 
 def test_a_still_clip_keeps_what_is_trusted() -> None:
-    """With zero confidence in the current frame and no motion, the context of every frame is that of the first one."""
+    """With zero confidence in the current frame and no motion, the context of every frame is that
+    of the first one.
+    """
     head = small()
     assert head.confidence is not None
     torch.nn.init.constant_(head.confidence[1].bias, -1e4)  # type: ignore[arg-type]
@@ -370,8 +382,9 @@ def test_a_still_clip_keeps_what_is_trusted() -> None:
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("options", [{}, *SWITCHES[:6], SQUARE, DEFORMABLE], ids=str)
 def test_gradients(options: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
-    """Against finite differences, except for the matches, which are discrete. The hard gate is replaced by the soft one whose
-    gradient it has."""
+    """Against finite differences, except for the matches, which are discrete. The hard gate is
+    replaced by the soft one whose gradient it has.
+    """
     forward = PatchSearch.forward
     monkeypatch.setattr(
         PatchSearch, "forward", lambda *given: tuple(x.detach() for x in forward(*given))
@@ -419,7 +432,9 @@ def test_every_parameter_learns(options: dict[str, Any]) -> None:
 
 
 def test_patches_that_help_are_attended_to(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The gradient with respect to the log attention equals the contribution of the matched candidates."""
+    """The gradient with respect to the log attention equals the contribution of the matched
+    candidates.
+    """
     head = small(gate=False, range_filter="none").train()
     assert head.search is not None and head.match_weight is not None
     features, flows = clip_of(4, 4, frames=1)

@@ -1,4 +1,6 @@
-"""EDVR against a slow reference implementation, published parameter counts and costs, and its symmetries."""
+"""EDVR against a slow reference implementation, published parameter counts and costs, and its
+symmetries.
+"""
 
 from __future__ import annotations
 
@@ -162,8 +164,9 @@ def test_published_parameter_counts(name: str, options: dict[str, object], param
 
 
 def operations(channels: int, reconstruction: int) -> tuple[float, float]:
-    """GMAC of the published five-frame networks at 180x320 and of their deformable convolutions, counted by hand in multiples
-    of a 3x3 convolution between `channels` at full resolution."""
+    """GMAC of the published five-frame networks at 180x320 and of their deformable convolutions,
+    counted by hand in multiples of a 3x3 convolution between `channels` at full resolution.
+    """
     unit, pixels = 9 * channels**2, 180 * 320
     levels = 1 + 1 / 4 + 1 / 16
     offsets = 216 / channels

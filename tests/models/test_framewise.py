@@ -1,5 +1,6 @@
-"""SAFMN and SMFANet against slow reference implementations, published parameter counts and costs, and their released
-parameters."""
+"""SAFMN and SMFANet against slow reference implementations, published parameter counts and costs,
+and their released parameters.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +61,9 @@ def gelu(x: np.ndarray) -> np.ndarray:
 
 
 def maxima(x: np.ndarray, height: int, width: int) -> np.ndarray:
-    """Adaptive max pooling: areas that cover the frame, overlapping where it cannot be divided evenly."""
+    """Adaptive max pooling: areas that cover the frame, overlapping where it cannot be divided
+    evenly.
+    """
     out = np.zeros((len(x), height, width))
     for i in range(height):
         for j in range(width):
@@ -244,7 +247,9 @@ def test_what_rdg_is_compared_with_has_the_parameters_of_its_table(
 
 
 def test_a_second_safmn_gives_the_same(tmp_path: Path) -> None:
-    """Against spandrel's implementation, with the authors' parameter names and frames that need no padding."""
+    """Against spandrel's implementation, with the authors' parameter names and frames that need no
+    padding.
+    """
     theirs = (
         pytest.importorskip("spandrel.architectures.SAFMN")
         .SAFMN(dim=8, n_blocks=2, ffn_scale=2.0, upscaling_factor=4)

@@ -1,4 +1,6 @@
-"""IconVSR against a slow reference implementation, published parameter counts and costs, and its symmetries."""
+"""IconVSR against a slow reference implementation, published parameter counts and costs, and its
+symmetries.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +55,8 @@ def plain_iconvsr(
     key_features = {}
     for t in range(last + 1):
         if t % stride == 0 or t == last:
-            # Beyond its ends the clip goes on with the frames behind those that a window there shows.
+            # Beyond its ends the clip goes on with the frames behind those that a window there
+            # shows.
             seen = [
                 padding - i if i < 0 else last - padding - (i - last) if i > last else i
                 for i in range(t - padding, t + padding + 1)
@@ -115,7 +118,9 @@ def test_iconvsr_is_the_plain_one(
     ],
 )  # fmt: skip
 def test_windows_of_keyframes(frames: int, padding: int, windows: dict[int, list[int]]) -> None:
-    """With a padding of two or three, frames 4, 3 or 6, 5, 4 precede the clip, and their counterparts follow it."""
+    """With a padding of two or three, frames 4, 3 or 6, 5, 4 precede the clip, and their
+    counterparts follow it.
+    """
     network = small(temporal_padding=padding)
     network.edvr.forward = lambda window: window[0, :, 0, 0, 0]
     found = network.keyframes(torch.arange(frames).view(1, -1, 1, 1, 1).expand(-1, -1, 3, 4, 4))
@@ -164,7 +169,9 @@ def test_a_mirrored_clip_has_mirrored_flows_and_keyframes() -> None:
 
 @pytest.mark.parametrize("axis", [-1, -2])
 def test_without_motion_what_is_moved_is_restored_moved(axis: int) -> None:
-    """By multiples of four pixels, which are whole pixels on the coarsest level of the feature extractor."""
+    """By multiples of four pixels, which are whole pixels on the coarsest level of the feature
+    extractor.
+    """
     network = small(keyframe_stride=3)
     for parameter in network.spynet.parameters():
         parameter.data.zero_()

@@ -1,4 +1,6 @@
-"""Networks of single images through spandrel: recognised, made again, run frame by frame, and refused where they do not fit."""
+"""Networks of single images through spandrel: recognised, made again, run frame by frame, and
+refused where they do not fit.
+"""
 
 from __future__ import annotations
 
@@ -112,7 +114,9 @@ def test_saved_it_comes_back(architecture: str, tmp_path: Path) -> None:
 
 
 def plain_compact(frames: Tensor, state: dict[str, Tensor]) -> Tensor:
-    """Real-ESRGAN's compact network: convolutions with slopes between them, added to the nearest pixel."""
+    """Real-ESRGAN's compact network: convolutions with slopes between them, added to the nearest
+    pixel.
+    """
     x, last = frames, max(int(key.split(".")[1]) for key in state)
     for layer in range(0, last + 1, 2):
         x = F.conv2d(x, state[f"body.{layer}.weight"], state[f"body.{layer}.bias"], padding=1)

@@ -1,4 +1,6 @@
-"""Properties that every registered restoration network must have. A new network adds its tiny options to `TINY`."""
+"""Properties that every registered restoration network must have. A new network adds its tiny
+options to `TINY`.
+"""
 
 from __future__ import annotations
 
@@ -264,8 +266,9 @@ def cleaned(network: Network, clip: Tensor) -> Tensor:
 
 
 def flow_prior(network: Network, clip: Tensor) -> Tensor:
-    """The flow that a network estimates itself, in the form of a prior. Flow that leaves the clip is filled with arbitrary
-    values."""
+    """The flow that a network estimates itself, in the form of a prior. Flow that leaves the clip
+    is filled with arbitrary values.
+    """
     with torch.no_grad():
         to_next, to_previous = network.flows(cleaned(network, clip))
     outside = torch.full_like(clip[:, :1, :2], 3.0)
@@ -413,7 +416,9 @@ def test_the_last_layer_makes_what_is_added_to_the_base(name: str, base: str) ->
 
 
 def test_gradients_of_warping() -> None:
-    """At sub-pixel positions inside and outside the frame; at whole pixels the gradient is not defined."""
+    """At sub-pixel positions inside and outside the frame; at whole pixels the gradient is not
+    defined.
+    """
     torch.manual_seed(0)
     x = torch.rand(2, 2, 4, 5, dtype=torch.float64, requires_grad=True)
     flow = (
@@ -434,7 +439,8 @@ def exchange(values: Tensor, order: list[int], dim: int = 0) -> None:
 @torch.no_grad()
 def transpose(network: Network) -> None:
     """Parameters that treat rows as the original parameters treat columns."""
-    # Samples of deformable convolutions: places in the kernel, row by row, and of each how far down and along.
+    # Samples of deformable convolutions: places in the kernel, row by row, and of each how far down
+    # and along.
     places = [0, 3, 6, 1, 4, 7, 2, 5, 8]
     for key, value in network.named_parameters():
         layer = key.rpartition(".")[0]
@@ -488,7 +494,9 @@ def transpose(network: Network) -> None:
 
 @each(of_kind(SubPixelNetwork))
 def test_rows_are_treated_like_columns(name: str) -> None:
-    """A network with transposed kernels restores the transposed clip, including flow, deformable convolutions and masks."""
+    """A network with transposed kernels restores the transposed clip, including flow, deformable
+    convolutions and masks.
+    """
     network = small(name)
     inputs = example(network, 10, 13)
     turned = [x.transpose(-1, -2) for x in inputs]
@@ -505,8 +513,10 @@ def test_rows_are_treated_like_columns(name: str) -> None:
 @pytest.mark.parametrize("axis", [-1, -2])
 @each(of_kind(RecurrentFeatures, EDVR, but=("dcgu",)))
 def test_what_is_moved_is_restored_moved(name: str, axis: int) -> None:
-    """Shifting a scene by four pixels shifts the restored scene. Four pixels are one pixel on EDVR's coarsest level. Borders
-    are left out, where flow differs. DCGU is left out, because it has a grid of patches and searches the whole frame."""
+    """Shifting a scene by four pixels shifts the restored scene. Four pixels are one pixel on
+    EDVR's coarsest level. Borders are left out, where flow differs. DCGU is left out, because it
+    has a grid of patches and searches the whole frame.
+    """
     network, pixels, reach, seen = small(name).float(), 4, 112, 24
     if isinstance(network, RecurrentFeatures):
         for parameter in network.spynet.parameters():
@@ -540,7 +550,9 @@ def test_what_is_moved_is_restored_moved(name: str, axis: int) -> None:
 
 
 def whole_clip(network: Network, inputs: list[Tensor]) -> Tensor:
-    """All restored frames of a clip, (T, 3, H, W), also for networks that restore the centre of a window."""
+    """All restored frames of a clip, (T, 3, H, W), also for networks that restore the centre of a
+    window.
+    """
     if network.window is None:
         return run(network, inputs)[0]
     around = [neighbours(t, network.window, inputs[0].shape[1]) for t in range(inputs[0].shape[1])]
@@ -587,8 +599,9 @@ def reverse(network: Network) -> None:
 
 @each(of_kind(BasicVSRFeatures, EDVR, but=("dcgu",)))
 def test_the_future_is_treated_like_the_past(name: str) -> None:
-    """Only for methods with this symmetry: IconVSR's second branch sees the first, BasicVSR++ has coupled branches, and DCGU
-    only looks back."""
+    """Only for methods with this symmetry: IconVSR's second branch sees the first, BasicVSR++ has
+    coupled branches, and DCGU only looks back.
+    """
     network = small(name)
     inputs = example(network)
     backwards = [x.flip(1) for x in inputs]
@@ -602,8 +615,9 @@ def test_the_future_is_treated_like_the_past(name: str) -> None:
 @pytest.mark.slow
 @each(of_kind(RecurrentFeatures))
 def test_a_still_scene_is_restored_still(name: str) -> None:
-    """Far from the ends of a clip, where the influence of the initial state has faded. The context of DCGU does not fade and is
-    left out."""
+    """Far from the ends of a clip, where the influence of the initial state has faded. The context
+    of DCGU does not fade and is left out.
+    """
     network = continuous(name, context="bicubic")
     for key, parameter in network.named_parameters():
         if (

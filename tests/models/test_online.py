@@ -1,4 +1,6 @@
-"""Online networks: restoring by steps equals restoring the clip, and no frame depends on a later one."""
+"""Online networks: restoring by steps equals restoring the clip, and no frame depends on a later
+one.
+"""
 
 from __future__ import annotations
 
@@ -75,7 +77,9 @@ def test_a_clip_that_is_longer_than_a_pass_is_restored_as_one(name: str) -> None
 
 
 def test_a_mirrored_clip_brings_no_later_frames() -> None:
-    """As the protocols of Vimeo-90K mirror it, the fourth of seven frames would depend on the last three."""
+    """As the protocols of Vimeo-90K mirror it, the fourth of seven frames would depend on the last
+    three.
+    """
     network = small("dap_64").float()
     frames = list(np.random.default_rng(0).integers(0, 256, (7, 8, 12, 3), dtype=np.uint8))
     alone, mirrored = (

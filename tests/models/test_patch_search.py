@@ -1,4 +1,6 @@
-"""The patch search of DCGU against a plain one, and how HR pixels are grouped by LR pixel and put in order again."""
+"""The patch search of DCGU against a plain one, and how HR pixels are grouped by LR pixel and put
+in order again.
+"""
 
 from __future__ import annotations
 
@@ -51,8 +53,9 @@ def test_hashed_search_is_the_plain_one(count: int) -> None:
 
 
 def test_twins_find_each_other() -> None:
-    """Identical patches have the same hash and the highest similarity. Neighbours in the frame are also neighbours in the hash
-    order."""
+    """Identical patches have the same hash and the highest similarity. Neighbours in the frame are
+    also neighbours in the hash order.
+    """
     torch.manual_seed(0)
     layer = PatchSearch(16, 1).double()
     for part in (layer.embed, layer.phi, layer.theta):

@@ -1,4 +1,6 @@
-"""RDG against a slow reference implementation, the released parameters, published costs, and the directions of its buffers."""
+"""RDG against a slow reference implementation, the released parameters, published costs, and the
+directions of its buffers.
+"""
 
 from __future__ import annotations
 
@@ -221,7 +223,9 @@ def test_parameters_without_a_name_are_recognised(name: str, variant: str, tmp_p
 
 
 def test_released_parameters(shared_weights: Path) -> None:
-    """The released file loads completely, and its stored offsets match the shifts of this implementation."""
+    """The released file loads completely, and its stored offsets match the shifts of this
+    implementation.
+    """
     file = shared_weights / "rdg_small.pth"
     if not file.exists():
         pytest.skip("needs rdg_small.pth")
@@ -246,7 +250,9 @@ def test_released_parameters(shared_weights: Path) -> None:
 
 
 def test_released_parameters_restore_a_picture(shared_weights: Path) -> None:
-    """A flat grey frame stays flat away from the borders, and a smooth frame is restored close to its bilinear upsampling."""
+    """A flat grey frame stays flat away from the borders, and a smooth frame is restored close to
+    its bilinear upsampling.
+    """
     file = shared_weights / "rdg_small.pth"
     if not file.exists():
         pytest.skip("needs rdg_small.pth")
@@ -294,8 +300,10 @@ def test_channels_are_those_of_the_kinds() -> None:
 def pan(
     right: int, down: int, frames: int = 4, height: int = 16, width: int = 20
 ) -> tuple[Tensor, dict[str, np.ndarray]]:
-    """A scene that moves by `right` and `down` pixels per frame, (T, 3, H, W), and its buffers in Blender's convention: motion
-    from the current position of a point to its previous one, y upwards."""
+    """A scene that moves by `right` and `down` pixels per frame, (T, 3, H, W), and its buffers in
+    Blender's convention: motion from the current position of a point to its previous one, y
+    upwards.
+    """
     scene = torch.rand(
         3, height + 4 * frames, width + 4 * frames, generator=torch.Generator().manual_seed(0)
     )
@@ -326,7 +334,9 @@ def pan(
 @pytest.mark.parametrize(("right", "down"), [(2, 0), (0, 2), (2, -1), (-1, -2)])
 @pytest.mark.parametrize("variant", VARIANTS)
 def test_a_pan_brings_what_was_onto_what_is(right: int, down: int, variant: str) -> None:
-    """Warped by the motion vectors, the features of the previous frame match those of the current one."""
+    """Warped by the motion vectors, the features of the previous frame match those of the current
+    one.
+    """
     clip, buffers = pan(right, down)
     motion = torch.from_numpy(kinds.planes(kinds.get("motion"), buffers)).repeat(len(clip), 1, 1, 1)
     inside = (..., slice(2, -2), slice(2, -2))
@@ -359,7 +369,9 @@ def test_a_pan_brings_what_was_onto_what_is(right: int, down: int, variant: str)
 
 
 def test_motion_of_a_smaller_level() -> None:
-    """In the released variant, motion is only resized; in the paper's variant, it is also scaled to the pixels of the level."""
+    """In the released variant, motion is only resized; in the paper's variant, it is also scaled to
+    the pixels of the level.
+    """
     motion, half = torch.full((1, 2, 8, 8), 6.0), torch.zeros(1, 1, 4, 4)
     found = {variant: small(variant=variant).motion_at_level(motion, half) for variant in VARIANTS}  # type: ignore[operator]
     assert (

@@ -1,4 +1,6 @@
-"""RealBasicVSR: published parameter counts, the format of its checkpoints, dynamic refinement, and its training."""
+"""RealBasicVSR: published parameter counts, the format of its checkpoints, dynamic refinement, and
+its training.
+"""
 
 from __future__ import annotations
 
@@ -118,7 +120,9 @@ def test_a_checkpoint_of_published_form_loads(tmp_path: Path) -> None:
 
 
 def test_the_threshold_of_a_published_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its parameters do not tell: a baseline takes it from its profile, everything else from what is known of the file."""
+    """Its parameters do not tell: a baseline takes it from its profile, everything else from what
+    is known of the file.
+    """
     file = tmp_path / "first_stage.pth"
     torch.save(published(tiny().state_dict()), file)
     for threshold in (1.5, 5.0):

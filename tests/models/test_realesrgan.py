@@ -1,5 +1,6 @@
-"""Real-ESRGAN's networks against spandrel's, the released compact network on real frames, and the discriminator against its
-formula."""
+"""Real-ESRGAN's networks against spandrel's, the released compact network on real frames, and the
+discriminator against its formula.
+"""
 
 from __future__ import annotations
 

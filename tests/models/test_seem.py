@@ -1,4 +1,6 @@
-"""SEEM in EDVR and BasicVSR against slow reference implementations, and what it must leave unchanged."""
+"""SEEM in EDVR and BasicVSR against slow reference implementations, and what it must leave
+unchanged.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Space-time super-resolution: LR clips with a lower frame rate, and networks that interpolate frames."""
+"""Space-time super-resolution: LR clips with a lower frame rate, and networks that interpolate
+frames.
+"""
 
 from __future__ import annotations
 
@@ -59,8 +61,9 @@ def pairs(hr: Store, tmp_path_factory: pytest.TempPathFactory) -> dict[str, Stor
 
 
 def test_frames_in_between_by_the_definition() -> None:
-    """Exact for cubic functions of time away from the ends, and for linear ones except next to a repeated end frame. Given
-    frames are unchanged."""
+    """Exact for cubic functions of time away from the ends, and for linear ones except next to a
+    repeated end frame. Given frames are unchanged.
+    """
     times = torch.arange(6, dtype=torch.float64)
     halves = torch.arange(11, dtype=torch.float64) / 2
 
@@ -76,8 +79,9 @@ def test_frames_in_between_by_the_definition() -> None:
 
 
 def shift(one: np.ndarray, other: np.ndarray) -> np.ndarray:
-    """The shift (right, down) of a smooth image by less than two pixels: least squares on its gradients, iterated from the
-    previous estimate."""
+    """The shift (right, down) of a smooth image by less than two pixels: least squares on its
+    gradients, iterated from the previous estimate.
+    """
     first, second = (frame.mean(-1) for frame in (one.astype(float), other.astype(float)))
     down, right = np.gradient(first)
     inner = (slice(8, -8), slice(8, -8))
@@ -87,7 +91,9 @@ def shift(one: np.ndarray, other: np.ndarray) -> np.ndarray:
 
 
 def test_what_pans_is_half_way_in_between() -> None:
-    """For motion-compensated cascades, to a tenth of an LR pixel; interpolation without flow shows no motion."""
+    """For motion-compensated cascades, to a tenth of an LR pixel; interpolation without flow shows
+    no motion.
+    """
     frames = [picture(t, 3) for t in range(3)]
     clip = torch.from_numpy(np.stack(frames)).permute(0, 3, 1, 2)[None].float() / 255
     flow = (
@@ -187,8 +193,9 @@ def test_passes_tiles_and_streams_give_the_frames_of_the_whole_clip() -> None:
 
 
 def test_frames_are_matched_by_the_time_of_the_manifest(hr: Store, pairs: dict[str, Store]) -> None:
-    """HR clips of 12 to 15 frames: every second frame from the first on, or means of three frames around every second one from
-    the second on."""
+    """HR clips of 12 to 15 frames: every second frame from the first on, or means of three frames
+    around every second one from the second on.
+    """
     for name, first in (("second", 0), ("mean", 1)):
         for clip in pairs[name].clips.values():
             of = hr.clip(clip.name)
@@ -260,7 +267,9 @@ def test_restored_frames_are_scored_beside_theirs(
 
 
 def test_pairs_to_learn_from_are_aligned_in_time(hr: Store, pairs: dict[str, Store]) -> None:
-    """For crops of a store and for frames degraded in the training step, LR frames match every second HR frame."""
+    """For crops of a store and for frames degraded in the training step, LR frames match every
+    second HR frame.
+    """
     recipe = training(groups=[], losses=LOSSES, clip_length=3)
     task = restoration_task("ada_vsr", TINY["ada_vsr"], recipe, hr.path, pairs["second"].path)
     batch = task.batch(0, range(2))

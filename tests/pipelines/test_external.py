@@ -1,4 +1,6 @@
-"""Other tools as methods, supplied pairs and footage without ground truth: their parts, and all of it through `vsr repro`."""
+"""Other tools as methods, supplied pairs and footage without ground truth: their parts, and all of
+it through `vsr repro`.
+"""
 
 import json
 import os

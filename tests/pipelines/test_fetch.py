@@ -72,7 +72,9 @@ WHOLE = tarred(VID4)
 
 
 class Publisher(http.server.BaseHTTPRequestHandler):
-    """Serves `files` with ranges. `/drive/NAME` asks for confirmation, and no byte from `cut` on is sent."""
+    """Serves `files` with ranges. `/drive/NAME` asks for confirmation, and no byte from `cut` on is
+    sent.
+    """
 
     def do_GET(self):
         server, url = self.server, urlsplit(self.path)

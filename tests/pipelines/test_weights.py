@@ -1,4 +1,6 @@
-"""Weights from a local folder, the cache or a download: only verified files are used, and no partial file remains."""
+"""Weights from a local folder, the cache or a download: only verified files are used, and no
+partial file remains.
+"""
 
 from __future__ import annotations
 
@@ -289,7 +291,9 @@ def test_a_file_comes_with_its_sha256(given: dict[str, str], sentence: str) -> N
 
 
 def test_the_registry_agrees_with_the_publishers_names() -> None:
-    """If a publisher puts the first digits of the sha256 in the name of a file, they match the registry."""
+    """If a publisher puts the first digits of the sha256 in the name of a file, they match the
+    registry.
+    """
     from torchvision.models.optical_flow import Raft_Large_Weights, Raft_Small_Weights
 
     for known in map(weights.find, [*REGISTRY, *network_weights()]):
@@ -318,7 +322,9 @@ def test_the_registry_agrees_with_the_publishers_names() -> None:
 
 @pytest.mark.slow
 def test_what_networks_say_of_their_published_parameters() -> None:
-    """Published weights have a valid name, network and training corpus, and the figures of their papers."""
+    """Published weights have a valid name, network and training corpus, and the figures of their
+    papers.
+    """
     recipes, own = params.load().recipes, network_weights()
     assert not own.keys() & REGISTRY.keys()
     published = {
@@ -368,7 +374,9 @@ def _network(name: str) -> str:
 
 
 def test_what_is_reported_is_what_papers_print() -> None:
-    """The figures of a file are within 0.15 dB and 0.002 of the papers' tables for the same protocol."""
+    """The figures of a file are within 0.15 dB and 0.002 of the papers' tables for the same
+    protocol.
+    """
     papers = {
         (
             figure.method,

@@ -31,7 +31,9 @@ def small(seed: int = 0, **options: object) -> Network:
 
 
 def check_motion(network: Network, axis: int, pixels: int, reach: int) -> None:
-    """Check that a scene shifted by `pixels` along an axis is restored with the same shift, away from the borders."""
+    """Check that a scene shifted by `pixels` along an axis is restored with the same shift, away
+    from the borders.
+    """
     scene = torch.rand(1, 3, 3, 2 * reach + 24 + pixels, 12).transpose(axis, -2)
     length = 2 * reach + 24
     with torch.no_grad():
@@ -77,8 +79,9 @@ Flow = Callable[[np.ndarray, np.ndarray], np.ndarray]
 
 
 def flow_of(network: Network) -> Flow:
-    """Run the flow network inside another network on arrays (3, H, W). test_models.py tests it against a reference
-    implementation."""
+    """Run the flow network inside another network on arrays (3, H, W). test_models.py tests it
+    against a reference implementation.
+    """
 
     def flow(ref: np.ndarray, supp: np.ndarray) -> np.ndarray:
         with torch.no_grad():

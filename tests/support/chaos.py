@@ -1,8 +1,10 @@
-"""Random processes of `vsr repro` are killed at random times: `python -m tests.support.chaos --faults 50 --minutes 30`.
+"""Random processes of `vsr repro` are killed at random times: `python -m tests.support.chaos
+--faults 50 --minutes 30`.
 
-A small project is made once undisturbed. Then it is made again and again from nothing, while a random process of it, or of its Ray cluster,
-is hit by a signal every few seconds. Whenever it is complete, its outputs have the bytes of the undisturbed ones, MLflow has every run once,
-and no process is left.
+A small project is made once undisturbed. Then it is made again and again from nothing, while a
+random process of it, or of its Ray cluster, is hit by a signal every few seconds. Whenever it is
+complete, its outputs have the bytes of the undisturbed ones, MLflow has every run once, and no
+process is left.
 """
 
 from __future__ import annotations
@@ -38,17 +40,23 @@ PATIENCE = 1000.0
 """Seconds after which a run hangs."""
 
 GONE = 120.0
-"""Seconds in which the processes of a cluster that ended have to go. Ray's agent tries to report the end for a minute."""
+"""Seconds in which the processes of a cluster that ended have to go. Ray's agent tries to report
+the end for a minute.
+"""
 
 EARLY = "init_import_site: Failed to import the site module"
-"""Python's message if it is interrupted in its first milliseconds, before it runs any code of this project."""
+"""Python's message if it is interrupted in its first milliseconds, before it runs any code of this
+project.
+"""
 
 MADE = ("data", "results", "report", "dvc.lock", ".vsr", ".dvc/cache", ".dvc/tmp")
 
 
 @dataclass
 class Chaos:
-    """A project, what an undisturbed run leaves in it, and the faults so far, by process and signal."""
+    """A project, what an undisturbed run leaves in it, and the faults so far, by process and
+    signal.
+    """
 
     project: Project
     random: random.Random
@@ -64,7 +72,9 @@ class Chaos:
         self.locked, self.runs = self.project.locked(), self.project.runs()
 
     def make(self, most: int, until: float) -> None:
-        """Make the project from nothing, with faults until it is complete, or there were enough of them."""
+        """Make the project from nothing, with faults until it is complete, or there were enough of
+        them.
+        """
         for name in MADE:
             path = self.project.root / name
             shutil.rmtree(path) if path.is_dir() else path.unlink(missing_ok=True)
@@ -112,7 +122,9 @@ class Chaos:
         return process.returncode == 0
 
     def _hit(self, cluster: set[psutil.Process]) -> bool:
-        """Send a signal to a process of the run or, now and then, of the cluster. Returns whether there was one."""
+        """Send a signal to a process of the run or, now and then, of the cluster. Returns whether
+        there was one.
+        """
         run = self._processes() - cluster
         if len(run) == 1:  # it has not started anything yet
             return False

@@ -1,4 +1,6 @@
-"""One fork server for tests that run stages or Ray and need no server of their own: its imports take longer than most of them."""
+"""One fork server for tests that run stages or Ray and need no server of their own: its imports
+take longer than most of them.
+"""
 
 import atexit
 import os

@@ -1,4 +1,6 @@
-"""The `vsr` command as it is called, and what it is called with: small footage, stores, and files that are damaged."""
+"""The `vsr` command as it is called, and what it is called with: small footage, stores, and files
+that are damaged.
+"""
 
 from __future__ import annotations
 

@@ -36,7 +36,9 @@ def store(
     scales: dict[str, float] | None = None,
     fps: float = 25.0,
 ) -> Store:
-    """A store of clips by name: their split and frames, whose last but one and last axes but channels are height and width."""
+    """A store of clips by name: their split and frames, whose last but one and last axes but
+    channels are height and width.
+    """
     parts = path.with_name(path.name + "-parts")
     for name, (split, frames) in clips.items():
         with ClipWriter(parts, name, scales) as writer:
@@ -90,7 +92,9 @@ def truth_store(hr: Store, path: Path) -> Store:
 
 
 def levels(frame: np.ndarray, masks: int = 3) -> np.ndarray:
-    """Masks of a frame that can be read off it: mask k is where its red value has bit k + 4, (masks, H, W) bool."""
+    """Masks of a frame that can be read off it: mask k is where its red value has bit k + 4,
+    (masks, H, W) bool.
+    """
     return np.stack([frame[..., 0] >> (k + 4) & 1 for k in range(masks)]).astype(bool)
 
 
@@ -127,7 +131,9 @@ def schedule(**changes: object) -> Schedule:
 
 
 def training(**changes: object) -> Training:
-    """A recipe with a flow network that stands still for two steps and then learns at half the rate."""
+    """A recipe with a flow network that stands still for two steps and then learns at half the
+    rate.
+    """
     values = {
         **schedule().model_dump(),
         "initial": "default",

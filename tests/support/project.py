@@ -1,4 +1,6 @@
-"""A small project of its own to run stages in: a clone of this checkout, and the commands that a user gives in it."""
+"""A small project of its own to run stages in: a clone of this checkout, and the commands that a
+user gives in it.
+"""
 
 from __future__ import annotations
 
@@ -194,8 +196,9 @@ def clone(root: Path, edit: Callable[[dict[str, Any]], None]) -> Project:
 
 @contextmanager
 def one_cluster(project: Project) -> Iterator[subprocess.Popen[str]]:
-    """One Ray cluster and fork server for all commands in the block; else every stage starts and ends its own, for seconds. Gives the process
-    that they belong to, which ends with them."""
+    """One Ray cluster and fork server for all commands in the block; else every stage starts and
+    ends its own, for seconds. Gives the process that they belong to, which ends with them.
+    """
     script = (
         "import os, ray, sys; from pipelines.runtime.ray.cluster import connect; from pipelines.runtime.shortcuts.fork_server import ADDRESS\n"
         "with connect(): print(ray.get_runtime_context().gcs_address, os.environ.get(ADDRESS, ''), flush=True); sys.stdin.read()"
@@ -227,7 +230,9 @@ def one_cluster(project: Project) -> Iterator[subprocess.Popen[str]]:
 
 
 def stage_process(process: subprocess.Popen[str], module: str) -> psutil.Process:
-    """The process of a stage that a command started in its folder, or the one that waits for its fork, once it is there."""
+    """The process of a stage that a command started in its folder, or the one that waits for its
+    fork, once it is there.
+    """
     folder, deadline = psutil.Process(process.pid).cwd(), time.monotonic() + 120
     while time.monotonic() < deadline:
         assert process.poll() is None, process.communicate()[0]

@@ -20,8 +20,9 @@ _EPHEMERAL = Path("/proc/sys/net/ipv4/ip_local_port_range")
 def free_port() -> int:
     """A port of 127.0.0.1 that nothing listens at.
 
-    None of those that the system gives away itself, nor of the 10002 to 19999 that Ray's workers take: what else runs on
-    this machine would now and then have it before the server that it is for.
+    None of those that the system gives away itself, nor of the 10002 to 19999 that Ray's workers
+    take: what else runs on this machine would now and then have it before the server that it is
+    for.
     """
     first = int(_EPHEMERAL.read_text().split()[0]) if _EPHEMERAL.is_file() else 32768
     while True:
@@ -45,7 +46,9 @@ def wait_for_mlflow(process: subprocess.Popen, address: str, log: Path) -> None:
 
 @contextmanager
 def mlflow_server(folder: Path, port: int) -> Iterator[tuple[str, subprocess.Popen]]:
-    """A server that keeps its runs in a folder, where another one finds them: its address and process."""
+    """A server that keeps its runs in a folder, where another one finds them: its address and
+    process.
+    """
     backend = f"sqlite:///{folder / 'server.db'}"
     command = [
         sys.executable,

@@ -6,7 +6,9 @@ from typing import Any
 
 
 def tiny(params: dict[str, Any]) -> None:
-    """Seconds instead of minutes, a network of each kind: sizes and steps that prove nothing but that it works."""
+    """Seconds instead of minutes, a network of each kind: sizes and steps that prove nothing but
+    that it works.
+    """
     params["corpora"] = {"parallax": params["corpora"]["parallax"]}
     params["corpora"]["parallax"] |= {
         "height": 64,

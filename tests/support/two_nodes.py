@@ -1,4 +1,6 @@
-"""Two Ray nodes on this machine, started as separate processes; the second sees neither this checkout nor a workspace."""
+"""Two Ray nodes on this machine, started as separate processes; the second sees neither this
+checkout nor a workspace.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +31,8 @@ def blinds() -> bool:
 
 @contextmanager
 def nodes(hidden: Path, cpus: Sequence[int] = (1, 1)) -> Iterator[dict[str, str]]:
-    """A head and a second node, of that many cores; gives what their driver has in its environment. `SECOND` is the process group of the
-    second node.
+    """A head and a second node, of that many cores; gives what their driver has in its environment.
+    `SECOND` is the process group of the second node.
 
     Args:
         hidden: the folder that the second node does not see.

@@ -24,15 +24,17 @@ def resize_flow(flow: Tensor, size: tuple[int, int]) -> Tensor:
 def consistency_mask(
     flow: Tensor, backward: Tensor, relative: float = 0.01, absolute: float = 0.5
 ) -> Tensor:
-    """Forward-backward consistency check: 1 where following `flow` and then `backward` returns to the starting point, 0
-    elsewhere; (N, 1, H, W).
+    """Forward-backward consistency check: 1 where following `flow` and then `backward` returns to
+    the starting point, 0 elsewhere; (N, 1, H, W).
 
-    Sundaram et al., "Dense Point Trajectories by GPU-Accelerated Large Displacement Optical Flow", ECCV 2010, Eq. 5.
+    Sundaram et al., "Dense Point Trajectories by GPU-Accelerated Large Displacement Optical Flow",
+    ECCV 2010, Eq. 5.
 
     Args:
         flow: (N, 2, H, W) to another frame.
         backward: (N, 2, H, W) from that frame to this one.
-        relative, absolute: tolerance for the squared distance, relative to the squared lengths of the flows and in pixels².
+        relative, absolute: tolerance for the squared distance, relative to the squared lengths of
+            the flows and in pixels².
     """
     returned = flow_warp(backward, flow, padding="border")
     distance = (flow + returned).square().sum(1, keepdim=True)
@@ -41,7 +43,8 @@ def consistency_mask(
 
 
 class MotionError:
-    """The difference between the latents of neighbouring frames after warping, where both are visible (SDATC, Eq. 12).
+    """The difference between the latents of neighbouring frames after warping, where both are
+    visible (SDATC, Eq. 12).
 
     Args:
         flow: (N, T, 4, h, w) in latent pixels: to the next frame, then to the previous one.

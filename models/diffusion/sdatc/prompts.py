@@ -1,7 +1,8 @@
-"""Compression-aware prompt module of SDATC (arXiv:2502.07381, Sec. III-C). Its residual is initially zero.
+"""Compression-aware prompt module of SDATC (arXiv:2502.07381, Sec. III-C). Its residual is
+initially zero.
 
-The Transformer block is that of Restormer (Zamir et al., CVPR 2022, Sec. 3.1 and 3.2), as in PromptIR (Potlapalli et al.,
-NeurIPS 2023).
+The Transformer block is that of Restormer (Zamir et al., CVPR 2022, Sec. 3.1 and 3.2), as in
+PromptIR (Potlapalli et al., NeurIPS 2023).
 """
 
 from __future__ import annotations
@@ -23,8 +24,9 @@ class ChannelNorm(nn.LayerNorm):
 
 
 class ChannelAttention(nn.Module):
-    """Self-attention across channels (transposed attention). Each token is a channel with its values at all pixels, normalised
-    to unit length (Restormer, Eq. 1)."""
+    """Self-attention across channels (transposed attention). Each token is a channel with its
+    values at all pixels, normalised to unit length (Restormer, Eq. 1).
+    """
 
     def __init__(self, channels: int, heads: int) -> None:
         super().__init__()
@@ -61,8 +63,9 @@ class GatedFeedForward(nn.Module):
 
 
 class TransformerBlock(nn.Module):
-    """Channel attention and a gated feed-forward network, each after layer normalisation and with a skip connection;
-    (N, channels, H, W)."""
+    """Channel attention and a gated feed-forward network, each after layer normalisation and with a
+    skip connection; (N, channels, H, W).
+    """
 
     def __init__(self, channels: int, factor: float = 2.0) -> None:
         super().__init__()
@@ -76,11 +79,11 @@ class TransformerBlock(nn.Module):
 
 
 class CompressionPrompts(nn.Module):
-    """Compression-aware prompt module: learnt prompts, weighted by an encoding of the features, refine the features (Eq. 6 and
-    7).
+    """Compression-aware prompt module: learnt prompts, weighted by an encoding of the features,
+    refine the features (Eq. 6 and 7).
 
-    The weights have no softmax (Table V). Where the paper gives no details: encoder and prompts have a quarter of the channels,
-    and the Transformer block runs on half of them.
+    The weights have no softmax (Table V). Where the paper gives no details: encoder and prompts
+    have a quarter of the channels, and the Transformer block runs on half of them.
 
     Args:
         channels: width of the features.

@@ -1,8 +1,8 @@
-"""Modules that SDATC adds to the decoder of the autoencoder: temporal attention and feature warping. Initially they change
-nothing.
+"""Modules that SDATC adds to the decoder of the autoencoder: temporal attention and feature
+warping. Initially they change nothing.
 
-Sources: SDATC (arXiv:2502.07381), Sec. III-D; for controllable feature warping, Wang et al., "Exploiting Diffusion Prior for
-Real-World Image Super-Resolution" (StableSR), IJCV 2024.
+Sources: SDATC (arXiv:2502.07381), Sec. III-D; for controllable feature warping, Wang et al.,
+"Exploiting Diffusion Prior for Real-World Image Super-Resolution" (StableSR), IJCV 2024.
 """
 
 from __future__ import annotations
@@ -16,11 +16,14 @@ from torch.nn import functional as F
 from models.common.zero_init import zero_init
 
 _SEQUENCES = 2**15
-"""Sequences per call of the attention. Every pixel is one, and CUDA's kernels take at most 65,535."""
+"""Sequences per call of the attention. Every pixel is one, and CUDA's kernels take at most 65,535.
+"""
 
 
 class TemporalAttention(nn.Module):
-    """Self-attention over the frames at every pixel, after layer normalisation; (N, T, channels, H, W)."""
+    """Self-attention over the frames at every pixel, after layer normalisation;
+    (N, T, channels, H, W).
+    """
 
     def __init__(self, channels: int) -> None:
         super().__init__()
@@ -44,8 +47,10 @@ class TemporalAttention(nn.Module):
 
 
 class SpatioTemporalAttention(nn.Module):
-    """Spatio-temporal attention module (STAM), applied after a residual block (Eq. 8 to 10): a temporal convolution and
-    temporal attention, weighted by `alpha` and `beta`, which are initially 0."""
+    """Spatio-temporal attention module (STAM), applied after a residual block (Eq. 8 to 10): a
+    temporal convolution and temporal attention, weighted by `alpha` and `beta`, which are initially
+    0.
+    """
 
     def __init__(self, channels: int) -> None:
         super().__init__()
@@ -63,7 +68,9 @@ class SpatioTemporalAttention(nn.Module):
 
 
 class ResidualBlock(nn.Module):
-    """Two times group normalisation, SiLU and convolution, with a skip connection; (N, inputs, H, W) to (N, outputs, H, W)."""
+    """Two times group normalisation, SiLU and convolution, with a skip connection;
+    (N, inputs, H, W) to (N, outputs, H, W).
+    """
 
     def __init__(self, inputs: int, outputs: int, groups: int) -> None:
         super().__init__()
@@ -99,8 +106,9 @@ class ResidualDense(nn.Module):
 
 
 class FeatureWarping(nn.Module):
-    """Controllable feature warping (CFW): corrects decoder features by encoder features, with the strength `fidelity` (Eq. 11;
-    StableSR, Eq. 3). The correction is initially zero."""
+    """Controllable feature warping (CFW): corrects decoder features by encoder features, with the
+    strength `fidelity` (Eq. 11; StableSR, Eq. 3). The correction is initially zero.
+    """
 
     def __init__(self, channels: int, groups: int) -> None:
         super().__init__()

@@ -1,4 +1,6 @@
-"""What a network needs to know of Stable Diffusion's parts: whether they fit it, and the embedding of the empty prompt."""
+"""What a network needs to know of Stable Diffusion's parts: whether they fit it, and the embedding
+of the empty prompt.
+"""
 
 from __future__ import annotations
 
@@ -71,7 +73,9 @@ def _expect(part: Frozen, config: Mapping[str, Any], expected: Mapping[str, Any]
 
 @torch.no_grad()
 def empty_prompt(text_encoder: Frozen, tokenizer: Frozen, like: Tensor) -> Tensor:
-    """The embedding of the empty prompt with the shape of `like`, (1, tokens, size). The text encoder is freed afterwards."""
+    """The embedding of the empty prompt with the shape of `like`, (1, tokens, size). The text
+    encoder is freed afterwards.
+    """
     tokens = tokenizer.load()(
         "", padding="max_length", max_length=like.shape[1], return_tensors="pt"
     ).input_ids

@@ -1,7 +1,9 @@
-"""Residual Swin Transformer blocks, and SDATC's distortion control module, which is built from them.
+"""Residual Swin Transformer blocks, and SDATC's distortion control module, which is built from
+them.
 
-Sources: Liang et al., "SwinIR: Image Restoration Using Swin Transformer", ICCVW 2021; Liu et al., "Swin Transformer", ICCV
-2021; SDATC (arXiv:2502.07381), Sec. III-B. Parameter names are those of SwinIR.
+Sources: Liang et al., "SwinIR: Image Restoration Using Swin Transformer", ICCVW 2021; Liu et al.,
+"Swin Transformer", ICCV 2021; SDATC (arXiv:2502.07381), Sec. III-B. Parameter names are those of
+SwinIR.
 """
 
 from __future__ import annotations
@@ -39,8 +41,9 @@ class WindowAttention(nn.Module):
         self.register_buffer("relative_positions", dy * (2 * window - 1) + dx, persistent=False)
 
     def forward(self, x: Tensor, mask: Tensor | None) -> Tensor:
-        """Windows (N, K, pixels, channels) to the same shape. `mask` is (K, pixels, pixels), true where attention is blocked,
-        or None."""
+        """Windows (N, K, pixels, channels) to the same shape. `mask` is (K, pixels, pixels), true
+        where attention is blocked, or None.
+        """
         count, windows, pixels, channels = x.shape
         query, key, value = (
             self.qkv(x).view(count, windows, pixels, 3, self.heads, -1).permute(3, 0, 1, 4, 2, 5)
@@ -66,8 +69,9 @@ class MLP(nn.Module):
 
 
 class SwinLayer(nn.Module):
-    """Window attention, with windows shifted by half their size if `shifted`, and an MLP, each after layer normalisation and
-    with a skip connection (Swin Transformer, Eq. 3)."""
+    """Window attention, with windows shifted by half their size if `shifted`, and an MLP, each
+    after layer normalisation and with a skip connection (Swin Transformer, Eq. 3).
+    """
 
     def __init__(self, channels: int, heads: int, window: int, shifted: bool) -> None:
         super().__init__()
@@ -99,7 +103,9 @@ class SwinLayer(nn.Module):
         return x.reshape(count, height, width, -1)
 
     def _mask(self, height: int, width: int, shift: int, device: torch.device) -> Tensor:
-        """The attention mask of shifted windows: blocks pixels that come from opposite edges of the frame."""
+        """The attention mask of shifted windows: blocks pixels that come from opposite edges of the
+        frame.
+        """
         rows, columns = (
             torch.arange(side, device=device) >= side - shift for side in (height, width)
         )
@@ -122,8 +128,9 @@ class Group(nn.Module):
 
 
 class RSTB(nn.Module):
-    """Residual Swin Transformer block: Swin layers and a convolution, with a skip connection (SwinIR, Eq. 5);
-    (N, channels, H, W)."""
+    """Residual Swin Transformer block: Swin layers and a convolution, with a skip connection
+    (SwinIR, Eq. 5); (N, channels, H, W).
+    """
 
     def __init__(self, channels: int, heads: int, window: int, layers: int) -> None:
         super().__init__()
@@ -135,7 +142,8 @@ class RSTB(nn.Module):
 
 
 class DistortionControl(nn.Module):
-    """Distortion control module of SDATC: upsamples LR frames ×4 and removes their distortions (Eq. 4).
+    """Distortion control module of SDATC: upsamples LR frames ×4 and removes their distortions (Eq.
+    4).
 
     Args:
         network: name of the network that contains the module, for error messages.
@@ -180,7 +188,9 @@ class DistortionControl(nn.Module):
             nn.init.zeros_(self.conv_last.bias)  # type: ignore[arg-type]
 
     def forward(self, frames: Tensor) -> Tensor:
-        """Frames (N, 3, h, w), RGB in [0, 1], to (N, 3, 4h, 4w), not clamped. h and w are multiples of the window."""
+        """Frames (N, 3, h, w), RGB in [0, 1], to (N, 3, 4h, 4w), not clamped. h and w are multiples
+        of the window.
+        """
         shallow = self.conv_first(frames)
         deep = shallow
         for layer in self.layers:

@@ -1,4 +1,5 @@
-"""Dynamic frequency loss of STAR: weights low frequencies while there is much noise, and high frequencies at the end.
+"""Dynamic frequency loss of STAR: weights low frequencies while there is much noise, and high
+frequencies at the end.
 
 Source: Xie et al., STAR, arXiv:2501.02976, Sec. 3.3, and the released training code.
 """
@@ -12,7 +13,9 @@ FORMS = ("none", "released", "paper")
 """No loss; the loss of the released code; the loss of the paper."""
 
 ABLATIONS = ("unseparated", "inverse")
-"""The other rows of the paper's Table 4: all frequencies alike; high frequencies while there is much noise."""
+"""The other rows of the paper's Table 4: all frequencies alike; high frequencies while there is
+much noise.
+"""
 
 EXPONENT = 2.0
 """Exponent of the time in the weight of low frequencies."""
@@ -24,15 +27,18 @@ STEEPNESS = 40.0
 """Steepness of this boundary."""
 
 SMALL, SHARP = 0.8, 10.0
-"""Form "released": the fraction of coefficients that count as low frequencies, and the steepness of that boundary."""
+"""Form "released": the fraction of coefficients that count as low frequencies, and the steepness of
+that boundary.
+"""
 
 
 def dynamic_frequency(output: Tensor, truth: Tensor, time: Tensor, form: str) -> Tensor:
     """The weighted difference of low and of high frequencies for every clip.
 
-    The form "paper" separates frequencies by their distance from the centre of the spectrum, identically for both clips. The
-    form "released" counts small coefficients as low frequencies, separately for each clip, and has no gradient. Its quantile is
-    over all coefficients; the released code uses a sample of them.
+    The form "paper" separates frequencies by their distance from the centre of the spectrum,
+    identically for both clips. The form "released" counts small coefficients as low frequencies,
+    separately for each clip, and has no gradient. Its quantile is over all coefficients; the
+    released code uses a sample of them.
 
     Args:
         output, truth: (N, T, C, H, W).

@@ -1,7 +1,9 @@
-"""STAR's released sampler: the stochastic DPM-Solver++(2M) with classifier-free guidance, from the noisy latents of the LR clip.
+"""STAR's released sampler: the stochastic DPM-Solver++(2M) with classifier-free guidance, from the
+noisy latents of the LR clip.
 
-Sources: Lu et al., "DPM-Solver++", arXiv:2211.01095; Lin et al., "Common Diffusion Noise Schedules and Sample Steps are Flawed",
-arXiv:2305.08891, Sec. 3.3 and 3.4, for trailing steps and rescaled guidance; NJU-PCALab/STAR for the numbers.
+Sources: Lu et al., "DPM-Solver++", arXiv:2211.01095; Lin et al., "Common Diffusion Noise Schedules
+and Sample Steps are Flawed", arXiv:2305.08891, Sec. 3.3 and 3.4, for trailing steps and rescaled
+guidance; NJU-PCALab/STAR for the numbers.
 """
 
 from __future__ import annotations
@@ -19,7 +21,8 @@ FIRST = 899
 """The time step at which sampling starts."""
 
 FAST = "fast"
-"""The release's default steps: 4 down to `MIDDLE`, and 11 from there, of which it drops the last."""
+"""The release's default steps: 4 down to `MIDDLE`, and 11 from there, of which it drops the last.
+"""
 
 MIDDLE = 500
 
@@ -28,8 +31,9 @@ RESCALE = 0.2
 
 
 def times(steps: int | str) -> list[float]:
-    """The falling time steps at which the denoiser is called, which need not be whole: 14 for `FAST`, else `steps` evenly
-    spaced ones."""
+    """The falling time steps at which the denoiser is called, which need not be whole: 14 for
+    `FAST`, else `steps` evenly spaced ones.
+    """
 
     def trailing(first: int, last: int, count: int) -> list[float]:
         return [first - index * (first - last + 1) / count for index in range(count)]
@@ -43,7 +47,9 @@ def times(steps: int | str) -> list[float]:
 
 
 def guided(wanted: Tensor, unwanted: Tensor, strength: float) -> Tensor:
-    """Extrapolate from the velocity for the negative prompt beyond that for the prompt; all (N, T, C, h, w)."""
+    """Extrapolate from the velocity for the negative prompt beyond that for the prompt; all
+    (N, T, C, h, w).
+    """
     velocity = unwanted + strength * (wanted - unwanted)
     before, after = (part.std(dim=(1, 2, 3, 4), keepdim=True) for part in (wanted, velocity))
     return velocity * (1 - RESCALE + RESCALE * before / (after + 1e-12))
@@ -63,7 +69,8 @@ def sample(
         hint: latents of the LR clip, (N, T, C, h, w). The result has their shape and type.
         schedule: the noise schedule.
         at: see `times`.
-        generator: of the noise, on the CPU. All clips get the same noise, so that none depends on the batch.
+        generator: of the noise, on the CPU. All clips get the same noise, so that none depends on
+            the batch.
     """
     shape = (1, *hint.shape[1:])
     alphas, sigmas = schedule.alpha.tolist(), schedule.sigma.tolist()

@@ -1,7 +1,8 @@
 """Local information enhancement module (LIEM) of STAR: gates in front of attention layers.
 
-Source: Xie et al., "STAR: Spatial-Temporal Augmentation with Text-to-Video Models for Real-World Video Super-Resolution",
-arXiv:2501.02976, Sec. 3.2, after the spatial attention of CBAM (Woo et al., ECCV 2018, Eq. 3).
+Source: Xie et al., "STAR: Spatial-Temporal Augmentation with Text-to-Video Models for Real-World
+Video Super-Resolution", arXiv:2501.02976, Sec. 3.2, after the spatial attention of CBAM (Woo et
+al., ECCV 2018, Eq. 3).
 """
 
 from __future__ import annotations
@@ -10,8 +11,9 @@ import torch
 from torch import Tensor, nn
 
 FORMS = ("none", "released", "paper")
-"""No gates; gates before the layer normalisation, as in the released code, where the normalisation cancels gates that are not
-close to 0; gates after the normalisation, as in the paper."""
+"""No gates; gates before the layer normalisation, as in the released code, where the normalisation
+cancels gates that are not close to 0; gates after the normalisation, as in the paper.
+"""
 
 
 def _max_and_mean(x: Tensor, dim: int) -> Tensor:
@@ -26,7 +28,9 @@ class SpatialGate(nn.Module):
         self.conv1 = nn.Conv2d(2, 1, 7, padding=3, bias=False)
 
     def forward(self, tokens: Tensor, size: tuple[int, int]) -> Tensor:
-        """Tokens (N, H * W, channels) of frames with `size` (H, W) to gates (N, H * W, 1) in (0, 1)."""
+        """Tokens (N, H * W, channels) of frames with `size` (H, W) to gates (N, H * W, 1) in
+        (0, 1).
+        """
         frames = tokens.transpose(1, 2).unflatten(2, size)
         return self.conv1(_max_and_mean(frames, 1)).sigmoid().flatten(2).transpose(1, 2)
 
@@ -46,7 +50,9 @@ class TemporalGate(nn.Module):
 def normalise_and_gate(
     form: str, gate: nn.Module | None, norm: nn.Module, tokens: Tensor, size: tuple[int, int]
 ) -> Tensor:
-    """The input of an attention layer: normalised tokens, with the gate before or after the normalisation."""
+    """The input of an attention layer: normalised tokens, with the gate before or after the
+    normalisation.
+    """
     if gate is None:
         return norm(tokens)
     gates = gate(tokens, size)

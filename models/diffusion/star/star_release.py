@@ -1,4 +1,6 @@
-"""What STAR's release (NJU-PCALab/STAR) fixes besides its layers: its frozen parts, its prompts, and the layout of its files."""
+"""What STAR's release (NJU-PCALab/STAR) fixes besides its layers: its frozen parts, its prompts,
+and the layout of its files.
+"""
 
 from __future__ import annotations
 
@@ -63,11 +65,15 @@ CONFIGS: dict[str, dict[str, object]] = {
 
 _HINT = "VideoControlNet.input_hint_block.weight"
 _VENHANCER = ("VideoControlNet.hint_time_zero_linear.", "VideoControlNet.scale_cond.")
-"""The layers by which VEnhancer (He et al., arXiv:2407.07667) is told the noise and scale of its input. STAR has none."""
+"""The layers by which VEnhancer (He et al., arXiv:2407.07667) is told the noise and scale of its
+input. STAR has none.
+"""
 
 
 class Part(Frozen):
-    """A frozen part of STAR, by default the published one, which can be counted before anything is downloaded."""
+    """A frozen part of STAR, by default the published one, which can be counted before anything is
+    downloaded.
+    """
 
     def __init__(self, part: str) -> None:
         super().__init__(part, SOURCES[part])
@@ -83,7 +89,8 @@ class Part(Frozen):
 
 
 def check_part(part: Frozen, latents: int, context: int) -> None:
-    """Check that a part fits a denoiser with these latent channels and this size of text embeddings.
+    """Check that a part fits a denoiser with these latent channels and this size of text
+    embeddings.
 
     Raises:
         ValueError: it does not.
@@ -114,9 +121,11 @@ def check_part(part: Frozen, latents: int, context: int) -> None:
 
 
 def options_of(state: Mapping[str, Tensor]) -> Options | None:
-    """The options that differ from the published ones, of parameters with the names of the release; None for other parameters.
+    """The options that differ from the published ones, of parameters with the names of the release;
+    None for other parameters.
 
-    Shapes tell neither the size of a head nor the number of groups, so these are the published ones.
+    Shapes tell neither the size of a head nor the number of groups, so these are the published
+    ones.
     """
     if _HINT not in state:
         return None
@@ -156,8 +165,8 @@ def from_venhancer(
 ) -> Mapping[str, Tensor]:
     """The parameters that STAR's training begins with, if `state` is VEnhancer's; else `state`.
 
-    The gates among `wanted` are new. They are drawn as PyTorch draws them, but from a fixed seed, so that a file always loads
-    to the same network.
+    The gates among `wanted` are new. They are drawn as PyTorch draws them, but from a fixed seed,
+    so that a file always loads to the same network.
     """
     if not any(name.startswith(_VENHANCER) for name in state):
         return state

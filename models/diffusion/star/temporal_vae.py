@@ -1,4 +1,6 @@
-"""The autoencoder of Stable Video Diffusion (Blattmann et al., arXiv:2311.15127), whose decoder sees several frames at once."""
+"""The autoencoder of Stable Video Diffusion (Blattmann et al., arXiv:2311.15127), whose decoder
+sees several frames at once.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +23,10 @@ class TemporalAutoencoder:
 
     Args:
         vae: diffusers' `AutoencoderKLTemporalDecoder`.
-        tile: the largest side of a tile without its margins, in pixels of the frames; None for whole frames.
-        recomputes: whether the decoder saves memory for its gradients by computing whole frames twice.
+        tile: the largest side of a tile without its margins, in pixels of the frames; None for
+            whole frames.
+        recomputes: whether the decoder saves memory for its gradients by computing whole frames
+            twice.
     """
 
     def __init__(
@@ -32,7 +36,9 @@ class TemporalAutoencoder:
         self.reduction: int = 2 ** (len(vae.config.block_out_channels) - 1)
 
     def encode(self, frames: Tensor) -> tuple[Tensor, Tensor]:
-        """Frames (N, 3, H, W), RGB in [0, 1], to the mean and standard deviation of their scaled latents, (N, C, h, w), float32."""
+        """Frames (N, 3, H, W), RGB in [0, 1], to the mean and standard deviation of their scaled
+        latents, (N, C, h, w), float32.
+        """
         vae = self._vae
         hidden = latent.encode(vae.encoder, 2 * frames - 1, self._run(frames, 1))[0]
         mean, log_variance = vae.quant_conv(hidden).float().chunk(2, dim=1)
@@ -41,7 +47,9 @@ class TemporalAutoencoder:
         ).exp()
 
     def decode(self, latents: Tensor) -> Tensor:
-        """Scaled latents (N, T, C, h, w) of frames that are decoded together, to (N, T, 3, H, W) RGB, float32, not clamped."""
+        """Scaled latents (N, T, C, h, w) of frames that are decoded together, to (N, T, 3, H, W)
+        RGB, float32, not clamped.
+        """
         decoder, clips, run = (
             self._vae.decoder,
             latents.shape[:2],

@@ -10,14 +10,18 @@ from torch import Tensor
 from models.common.frozen import Frozen
 
 LAYERS = 23
-"""All layers of the text encoder of ViT-H/14 but the last. Stable Diffusion 2 ships only these, with the final normalisation."""
+"""All layers of the text encoder of ViT-H/14 but the last. Stable Diffusion 2 ships only these,
+with the final normalisation.
+"""
 
 
 def tokens(tokenizer: Frozen, texts: Sequence[str], length: int) -> Tensor:
-    """Token numbers, (len(texts), length), on the CPU. A text that is too long is cut before its end mark.
+    """Token numbers, (len(texts), length), on the CPU. A text that is too long is cut before its
+    end mark.
 
-    OpenCLIP fills up with zeros, where CLIP's tokenizers may repeat the end mark. Stable Diffusion 2 gets zeros by declaring
-    "!" a special token, which would change the number of every exclamation mark in a text; so no text is searched for those.
+    OpenCLIP fills up with zeros, where CLIP's tokenizers may repeat the end mark. Stable Diffusion
+    2 gets zeros by declaring "!" a special token, which would change the number of every
+    exclamation mark in a text; so no text is searched for those.
     """
     rows = tokenizer.load()(
         list(texts), truncation=True, max_length=length, split_special_tokens=True
@@ -26,7 +30,9 @@ def tokens(tokenizer: Frozen, texts: Sequence[str], length: int) -> Tensor:
 
 
 def embed(tokenizer: Frozen, encoder: Frozen, texts: Sequence[str], like: Tensor) -> Tensor:
-    """Embeddings (len(texts), tokens, size) with the device and type of `like`. The padding is not masked."""
+    """Embeddings (len(texts), tokens, size) with the device and type of `like`. The padding is not
+    masked.
+    """
     length, size = encoder.config["max_position_embeddings"], encoder.config["hidden_size"]
     if like.device.type == "meta":
         return like.new_empty(len(texts), length, size)

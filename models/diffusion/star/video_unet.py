@@ -1,7 +1,9 @@
-"""Denoiser of STAR: a U-Net with alternating spatial and temporal layers, and a ControlNet for the LR clip.
+"""Denoiser of STAR: a U-Net with alternating spatial and temporal layers, and a ControlNet for the
+LR clip.
 
-Sources: Xie et al., STAR, arXiv:2501.02976, Sec. 3.1; for the layers, Zhang et al., "I2VGen-XL", arXiv:2311.04145, and Wang et
-al., "ModelScope Text-to-Video", arXiv:2308.06571. Parameter names are those of STAR's release, misspellings included.
+Sources: Xie et al., STAR, arXiv:2501.02976, Sec. 3.1; for the layers, Zhang et al., "I2VGen-XL",
+arXiv:2311.04145, and Wang et al., "ModelScope Text-to-Video", arXiv:2308.06571. Parameter names are
+those of STAR's release, misspellings included.
 """
 
 from __future__ import annotations
@@ -21,12 +23,16 @@ from models.diffusion.star.liem import SpatialGate, TemporalGate, normalise_and_
 DROPOUT = 0.1
 
 MAX_SEQUENCES = 2**16 - 1
-"""CUDA's attention kernels take no more sequences at once. Temporal attention has one for every latent pixel."""
+"""CUDA's attention kernels take no more sequences at once. Temporal attention has one for every
+latent pixel.
+"""
 
 
 class Conditioning(NamedTuple):
-    """Inputs of a layer besides its features: the time embedding (N, channels), the text embeddings (N, tokens, size), the
-    number of frames per clip, and whether activations are computed again for the backward pass instead of being kept."""
+    """Inputs of a layer besides its features: the time embedding (N, channels), the text embeddings
+    (N, tokens, size), the number of frames per clip, and whether activations are computed again for
+    the backward pass instead of being kept.
+    """
 
     time: Tensor
     text: Tensor
@@ -48,7 +54,9 @@ def _norm_silu(inputs: int, layer: nn.Module, groups: int, dropout: bool = False
 
 
 class TemporalConv(nn.Module):
-    """Four temporal convolutions with a skip connection, the last initially zero; (N * T, channels, H, W)."""
+    """Four temporal convolutions with a skip connection, the last initially zero; (N * T, channels,
+    H, W).
+    """
 
     def __init__(self, channels: int, groups: int) -> None:
         super().__init__()
@@ -67,7 +75,9 @@ class TemporalConv(nn.Module):
 
 
 class Residual(nn.Module):
-    """A residual block with time embedding, followed by temporal convolutions; (N * T, inputs, H, W) to (N * T, outputs, H, W)."""
+    """A residual block with time embedding, followed by temporal convolutions; (N * T, inputs, H,
+    W) to (N * T, outputs, H, W).
+    """
 
     def __init__(self, inputs: int, outputs: int, embedding: int, groups: int) -> None:
         super().__init__()
@@ -109,7 +119,9 @@ class Attention(nn.Module):
 
 
 class GatedGELU(nn.Module):
-    """GEGLU: a linear layer, half of which is gated by the GELU of the other half (Shazeer, arXiv:2002.05202)."""
+    """GEGLU: a linear layer, half of which is gated by the GELU of the other half (Shazeer,
+    arXiv:2002.05202).
+    """
 
     def __init__(self, channels: int, hidden: int) -> None:
         super().__init__()
@@ -134,8 +146,10 @@ class FeedForward(nn.Module):
 
 
 class Block(nn.Module):
-    """A Transformer block with STAR's gates: self-attention, then cross-attention to text embeddings of the given size. If
-    `text_size` is None, the second attention is self-attention, too."""
+    """A Transformer block with STAR's gates: self-attention, then cross-attention to text
+    embeddings of the given size. If `text_size` is None, the second attention is self-attention,
+    too.
+    """
 
     def __init__(self, channels: int, text_size: int | None, heads: int, liem: str) -> None:
         super().__init__()
@@ -155,7 +169,9 @@ class Block(nn.Module):
 
 
 class SpatialTransformer(nn.Module):
-    """A Transformer block over the pixels of every frame, with a skip connection; (N * T, channels, H, W)."""
+    """A Transformer block over the pixels of every frame, with a skip connection; (N * T, channels,
+    H, W).
+    """
 
     def __init__(self, channels: int, text_size: int, heads: int, groups: int, liem: str) -> None:
         super().__init__()
@@ -174,7 +190,9 @@ class SpatialTransformer(nn.Module):
 
 
 class TemporalTransformer(nn.Module):
-    """A Transformer block over the frames at every pixel, with a skip connection; (N * T, channels, H, W)."""
+    """A Transformer block over the frames at every pixel, with a skip connection; (N * T, channels,
+    H, W).
+    """
 
     def __init__(self, channels: int, heads: int, head: int, groups: int, liem: str) -> None:
         super().__init__()
@@ -197,7 +215,9 @@ class TemporalTransformer(nn.Module):
 
 
 class Downsample(nn.Module):
-    """Downsampling ×2 by a strided convolution. Two padding rows at top and bottom turn h rows into h / 2 + 1."""
+    """Downsampling ×2 by a strided convolution. Two padding rows at top and bottom turn h rows into
+    h / 2 + 1.
+    """
 
     def __init__(self, channels: int) -> None:
         super().__init__()
@@ -307,7 +327,9 @@ class Encoder(nn.Module):
     def conditioning(
         self, times: Tensor, text: Tensor, frames: int, recompute: bool = False
     ) -> Conditioning:
-        """The conditioning of all layers, from time steps (N,) and text embeddings (N, tokens, size) of clips."""
+        """The conditioning of all layers, from time steps (N,) and text embeddings
+        (N, tokens, size) of clips.
+        """
         time = self.time_embed(timestep_embedding(times, self.widths[0]).to(text.dtype))
         return Conditioning(
             time.repeat_interleave(frames, 0), text.repeat_interleave(frames, 0), frames, recompute
@@ -316,8 +338,9 @@ class Encoder(nn.Module):
     def encode(
         self, x: Tensor, conditioning: Conditioning, hint: Tensor | None = None
     ) -> list[Tensor]:
-        """The outputs of all encoder blocks for (N * T, C, h, w), and last that of the middle block. The hint is added after
-        the first convolution."""
+        """The outputs of all encoder blocks for (N * T, C, h, w), and last that of the middle
+        block. The hint is added after the first convolution.
+        """
         outputs = []
         for block in self.input_blocks:
             for layer in block if isinstance(block, nn.ModuleList) else [block]:
@@ -331,7 +354,9 @@ class Encoder(nn.Module):
 
 
 class VideoControlNet(Encoder):
-    """A copy of the encoder for the latents of the LR clip. Its outputs pass convolutions that are initially zero."""
+    """A copy of the encoder for the latents of the LR clip. Its outputs pass convolutions that are
+    initially zero.
+    """
 
     def __init__(self, config: UNetConfig) -> None:
         super().__init__(config)
@@ -365,8 +390,8 @@ class VideoControlNet(Encoder):
 class ControlledVideoUNet(Encoder):
     """The complete denoiser.
 
-    With n halvings, the width of the latents must be a multiple of 2^n, and their height 2 more than such a multiple (see
-    `Downsample`). For n = 1 both conditions are the same.
+    With n halvings, the width of the latents must be a multiple of 2^n, and their height 2 more
+    than such a multiple (see `Downsample`). For n = 1 both conditions are the same.
     """
 
     def __init__(self, config: UNetConfig) -> None:
@@ -398,7 +423,8 @@ class ControlledVideoUNet(Encoder):
     def predict(
         self, noisy: Tensor, hint: Tensor, times: Tensor, text: Tensor, recompute: bool = False
     ) -> Tensor:
-        """The output of the denoiser, of the shape of the latents. STAR's predicts the velocity, `alpha * noise - sigma * x`.
+        """The output of the denoiser, of the shape of the latents. STAR's predicts the velocity,
+        `alpha * noise - sigma * x`.
 
         Args:
             noisy: latents (N, T, C, h, w).

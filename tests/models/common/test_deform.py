@@ -44,7 +44,9 @@ def test_deformable_convolution_is_the_plain_one(groups: int, height: int, width
 def test_sampling_by_grid_is_the_operator(
     inputs: int, groups: int, height: int, width: int
 ) -> None:
-    """Values and gradients equal torchvision's, also far outside the frame, and match finite differences."""
+    """Values and gradients equal torchvision's, also far outside the frame, and match finite
+    differences.
+    """
     torch.manual_seed(0)
     shapes = (
         (2, inputs, height, width),

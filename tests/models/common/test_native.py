@@ -401,7 +401,9 @@ def test_shapes_that_do_not_fit(offset: tuple[int, int], mask: tuple[int, int]) 
 
 
 def guarded(x: Tensor, at_end: bool) -> Tensor:
-    """A channels-last copy that begins or ends at a page which kills the process when it is touched."""
+    """A channels-last copy that begins or ends at a page which kills the process when it is
+    touched.
+    """
     page = mmap.PAGESIZE
     memory = torch.frombuffer(mmap.mmap(-1, (x.nbytes // page + 3) * page), dtype=torch.uint8)
     for guard in (memory[:page], memory[-page:]):

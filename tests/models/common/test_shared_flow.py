@@ -22,8 +22,10 @@ pytestmark = pytest.mark.usefixtures("one_thread", "narrow_flow_network")
 def by_pass(
     clip: Tensor, window: int, overlap: int, skipped: int = 0
 ) -> Iterator[tuple[Tensor, tuple[Tensor, Tensor], int]]:
-    """The frames of each pass, its flow, and the number of pairs that were estimated for it. The flow is the pair's first and second frame,
-    and tells the length of its batch in its last decimals."""
+    """The frames of each pass, its flow, and the number of pairs that were estimated for it. The
+    flow is the pair's first and second frame, and tells the length of its batch in its last
+    decimals.
+    """
     shared, pairs = SharedFlow(), []
 
     def estimate(frames: Tensor) -> tuple[Tensor, Tensor]:

@@ -1,4 +1,6 @@
-"""Pretrained pipelines: how they are found, what is stored of them, and SDATC on them against diffusers' own code."""
+"""Pretrained pipelines: how they are found, what is stored of them, and SDATC on them against
+diffusers' own code.
+"""
 
 import copy
 import json
@@ -47,7 +49,9 @@ def cache(tmp_path, monkeypatch):
 
 @pytest.fixture
 def hub(saved, tmp_path, monkeypatch):
-    """A hub on this machine with the pipeline as `someone/sd@v1`; gives the paths that were asked for."""
+    """A hub on this machine with the pipeline as `someone/sd@v1`; gives the paths that were asked
+    for.
+    """
     asked = []
 
     class Handler(SimpleHTTPRequestHandler):
@@ -249,7 +253,9 @@ def test_parts_take_the_type_of_autocast_and_train_in_it(saved):
 )
 @torch.no_grad()
 def test_untrained_sdatc_is_stable_diffusion(prediction, predicts, tmp_path):
-    """The same frames as diffusers' pipeline makes of the empty prompt, from the same noise at the same time steps."""
+    """The same frames as diffusers' pipeline makes of the empty prompt, from the same noise at the
+    same time steps.
+    """
     pipeline = save_stable_diffusion(tmp_path, prediction)
     network, (lr, flow) = sdatc(tmp_path, predicts=predicts, steps=4), clip(frames=1)
     pipeline.set_progress_bar_config(disable=True)

@@ -1,4 +1,6 @@
-"""Stable Diffusion's autoencoder with its published weights, which are downloaded, on frames of Vid4."""
+"""Stable Diffusion's autoencoder with its published weights, which are downloaded, on frames of
+Vid4.
+"""
 
 import numpy as np
 import pytest
@@ -29,7 +31,9 @@ PUBLISHED = {
 
 @pytest.fixture
 def network(monkeypatch):
-    """SDATC's decoder modules of published size in the real autoencoder. Its denoiser is tiny, and not used."""
+    """SDATC's decoder modules of published size in the real autoencoder. Its denoiser is tiny, and
+    not used.
+    """
     monkeypatch.delenv("VSR_OFFLINE")
     try:
         sources = pretrained.resolve(NAME)

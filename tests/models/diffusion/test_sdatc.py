@@ -1,4 +1,6 @@
-"""SDATC's modules against slow reference implementations, Stable Diffusion by diffusers, and published numbers."""
+"""SDATC's modules against slow reference implementations, Stable Diffusion by diffusers, and
+published numbers.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +53,9 @@ def clip(frames: int = 3, count: int = 1) -> tuple[Tensor, Tensor]:
 
 
 def test_published_size() -> None:
-    """135.1 M trained parameters (Table VI), and the published parameter counts of Stable Diffusion 2.1."""
+    """135.1 M trained parameters (Table VI), and the published parameter counts of Stable Diffusion
+    2.1.
+    """
     with torch.device("meta"):
         network = models.create("sdatc")
     counts = {
@@ -77,7 +81,9 @@ def test_schedule() -> None:
 
 @pytest.mark.parametrize("guided", [False, True])
 def test_untrained_it_samples_as_stable_diffusion(guided: bool) -> None:
-    """Against the denoiser and decoder of diffusers in its own sampling loop. With motion guidance, the latents differ."""
+    """Against the denoiser and decoder of diffusers in its own sampling loop. With motion guidance,
+    the latents differ.
+    """
     from diffusers import DDPMScheduler
 
     network = tiny(steps=3, guidance=0.5 if guided else 0.0, predicts="noise")
@@ -150,7 +156,9 @@ def test_what_is_put_in_begins_as_nothing(module: nn.Module, arguments: tuple[An
 
 
 def test_swin_layer() -> None:
-    """Pixel by pixel: attention is limited to the same window of the shifted frame and to the same side of its seam."""
+    """Pixel by pixel: attention is limited to the same window of the shifted frame and to the same
+    side of its seam.
+    """
     layer = lively(SwinLayer(4, 2, 4, shifted=True))
     torch.manual_seed(0)
     x = torch.rand(1, 8, 8, 4).double()

@@ -1,5 +1,6 @@
-"""STAR: the numbers of its release, its gates and loss against slow reference implementations, and its sampling against closed
-forms."""
+"""STAR: the numbers of its release, its gates and loss against slow reference implementations, and
+its sampling against closed forms.
+"""
 
 from __future__ import annotations
 
@@ -46,8 +47,9 @@ def tiny(**options: object) -> Any:
 
 
 def test_the_published_denoiser() -> None:
-    """2,041,121,910 parameters in 2,247 tensors; 2,354 of them in 73 tensors of gates, 23 of which belong to the control
-    branch."""
+    """2,041,121,910 parameters in 2,247 tensors; 2,354 of them in 73 tensors of gates, 23 of which
+    belong to the control branch.
+    """
     with torch.device("meta"):
         network = models.create("star")
     state = network.state_dict()
@@ -206,7 +208,9 @@ def test_the_released_loss_takes_small_coefficients_for_low_and_has_no_gradient(
 
 
 def test_schedule() -> None:
-    """Noise increases to pure noise, along the interpolated log signal-to-noise ratio, stretched at the end."""
+    """Noise increases to pure noise, along the interpolated log signal-to-noise ratio, stretched at
+    the end.
+    """
     sigma = noise.shifted_cosine().sigma
     assert sigma[-1] == 1 and (sigma.diff() > 0).all() and sigma[0] < 2e-3
 
@@ -225,7 +229,9 @@ def test_schedule() -> None:
 
 
 def test_a_point_is_found_whatever_the_steps() -> None:
-    """If the data consists of a single clip, sampling with its exact denoiser ends there from any noise."""
+    """If the data consists of a single clip, sampling with its exact denoiser ends there from any
+    noise.
+    """
     network = tiny(steps=5, predicts="velocity")
     point = torch.randn(1, 3, 4, 8, 12).double()
 
@@ -238,7 +244,9 @@ def test_a_point_is_found_whatever_the_steps() -> None:
 
 
 def test_two_steps_are_exact_where_the_clean_latent_is_a_line() -> None:
-    """A line in the log signal-to-noise ratio: the extrapolated latent is that of the middle of the step."""
+    """A line in the log signal-to-noise ratio: the extrapolated latent is that of the middle of the
+    step.
+    """
     schedule = noise.shifted_cosine()
     ratio = torch.log(schedule.alpha / schedule.sigma)
     line, two = (lambda r: 3 * r - 1), noise.SecondOrder(schedule)

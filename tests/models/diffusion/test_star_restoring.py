@@ -1,4 +1,6 @@
-"""STAR from LR clip to frames: against a slow second implementation, against diffusers, and at its published size without data."""
+"""STAR from LR clip to frames: against a slow second implementation, against diffusers, and at its
+published size without data.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +44,9 @@ def clip_of(frames: int, height: int = 3, width: int = 5, count: int = 1) -> Ten
 
 
 def slow_sigmas() -> list[float]:
-    """The schedule "logsnr_cosine_interp" from -15 to 15, shifted for scales 2 to 4, with zero terminal SNR."""
+    """The schedule "logsnr_cosine_interp" from -15 to 15, shifted for scales 2 to 4, with zero
+    terminal SNR.
+    """
     found = []
     for index in range(1000):
         late = index / 999
@@ -60,8 +64,10 @@ def slow_sigmas() -> list[float]:
 def slow_sample(
     network: Any, hint: Tensor, texts: Tensor, times: list[float], owners: list[int], draw: Any
 ) -> Tensor:
-    """In the variance-exploding form of Karras et al., where the project keeps the variance; in double precision.
-    `owners` has for every frame the first frame of the chunk of four that it is taken from."""
+    """In the variance-exploding form of Karras et al., where the project keeps the variance; in
+    double precision. `owners` has for every frame the first frame of the chunk of four that it is
+    taken from.
+    """
     sigmas = slow_sigmas()
     alphas = [math.sqrt(1 - sigma**2) for sigma in sigmas]
 
@@ -149,7 +155,9 @@ def test_the_sampler_against_a_slow_one(parts: Path, steps: int | str, owners: l
 @pytest.mark.slow
 @torch.no_grad()
 def test_frames_against_diffusers_and_the_slow_sampler(parts: Path) -> None:
-    """White around the enlarged frames, a sample of every frame's latents, groups of three in the decoder, and the LR colours."""
+    """White around the enlarged frames, a sample of every frame's latents, groups of three in the
+    decoder, and the LR colours.
+    """
     network, clip = lively(parts, canvas=[16, 32]), clip_of(4)
     vae = diffusers.AutoencoderKLTemporalDecoder.from_pretrained(parts / "vae")
     generator = torch.Generator().manual_seed(666)
@@ -179,7 +187,9 @@ def test_frames_against_diffusers_and_the_slow_sampler(parts: Path) -> None:
 
 
 def test_the_published_parts_and_sizes() -> None:
-    """No file is read. The numbers of parameters of the frozen parts are those of their configurations in today's classes."""
+    """No file is read. The numbers of parameters of the frozen parts are those of their
+    configurations in today's classes.
+    """
     with torch.device("meta"):
         network = models.create("star", learns="control")
     assert (
@@ -212,7 +222,9 @@ def test_the_published_parts_and_sizes() -> None:
 
 @pytest.mark.slow
 def test_every_published_tensor_takes_part(monkeypatch: pytest.MonkeyPatch) -> None:
-    """In restoring a clip of the paper's size, every parameter of the denoiser and of the autoencoder is an operand."""
+    """In restoring a clip of the paper's size, every parameter of the denoiser and of the
+    autoencoder is an operand.
+    """
     from torch.overrides import TorchFunctionMode
 
     from pipelines.restoring.meta_counters import work
@@ -269,7 +281,9 @@ def test_venhancer_is_a_start_whose_gates_alone_are_new(tmp_path: Path) -> None:
 
 
 def test_tokens_are_those_of_openclip(parts: Path) -> None:
-    """Zeros follow the end mark, and neither an exclamation mark nor the name of a mark in a text is special."""
+    """Zeros follow the end mark, and neither an exclamation mark nor the name of a mark in a text
+    is special.
+    """
     tokenizer = handles(parts)["tokenizer"]
     number = tokenizer.load().get_vocab()
     start, end = number["<|startoftext|>"], number["<|endoftext|>"]

@@ -244,7 +244,9 @@ def test_names_are_only_names(
 
 @pytest.mark.slow
 def test_a_name_in_no_encoding(tmp_path: Path) -> None:
-    """File names from old archives can be invalid text, which a pipe rejects but a terminal does not."""
+    """File names from old archives can be invalid text, which a pipe rejects but a terminal does
+    not.
+    """
     name = os.fsdecode(b"caf\xe9")
     source = put(tmp_path / name, moving(2))
     environment = {**os.environ, "PYTHONIOENCODING": "utf-8:strict"}
@@ -266,7 +268,9 @@ def test_progress_takes_a_label_as_it_is(monkeypatch: pytest.MonkeyPatch) -> Non
 def test_progress_of_frames_shows_the_time_that_is_left(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Lines appear while a pass of many frames is restored, and those of an earlier run do not count as fast ones."""
+    """Lines appear while a pass of many frames is restored, and those of an earlier run do not
+    count as fast ones.
+    """
     monkeypatch.setattr("pipelines.support.progress._INTERVAL", 0.05)
     with Progress("film.mp4", 1, 300) as progress:
         while "0/300" not in capsys.readouterr().err:

@@ -1,4 +1,6 @@
-"""`vsr compare`: differences, intervals and costs are those of the results, and what is missing is said."""
+"""`vsr compare`: differences, intervals and costs are those of the results, and what is missing is
+said.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +49,9 @@ def params() -> Params:
 
 
 def _result(root: Path, method: str, degradation: str = "bi_x4", **changes: Any) -> None:
-    """A result as the evaluation writes it. `clips` maps clips to their values by metric, `protocols` names the protocols."""
+    """A result as the evaluation writes it. `clips` maps clips to their values by metric,
+    `protocols` names the protocols.
+    """
     clips: Mapping[str, dict[str, float]] = changes.pop(
         "clips",
         {

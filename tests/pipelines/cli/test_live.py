@@ -138,7 +138,9 @@ def near(one: Sequence[np.ndarray], other: np.ndarray) -> bool:
 
 @pytest.mark.parametrize("name", STREAMED)
 def test_a_stream_gives_the_frames_of_the_clip(name: str) -> None:
-    """Compared with `forward` in one pass for online and single-frame networks, and with the same passes for others."""
+    """Compared with `forward` in one pass for online and single-frame networks, and with the same
+    passes for others.
+    """
     network, clip = small(name).float(), noise(9)
     passes = lookahead(network, window=6, overlap=2)
     restored = list(live(network, iter(clip), passes))
@@ -473,7 +475,9 @@ def test_a_closed_pipe_ends_the_command_silently(piped: Piped) -> None:
 
 @pytest.mark.slow
 def test_live_until_ctrl_c() -> None:
-    """A frame is restored before the next one arrives. Ctrl-C, which all processes of a terminal receive, ends the command."""
+    """A frame is restored before the next one arrives. Ctrl-C, which all processes of a terminal
+    receive, ends the command.
+    """
     command = [VSR, "restore", "-", "-", "--method", "bicubic", "--scale", "2"]
     process = subprocess.Popen(
         command,

@@ -115,7 +115,9 @@ def test_published_weights_are_found_by_name(
 
 @pytest.mark.slow
 def test_a_protocol_restores_as_it_scores(vsr: Vsr, tmp_path: Path, tiny: Path) -> None:
-    """A pass is the whole clip, even if it is longer than the default window; for Vimeo-90K the clip is also mirrored in time."""
+    """A pass is the whole clip, even if it is longer than the default window; for Vimeo-90K the
+    clip is also mirrored in time.
+    """
     source = put(tmp_path / "lr", moving(33, 16, 16))
     clip = torch.from_numpy(np.stack(pngs(source))).permute(0, 3, 1, 2)[None].float() / 255
     network = models.load(tiny)
@@ -321,7 +323,9 @@ def _trained(folder: Path, name: str, prior: dict[str, Any], **options: Any) -> 
 
 
 def test_the_prior_of_the_training_is_used(vsr: Vsr, tmp_path: Path) -> None:
-    """It is read from the training record. The restored frames match those from the flow that the stage would store."""
+    """It is read from the training record. The restored frames match those from the flow that the
+    stage would store.
+    """
     model = params.load().priors["motion"]
     assert isinstance(model, params.Dis)
     prior = {"kind": "flow", "name": "motion", "model": model.model_dump()}

@@ -1,4 +1,6 @@
-"""`vsr score` says what it guesses, scores the common part, finds shifts, and counts what a metric cannot score."""
+"""`vsr score` says what it guesses, scores the common part, finds shifts, and counts what a metric
+cannot score.
+"""
 
 from __future__ import annotations
 

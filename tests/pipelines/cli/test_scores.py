@@ -133,7 +133,9 @@ def test_more_than_8_bits_are_rounded(vsr: Vsr, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_vid4_numbers(vsr: Vsr, tmp_path: Path, shared_data: Path) -> None:
-    """Bicubic on two clips of Vid4; with the other two of the set it averages to the published 23.78 / 0.6347."""
+    """Bicubic on two clips of Vid4; with the other two of the set it averages to the published
+    23.78 / 0.6347.
+    """
     truth = shared_data / "Vid4/GT"
     assert vsr("degrade", truth, tmp_path / "lr", "--recipe", "bi_x4").code == 0
     assert vsr("restore", tmp_path / "lr", tmp_path / "sr", "--method", "bicubic").code == 0
@@ -276,7 +278,9 @@ def test_after_a_failure_there_is_no_value_of_the_whole_set(
 
 
 def test_metrics_of_every_kind(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A metric of frames, one of pairs of frames, one that needs LR clips and one with missing weights."""
+    """A metric of frames, one of pairs of frames, one that needs LR clips and one with missing
+    weights.
+    """
     monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     truth = moving(3, 64, 64)
@@ -351,7 +355,9 @@ def test_list_of_metrics(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPat
 
 
 def test_truth_beyond_the_last_lr_pixel_is_ignored(vsr: Vsr, tmp_path: Path) -> None:
-    """102x70 is reduced to 25x17 and restored to 100x68, which is compared with the upper left part of the truth."""
+    """102x70 is reduced to 25x17 and restored to 100x68, which is compared with the upper left part
+    of the truth.
+    """
     frames = moving(2, 70, 102)
     put(tmp_path / "gt", frames)
     put(tmp_path / "part", [frame[:68, :100] for frame in frames])

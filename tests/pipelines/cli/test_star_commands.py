@@ -1,4 +1,6 @@
-"""STAR's prompt in `vsr restore` and in the stages, and what they say before a network with frozen parts starts."""
+"""STAR's prompt in `vsr restore` and in the stages, and what they say before a network with frozen
+parts starts.
+"""
 
 from __future__ import annotations
 
@@ -47,8 +49,9 @@ def parts(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def released(parts: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A folder with two LR frames in `in`, and a tiny `light_deg.pt` that has the published parts, but for their sizes. Nothing
-    can be downloaded, and `parts` is searched."""
+    """A folder with two LR frames in `in`, and a tiny `light_deg.pt` that has the published parts,
+    but for their sizes. Nothing can be downloaded, and `parts` is searched.
+    """
     monkeypatch.setenv("VSR_OFFLINE", "1")
     monkeypatch.setenv("VSR_WEIGHTS", str(tmp_path / "parts"))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))

@@ -54,7 +54,9 @@ def rgb(seed: int, height: int = 16, width: int = 24) -> np.ndarray:
 
 
 def by_hand(name: str) -> list[tuple[int, str]]:
-    """A slow second implementation of the natural order: characters, with a whole number at its first digit."""
+    """A slow second implementation of the natural order: characters, with a whole number at its
+    first digit.
+    """
     found: list[tuple[int, str]] = []
     while name:
         digits = len(name) - len(name.lstrip("0123456789"))

@@ -1,4 +1,6 @@
-"""Folders as they lie on disk: the same clips are found by all commands and by ingest, and the rest is named."""
+"""Folders as they lie on disk: the same clips are found by all commands and by ingest, and the rest
+is named.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""G-buffer files against the embedded corpus, whose buffers are exact, and against images that move as they say."""
+"""G-buffer files against the embedded corpus, whose buffers are exact, and against images that move
+as they say.
+"""
 
 from __future__ import annotations
 
@@ -147,7 +149,9 @@ def test_half_floats_cost_their_rounding_only() -> None:
 
 
 def test_motion_is_blenders() -> None:
-    """What moves 3 pixels to the right and 2 down was, a frame ago, 3 to the left and 2 *up*: motion (-3, +2)."""
+    """What moves 3 pixels to the right and 2 down was, a frame ago, 3 to the left and 2 *up*:
+    motion (-3, +2).
+    """
     photo = data.astronaut()
     before, now = photo[102:152, 203:283], photo[100:150, 200:280]
     buffers = small(50, 80)

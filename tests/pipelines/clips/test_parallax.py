@@ -1,4 +1,6 @@
-"""The embedded corpus against independent geometry: rays cast by hand, depth carried from frame to frame, images warped."""
+"""The embedded corpus against independent geometry: rays cast by hand, depth carried from frame to
+frame, images warped.
+"""
 
 from __future__ import annotations
 
@@ -224,7 +226,9 @@ def meets(shape: Shape, s: float, t: float) -> bool:
 def cast(
     scene: Scene, seconds: float, eye: np.ndarray, ray: np.ndarray
 ) -> tuple[int, np.ndarray, np.ndarray]:
-    """The first surface along a ray, by the textbook: its index, the point in the world, its normal."""
+    """The first surface along a ray, by the textbook: its index, the point in the world, its
+    normal.
+    """
     best: tuple[float, int, np.ndarray, np.ndarray] = (np.inf, -1, eye, ray)
     for number, surface in enumerate(scene.surfaces):
         pose = surface.at(seconds)
@@ -299,7 +303,9 @@ def test_forward_and_backward_flow_cancel(name: str) -> None:
 
 @pytest.mark.parametrize("name", VARIED)
 def test_depth_and_cameras_explain_static_points(name: str) -> None:
-    """Depth and the cameras alone give the flow of static points, and their depth in the next frame."""
+    """Depth and the cameras alone give the flow of static points, and their depth in the next
+    frame.
+    """
     scene = parallax.scene(SPEC, name)
     now, after = frames(name)[1:3]
     first, second = scene.camera(1 / parallax.FPS), scene.camera(2 / parallax.FPS)

@@ -213,7 +213,9 @@ def test_rate_and_fidelity_fall_with_the_factor_on_vid4(shared_data: Path, clip:
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("step", [{**CRF25, "crf": None, "fps": 1.0}, MPEG4])
 def test_bits_are_what_is_asked_for(step: dict[str, Any]) -> None:
-    """At one frame per second a bit rate is a number of bits per frame, whatever the clip's own rate."""
+    """At one frame per second a bit rate is a number of bits per frame, whatever the clip's own
+    rate.
+    """
     frames = drifting(30)
     falls(step, "bit_rate", (100_000, 50_000, 25_000), frames)
     for asked in (100_000, 50_000, 25_000):

@@ -1,4 +1,6 @@
-"""Filters against loops over pixels, SciPy and closed forms, and the sub-pixel position of their samples."""
+"""Filters against loops over pixels, SciPy and closed forms, and the sub-pixel position of their
+samples.
+"""
 
 from __future__ import annotations
 
@@ -104,7 +106,8 @@ def test_bd_is_the_published_kernel_written_out(data: st.DataObject) -> None:
         filtering.bd(plane[None, None], sigma, scale, "duf")[0, 0].numpy(), expected, atol=1e-10
     )
 
-    # MATLAB counts from 1: rows scale/2 : scale : end - scale/2 of even scales, the middle of each block of odd ones.
+    # MATLAB counts from 1: rows scale/2 : scale : end - scale/2 of even scales, the middle of each
+    # block of odd ones.
     size = math.ceil(sigma * 3) * 2 + (2 if scale % 2 == 0 else 1)
     if scale == 3 and sigma == 1.6:
         size = 7
@@ -140,7 +143,9 @@ REDUCTIONS: dict[
     "thin": (block(21, 0.2, 0.3, 0.9), lambda scale: (scale - 1) / 2),
     "even": (block(16, 2.0, 1.2, 2.5), lambda scale: (scale - 1) / 2),
 }
-"""A function that downsamples a clip by a scale, and its phase: LR pixel i is sampled at HR position scale * i + phase."""
+"""A function that downsamples a clip by a scale, and its phase: LR pixel i is sampled at HR
+position scale * i + phase.
+"""
 
 
 @pytest.mark.parametrize("scale", SCALES)
@@ -172,7 +177,9 @@ def test_constants_stay_and_ramps_are_sampled_at_the_phase(name: str, scale: int
 @pytest.mark.parametrize("scale", SCALES)
 @pytest.mark.parametrize("name", REDUCTIONS)
 def test_phase_of_a_wave_is_the_documented_one(name: str, scale: int) -> None:
-    """A slow wave along an axis is weakened but not moved, so its phase gives the sampling position."""
+    """A slow wave along an axis is weakened but not moved, so its phase gives the sampling
+    position.
+    """
     reduce, phase = REDUCTIONS[name]
     count, period = 32, 16.0 * scale
     for axis in (-1, -2):
@@ -203,10 +210,11 @@ def blurred(plane: np.ndarray, name: str) -> np.ndarray:
 
 
 def registered(lr: np.ndarray, hr: np.ndarray, scale: int, phase: float) -> np.ndarray:
-    """The shift in HR pixels (x, y) between an LR plane and a blurred HR plane sampled at `scale i + phase`.
+    """The shift in HR pixels (x, y) between an LR plane and a blurred HR plane sampled at
+    `scale i + phase`.
 
-    HR is interpolated by a spline and moved until the squared difference, away from the borders, is least (Lucas and
-    Kanade 1981), a gain and an offset left free.
+    HR is interpolated by a spline and moved until the squared difference, away from the borders, is
+    least (Lucas and Kanade 1981), a gain and an offset left free.
     """
     margin = 24 // scale + 1
     rows, columns = (np.arange(margin, side - margin) for side in lr.shape)

@@ -39,7 +39,9 @@ def moments(kernel: torch.Tensor) -> tuple[np.ndarray, np.ndarray]:
 
 
 def sampled_covariance(sigma: np.ndarray, phase: np.ndarray) -> np.ndarray:
-    """The covariance of a Gaussian sampled on all integers + `phase`, by Poisson's summation formula."""
+    """The covariance of a Gaussian sampled on all integers + `phase`, by Poisson's summation
+    formula.
+    """
     total, second = 0.0, np.zeros((2, 2))
     for frequency in itertools.product(range(-8, 9), repeat=2):
         w = 2 * math.pi * np.array(frequency, float)
@@ -135,10 +137,12 @@ def test_covariance_is_what_was_asked_for(data: st.DataObject) -> None:
     centre = data.draw(st.tuples(*[st.sampled_from([-0.5, 0.0, 0.5])] * 2))
     _, found = moments(kernels.gaussian(size, sigma_x, sigma_y, theta, centre))
     narrow, wide = sorted((sigma_x, sigma_y))
-    # Sampling adds the terms of Poisson's formula, those next to the origin first: four of frequency 2 pi.
+    # Sampling adds the terms of Poisson's formula, those next to the origin first: four of
+    # frequency 2 pi.
     bound = 4 * (1 + (2 * math.pi * wide) ** 2) * math.exp(-2 * (math.pi * narrow) ** 2)
-    # Beyond the square lies, on each of four sides, the tail of the marginal from `z` sigmas on: its second moment, and the mass
-    # that the rest is scaled up by. Samples stand for what lies half a pixel around them.
+    # Beyond the square lies, on each of four sides, the tail of the marginal from `z` sigmas on:
+    # its second moment, and the mass that the rest is scaled up by. Samples stand for what lies
+    # half a pixel around them.
     z = size / 2 / wide - (0.5 if any(centre) else 0) / wide
     bound += 4 * (z * norm.pdf(z) + 2 * norm.sf(z))
     asked = covariance(sigma_x, sigma_y, theta)

@@ -1,4 +1,6 @@
-"""Counter-based noise: published test vectors, a second Philox in Python integers, and the distribution of the noise."""
+"""Counter-based noise: published test vectors, a second Philox in Python integers, and the
+distribution of the noise.
+"""
 
 from __future__ import annotations
 
@@ -148,7 +150,8 @@ def test_gaussian_follows_its_law(grey: bool) -> None:
 @given(st.integers(0, 255), st.sampled_from([1, 2, 8, 64, 256]), st.integers(0, 99))
 def test_draws_are_the_quantiles_of_poisson(level: int, counts_per_white: int, seed: int) -> None:
     words = torch.from_numpy(np.random.default_rng(seed).integers(0, 2**32, (1, 40, 32)))
-    # As many other levels as give this many counts at white; they take a word each, and are left out again.
+    # As many other levels as give this many counts at white; they take a word each, and are left
+    # out again.
     others = (
         torch.arange(counts_per_white)
         if level < counts_per_white
@@ -191,7 +194,8 @@ def test_poisson_follows_its_law() -> None:
     [(1, 1), (2, 2), (3, 4), (4, 4), (5, 8), (200, 256), (256, 256)],
 )
 def test_counts_at_white_are_a_power_of_two(distinct: int, counts_per_white: int) -> None:
-    # Values between levels and out of range count as the levels that they are rounded and clipped to.
+    # Values between levels and out of range count as the levels that they are rounded and clipped
+    # to.
     clip = torch.arange(distinct, dtype=torch.float64).repeat(40)[: max(distinct, 40)] % distinct
     clip = (clip + 0.3 - 40 * (clip == 0)).expand(1, 3, 40, -1)
     added = (noise.poisson(clip, [2**-10], False, 1, [0]) - clip) * 2**10

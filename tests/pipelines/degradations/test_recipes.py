@@ -1,4 +1,6 @@
-"""All kinds of recipes: sizes and frame counts, reproduction from the manifest, and the stage against clips in memory."""
+"""All kinds of recipes: sizes and frame counts, reproduction from the manifest, and the stage
+against clips in memory.
+"""
 
 from __future__ import annotations
 

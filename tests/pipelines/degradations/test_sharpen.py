@@ -43,8 +43,8 @@ def test_the_published_setting_is_opencvs() -> None:
     frame = noise(90, 300)
     expected = opencv(frame, 0.5, 51, 10, 0)
     np.testing.assert_allclose(ours(frame, 0.5, 51, 10), expected, atol=1e-9)
-    # In single precision a pixel whose residual is all but the threshold falls to either side, and with it 1/400
-    # of a mask; the rest is rounding.
+    # In single precision a pixel whose residual is all but the threshold falls to either side, and
+    # with it 1/400 of a mask; the rest is rounding.
     single = ours(frame.astype(np.float32), 0.5, 51, 10)
     assert single.dtype == np.float32
     np.testing.assert_allclose(single, opencv(frame.astype(np.float32), 0.5, 51, 10, 0), atol=0.2)
@@ -66,8 +66,8 @@ def test_the_published_setting_is_opencvs() -> None:
 def test_any_size_is_opencvs(
     height: int, width: int, radius: int, weight: float, threshold: float, turned: bool, seed: int
 ) -> None:
-    # Frames smaller than the kernel are mirrored time and again. A kernel below 11 has its sigma given: at
-    # those sizes OpenCV keeps tables that its rule does not give.
+    # Frames smaller than the kernel are mirrored time and again. A kernel below 11 has its sigma
+    # given: at those sizes OpenCV keeps tables that its rule does not give.
     frame = noise(width, height, seed) if turned else noise(height, width, seed)
     sigma = 0 if radius >= 11 else 0.3 * ((radius - 1) * 0.5 - 1) + 0.8
     np.testing.assert_allclose(

@@ -1,4 +1,6 @@
-"""Compression is judged for every codec, from the stream or the frames, and for recipes by all their steps."""
+"""Compression is judged for every codec, from the stream or the frames, and for recipes by all
+their steps.
+"""
 
 from __future__ import annotations
 

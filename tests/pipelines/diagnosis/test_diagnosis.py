@@ -38,7 +38,9 @@ RATE = Fraction(25)
 
 @pytest.fixture(scope="module")
 def clip() -> list[np.ndarray]:
-    """A window that moves over a picture which nothing was fitted to: (216, 384, 3) uint8 frames that all differ."""
+    """A window that moves over a picture which nothing was fitted to: (216, 384, 3) uint8 frames
+    that all differ.
+    """
     picture = skimage.data.immunohistochemistry()
     return [
         np.ascontiguousarray(picture[40 + 2 * t : 256 + 2 * t, 20 + 3 * t : 404 + 3 * t])
@@ -183,7 +185,9 @@ def test_motion_stops_abruptly_at_doubled_frames(
 
 @pytest.mark.parametrize(("amount", "sigma"), [(0, 1), (1, 1), (1, 2), (2, 1.5)])
 def test_halos_are_those_of_a_sharpened_edge(amount: float, sigma: float) -> None:
-    """An edge blurred by σ 0.5, in closed form: a sharpened one adds its difference from the same edge blurred again."""
+    """An edge blurred by σ 0.5, in closed form: a sharpened one adds its difference from the same
+    edge blurred again.
+    """
 
     def edge(across: float) -> np.ndarray:
         return np.array([math.erf((x + 0.5) / across / math.sqrt(2)) for x in range(-20, 20)])

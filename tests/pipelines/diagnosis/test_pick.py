@@ -1,4 +1,6 @@
-"""Which method is best for the user's clip: by the nearest tested degradation, and by a recipe of its own in the report."""
+"""Which method is best for the user's clip: by the nearest tested degradation, and by a recipe of
+its own in the report.
+"""
 
 from __future__ import annotations
 

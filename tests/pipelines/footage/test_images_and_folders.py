@@ -1,4 +1,6 @@
-"""`vsr restore` keeps or names what an image holds, and gets through a folder with a broken or a new clip."""
+"""`vsr restore` keeps or names what an image holds, and gets through a folder with a broken or a
+new clip.
+"""
 
 from __future__ import annotations
 

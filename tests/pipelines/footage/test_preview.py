@@ -1,4 +1,6 @@
-"""The contact sheet: captions are correct and complete, and images show the right part of the frames."""
+"""The contact sheet: captions are correct and complete, and images show the right part of the
+frames.
+"""
 
 from __future__ import annotations
 
@@ -141,7 +143,9 @@ def test_text_breaks_between_items_first() -> None:
 @example("0000000000000000000   0", 28, False)
 @example("0000000000000000000  \u00a00", 28, False)
 def test_text_is_not_cut_off(text: str, size: int, bold: bool) -> None:
-    """On a wider image with the same line breaks there are no more dark pixels, so nothing was cut off."""
+    """On a wider image with the same line breaks there are no more dark pixels, so nothing was cut
+    off.
+    """
     image = preview._text(text, size, TILE, bold=bold)
     lines = preview._wrap(preview._clean(text), preview._font(size, bold), TILE)
     wide = np.concatenate([preview._text(line, size, 4 * TILE, bold=bold) for line in lines])
@@ -200,7 +204,9 @@ def _boxes(image: np.ndarray, colour: np.ndarray) -> list[tuple[int, int, int, i
 
 @pytest.mark.parametrize("count", [1, 2, 3, 5, 7])
 def test_pictures_do_not_overlap(count: int) -> None:
-    """Frames in different colours: each appears the right number of times, in place and not covered."""
+    """Frames in different colours: each appears the right number of times, in place and not
+    covered.
+    """
     colours = [
         np.array([200 * (index & 1), 200 * (index >> 1 & 1), 200 * (index >> 2)])
         for index in range(count)

@@ -1,5 +1,6 @@
-"""The calls of pyiqa, an optional extra. Without it, a small replacement records the calls; with it, the names and directions of its
-metrics are compared."""
+"""The calls of pyiqa, an optional extra. Without it, a small replacement records the calls; with
+it, the names and directions of its metrics are compared.
+"""
 
 from __future__ import annotations
 

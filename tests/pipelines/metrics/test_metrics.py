@@ -154,7 +154,9 @@ def test_ms_ssim_is_torchmetrics_but_for_borders() -> None:
 
 
 def test_ms_ssim_of_constants_and_of_negatives() -> None:
-    """Without variance only the comparison of means at the coarsest scale is left; a negative has no similar structure."""
+    """Without variance only the comparison of means at the coarsest scale is left; a negative has
+    no similar structure.
+    """
     x, y = np.full((176, 176), 100.0), np.full((176, 176), 120.0)
     c1 = 2.55**2
     assert metrics.ms_ssim(x, y) == pytest.approx(

@@ -178,7 +178,9 @@ def of(frame: np.ndarray, name: str = "niqe") -> float:
 def test_sharp_frames_score_lower_than_damaged_ones(
     name: str, clip: str, shared_data: Path, weights: Path
 ) -> None:
-    """Only the mean of a clip: single frames of `calendar`, which is soft and grainy, differ by one and more."""
+    """Only the mean of a clip: single frames of `calendar`, which is soft and grainy, differ by one
+    and more.
+    """
     truth = frames(shared_data, clip)
 
     def score(damage: Callable[[np.ndarray], np.ndarray]) -> float:

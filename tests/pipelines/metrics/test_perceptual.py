@@ -1,4 +1,6 @@
-"""LPIPS, DISTS and FID against the complete published LPIPS, torchmetrics' networks and closed forms, without a network."""
+"""LPIPS, DISTS and FID against the complete published LPIPS, torchmetrics' networks and closed
+forms, without a network.
+"""
 
 from __future__ import annotations
 
@@ -318,7 +320,9 @@ def test_samples_stay_small() -> None:
 
 @pytest.mark.slow
 def test_fid_of_clips(inception_file: Path) -> None:
-    """Features against torchmetrics without antialiasing, and the distance of a few frames against its definition."""
+    """Features against torchmetrics without antialiasing, and the distance of a few frames against
+    its definition.
+    """
     from torchmetrics.image.fid import NoTrainInceptionV3
 
     state = torch.random.get_rng_state()

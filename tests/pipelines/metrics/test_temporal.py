@@ -1,4 +1,6 @@
-"""Temporal metrics and profiles against slow second implementations, exact motion, and a published restoration."""
+"""Temporal metrics and profiles against slow second implementations, exact motion, and a published
+restoration.
+"""
 
 from __future__ import annotations
 
@@ -152,7 +154,9 @@ def test_nothing_is_left_of_whole_pixel_motion(dx: int, dy: int) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", VARIED[::3])
 def test_nothing_is_left_of_a_clip_warped_by_exact_flow(name: str) -> None:
-    """Each frame is warped from the next one by the exact flow, so only rounding to 8 bits is left, half a level at most."""
+    """Each frame is warped from the next one by the exact flow, so only rounding to 8 bits is left,
+    half a level at most.
+    """
     for frame, following in zip(rendered(name), rendered(name)[1:], strict=False):
         flow, chosen = frame["flow_forward"], np.argwhere(~frame["occlusion_forward"])[::97]
         others = np.ones(flow.shape[:2], bool)
@@ -168,11 +172,13 @@ def test_nothing_is_left_of_a_clip_warped_by_exact_flow(name: str) -> None:
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", VARIED)
 def test_exact_flow_leaves_no_more_than_interpolation(name: str) -> None:
-    """A rendered clip warped by its exact flow has only the error of bilinear interpolation and 8 bits.
+    """A rendered clip warped by its exact flow has only the error of bilinear interpolation and 8
+    bits.
 
-    Linear interpolation between samples is off by an eighth of the second derivative at most, and two frames are each rounded by
-    half a level. Second derivatives are the second differences of the 3x3 pixels around the place. Edges of objects are
-    no exception: their pixels mix two surfaces, and their second differences are large.
+    Linear interpolation between samples is off by an eighth of the second derivative at most, and
+    two frames are each rounded by half a level. Second derivatives are the second differences of
+    the 3x3 pixels around the place. Edges of objects are no exception: their pixels mix two
+    surfaces, and their second differences are large.
     """
     clip = rendered(name)
     bounds = []
@@ -303,7 +309,9 @@ def test_tof_is_its_formula(seed: int) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["tof_farneback", "tof_raft_small"])
 def test_tof_of_known_motion(name: str, request: pytest.FixtureRequest) -> None:
-    """The truth moves by (2, -1) pixels per frame. A clip with the same motion has a tOF of 0, a still one the length of the motion."""
+    """The truth moves by (2, -1) pixels per frame. A clip with the same motion has a tOF of 0, a
+    still one the length of the motion.
+    """
     if "raft" in name:
         request.getfixturevalue("raft")
     noise = cv2.GaussianBlur(np.random.default_rng(0).normal(0, 1, (120, 160, 3)), (0, 0), 2)
@@ -323,7 +331,9 @@ def test_tof_of_known_motion(name: str, request: pytest.FixtureRequest) -> None:
 def test_a_published_restoration_moves_more_like_the_truth_than_bicubic_does(
     shared_data: Path,
 ) -> None:
-    """The published frames of DUF-52L on Vid4. In the tables of both papers it is far better than bicubic."""
+    """The published frames of DUF-52L on Vid4. In the tables of both papers it is far better than
+    bicubic.
+    """
     folders = (
         shared_data / "Vid4" / "GT" / "calendar",
         shared_data / "Vid4" / "published" / "DUF-52L_BDx4" / "calendar",

@@ -65,7 +65,9 @@ def test_shipped_params_are_valid() -> None:
     ],
 )
 def test_recipes_on_vimeo90k(method: str, profile: str, recipe: tuple[object, ...]) -> None:
-    """SEEM's Tables 3 to 6 are of networks trained on Vimeo-90K, EDVR in its wide form on windows of 7 frames."""
+    """SEEM's Tables 3 to 6 are of networks trained on Vimeo-90K, EDVR in its wide form on windows
+    of 7 frames.
+    """
     found = params.load(SHIPPED).methods[method][profile].training
     assert found is not None and found.crop == 64 and found.final_rate == 1e-7
     (loss,) = found.losses
@@ -82,8 +84,10 @@ def test_recipes_on_vimeo90k(method: str, profile: str, recipe: tuple[object, ..
 
 
 def test_schedules_of_the_authors() -> None:
-    """EDVR-L halves its rate with the second period (train_EDVR_L_x4_SR_REDS_woTSA); BasicVSR++ on Vimeo-90K freezes nothing
-    (`fix_iter = -1`); networks for any scale see Vimeo-90K as their backbones do."""
+    """EDVR-L halves its rate with the second period (train_EDVR_L_x4_SR_REDS_woTSA); BasicVSR++ on
+    Vimeo-90K freezes nothing (`fix_iter = -1`); networks for any scale see Vimeo-90K as their
+    backbones do.
+    """
     methods = params.load(SHIPPED).methods
     for profile in ("without_tsa", "vimeo_without_tsa"):
         wide = methods["edvr_l"][profile].training
@@ -104,7 +108,9 @@ def test_schedules_of_the_authors() -> None:
 
 
 def test_published_recipes_are_in_single_precision() -> None:
-    """Schedules as in the papers, with Adam(0.9, 0.99). STAR's has half precision and AdamW, and our own network has no paper."""
+    """Schedules as in the papers, with Adam(0.9, 0.99). STAR's has half precision and AdamW, and
+    our own network has no paper.
+    """
     for method, profiles in params.load(SHIPPED).methods.items():
         for profile, entry in profiles.items():
             if entry.training is not None and method not in ("star", "lite"):
@@ -121,7 +127,9 @@ def test_published_recipes_are_in_single_precision() -> None:
 
 
 def test_a_control_learns_at_the_rates_of_what_seem_is_added_to() -> None:
-    """Equal length, data and start; shared parameters have the same schedule, and none stays frozen."""
+    """Equal length, data and start; shared parameters have the same schedule, and none stays
+    frozen.
+    """
     methods = params.load(SHIPPED).methods
     for control, profile, guided, of in (
         ("edvr_m", "tuned", "seem_edvr", "published"),
@@ -517,7 +525,9 @@ def test_missing_file(tmp_path: Path) -> None:
 
 
 def test_every_map_of_params_drives_the_graph() -> None:
-    """One line in params.yaml adds one thing: stages iterate over these maps, and dvc.yaml names no entry."""
+    """One line in params.yaml adds one thing: stages iterate over these maps, and dvc.yaml names no
+    entry.
+    """
     text = (params.ROOT / "dvc.yaml").read_text()
     loaded = yaml.safe_load(SHIPPED.read_text())
     maps = (

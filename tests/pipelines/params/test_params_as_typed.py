@@ -1,4 +1,6 @@
-"""params.yaml as people type it: read as they mean it, or refused in their own words, all mistakes at once."""
+"""params.yaml as people type it: read as they mean it, or refused in their own words, all mistakes
+at once.
+"""
 
 import pytest
 

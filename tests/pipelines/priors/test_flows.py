@@ -1,4 +1,6 @@
-"""Flow against slow second implementations, torchvision's network and exact motion; with the published weights if available."""
+"""Flow against slow second implementations, torchvision's network and exact motion; with the
+published weights if available.
+"""
 
 from __future__ import annotations
 
@@ -196,7 +198,9 @@ def test_networks_search_frames_of_any_size(size: tuple[int, int]) -> None:
 def test_all_pairs_come_once_and_few_frames_are_held(
     monkeypatch: pytest.MonkeyPatch, frames: int, batch: int
 ) -> None:
-    """An estimator that returns the difference of its frames, so that the flow is known for any batch size."""
+    """An estimator that returns the difference of its frames, so that the flow is known for any
+    batch size.
+    """
     taken = 0
 
     def source() -> Iterator[np.ndarray]:
@@ -284,7 +288,9 @@ def test_raft_is_torchvisions_pair_by_pair(
     name: Literal["raft_small", "raft_large"],
     enlarge: int,
 ) -> None:
-    """For sizes without padding: torchvision's transforms, one pair and direction at a time, and block means as loops."""
+    """For sizes without padding: torchvision's transforms, one pair and direction at a time, and
+    block means as loops.
+    """
     network = untrained(name)
     prepare = optical_flow.Raft_Small_Weights.DEFAULT.transforms()
     frames = moving(3, 1, 3, 128 // enlarge, 144 // enlarge)
@@ -533,7 +539,9 @@ def test_summary_is_that_of_all_pixels_at_once(tmp_path: Path) -> None:
 
 
 def test_warping_error_of_known_motion(tmp_path: Path) -> None:
-    """Exact flow by whole pixels has no error; without motion, the error is the difference of neighbouring frames."""
+    """Exact flow by whole pixels has no error; without motion, the error is the difference of
+    neighbouring frames.
+    """
     dx, dy = 3, -2
     images = moving(dx, dy, 3, 20, 24)
     ahead = np.broadcast_to(np.array([dx, dy], np.float32), (20, 24, 2))

@@ -1,4 +1,6 @@
-"""Kinds of priors, how they follow flipped frames, where they are stored, and the prior that a network was trained with."""
+"""Kinds of priors, how they follow flipped frames, where they are stored, and the prior that a
+network was trained with.
+"""
 
 from __future__ import annotations
 
@@ -144,7 +146,9 @@ def test_turned_flow_warps_the_turned_neighbour(
 def test_turned_normals_are_those_of_turned_depth(
     frames: list[dict[str, np.ndarray]], orientation: Orientation
 ) -> None:
-    """Normals are perpendicular to the planes that follow from depth, and face the camera, whose axis is in the middle of the frame."""
+    """Normals are perpendicular to the planes that follow from depth, and face the camera, whose
+    axis is in the middle of the frame.
+    """
     frame = frames[1]
     normals = orientation.turn_prior(
         KINDS["normals"], kinds.planes(KINDS["normals"], frame)
@@ -171,7 +175,9 @@ def test_turned_normals_are_those_of_turned_depth(
 def test_priors_are_cropped_and_turned_with_their_frames(
     frames: list[dict[str, np.ndarray]], tmp_path: Path
 ) -> None:
-    """In crops of any position and orientation, flow aligns neighbouring frames and normals face the camera."""
+    """In crops of any position and orientation, flow aligns neighbouring frames and normals face
+    the camera.
+    """
     lr = written(tmp_path / "lr", {CLIP: [{"rgb": frame["rgb"]} for frame in frames]})
     hr = written(
         tmp_path / "hr", {CLIP: [{"rgb": frame["rgb"]} for frame in parallax.render(SPEC, CLIP)]}
@@ -286,7 +292,9 @@ def _store(folder: Path, **parameters: Any) -> Store:
 def test_records_say_which_prior_a_network_learnt_with(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, kind: str, model: dict[str, Any]
 ) -> None:
-    """The record of a prior has its settings, but not the crop of HR, which differs between corpora."""
+    """The record of a prior has its settings, but not the crop of HR, which differs between
+    corpora.
+    """
     monkeypatch.setattr(common, "data", tmp_path.joinpath)
     store = prior_store(name, "lr/city/bi_x4")
     _store(store, **model, crop=[16, 16])

@@ -1,4 +1,6 @@
-"""The answer, in words and in the width that there is: what is best, by how much, how sure, at what cost."""
+"""The answer, in words and in the width that there is: what is best, by how much, how sure, at what
+cost.
+"""
 
 from __future__ import annotations
 
@@ -103,7 +105,9 @@ def test_the_best_and_the_next_are_held_against_bicubic_and_each_other(
 def test_the_best_is_held_against_all_others_not_only_the_next(
     tmp_path: Path, params: Params, cells: list[reading.Cell]
 ) -> None:
-    """The next method is 0.10 dB behind on every clip, the third one 0.12 dB, but better on one of them."""
+    """The next method is 0.10 dB behind on every clip, the third one 0.12 dB, but better on one of
+    them.
+    """
     psnr(tmp_path / "results", "basicvsr_bi", "bi_x2", (21.3, 24.7, 23.0))
     psnr(tmp_path / "results", "basicvsr_plusplus_metasr", "bi_x2", (20.8, 25.1, 23.04))
     (one,) = answer.answers(
@@ -128,7 +132,9 @@ def test_the_best_is_held_against_all_others_not_only_the_next(
 def test_seeds_of_an_experiment_count_as_one_method(
     tmp_path: Path, params: Params, cells: list[reading.Cell]
 ) -> None:
-    """The luckiest seed does not stand for the method, and a difference within their deviation tells nothing."""
+    """The luckiest seed does not stand for the method, and a difference within their deviation
+    tells nothing.
+    """
     root = tmp_path / "results"
     psnr(root, "basicvsr_bi", "bi_x2", (23.0, 27.0, 25.0))
     psnr(root, "seem_basicvsr_only_bi", "bi_x2", (22.6, 26.6, 24.6))

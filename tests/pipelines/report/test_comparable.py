@@ -1,4 +1,6 @@
-"""A result is held only against published figures that have its setting, and what it has not in common is said."""
+"""A result is held only against published figures that have its setting, and what it has not in
+common is said.
+"""
 
 from __future__ import annotations
 

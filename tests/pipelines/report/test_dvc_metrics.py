@@ -1,4 +1,6 @@
-"""`dvc metrics` and `dvc plots` show the results: the real commands in a repository with this one's sections of dvc.yaml."""
+"""`dvc metrics` and `dvc plots` show the results: the real commands in a repository with this one's
+sections of dvc.yaml.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The report's page as a file: its values, its bytes and what it refers to. test_page.py opens it in a browser."""
+"""The report's page as a file: its values, its bytes and what it refers to. test_page.py opens it
+in a browser.
+"""
 
 from __future__ import annotations
 

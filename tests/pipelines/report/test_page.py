@@ -1,4 +1,6 @@
-"""The report's page in Chromium: from a file, without a network, by mouse and by keyboard, narrow and in the dark."""
+"""The report's page in Chromium: from a file, without a network, by mouse and by keyboard, narrow
+and in the dark.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +49,9 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def opened(browser: Any, made: Path) -> Iterator[Open]:
-    """Opens the page, all requests but for the file itself refused; at the end nothing must have been asked or complained of."""
+    """Opens the page, all requests but for the file itself refused; at the end nothing must have
+    been asked or complained of.
+    """
     contexts, heard = [], []
 
     def refuse(route: Any) -> None:

@@ -1,4 +1,6 @@
-"""The report's pictures and charts: viewers show what was restored, and charts can be read in every colour scheme."""
+"""The report's pictures and charts: viewers show what was restored, and charts can be read in every
+colour scheme.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Published figures: all there, as printed, with what is doubtful about them, and the right ones beside a measured one."""
+"""Published figures: all there, as printed, with what is doubtful about them, and the right ones
+beside a measured one.
+"""
 
 from __future__ import annotations
 
@@ -136,7 +138,9 @@ def test_figures_are_those_of_the_papers(
 
 
 def test_printed_means_are_means_of_their_clips_or_say_that_they_are_not() -> None:
-    """So a digit that was lost in a clip or in a mean is found, and nothing that is right is doubted."""
+    """So a digit that was lost in a clip or in a mean is found, and nothing that is right is
+    doubted.
+    """
     groups: dict[tuple[object, ...], dict[str, Published]] = {}
     for figure in load():
         if figure.corpus in ("reds4", "vid4", "rdg") and figure.scale == 4:

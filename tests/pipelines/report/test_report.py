@@ -1,4 +1,6 @@
-"""The report's tables, costs and differences are those of the results, and it names what is missing or damaged."""
+"""The report's tables, costs and differences are those of the results, and it names what is missing
+or damaged.
+"""
 
 from __future__ import annotations
 
@@ -293,7 +295,9 @@ def test_cost_has_a_row_for_each_method(params: Params, results: Path) -> None:
 
 
 def test_which_methods_hold_which_frame_rate(results: Path) -> None:
-    """A rate is held by what restores 99 of 100 frames in its time; other frames and other machines are told apart."""
+    """A rate is held by what restores 99 of 100 frames in its time; other frames and other machines
+    are told apart.
+    """
     (row, *_) = facts.costs(list(METHODS), reading.load(results))
 
     def measured(method: str, p99: float, **other: Any) -> facts.CostRow:
@@ -449,7 +453,9 @@ def test_published_figures_stand_beside_and_say_whether_they_compare(tmp_path: P
 
 
 def test_figures_on_other_test_sets_say_what_differs(tmp_path: Path) -> None:
-    """Whatever the first pair is, the reasons are those against the figure that is shown, of REDS4 under bicubic reduction."""
+    """Whatever the first pair is, the reasons are those against the figure that is shown, of REDS4
+    under bicubic reduction.
+    """
     chosen = fabricated.params(["crf25_x4", "bi_x4"])
     root = fabricated.results(tmp_path / "results")
     prior = {"kind": "masks", "name": "segments", "model": {"backend": "felzenszwalb"}}

@@ -118,7 +118,9 @@ def test_the_verdict_follows_the_interval(
 @pytest.mark.slow
 @pytest.mark.parametrize("clips", [3, 4, 10])
 def test_intervals_cover_the_truth_as_often_as_they_say(clips: int) -> None:
-    """Clips differ much more from each other than the methods do on each of them, as they do in practice."""
+    """Clips differ much more from each other than the methods do on each of them, as they do in
+    practice.
+    """
     draw = np.random.default_rng(clips)
     gain, rounds = 0.3, 2000
     held = wrong = 0

@@ -1,4 +1,6 @@
-"""Verdicts on published figures, tables as LaTeX, and the pretrained networks behind the answer for one's own footage."""
+"""Verdicts on published figures, tables as LaTeX, and the pretrained networks behind the answer for
+one's own footage.
+"""
 
 import csv
 import re
@@ -99,7 +101,8 @@ def cell(psnr=27.2383, ssim=0.82506, protocols=("vid4",), longest=49, **changes)
             "not comparable: the training data of the parameters ./changed.pth",
             "not comparable",
         ),
-        # mmagic's files are held to mmagic's figures, also where the papers used other training data.
+        # mmagic's files are held to mmagic's figures, also where the papers used other training
+        # data.
         ({"weights": "basicvsr_vimeo90k_bi"}, "differs by −0.04 dB", "reproduced"),
         ({"weights": "basicvsr_reds4", "psnr": 27.27, "ssim": 0.8318}, "reproduced", "reproduced"),
     ],

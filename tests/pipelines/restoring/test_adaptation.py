@@ -59,8 +59,9 @@ def pairs(hr: Store, tmp_path_factory: pytest.TempPathFactory) -> dict[str, Stor
 def slow_gradient(
     network: Network, sample: dict[str, Tensor], steps: int, rate: float, order: int
 ) -> list[Tensor]:
-    """The gradient of the outer loss by finite differences: of the outer loss alone (second order), or with the inner steps
-    held fixed (first order)."""
+    """The gradient of the outer loss by finite differences: of the outer loss alone (second order),
+    or with the inner steps held fixed (first order).
+    """
     names = [name for name, _ in network.named_parameters()]
 
     def l1(one: Tensor, other: Tensor) -> Tensor:
@@ -117,7 +118,9 @@ def slow_gradient(
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize(("steps", "order"), [(2, 1), (2, 2)])
 def test_the_meta_gradient_is_that_of_the_outer_loss(hr: Store, steps: int, order: int) -> None:
-    """In double precision, against finite differences of the outer loss around an explicit inner loop."""
+    """In double precision, against finite differences of the outer loss around an explicit inner
+    loop.
+    """
     network = lively("ada_vsr", tsr_channels=2, channels=2).double()
     sample = {
         name.partition(".")[2]: value
@@ -206,7 +209,9 @@ def test_a_copy_learns_and_the_network_stays(pairs: dict[str, Store]) -> None:
 
 
 def test_the_first_step_is_that_of_the_equation(pairs: dict[str, Store]) -> None:
-    """Eq. 10 step by step: the clip degraded by its own kernel, every second frame, one gradient step on L1."""
+    """Eq. 10 step by step: the clip degraded by its own kernel, every second frame, one gradient
+    step on L1.
+    """
     network, lr = lively("ada_vsr"), pairs["mean"]
     drawn, frames = lr.clip("z").attributes.parameters, clip_of(lr)
     how = Adaptation(steps=1, rate=0.1, optimiser="sgd", kernel="oracle")
@@ -320,7 +325,9 @@ def test_what_cannot_be_learnt_from(pairs: dict[str, Store]) -> None:
     ("sigma_x", "sigma_y", "theta"), [(1.6, 1.6, 0.0), (2.4, 2.4, 0.0), (4.0, 1.6, 0.6)]
 )
 def test_the_kernel_of_a_clip_is_found(sigma_x: float, sigma_y: float, theta: float) -> None:
-    """On images whose spectrum falls by a power of the frequency, the variances are accurate to 1.5 squared HR pixels."""
+    """On images whose spectrum falls by a power of the frequency, the variances are accurate to 1.5
+    squared HR pixels.
+    """
     height = width = 288
     radius = np.hypot(np.fft.fftfreq(height)[:, None], np.fft.rfftfreq(width))
     radius[0, 0] = 1

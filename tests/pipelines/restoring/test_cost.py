@@ -104,7 +104,9 @@ def test_cost_at_any_size() -> None:
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("head", ["metasr", "liif", "lte", "dcgu"])
 def test_networks_for_any_scale_can_be_counted(head: str) -> None:
-    """Also networks that sort and search. Tensors have no data, so no operation may depend on values."""
+    """Also networks that sort and search. Tensors have no data, so no operation may depend on
+    values.
+    """
     with torch.device("meta"):
         network = models.create(f"basicvsr_{head}", channels=8, blocks=1, hidden=16)
     at = [
@@ -120,7 +122,9 @@ def test_cost_of_too_short_a_clip() -> None:
 
 
 def test_counting_leaves_no_empty_tables_behind() -> None:
-    """Networks for any scale cache the positions of output pixels, which counting must not replace by tensors without data."""
+    """Networks for any scale cache the positions of output pixels, which counting must not replace
+    by tensors without data.
+    """
     coordinates.neighbours.cache_clear()
     cost(models.create("basicvsr_liif", channels=4, blocks=1, hidden=4), 12, 16, frames=3)
     assert coordinates.neighbours.cache_info().currsize

@@ -1,4 +1,6 @@
-"""The choice of a device, TF32, and the ways that Apple's GPU takes. `test_pretend_device.py` runs the networks under its limits."""
+"""The choice of a device, TF32, and the ways that Apple's GPU takes. `test_pretend_device.py` runs
+the networks under its limits.
+"""
 
 from __future__ import annotations
 

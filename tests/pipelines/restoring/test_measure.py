@@ -33,7 +33,9 @@ from pipelines.restoring.measure import (
 from pipelines.results import Timing
 
 BLOCK = 2**26
-"""Bytes that the test networks allocate in every pass, more than an allocator keeps for the next one."""
+"""Bytes that the test networks allocate in every pass, more than an allocator keeps for the next
+one.
+"""
 
 
 @pytest.fixture(autouse=True)

@@ -170,7 +170,9 @@ def test_frames_that_cannot_be_restored() -> None:
 
 
 def test_a_mirrored_clip_is_the_mean_of_both_directions() -> None:
-    """BasicVSR's protocol for Vimeo-90K: 2T frames in one pass, and the mean of the two results for each."""
+    """BasicVSR's protocol for Vimeo-90K: 2T frames in one pass, and the mean of the two results for
+    each.
+    """
     network, clip = small(), noise(2, 5, 8, 10)
     x = to_tensor(clip)[None]
     with torch.no_grad():

@@ -72,7 +72,9 @@ def restored(name: str, speed: Speed, device: str = "cpu") -> np.ndarray:
 
 
 def as_defined(name: str) -> np.ndarray:
-    """The output of the unmodified network, with PyTorch's warping and torchvision's deformable convolution."""
+    """The output of the unmodified network, with PyTorch's warping and torchvision's deformable
+    convolution.
+    """
     made, seen = network(name).eval(), to_tensor(clip())[None]
     if made.window:
         seen = torch.stack(

@@ -28,7 +28,9 @@ NAMES = models.names()
 
 
 def dependencies() -> dict[str, tuple[str, list[Path]]]:
-    """The stage module and the code among the dependencies of every stage of dvc.yaml, by the stage's name."""
+    """The stage module and the code among the dependencies of every stage of dvc.yaml, by the
+    stage's name.
+    """
     stages = yaml.safe_load((ROOT / "dvc.yaml").read_text())["stages"]
     found = {}
     for name, stage in stages.items():

@@ -1,4 +1,6 @@
-"""Workers and stages are forked from a process that has imported the libraries, but no module of this project."""
+"""Workers and stages are forked from a process that has imported the libraries, but no module of
+this project.
+"""
 
 from __future__ import annotations
 
@@ -67,7 +69,8 @@ def test_workers_are_forked_with_the_libraries_and_without_the_project(
         names, ours, threads, parent = ray.get(seen.remote())
         assert {name.partition(".")[0] for name in WORKER_MODULES} <= {*names}
         assert ours == [] and threads == 1 and "fork_server.py" in parent
-        # So are workers with environment variables of their own, as all of Ray Train's are; Ray's own script sets up anything else.
+        # So are workers with environment variables of their own, as all of Ray Train's are; Ray's
+        # own script sets up anything else.
         assert "xmlrpc" not in names
         preload(["xmlrpc.server"])
         names, *_, parent = ray.get(
@@ -115,7 +118,9 @@ def test_workers_draw_different_ids(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_one_server_forks_the_workers_of_several_clusters() -> None:
-    """Each cluster counts its jobs anew, and its workers end if they are told that they belong to another one."""
+    """Each cluster counts its jobs anew, and its workers end if they are told that they belong to
+    another one.
+    """
     code = (
         "import ray; from pipelines.runtime.ray.cluster import connect; from pipelines.runtime.shortcuts.fork_server import forked_workers\n"
         "with forked_workers():\n"
@@ -132,7 +137,9 @@ def test_one_server_forks_the_workers_of_several_clusters() -> None:
 
 
 def servers() -> list[psutil.Process]:
-    """The fork servers of this process, and those of its jobs, without the one that other tests share."""
+    """The fork servers of this process, and those of its jobs, without the one that other tests
+    share.
+    """
     found = [
         process
         for process in psutil.Process().children(recursive=True)

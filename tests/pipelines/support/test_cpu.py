@@ -51,8 +51,9 @@ print(memory_per_pixel(models.create("basicvsr", flow="dis", channels=32, blocks
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems do not tell the peak")
 def test_memory_per_pixel() -> None:
-    """On one thread, every frame keeps its features of one direction, 128 bytes, and its restored pixels, 192. The peak varies by 60 MB, or 16 kB
-    per pixel."""
+    """On one thread, every frame keeps its features of one direction, 128 bytes, and its restored
+    pixels, 192. The peak varies by 60 MB, or 16 kB per pixel.
+    """
     short, long = (
         float(subprocess.check_output([sys.executable, "-c", PER_PIXEL, frames]))
         for frames in ("5", "205")

@@ -1,4 +1,6 @@
-"""Gradient accumulation: however a batch is divided among workers and micro-batches, the networks learn the same."""
+"""Gradient accumulation: however a batch is divided among workers and micro-batches, the networks
+learn the same.
+"""
 
 from __future__ import annotations
 
@@ -94,7 +96,9 @@ def _rank(rank: int, folder: Path, world: int) -> None:
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The clips, and the states that several workers end with. Frames differ in how much of them is occluded."""
+    """The clips, and the states that several workers end with. Frames differ in how much of them is
+    occluded.
+    """
     folder = tmp_path_factory.mktemp("accumulation")
     hr = hr_clips(folder)
     degraded(hr, folder, "all", [BLUR])
@@ -124,7 +128,9 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def assert_same(state: State, whole: State) -> None:
-    """Adam's steps hardly depend on the scale of gradients, so its moments are compared as well as the weights."""
+    """Adam's steps hardly depend on the scale of gradients, so its moments are compared as well as
+    the weights.
+    """
     for name, expected in whole["learners"].items():
         found = state["learners"][name]
         torch.testing.assert_close(found["network"], expected["network"], rtol=1e-4, atol=1e-5)
@@ -185,7 +191,9 @@ def test_out_of_memory_is_recognised_in_libraries() -> None:
 
 
 class Greedy(Gan):
-    """Its discriminator runs out of memory with more than `room` samples, after the generator has taken its step."""
+    """Its discriminator runs out of memory with more than `room` samples, after the generator has
+    taken its step.
+    """
 
     room = 0
 

@@ -69,7 +69,8 @@ def test_pair_crops_are_windows_of_both_stores(
         and (frames[1:] - frames[:-1] == 1).all()
         and frames.max() < 32
     )
-    # Rows and columns run evenly along the axes, one way in all frames: a square window in one of eight orientations.
+    # Rows and columns run evenly along the axes, one way in all frames: a square window in one of
+    # eight orientations.
     for part, side in ((lr, 8), (hr, 32)):
         place = part[:, :2]
         assert (place == place[:1]).all()
@@ -194,7 +195,9 @@ def test_flow_crops_of_small_clips_are_reduced_less(hr: Store, truth: Store) -> 
 
 
 def test_flow_is_visible_only_within_the_crop(hr: Store, truth: Store) -> None:
-    """Pixels whose flow leaves the crop are not visible. Of the others, as in the exact occlusion, at most half are hidden."""
+    """Pixels whose flow leaves the crop are not visible. Of the others, as in the exact occlusion,
+    at most half are hidden.
+    """
     crops = FlowCrops(hr, truth, split="train", crop=16, seed=0)
     for index in range(20):
         _, _, flow, visible = crops.sample(1, index).values()

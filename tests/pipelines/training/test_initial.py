@@ -18,7 +18,9 @@ pytestmark = pytest.mark.usefixtures("one_thread")
 
 
 def test_initial_weights_are_near_the_base(hr: Store, lr: Store) -> None:
-    """`near_base` starts at bicubic with features in all layers but the last, `default` from PyTorch's default weights."""
+    """`near_base` starts at bicubic with features in all layers but the last, `default` from
+    PyTorch's default weights.
+    """
     options = {"channels": 8, "blocks": 1, "upsample_channels": 8, "base": "bicubic"}
     near = training(initial="near_base")
     clip = torch.rand(1, 3, 3, 8, 8)
@@ -63,7 +65,9 @@ OPTIONS = {
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", OPTIONS)
 def test_initialisation_keeps_zero_layers(name: str) -> None:
-    """Layers that start at zero stay so. The first residual is zero, and after a few steps all layers have gradients."""
+    """Layers that start at zero stay so. The first residual is zero, and after a few steps all
+    layers have gradients.
+    """
     torch.manual_seed(0)
     network = models.create(name, **OPTIONS[name], base="bicubic")
     still = {

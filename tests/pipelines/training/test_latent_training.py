@@ -1,4 +1,6 @@
-"""Training of latent diffusion: the autoencoder, then the networks on its latents, each started from the one before."""
+"""Training of latent diffusion: the autoencoder, then the networks on its latents, each started
+from the one before.
+"""
 
 from __future__ import annotations
 

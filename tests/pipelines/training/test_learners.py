@@ -1,4 +1,6 @@
-"""Several learners in one loop: an adversarial task and one with an inner loop, against loops written out, killed and resumed."""
+"""Several learners in one loop: an adversarial task and one with an inner loop, against loops
+written out, killed and resumed.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +50,9 @@ def of_ranks(tmp_path_factory: pytest.TempPathFactory) -> dict[str, list[State]]
 def test_a_killed_run_ends_with_the_same_bits(
     cluster: None, of_ranks: dict[str, list[State]], tmp_path: Path, name: str, count: int
 ) -> None:
-    """A worker is killed between two checkpoints; all learners go on, with their optimisers, averages and buffers."""
+    """A worker is killed between two checkpoints; all learners go on, with their optimisers,
+    averages and buffers.
+    """
     said: list[str] = []
     workers = trainer.Workers(count, 1, False)
     final = trainer.run(
@@ -101,7 +105,9 @@ def test_a_resumed_run_ends_with_the_same_bits(name: str) -> None:
 
 @pytest.mark.slow
 def test_two_ranks_learn_and_validate_what_one_does(of_ranks: dict[str, list[State]]) -> None:
-    """Gradients of both learners are exchanged; three views are shared by two ranks and told by one."""
+    """Gradients of both learners are exchanged; three views are shared by two ranks and told by
+    one.
+    """
     first, second = of_ranks["gan"]
     assert equal(first["learners"], second["learners"]) and second["seen"] == {}
     alone = train("gan")
@@ -117,7 +123,9 @@ def test_two_ranks_learn_and_validate_what_one_does(of_ranks: dict[str, list[Sta
 
 
 def test_an_adversarial_step_is_a_generators_then_a_discriminators(tmp_path: Path) -> None:
-    """Against the two steps written out: the discriminator sees what was made before the generator's step, detached."""
+    """Against the two steps written out: the discriminator sees what was made before the
+    generator's step, detached.
+    """
     task, other = Gan(tmp_path), Gan(tmp_path)
     generator, discriminator = other.generator, other.discriminator
     first, *rest = list(discriminator.parameters())
@@ -217,7 +225,9 @@ def test_the_precision_is_the_recipes(tmp_path: Path) -> None:
 
 
 def test_an_overflow_of_half_precision_leaves_a_step_out(tmp_path: Path) -> None:
-    """The scale of the loss is halved until gradients are finite, which is kept in the state; a run that resumes goes on with it."""
+    """The scale of the loss is halved until gradients are finite, which is kept in the state; a run
+    that resumes goes on with it.
+    """
     chosen = recipe(precision="float16", ema=None, iterations=12, validate_every=6)
     task = Line(tmp_path)
     task.slope = 50.0

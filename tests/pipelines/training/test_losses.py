@@ -195,7 +195,9 @@ def test_perceptual_parameters_are_named_and_checked(
 
 
 class Shifted(models.Network):
-    """Bicubic plus a learnt constant, after subtracting another from the LR frames. Outputs the second as its own loss."""
+    """Bicubic plus a learnt constant, after subtracting another from the LR frames. Outputs the
+    second as its own loss.
+    """
 
     scale = 4
 
@@ -218,7 +220,9 @@ class Shifted(models.Network):
 
 
 def test_terms_use_all_outputs_of_the_network(hr: Store, lr: Store) -> None:
-    """The cleaned LR clip is compared with HR averaged over squares, and the network's own loss is added."""
+    """The cleaned LR clip is compared with HR averaged over squares, and the network's own loss is
+    added.
+    """
     chosen = [
         {"kind": "mse", "weight": 2},
         {"kind": "l1", "weight": 0.5, "of": "cleaned"},

@@ -1,4 +1,6 @@
-"""Parameter groups, priors, mirrored clips, windows and activation checkpointing, compared with slices, sums and plain gradients."""
+"""Parameter groups, priors, mirrored clips, windows and activation checkpointing, compared with
+slices, sums and plain gradients.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Degradation in the training step: drawn scales and recipes, LR clips compared with the degradation, and resumed runs."""
+"""Degradation in the training step: drawn scales and recipes, LR clips compared with the
+degradation, and resumed runs.
+"""
 
 from __future__ import annotations
 

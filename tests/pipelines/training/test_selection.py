@@ -1,4 +1,6 @@
-"""The weights that a training keeps: the best by validation, blends, patience, held-out clips, and resuming."""
+"""The weights that a training keeps: the best by validation, blends, patience, held-out clips, and
+resuming.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,9 @@ pytestmark = pytest.mark.usefixtures("one_thread")
 
 
 class Walk:
-    """A task of one weight that Adam raises from 0 by 1 in every step, and whose PSNR is a given function of that weight."""
+    """A task of one weight that Adam raises from 0 by 1 in every step, and whose PSNR is a given
+    function of that weight.
+    """
 
     frozen, views = {}, [None]
 

@@ -216,7 +216,9 @@ def bicubic_psnr(hr: Store, lr: Store, clip: str) -> float:
 def test_without_a_validation_split_the_first_test_clips_are_used(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, split: str, seen: int
 ) -> None:
-    """All clips of a validation split are used, or the first eight of the test split. Frames of two are logged."""
+    """All clips of a validation split are used, or the first eight of the test split. Frames of two
+    are logged.
+    """
     names = [
         f"z{9 - index % 10}_{index}" for index in range(11)
     ]  # in the store's order, not that of their names
@@ -365,7 +367,9 @@ def _sharded_rank(rank: int, folder: Path, recipe: Training) -> None:
 
 @pytest.mark.slow
 def test_ranks_that_share_the_state_of_the_optimiser(hr: Store, lr: Store, tmp_path: Path) -> None:
-    """They learn the same bits, also from a checkpoint, which is that of a training without sharing."""
+    """They learn the same bits, also from a checkpoint, which is that of a training without
+    sharing.
+    """
     recipe = training(iterations=8, groups=flow(2, 0.5), validate_every=4)
     (tmp_path / "hr").symlink_to(hr.path)
     (tmp_path / "lr").symlink_to(lr.path)

@@ -324,7 +324,9 @@ def test_a_folder_without_a_network(tmp_path: Path) -> None:
 
 @pytest.fixture
 def published(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A folder in which `stages.adopt` and `stages.start` use small networks, and `<name>.pth` as the published weights `<name>`."""
+    """A folder in which `stages.adopt` and `stages.start` use small networks, and `<name>.pth` as
+    the published weights `<name>`.
+    """
     tree = choices.shipped()
     tree["methods"]["edvr_m"] |= {
         f"frames_{frames}": {"options": {**EDVR, "frames": frames}} for frames in (3, 5)

@@ -104,7 +104,9 @@ def _difference(one: State, other: State) -> float:
 def _train_and_resume(
     build: Callable[[], loop.Task], chosen: params.Schedule, **options: Any
 ) -> tuple[int, float]:
-    """Train two steps, and the second again from a checkpoint. Returns the syncs of that step, and by how much the weights differ."""
+    """Train two steps, and the second again from a checkpoint. Returns the syncs of that step, and
+    by how much the weights differ.
+    """
     states: list[State] = []
     counts: list[int] = []
 
@@ -127,7 +129,9 @@ TWO_STEPS = {"iterations": 2, "validate_every": 1, "batch": 1}
 
 
 def train(name: str, profile: str) -> tuple[int, float]:
-    """`_train_and_resume` a tiny network with the losses of a profile, except those that need pretrained weights."""
+    """`_train_and_resume` a tiny network with the losses of a profile, except those that need
+    pretrained weights.
+    """
     published = METHODS[name][profile]
     assert published.training is not None
     options = {
@@ -149,7 +153,9 @@ def train(name: str, profile: str) -> tuple[int, float]:
 
 
 def train_pretrained(name: str, folder: Path) -> tuple[int, float]:
-    """`_train_and_resume` for STAR, with the frozen parts of a tiny pipeline, or for `image`, with the default loss."""
+    """`_train_and_resume` for STAR, with the frozen parts of a tiny pipeline, or for `image`, with
+    the default loss.
+    """
     from tests.support.networks import tiny_star
 
     if name == "star":
@@ -168,7 +174,9 @@ def train_pretrained(name: str, folder: Path) -> tuple[int, float]:
 
 
 def train_on_clips(kind: str, folder: Path) -> float:
-    """`_train_and_resume` with validation, on clips from stores. Returns by how much the weights differ."""
+    """`_train_and_resume` with validation, on clips from stores. Returns by how much the weights
+    differ.
+    """
     hr = hr_clips(folder)
     chosen: Any = {
         "stored": training(groups=(), mirror=True, **TWO_STEPS),
@@ -284,7 +292,9 @@ _restored_on_cpu = cache(_restored)
 def restore_clip(
     name: str, size: tuple[int, int] = (SIDE, SIDE), deep: bool = False
 ) -> tuple[float, int]:
-    """Returns the syncs per restored frame, and by how many levels the frames differ from those of the CPU; of 16 bits if `deep`."""
+    """Returns the syncs per restored frame, and by how many levels the frames differ from those of
+    the CPU; of 16 bits if `deep`.
+    """
 
     expected = _restored_on_cpu(name, size, deep)
     syncs.clear()
@@ -293,7 +303,9 @@ def restore_clip(
 
 
 def restore_pretrained(name: str, folder: Path) -> tuple[float, int]:
-    """`restore_clip` for SDATC or STAR with the frozen parts of a tiny pipeline, whose autoencoder runs in tiles."""
+    """`restore_clip` for SDATC or STAR with the frozen parts of a tiny pipeline, whose autoencoder
+    runs in tiles.
+    """
     from models.common.frozen import LAYOUTS, Frozen, Source
     from tests.support.networks import tiny_pipelines, tiny_star
 
@@ -360,7 +372,9 @@ def estimate_flow(folder: Path) -> tuple[Any, Any, int]:
 
 
 def compare_features(kind: str, folder: Path) -> tuple[Any, Any, int]:
-    """`_on_both` for the perceptual loss, LPIPS or DISTS of two frames, by a VGG with random weights."""
+    """`_on_both` for the perceptual loss, LPIPS or DISTS of two frames, by a VGG with random
+    weights.
+    """
     path = folder / "vgg16.pth"
     if not path.exists():
         layers = torchvision.models.vgg.make_layers(torchvision.models.vgg.cfgs["D"])
@@ -384,8 +398,9 @@ def compare_features(kind: str, folder: Path) -> tuple[Any, Any, int]:
 
 
 def resume_sharded(mended: bool) -> float:
-    """Resume a sharded training in micro-batches; returns by how much its weights differ from those of a whole run on the CPU. Unless
-    `mended`, the optimiser is left as PyTorch loads it."""
+    """Resume a sharded training in micro-batches; returns by how much its weights differ from those
+    of a whole run on the CPU. Unless `mended`, the optimiser is left as PyTorch loads it.
+    """
     states: list[State] = []
     whole = loop.fit(
         Gan(Path()), recipe(), on_checkpoint=lambda step, state: states.append(_stored(state))

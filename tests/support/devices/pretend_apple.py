@@ -26,7 +26,9 @@ _OF_TORCHVISION = {"torchvision::deform_conv2d", "torchvision::nms"}
 
 @cache
 def _operators() -> set[str]:
-    """The operators that have a kernel for Apple's GPU or for all devices, by the list that PyTorch is built from."""
+    """The operators that have a kernel for Apple's GPU or for all devices, by the list that PyTorch
+    is built from.
+    """
     listed = Path(torchgen.__file__).parent / "packaged/ATen/native/native_functions.yaml"
     entries = {
         entry["func"].partition("(")[0]: entry
@@ -87,7 +89,9 @@ def _compute(compute: Any, operator: OpOverload, *args: Any, **kwargs: Any) -> A
 
 @contextmanager
 def apple() -> Iterator[None]:
-    """Within the block, tensors of the device say `is_mps`, and it refuses float64 and the operators that Apple's GPU lacks."""
+    """Within the block, tensors of the device say `is_mps`, and it refuses float64 and the
+    operators that Apple's GPU lacks.
+    """
     compute = pretend_device._compute
 
     def checked(operator: OpOverload, *args: Any, **kwargs: Any) -> Tensor:

@@ -1,9 +1,11 @@
 """A device with the rules of a GPU and the arithmetic of the CPU.
 
-Its tensors cannot be mixed with those of the CPU or read by NumPy, and it counts every time that the host would have to wait for it. A tensor
-from another stream can only be used after the wait and the notice that CUDA needs. It shows nothing of speed, memory or CUDA's own kernels.
+Its tensors cannot be mixed with those of the CPU or read by NumPy, and it counts every time that
+the host would have to wait for it. A tensor from another stream can only be used after the wait and
+the notice that CUDA needs. It shows nothing of speed, memory or CUDA's own kernels.
 
-Importing this module registers the device with PyTorch for good, so only a process of its own may do it.
+Importing this module registers the device with PyTorch for good, so only a process of its own may
+do it.
 """
 
 from __future__ import annotations
@@ -67,7 +69,9 @@ _clock = itertools.count()
 
 
 class Stream:
-    """An event is a stream and a time; `seen` has the latest of every other stream that this one has waited for."""
+    """An event is a stream and a time; `seen` has the latest of every other stream that this one
+    has waited for.
+    """
 
     def __init__(self, device: object = None) -> None:
         self.seen: dict[Stream, int] = {}
@@ -130,7 +134,9 @@ DEVICE = torch.device("pretend", 0)
 
 
 class OnDevice(Tensor):
-    """A tensor of the device; `host` has its values. `made` is the event of its making, unless that was on the default stream."""
+    """A tensor of the device; `host` has its values. `made` is the event of its making, unless that
+    was on the default stream.
+    """
 
     host: Tensor
     made: tuple[Stream, int] | None = None
@@ -163,7 +169,8 @@ class OnDevice(Tensor):
     def __torch_dispatch__(
         cls, operator: OpOverload, types: object, args: Any = (), kwargs: Any = None
     ) -> Any:
-        # In inference mode, operators such as `item` and `to` arrive before they are split into those that do their work.
+        # In inference mode, operators such as `item` and `to` arrive before they are split into
+        # those that do their work.
         if _rules(operator).composite:
             return operator._op_dk(_COMPOSITE, *args, **(kwargs or {}))
         return _compute(operator, *args, **(kwargs or {}))
@@ -185,7 +192,9 @@ class OnDevice(Tensor):
 
 
 class _Rules(NamedTuple):
-    """What holds for every call of an operator. To ask PyTorch each time would take longer than to compute a tiny tensor."""
+    """What holds for every call of an operator. To ask PyTorch each time would take longer than to
+    compute a tiny tensor.
+    """
 
     composite: bool
     mutable: bool
@@ -217,7 +226,9 @@ def _is_on_host(value: object) -> bool:
 
 
 def _to_host(value: Any, theirs: list[OnDevice], ours: list[Tensor]) -> Any:
-    """An argument for the CPU. Adds its tensors to those of the device, `theirs`, or those of the host, `ours`."""
+    """An argument for the CPU. Adds its tensors to those of the device, `theirs`, or those of the
+    host, `ours`.
+    """
     kind = type(value)
     if kind is OnDevice:
         theirs.append(value)
@@ -248,7 +259,9 @@ def _check(
     theirs: list[OnDevice],
     ours: list[Tensor],
 ) -> None:
-    """Refuse what CUDA refuses. It takes single numbers and indices from the host, and copies in both directions."""
+    """Refuse what CUDA refuses. It takes single numbers and indices from the host, and copies in
+    both directions.
+    """
     if kwargs.get("generator") is not None:
         raise RuntimeError(f"{operator} got a generator of the CPU for the device")
     for tensor in theirs:

@@ -7,7 +7,9 @@ from torch import nn
 
 
 def liven(network: nn.Module, seed: int = 0) -> None:
-    """Set random parameters that give offsets of several pixels and attention that varies over the frame."""
+    """Set random parameters that give offsets of several pixels and attention that varies over the
+    frame.
+    """
     torch.manual_seed(seed)
     for name, parameter in network.named_parameters():
         strength = 0.4 if "conv_offset" in name else 0.1 if "spynet" not in name else 0.03

@@ -1,4 +1,6 @@
-"""Clips at half the frame rate, and tiny networks that interpolate frames, for the tests of space-time super-resolution."""
+"""Clips at half the frame rate, and tiny networks that interpolate frames, for the tests of
+space-time super-resolution.
+"""
 
 from __future__ import annotations
 
@@ -83,7 +85,9 @@ def hr_clips(folder: Path) -> Store:
 
 
 def lr_clips(hr: Store, folder: Path) -> dict[str, Store]:
-    """The clips blurred and reduced: with every second frame, with the means of three frames, and with all frames."""
+    """The clips blurred and reduced: with every second frame, with the means of three frames, and
+    with all frames.
+    """
     made = {"second": [SECOND, BLUR], "mean": [MEAN, BLUR], "all": [BLUR]}
     return {name: degraded(hr, folder, name, steps) for name, steps in made.items()}
 

@@ -122,8 +122,9 @@ RESTORING = [
     for name in models.names()
     if network_class(name).restores and name not in ("image", "star")
 ]
-"""All restoration networks except `image`, which has no layers without a checkpoint (test_image.py), and `star`, which needs
-the files of its frozen parts (test_star_restoring.py)."""
+"""All restoration networks except `image`, which has no layers without a checkpoint
+(test_image.py), and `star`, which needs the files of its frozen parts (test_star_restoring.py).
+"""
 
 
 TWINS = {
@@ -154,7 +155,9 @@ def each(names: Iterable[str]) -> pytest.MarkDecorator:
 
 
 def small(name: str, **options: object) -> Network:
-    """A network with random parameters of realistic size, in double precision so that the order of additions hardly matters."""
+    """A network with random parameters of realistic size, in double precision so that the order of
+    additions hardly matters.
+    """
     if name not in TINY:
         pytest.fail(
             f"the network {name} has no tiny options: add them to TINY in {Path(__file__).name}."

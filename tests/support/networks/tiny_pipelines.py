@@ -1,4 +1,6 @@
-"""Random pipelines with the classes and the folder layout of Stable Diffusion, small enough for tests."""
+"""Random pipelines with the classes and the folder layout of Stable Diffusion, small enough for
+tests.
+"""
 
 import json
 import string
@@ -37,7 +39,9 @@ SDATC_OPTIONS = {
 
 
 def save_text(folder, context=CONTEXT, tokens=TOKENS):
-    """Write `text_encoder/` and `tokenizer/` into a folder; returns both objects. The tokenizer knows single letters."""
+    """Write `text_encoder/` and `tokenizer/` into a folder; returns both objects. The tokenizer
+    knows single letters.
+    """
     from transformers import CLIPTextConfig, CLIPTextModel, CLIPTokenizer
 
     letters = "!" + string.ascii_lowercase + string.digits + ",.-"

@@ -19,11 +19,15 @@ OPTIONS = {
     },
     **{"learns": "control", "steps": 2, "canvas": [16, 16], "chunk": 4, "overlap": 1},
 }
-"""Of a STAR that fits `save_parts`. Heads and groups are the published ones, which a file in the released layout cannot state."""
+"""Of a STAR that fits `save_parts`. Heads and groups are the published ones, which a file in the
+released layout cannot state.
+"""
 
 
 def save_parts(folder):
-    """Write `vae/`, `text_encoder/` and `tokenizer/` into a folder, with the index that makes it a pipeline."""
+    """Write `vae/`, `text_encoder/` and `tokenizer/` into a folder, with the index that makes it a
+    pipeline.
+    """
     from diffusers import AutoencoderKLTemporalDecoder
 
     save_text(folder)

@@ -1,4 +1,6 @@
-"""Toy tasks of several kinds, small enough to be trained many times: an adversarial one and one with an inner loop."""
+"""Toy tasks of several kinds, small enough to be trained many times: an adversarial one and one
+with an inner loop.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +32,9 @@ def recipe(**changes: object) -> Schedule:
 
 @dataclass
 class Toy:
-    """What toys share: numbers to learn from, and being killed once, before the checkpoint of a step."""
+    """What toys share: numbers to learn from, and being killed once, before the checkpoint of a
+    step.
+    """
 
     folder: Path
     kill_at: int | None = None
@@ -55,8 +59,10 @@ class Toy:
 
 
 class Gan(Toy):
-    """A generator that bends numbers and a discriminator with spectral norms that tells them from squared ones, each with an
-    optimiser and a rate of its own. The discriminator's first layer thaws at step 3."""
+    """A generator that bends numbers and a discriminator with spectral norms that tells them from
+    squared ones, each with an optimiser and a rate of its own. The discriminator's first layer
+    thaws at step 3.
+    """
 
     def __post_init__(self) -> None:
         torch.manual_seed(0)
@@ -93,8 +99,10 @@ class Gan(Toy):
 
 
 class Inner(Toy):
-    """A network that is trained to be good after one step of gradient descent of its own (Finn et al., "Model-Agnostic
-    Meta-Learning", ICML 2017, Eq. 1, by second derivatives), and draws noise as it does."""
+    """A network that is trained to be good after one step of gradient descent of its own (Finn et
+    al., "Model-Agnostic Meta-Learning", ICML 2017, Eq. 1, by second derivatives), and draws noise
+    as it does.
+    """
 
     def __post_init__(self) -> None:
         torch.manual_seed(0)

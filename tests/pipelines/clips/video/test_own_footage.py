@@ -1,4 +1,6 @@
-"""Files that users of other tools reported as failing, recreated in miniature: how they are read, and their colours."""
+"""Files that users of other tools reported as failing, recreated in miniature: how they are read,
+and their colours.
+"""
 
 from __future__ import annotations
 
@@ -70,7 +72,9 @@ def test_common_containers_and_codecs(
 
 
 def null_avi(path: Path, count: int = 12, dropped: Iterable[int] = (4, 5, 8)) -> None:
-    """An AVI of a capture program: MJPEG at 25 per second in full range, with empty chunks for dropped frames and a date."""
+    """An AVI of a capture program: MJPEG at 25 per second in full range, with empty chunks for
+    dropped frames and a date.
+    """
     stream = run(*picture(25), "-frames:v", count, "-c:v", "mjpeg", "-f", "mjpeg", "-").stdout
     frames = [part + b"\xff\xd9" for part in stream.split(b"\xff\xd9")[:count]]
     frames = [b"" if index in set(dropped) else frame for index, frame in enumerate(frames)]

@@ -165,7 +165,9 @@ def test_a_part_that_a_crash_damaged_is_made_again(
 def test_signals_leave_finished_parts_alone(
     recording: Path, tmp_path: Path, number: signal.Signals, part: int, left: list[str]
 ) -> None:
-    """Even if the encoder is still busy with them, and the whole process group gets the signal, as by Ctrl-C."""
+    """Even if the encoder is still busy with them, and the whole process group gets the signal, as
+    by Ctrl-C.
+    """
     program = (
         "import os, sys\nfrom pathlib import Path\nfrom pipelines.clips import video\nfrom pipelines.support.exits import translate_errors\n"
         "from pipelines.clips.video import remux\n"

@@ -224,7 +224,9 @@ def test_names_are_whole_in_the_table_of_a_terminal(tmp_path: Path, width: int) 
 @settings(deadline=None)
 @given(st.data())
 def test_the_time_is_between_the_bounds_of_any_schedule(data: st.DataObject) -> None:
-    """At most the total time, at least every chain of dependencies and an even share; exactly the total for one job."""
+    """At most the total time, at least every chain of dependencies and an even share; exactly the
+    total for one job.
+    """
     names = [
         f"{kind}@{index}"
         for index, kind in enumerate(

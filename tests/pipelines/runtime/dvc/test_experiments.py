@@ -1,4 +1,6 @@
-"""DVC's own commands in a workspace: `dvc exp run` with `-S`, `--temp` and `--queue`, and two people with one remote."""
+"""DVC's own commands in a workspace: `dvc exp run` with `-S`, `--temp` and `--queue`, and two
+people with one remote.
+"""
 
 import csv
 import os
@@ -305,7 +307,8 @@ def test_the_commands_of_the_docs_lose_nothing_of_two_people_with_one_remote(tmp
     ann.run("dvc", "pull")
     assert (ann.root / "model").read_text() == "rate: 1\n"
 
-    # The test can fail: with --cloud, even the most careful collection deletes what this clone has not heard of.
+    # The test can fail: with --cloud, even the most careful collection deletes what this clone has
+    # not heard of.
     ann.run(*collect, "--force", "--cloud")
     assert "rate: 2\n" not in stored(remote)
 

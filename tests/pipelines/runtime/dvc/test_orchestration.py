@@ -504,8 +504,9 @@ def test_an_interruption_ends_a_stage_that_is_starting(
 def test_an_interruption_ends_the_stages_that_run(
     root: Path, stop: signal.Signals, background: bool
 ) -> None:
-    """Only the command gets the signal. It interrupts its stages, which clean up, even if it ignores SIGINT as a script's background
-    commands do."""
+    """Only the command gets the signal. It interrupts its stages, which clean up, even if it
+    ignores SIGINT as a script's background commands do.
+    """
     (root / "work.py").write_text(SLOW)
     command = [
         sys.executable,

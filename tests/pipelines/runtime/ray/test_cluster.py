@@ -33,8 +33,9 @@ if any(word.endswith("agent.py") for word in sys.orig_argv):
 
 
 def test_a_local_cluster_is_always_new_and_waits_for_no_agent() -> None:
-    """Ray stores the address of the last cluster in a file and would connect to it. It fails if its agent for metrics is not ready after 15
-    seconds, as on a busy machine."""
+    """Ray stores the address of the last cluster in a file and would connect to it. It fails if its
+    agent for metrics is not ready after 15 seconds, as on a busy machine.
+    """
     with tempfile.TemporaryDirectory(prefix="ray") as folder:  # a socket's path has to be short
         (Path(folder) / "ray").mkdir()
         (Path(folder) / "ray" / "ray_current_cluster").write_text("127.0.0.1:1")

@@ -1,4 +1,6 @@
-"""Files of the driver that another node downloads from a DVC remote, with a server of moto on this machine as S3."""
+"""Files of the driver that another node downloads from a DVC remote, with a server of moto on this
+machine as S3.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +50,9 @@ def root(s3: Any, tmp_path: Path) -> Path:
 
 
 class Near(Driver):
-    """A driver that another node asks directly; `read_from` are the positions that it has read files from."""
+    """A driver that another node asks directly; `read_from` are the positions that it has read
+    files from.
+    """
 
     read_from: list[int] = []
 

@@ -1,4 +1,6 @@
-"""Placement on real Ray nodes that declare GPUs: who takes one, who waits for one, and who says that there is none."""
+"""Placement on real Ray nodes that declare GPUs: who takes one, who waits for one, and who says
+that there is none.
+"""
 
 from __future__ import annotations
 

@@ -25,7 +25,9 @@ from pipelines.runtime.shortcuts.local_ray import local_ray
 from pipelines.support.errors import VSRError
 
 ROOM = 5 * 2**29
-"""Memory in bytes, beyond the current use, at which Ray starts to kill workers; other programs are unlikely to need as much."""
+"""Memory in bytes, beyond the current use, at which Ray starts to kill workers; other programs are
+unlikely to need as much.
+"""
 
 NEEDED = 2 * ROOM
 
@@ -34,7 +36,9 @@ STEP = 2**27
 
 @pytest.fixture(scope="module", autouse=True)
 def limit() -> Iterator[int]:
-    """A cluster with two cores whose workers are killed when `ROOM` is used up; returns that limit in bytes."""
+    """A cluster with two cores whose workers are killed when `ROOM` is used up; returns that limit
+    in bytes.
+    """
     used, total = get_used_memory(), get_system_memory()
     if used + NEEDED > total:
         pytest.skip(f"needs {NEEDED / 2**30:g} GiB of free memory")
@@ -55,7 +59,8 @@ def limit() -> Iterator[int]:
 
 
 class Greedy:
-    """Makes a clip of noise, and takes memory while another of its kind runs beside it, or always if the job says so.
+    """Makes a clip of noise, and takes memory while another of its kind runs beside it, or always
+    if the job says so.
 
     The job's folder holds a file `run-<pid>` of each that runs, and `full` if Ray did not kill.
     """

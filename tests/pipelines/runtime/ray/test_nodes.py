@@ -191,7 +191,9 @@ SCORE = ("score@seem-parallax-bi_x4", "score_baseline@bicubic-parallax-bi_x4")
 @pytest.mark.long
 @pytest.mark.timeout(2400)
 def test_stages_leave_the_bytes_of_one_node(tmp_path: Path) -> None:
-    """Data, priors, restored clips and scores come from the second node alone, the training has one rank on each."""
+    """Data, priors, restored clips and scores come from the second node alone, the training has one
+    rank on each.
+    """
     one, two = clone(tmp_path / "one" / "clone", guided), clone(tmp_path / "two" / "clone", guided)
     ranks = {"VSR_TRAIN_WORKERS": "2", "VSR_TRAIN_CPUS": "1"}
     one.run("vsr", "repro", *SCORE, *DATA, **ranks, VSR_WORKERS="2")

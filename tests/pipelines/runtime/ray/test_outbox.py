@@ -48,7 +48,9 @@ def stopping(folder: Path, group: int) -> Stopping:
 def test_a_training_outlives_its_server(
     cluster: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """All that it had to say is there in the end, once and in order, as if the server had always answered."""
+    """All that it had to say is there in the end, once and in order, as if the server had always
+    answered.
+    """
     port, said = free_port(), list[str]()
     monkeypatch.setenv("MLFLOW_TRACKING_URI", f"http://127.0.0.1:{port}")
     monkeypatch.setenv("MLFLOW_HTTP_REQUEST_MAX_RETRIES", "0")

@@ -26,8 +26,9 @@ pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("cluster")]
 
 
 class Paint:
-    """Makes a clip of noise; the job says what goes wrong: `die` names a file that says that it was killed, `exit_at` the
-    result at which it ends its process unless the file `exited` is there."""
+    """Makes a clip of noise; the job says what goes wrong: `die` names a file that says that it was
+    killed, `exit_at` the result at which it ends its process unless the file `exited` is there.
+    """
 
     def __call__(self, job: dict[str, Any]) -> Iterator[list[Frame] | ClipAttributes]:
         random = np.random.default_rng(job["seed"])

@@ -47,8 +47,9 @@ class FileTracker:
 
 @pytest.mark.slow
 def test_a_run_goes_on_whatever_stops_it(cluster: None, tmp_path: Path) -> None:
-    """One of two workers is killed before the checkpoint of step 8 is written, then step 10 finds a damaged
-    clip; one worker alone brings the run to its end."""
+    """One of two workers is killed before the checkpoint of step 8 is written, then step 10 finds a
+    damaged clip; one worker alone brings the run to its end.
+    """
     said: list[str] = []
     arguments = {"name": "line", "storage": tmp_path / "store", "say": said.append}
 

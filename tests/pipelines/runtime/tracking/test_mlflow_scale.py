@@ -1,4 +1,6 @@
-"""With hundreds of runs, the number of database queries stays the same, they use indices, and MLflow's pages open."""
+"""With hundreds of runs, the number of database queries stays the same, they use indices, and
+MLflow's pages open.
+"""
 
 from __future__ import annotations
 

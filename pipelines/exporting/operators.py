@@ -6,7 +6,8 @@ Specification: ONNX, operators of opset 20 (DeformConv, MatMul, Gather, ReduceMa
 """
 
 # onnxscript declares its operators on types of tensors, but the exporter passes them values of a
-# graph. mypy: disable-error-code="type-var, arg-type, return-value"
+# graph.
+# mypy: disable-error-code="type-var, arg-type, return-value"
 
 from __future__ import annotations
 

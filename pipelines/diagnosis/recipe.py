@@ -18,6 +18,7 @@ from pipelines import params
 from pipelines.degradations.draw import scale_of, time_scale_of
 from pipelines.diagnosis.candidates import Candidates
 from pipelines.diagnosis.diagnose import Diagnosis
+from pipelines.diagnosis.estimate import Estimate
 from pipelines.diagnosis.halos import SHARPENED
 from pipelines.diagnosis.words import ENLARGED
 from pipelines.support.errors import VSRError
@@ -32,6 +33,9 @@ SMOOTH = 22
 
 HIDDEN = 6.0
 """Noise, in 8-bit levels, that training allows for if a clip's CRF is at least `SMOOTH`."""
+
+TYPICAL_BLUR, _BLUR_SPREAD = 0.5, 0.35
+"""The prior of blur: its median in pixels of the clip, and the standard deviation of its log."""
 
 SHARP = 0.45
 """Blur, in pixels of the clip, below which a Gaussian is indistinguishable from bicubic
@@ -97,19 +101,34 @@ def steps(found: Sequence[Diagnosis], scale: int) -> tuple[list[dict[str, Any]],
     return recipe, caveats + _unreproduced(found)
 
 
+def blur_discount(sigma: Estimate) -> float:
+    """Return the factor, at most 1, by which training lowers an estimated blur in LR pixels.
+
+    An estimate includes the scene's own softness, such as defocus, which a network should keep, and
+    sharpening too much costs far more than sharpening too little. So an estimate above
+    `TYPICAL_BLUR` is shrunk towards it as by a log-normal prior, and every estimate is lowered by
+    its standard error. An exact value stays.
+    """
+    error = math.log(sigma.high / sigma.low) / (2 * 1.645)  # of a 90 % interval
+    weight_of_prior = error**2 / (error**2 + _BLUR_SPREAD**2)
+    return min(1.0, TYPICAL_BLUR / sigma.value) ** weight_of_prior * math.exp(-error)
+
+
 def over_intervals(one: Diagnosis, scale: int) -> tuple[list[dict[str, Any]], list[str]]:
     """Build a training recipe whose values are sampled from a diagnosis's intervals.
 
     Unlike with the fixed values of `steps`, a wrong estimate then costs little. Returns the steps,
     and one sentence for each degradation that they cannot reproduce.
 
-    Where compression hides noise, the range of the noise reaches beyond its interval.
+    The blur's interval is lowered by `blur_discount`. Where compression hides noise, the range of
+    the noise reaches beyond its interval.
     """
     recipe: list[dict[str, Any]] = [bicubic := {"op": "bicubic", "scale": scale}]
     across, along, theta = (one.estimate("blur", name) for name in ("sigma_x", "sigma_y", "theta"))
     if across and along:
+        to_hr = scale * blur_discount(across)
         sigmas = {
-            name: _range([scale * each.low, scale * each.high])
+            name: _range([to_hr * each.low, to_hr * each.high])
             for name, each in (("sigma_x", across), ("sigma_y", along))
         }
         angles = _range([theta.low, theta.high] if theta else [-math.pi, math.pi])

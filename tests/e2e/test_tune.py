@@ -17,7 +17,8 @@ from PIL import Image
 
 from pipelines import api, params, results
 from pipelines.diagnosis.diagnose import diagnose
-from pipelines.diagnosis.recipe import HIDDEN, over_intervals
+from pipelines.diagnosis.estimate import Estimate
+from pipelines.diagnosis.recipe import HIDDEN, blur_discount, over_intervals
 from pipelines.footage.side_by_side import open_sample
 from pipelines.support.errors import VSRError
 from pipelines.tuning import candidates, excerpts, tune, workspace
@@ -154,10 +155,21 @@ def test_training_covers_the_intervals_of_the_estimates(clip):
         blur["of"][0]["steps"][0] if "of" in blur else blur,
         diagnosis.estimate("blur", "sigma_x"),
     )
-    assert blur["sigma_x"] == pytest.approx(
-        {"low": 4 * sigma.low, "high": 4 * sigma.high}, abs=1e-3
-    )
+    low, high = blur["sigma_x"]["low"], blur["sigma_x"]["high"]
+    assert high / low == pytest.approx(sigma.high / sigma.low, rel=1e-2)
+    assert low < 4 * sigma.low and 4 * sigma.low < high < 4 * sigma.high
     assert noise["sigma"]["high"] >= HIDDEN and codec["crf"] == 28
+
+
+def test_only_uncertain_blur_is_discounted_and_a_large_one_more():
+    assert blur_discount(Estimate.exact(2.0)) == 1
+    error = 0.35  # equal to the prior's, so the estimate moves half way, from 2 to 1
+
+    def estimate(value):
+        return Estimate(value, value * np.exp(-1.645 * error), value * np.exp(1.645 * error))
+
+    assert blur_discount(estimate(0.3)) == pytest.approx(np.exp(-error))
+    assert blur_discount(estimate(2.0)) == pytest.approx(np.exp(-error) / 2)
 
 
 def test_an_interlaced_clip_is_deinterlaced(tmp_path):

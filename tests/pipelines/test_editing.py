@@ -70,7 +70,9 @@ def new_lines(old, new):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "value", [1e-5, "1e-5", "a, b: #c\n", None, [1, {"a": True}], {"new": []}, REMOVED], ids=str
+    "value",
+    [1e-5, "1e-5", "a, b: #c\n", None, [1, {"a": True}], {"new": []}, REMOVED],
+    ids=lambda value: repr(value).partition(" at 0x")[0],
 )
 def test_every_value_can_be_set_and_no_other_changes(value):
     tree = yaml_editor.values_of(TEXT)

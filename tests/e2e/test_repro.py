@@ -278,8 +278,11 @@ def test_stale_is_what_an_edit_can_change(project: Project) -> None:
 
     assert not stale()
     undo = add_code(project.root / "models/backbones/recurrent.py")
-    assert stale() == {"train@seem", "train@dcgu"}
-    undo()
+    try:
+        # A network declares whether it takes a prompt, which `guide` reads.
+        assert stale() == {"train@seem", "train@dcgu", "guide@seem", "guide@dcgu"}
+    finally:
+        undo()
     undone = [
         replace_text(
             project.root / "models/backbones/recurrent.py", '"""', '# A comment.\n"""Edited: '
@@ -495,7 +498,7 @@ def longer(params: dict[str, Any]) -> None:
 def test_a_killed_training_goes_on_in_the_same_mlflow_run(project: Project) -> None:
     name = "train@longer"
     project.change(longer)
-    project.run("dvc", "repro", "--single-item", "guide@longer")
+    project.run("dvc", "repro", "guide@longer")
     process = project.start(
         "dvc", "repro", "--single-item", name, RAY_ADDRESS=""
     )  # a cluster that ends with it

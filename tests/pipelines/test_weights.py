@@ -357,7 +357,7 @@ def test_what_networks_say_of_their_published_parameters() -> None:
             continue
         corpus, _, degradation = known.trained_on.partition("/")
         if network.name == "lite":  # named after the footage that they are for
-            assert corpus == "collage"
+            assert corpus == {"lite_clean": "collage", "lite_blind": "everyday"}[name]
         else:
             assert corpus in ("reds", "vimeo90k", "df2k", "rdg") and name.startswith(
                 f"{network.name}_{corpus}"

@@ -132,7 +132,8 @@ def test_bad_footage(vsr: Vsr, tmp_path: Path, make: Callable[[Path], Path], tol
         ("score", good, source),
     ):
         # A folder that was to hold the output may be left; the output, or a part of it, may not.
-        assert re.search(told, error(vsr(*words)))
+        as_images = make is _sizes and words[-1] == source  # as Set5, whose sizes differ
+        assert re.search("lacks the clip '003'" if as_images else told, error(vsr(*words)))
         assert tree(tmp_path) - before <= {"new"}
 
 

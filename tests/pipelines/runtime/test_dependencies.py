@@ -247,7 +247,11 @@ def test_an_edit_affects_only_what_uses_it(code: Path) -> None:
     assert found.isdisjoint(
         f"networks/{name}" for name in ("bicubic", "edvr_m", "edvr_l", "spynet")
     )
-    assert affected(code, "pipelines/clips/video/vmaf.py") == {"stages/score", "stages/report"}
+    assert affected(code, "pipelines/clips/video/vmaf.py") == {
+        "stages/score",
+        "stages/evaluation.score_clips",
+        "stages/report",
+    }
     assert affected(code, "pipelines/clips/parallax/scene.py") == {"parallax"}
     assert not affected(code, "models/common/resize.py", '# a comment\n"""and a docstring"""')
     for words in (

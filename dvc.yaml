@@ -41,6 +41,7 @@ stages:
       - models
       - networks
       - pipelines
+      - recipes # each recipe and profile has the fingerprint of its degradation steps
       - stages
     outs:
       - data/code:

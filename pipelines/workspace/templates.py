@@ -8,7 +8,9 @@ from pipelines import params
 from pipelines.support import checkout
 
 _CODE_IN_CHECKOUT = (
-    "    deps:\n      - models\n      - networks\n      - pipelines\n      - stages\n"
+    "    deps:\n      - models\n      - networks\n      - pipelines\n"
+    "      - recipes # each recipe and profile has the fingerprint of its degradation steps\n"
+    "      - stages\n"
 )
 _CODE_INSTALLED = (
     "    always_changed: true # the installed package lies outside the workspace; "

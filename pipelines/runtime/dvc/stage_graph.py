@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from pipelines.datasets.locations import how_to_get
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc.stage_name import StageName
-from pipelines.runtime.shortcuts.dvc_read_cache import read_at_once
+from pipelines.runtime.shortcuts.dvc_read_cache import cached_params
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ class StageGraph:
         stages = {name: self._stages[name] for name in names}
         with self._translate_errors(), self._repo.lock:
             _remove_damaged_locks(self._repo)
-            with read_at_once(self._repo, stages.values()):
+            with cached_params():
                 reasons = {
                     name: stage.status().get(stage.addressing, []) for name, stage in stages.items()
                 }

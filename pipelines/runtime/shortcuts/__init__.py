@@ -6,7 +6,7 @@ they were not written for.
 | module | saves |
 |---|---|
 | `dvc_command` | parsing and writing all of dvc.lock for every stage of `vsr repro` |
-| `dvc_read_cache` | parsing params, reading dvc.lock, and locking and hashing files repeatedly |
+| `dvc_read_cache` | parsing params repeatedly, and waiting for DVC's lock to read a stage |
 | `fork_server`, `fork_client` | importing libraries in every worker and stage |
 | `local_ray` | the dashboard, monitors and metrics agent of a local cluster |
 | `ray_train` | two idle processes of every training |

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager
 from functools import lru_cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -14,7 +14,6 @@ from pipelines.runtime import shortcuts
 if TYPE_CHECKING:
     from dvc.repo import Repo
     from dvc.stage import PipelineStage
-    from dvc_data.hashfile.hash_info import HashInfo
 
 
 @contextmanager
@@ -54,44 +53,6 @@ def defined_stage(name: str, root: Path) -> PipelineStage:
     return pipeline.stages[name]
 
 
-@contextmanager
-def read_at_once(repo: Repo, stages: Iterable[PipelineStage]) -> Iterator[None]:
-    """Within the block, make DVC lock, hash and parse each file once for all `stages`.
-
-    By default it locks and hashes the files, and reads params.yaml, again for every stage.
-    """
-    if not shortcuts.enabled("dvc"):
-        yield
-        return
-    from dvc import rwlock
-    from dvc.output import Output
-
-    original_get_hash = Output.get_hash
-    hashes: dict[tuple[str, str], HashInfo] = {}
-
-    def get_hash(output: Output) -> HashInfo:
-        key = output.protocol, output.fs_path
-        if key not in hashes:
-            hashes[key] = original_get_hash(output)
-        return hashes[key]
-
-    files = {
-        file.fs_path
-        for stage in stages
-        for file in (*stage.deps, *stage.outs)
-        if file.protocol == "local"
-    }
-    with (
-        rwlock.rwlock(
-            repo.tmp_dir,
-            repo.fs,
-            "vsr repro",
-            [*files],
-            [],
-            repo.config["core"].get("hardlink_lock", False),
-        ),
-        patch.object(rwlock, "rwlock", lambda *paths: nullcontext()),
-        patch.object(Output, "get_hash", get_hash),
-        cached_params(),
-    ):
-        yield
+def read_at_once(repo: Repo, stages: Iterable[PipelineStage]) -> AbstractContextManager[None]:
+    """The same as `cached_params`, for programs of release 0.3; the arguments are ignored."""
+    return cached_params()

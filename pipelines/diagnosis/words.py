@@ -38,10 +38,10 @@ def rows(one: Diagnosis) -> list[tuple[str, str]]:
     table.append(("noise", _noise(findings["noise"])))
     table.append(("halos", _halos(findings["halos"])))
     table.append(("JPEG", _text(findings["jpeg"], "quality ")))
-    table.append(("enlarged", _enlarged(findings["upscaled"])))
+    table.append(("upscaled", _enlarged(findings["upscaled"])))
     fields = findings["interlaced"]
     table.append(("fields", _fields(fields)))
-    table.append(("doubled", _list(findings["doubled"])))
+    table.append(("duplicates", _list(findings["doubled"])))
     table.append(("cuts", _list(findings["cuts"])))
     borders = {side: lines for side, lines in findings["letterbox"].items() if lines}
     table.append(

@@ -12,14 +12,22 @@ back-projection error; Chan et al., "BasicVSR", CVPR 2021, Sec. 4, for coupled p
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from typing import NamedTuple
 
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.backbones.recurrent import RecurrentFeatures
-from models.common.blocks import LEAK, LeakyConv2d, check_scale, concatenate, residual_blocks
+from models.common.blocks import (
+    BATCH_PIXELS,
+    LEAK,
+    LeakyConv2d,
+    check_scale,
+    concatenate,
+    residual_blocks,
+)
 from models.common.registry import Network, check_positive, register
 from models.common.resize import imresize, weight_matrix
 from models.common.warp import flow_warp
@@ -68,6 +76,17 @@ WEIGHTS = {
 }
 
 
+class Frame(NamedTuple):
+    """The inputs that both directions take from one LR frame, (N, C, h, w) each."""
+
+    centred: Tensor
+    """RGB in [-1, 1]."""
+    luma: Tensor
+    """Times `GAIN`."""
+    base: Tensor
+    """The `PHASES` of that luma's bicubic upscaling."""
+
+
 class Propagation(nn.Module):
     """One direction of `Lite`.
 
@@ -91,12 +110,16 @@ class Propagation(nn.Module):
             )
 
     def forward(
-        self, clip: Tensor, flows: Tensor, order: range, context: Callable[[], tuple[Tensor, ...]]
+        self,
+        frames: Sequence[Frame],
+        flows: Tensor,
+        order: range,
+        context: Callable[[], tuple[Tensor, ...]],
     ) -> Iterator[tuple[Tensor, Tensor]]:
         """Propagate through the frames `order` of a clip.
 
         Args:
-            clip: (N, T, 3, h, w) RGB in [0, 1].
+            frames: all T frames of the clip.
             flows: (N, T-1, 2, h, w); entry t aligns the frames t and t+1 in this direction.
             context: returns the next frame's features from the other direction, (N, C, h, w) each.
 
@@ -104,17 +127,12 @@ class Propagation(nn.Module):
             For each frame its features (N, channels, h, w), and the detail (N, `PHASES`, h, w) that
             the estimate has beyond bicubic upscaling, times `GAIN`.
         """
-        count, _, _, height, width = clip.shape
-        estimate, memory = None, clip.new_zeros(count, MEMORY, height, width)
+        count, _, height, width = frames[0].centred.shape
+        estimate, memory = None, frames[0].centred.new_zeros(count, MEMORY, height, width)
         # The share of the kernel inside the frame: its taps beyond the border must add no error.
-        coverage = self.downscale(clip.new_ones(1, PHASES, height, width))
+        coverage = self.downscale(memory.new_ones(1, PHASES, height, width))
         for step, t in enumerate(order):
-            frame = clip[:, t]
-            luma = sum(
-                plane * (GAIN * weight)
-                for plane, weight in zip(frame.split(1, dim=1), LUMA, strict=True)
-            )
-            base = _pack(imresize(luma.float(), FINE))
+            centred, luma, base = frames[t]
             if estimate is None:
                 carried, error = torch.zeros_like(base), torch.zeros_like(luma)
             else:
@@ -128,7 +146,7 @@ class Propagation(nn.Module):
                     ).to(carried.dtype)
                     carried, memory = carried * damping, memory * damping
             features = self.body(
-                self.first(concatenate(2 * frame - 1, error, carried, memory, *context()))
+                self.first(concatenate(centred, error, carried, memory, *context()))
             )
             added, gate, memory = self.update(features).split([PHASES, PHASES, MEMORY], dim=1)
             detail = torch.addcmul(added, gate.sigmoid(), carried)
@@ -175,9 +193,15 @@ class Lite(RecurrentFeatures, Network):
         """
         kept = kept or range(clip.shape[1])
         to_next, to_previous = self.flows(clip, flow)
-        backward = list(self.backward_trunk(clip, to_next, range(clip.shape[1] - 1, -1, -1), tuple))
+        frames = _frames(clip)
+        backward = list(self.backward_trunk(frames, to_next, range(len(frames))[::-1], tuple))
         # Popping the backward features frees their memory in inference.
-        forward = self.forward_trunk(clip, to_previous, range(kept.stop), backward.pop)
+        forward = self.forward_trunk(frames, to_previous, range(kept.stop), backward.pop)
+        if self.training and torch.is_grad_enabled():  # all activations are kept anyway
+            features, details = zip(*[*forward][kept.start :], strict=True)
+            lr = clip[:, kept.start : kept.stop].transpose(0, 1).flatten(0, 1)
+            batch = self.upsample(lr, torch.cat(features), torch.cat(details))
+            return batch.unflatten(0, (len(kept), -1)).transpose(0, 1)
         with recycling():
             restored = (
                 self.upsample(clip[:, t], *state) for t, state in enumerate(forward) if t in kept
@@ -193,6 +217,21 @@ class Lite(RecurrentFeatures, Network):
             luma = F.avg_pool2d(luma, FINE // int(self.scale))
         residual = self.shuffle(self.last(features).contiguous()) + luma
         return torch.add(imresize(frame.float(), self.scale), residual, alpha=1 / GAIN)
+
+
+def _frames(clip: Tensor) -> list[Frame]:
+    """Prepare the frames of a clip (N, T, 3, h, w), several at a time if they are small."""
+    together = max(1, BATCH_PIXELS // (clip[:, 0, 0].numel() * PHASES))
+    frames: list[Frame] = []
+    for part in clip.transpose(0, 1).split(together):
+        rgb = part.flatten(0, 1)
+        red, green, blue = (
+            plane * (GAIN * weight) for plane, weight in zip(rgb.split(1, dim=1), LUMA, strict=True)
+        )
+        luma = red + green + blue
+        batches = 2 * rgb - 1, luma, _pack(imresize(luma.float(), FINE))
+        frames += map(Frame, *(batch.unflatten(0, part.shape[:2]).unbind() for batch in batches))
+    return frames
 
 
 def _warp(estimate: Tensor, flow: Tensor) -> Tensor:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from threading import local
 
 import cv2
 import numpy as np
@@ -32,6 +33,8 @@ ENLARGE = 2
 
 LUMA = (0.299, 0.587, 0.114)
 """Weights of red, green and blue (ITU-R BT.601)."""
+
+_of_thread = local()
 
 
 class DenseInverseSearch(nn.Module):
@@ -91,16 +94,22 @@ def _sparse_flow(first: np.ndarray, second: np.ndarray) -> np.ndarray:
     """The flow of LR frames from enlarged ones, with a quarter of the patches of the preset and
     about half of its iterations. Networks restore as well with that (docs/priors.md).
     """
-    searcher = _create("medium")
-    searcher.setFinestScale(0)
-    searcher.setPatchStride(6)
-    searcher.setGradientDescentIterations(12)
-    searcher.setVariationalRefinementIterations(3)
-    flow = _calc(searcher, first, second)
+    flow = _calc(_sparse_searcher(), first, second)
     return (
         cv2.resize(flow, None, fx=1 / ENLARGE, fy=1 / ENLARGE, interpolation=cv2.INTER_AREA)
         / ENLARGE
     )
+
+
+def _sparse_searcher() -> cv2.DISOpticalFlow:
+    """The calling thread's searcher, which keeps its buffers from one pair to the next."""
+    if not hasattr(_of_thread, "searcher"):
+        searcher = _of_thread.searcher = _create("medium")
+        searcher.setFinestScale(0)
+        searcher.setPatchStride(6)
+        searcher.setGradientDescentIterations(12)
+        searcher.setVariationalRefinementIterations(3)
+    return _of_thread.searcher
 
 
 def _search_pairs(

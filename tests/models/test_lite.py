@@ -92,3 +92,12 @@ def test_from_another_scale_only_the_last_layer_is_new(name, last, tmp_path):
     assert set(beginning.missing) == {f"{last}weight", f"{last}bias"}
     for key, value in network.state_dict().items():
         assert key.startswith(last) or torch.equal(value, source.state_dict()[key])
+
+
+@pytest.mark.parametrize("kept", [None, range(1, 3)])
+def test_a_training_step_restores_the_frames_of_inference(kept):
+    network = api.load("lite_clean").network
+    clips = torch.rand(2, 4, 3, 16, 20, generator=torch.Generator().manual_seed(0))
+    with torch.no_grad():
+        one_by_one = torch.cat([network.eval()(clip[None], kept=kept) for clip in clips])
+    torch.testing.assert_close(network.train()(clips, kept=kept), one_by_one, atol=1e-4, rtol=0)

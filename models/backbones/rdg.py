@@ -216,12 +216,16 @@ class CTR(nn.Module):
         """
         query, current = self.to_q(x).chunk(2, dim=1)
         key, value = self.to_kv(previous).chunk(2, dim=1)
-        parts = query, key, value, energy(query).clamp_min(1e-12), energy(key).clamp_min(1e-12)
-        query, key, value, of_query, of_key = (
-            part.flatten(2).unflatten(1, (HEADS, -1)) for part in parts
-        )
+        parts = query, key, energy(query).clamp_min(1e-12), energy(key).clamp_min(1e-12)
+        query, key, of_query, of_key = map(_heads, parts)
         scores = query @ key.mT / (of_query * of_key.mT)  # cheaper than to normalise every pixel
-        attended = (torch.softmax(scores, dim=-1) @ value).flatten(1, 2).unflatten(2, x.shape[-2:])
+        attention = torch.softmax(scores, dim=-1)
+        if inferring(value) and len(x) == 1 and value.shape[1] <= pointwise.MAX_CHANNELS:
+            # As a 1x1 convolution, the product keeps the channels-last layout.
+            weight = torch.block_diag(*attention[0])[..., None, None]
+            attended = pointwise.convolve([value], weight, None)
+        else:
+            attended = (attention @ _heads(value)).flatten(1, 2).unflatten(2, x.shape[-2:])
         return fused(self.proj_out, attended, current, depth, skip=skip)
 
 
@@ -429,6 +433,11 @@ def options_of(state: Mapping[str, Tensor]) -> Options | None:
         )
     except KeyError:
         return None
+
+
+def _heads(x: Tensor) -> Tensor:
+    """(N, C, H, W) to (N, `HEADS`, C / `HEADS`, H * W)."""
+    return x.flatten(2).unflatten(1, (HEADS, -1))
 
 
 def _depthwise(inputs: int, outputs: int) -> nn.Conv2d:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import inspect
 import os
-import socket
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -32,11 +31,8 @@ def local_ray() -> Iterator[None]:
 
     If a fork server is running, the cluster's workers are forked from it.
     """
-    settings: dict[str, Any] = {
-        "include_log_monitor": False,
-        "no_monitor": True,
-        "runtime_env_agent_port": _free_port(),
-    }
+    # No port is chosen here: another process of Ray could take it before its owner binds it.
+    settings: dict[str, Any] = {"include_log_monitor": False, "no_monitor": True}
     if ADDRESS in os.environ:
         settings["setup_worker_path"] = str(CLIENT)
 
@@ -80,9 +76,3 @@ def _with_idle_agent(
     return start(
         [f"{option}cat" if word.startswith(option) else word for word in command], *values, **named
     )
-
-
-def _free_port() -> int:
-    with socket.socket() as free:
-        free.bind(("", 0))
-        return int(free.getsockname()[1])

@@ -406,7 +406,7 @@ class RDG(OnlineNetwork):
         x = self.middle_decoders(x, guide, depth, hidden[0], self.motion_at_level(flow, x))
         decoded = [x]
         for level, (up, decoder) in enumerate(zip(self.ups, self.decoders, strict=True), 1):
-            x = up(x) + self.skip_alphas[-level] * skips[-level]
+            x = torch.addcmul(up(x), self.skip_alphas[-level], skips[-level])
             x = decoder(x, guide, depth, hidden[level], self.motion_at_level(flow, x))
             decoded.append(x)
         restored = self.UpSample((x + first)[..., :height, :width])

@@ -10,11 +10,14 @@ from collections.abc import Mapping, Sequence
 import torch
 from torch import Tensor
 
-from models.native.code import Array, Code, Value
+from models.native.code import Array, Code, Value, Variable
 from models.native.routine import LANES, Routine, channels_last, empty_features
 
 MAX_SCALE = 8
 """Of `pixel_shuffle`: the lanes of the narrowest vectors."""
+
+RUN = 8
+"""Pixels of a row that `shift` keeps in registers."""
 
 
 def shift(x: Tensor, channels: Mapping[tuple[int, int], Sequence[int]]) -> Tensor:
@@ -40,16 +43,21 @@ def _shift(code: Code, x: Array, distances: Array, chosen: Array, out: Array) ->
     for job in code.jobs(frames * height):
         frame, row = job // height, job % height
         for channel in code.range(0, channels, LANES):
-            for index in code.range(0, distances.shape[0]):
-                down, right = row + distances[index, 0].index(), distances[index, 1].index()
-                mask = (chosen[index] + channel).vector(code.first_lanes(channels - channel)) > 0.0
-                source, target = x[frame, 0, down, right] + channel, out[frame, 0, row] + channel
-                inside = mask & down.in_range(height)
-                for column in code.range(0, width):
-                    target[0, 0, 0, column].store(
-                        source[0, 0, 0, column].vector(inside & (column + right).in_range(width)),
-                        mask,
-                    )
+            lanes = code.first_lanes(channels - channel)
+            for left in code.range(0, width, RUN):
+                # Assembled in registers, because AMD's processors store single lanes slowly.
+                pixels = [Variable(code.zeros) for _ in range(RUN)]
+                for index in code.range(0, distances.shape[0]):
+                    down = row + distances[index, 0].index()
+                    right = left + distances[index, 1].index()
+                    mask = ((chosen[index] + channel).vector(lanes) > 0.0) & down.in_range(height)
+                    source = x[frame, 0, down, right] + channel
+                    for column, pixel in enumerate(pixels):
+                        with code.when((right + column).in_range(width)):
+                            pixel.value += source[0, 0, 0, column].vector(mask)
+                for column, pixel in enumerate(pixels):
+                    with code.when(left + column < width):
+                        (out[frame, 0, row, left + column] + channel).store(pixel.value, lanes)
 
 
 def pixel_shuffle(x: Tensor, scale: int) -> Tensor:

@@ -27,13 +27,13 @@ from models.common.blocks import (
     check_scale,
     concatenate,
     residual_blocks,
+    to_luma,
 )
 from models.common.registry import Network, check_positive, register
 from models.common.resize import imresize, weight_matrix
 from models.common.warp import flow_warp
 from models.common.weights import SHIPPED, Published
 from models.native import phases
-from models.native.recycling import recycling
 
 FINE = 4
 """Resolution of the estimate over that of the LR frames, at every output scale."""
@@ -51,8 +51,6 @@ AT_REST, LEAK_AT_REST = 0.1, 0.25
 in every frame after `TRAINED_FRAMES`. Warping smooths the state of moving pixels. Without that,
 small errors add up over a long static shot.
 """
-LUMA = (0.299, 0.587, 0.114)
-"""Weights of red, green and blue (ITU-R BT.601)."""
 
 SOURCE = "docs/lite.md"
 
@@ -149,7 +147,8 @@ class Propagation(nn.Module):
                 self.first(concatenate(centred, error, carried, memory, *context()))
             )
             added, gate, memory = self.update(features).split([PHASES, PHASES, MEMORY], dim=1)
-            detail = torch.addcmul(added, gate.sigmoid(), carried)
+            # The sigmoid of a slice of so few channels would not be vectorised.
+            detail = torch.addcmul(added, gate.clone().sigmoid_(), carried)
             estimate = base + detail
             yield features, detail
 
@@ -197,16 +196,8 @@ class Lite(RecurrentFeatures, Network):
         backward = list(self.backward_trunk(frames, to_next, range(len(frames))[::-1], tuple))
         # Popping the backward features frees their memory in inference.
         forward = self.forward_trunk(frames, to_previous, range(kept.stop), backward.pop)
-        if self.training and torch.is_grad_enabled():  # all activations are kept anyway
-            features, details = zip(*[*forward][kept.start :], strict=True)
-            lr = clip[:, kept.start : kept.stop].transpose(0, 1).flatten(0, 1)
-            batch = self.upsample(lr, torch.cat(features), torch.cat(details))
-            return batch.unflatten(0, (len(kept), -1)).transpose(0, 1)
-        with recycling():
-            restored = (
-                self.upsample(clip[:, t], *state) for t, state in enumerate(forward) if t in kept
-            )
-            return torch.stack(list(self.counted(restored)), dim=1)
+        inputs = ((clip[:, t], *state) for t, state in enumerate(forward) if t in kept)
+        return self.upsample_frames(self.upsample, inputs, batched=True)
 
     def upsample(self, frame: Tensor, features: Tensor, detail: Tensor) -> Tensor:
         """The restored frame (N, 3, sh, sw), from the LR frame and the results of the forward
@@ -225,10 +216,7 @@ def _frames(clip: Tensor) -> list[Frame]:
     frames: list[Frame] = []
     for part in clip.transpose(0, 1).split(together):
         rgb = part.flatten(0, 1)
-        red, green, blue = (
-            plane * (GAIN * weight) for plane, weight in zip(rgb.split(1, dim=1), LUMA, strict=True)
-        )
-        luma = red + green + blue
+        luma = to_luma(rgb, GAIN)
         batches = 2 * rgb - 1, luma, _pack(imresize(luma.float(), FINE))
         frames += map(Frame, *(batch.unflatten(0, part.shape[:2]).unbind() for batch in batches))
     return frames

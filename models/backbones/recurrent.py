@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from typing import TypeVar
 
 import torch
 from torch import Tensor, nn
@@ -21,6 +22,8 @@ SMALL_BATCH = 2**17
 """The most HR pixels of a training step that are upsampled in one batch. With so few, a call costs
 as much as its arithmetic.
 """
+
+_Features = TypeVar("_Features")
 
 
 class RecurrentFeatures(nn.Module):
@@ -71,12 +74,30 @@ class RecurrentFeatures(nn.Module):
         """
         raise NotImplementedError
 
-    def counted(self, features: Iterator[Tensor]) -> Iterator[Tensor]:
+    def counted(self, features: Iterator[_Features]) -> Iterator[_Features]:
         """Yield the features of each frame, and tell `on_frame` when it has been upsampled."""
         for count, of_frame in enumerate(features, 1):
             yield of_frame
             if self.on_frame:
                 self.on_frame(count)
+
+    def upsample_frames(
+        self, upsample: Callable[..., Tensor], inputs: Iterator[tuple[Tensor, ...]], batched: bool
+    ) -> Tensor:
+        """The restored clip (N, T, 3, sH, sW).
+
+        Args:
+            upsample: returns restored frames (N, 3, sH, sW).
+            inputs: its arguments for one frame after the other, (N, C, H, W) each.
+            batched: in training, which keeps all activations anyway, call it once for all frames.
+        """
+        if batched and self.training and torch.is_grad_enabled():
+            frames = list(inputs)
+            batch = upsample(*map(torch.cat, zip(*frames, strict=True)))
+            return batch.unflatten(0, (len(frames), -1)).transpose(0, 1)
+        with recycling():
+            restored = [upsample(*of_frame) for of_frame in self.counted(inputs)]
+        return torch.stack(restored, dim=1)
 
     def flows(self, clip: Tensor, flow: Tensor | None = None) -> tuple[Tensor, Tensor]:
         """Optical flow between neighbouring frames, in both directions.
@@ -143,16 +164,6 @@ class RecurrentNetwork(RecurrentFeatures, SubPixelNetwork):
 
     def restore(self, features: Iterator[Tensor], clip: Tensor, kept: range) -> Tensor:
         """Upsample the features of the frames `kept` and add them to these frames, upsampled."""
-        learning = self.training and torch.is_grad_enabled()
-        if learning and clip[:, :, 0].numel() * self.scale**2 <= SMALL_BATCH:
-            restored = self.upsample(
-                torch.cat([*features]),
-                clip[:, kept.start : kept.stop].transpose(0, 1).flatten(0, 1),
-            )
-            return restored.unflatten(0, (len(kept), -1)).transpose(0, 1)
-        with recycling():
-            frames = [
-                self.upsample(x, clip[:, t])
-                for t, x in zip(kept, self.counted(features), strict=True)
-            ]
-        return torch.stack(frames, dim=1)
+        inputs = ((x, clip[:, t]) for t, x in zip(kept, features, strict=True))
+        small = clip[:, :, 0].numel() * self.scale**2 <= SMALL_BATCH
+        return self.upsample_frames(self.upsample, inputs, batched=small)

@@ -209,6 +209,12 @@ def concatenate(*parts: Tensor) -> Tensor:
     return torch.cat(parts, dim=1)
 
 
+def to_luma(rgb: Tensor, gain: float = 1.0) -> Tensor:
+    """The full-range luma (..., 1, H, W) of frames (..., 3, H, W), times `gain` (ITU-R BT.601)."""
+    red, green, blue = rgb.split(1, dim=-3)
+    return red * (gain * 0.299) + green * (gain * 0.587) + blue * (gain * 0.114)
+
+
 def run_in_batches(network: Callable[..., Tensor], *inputs: Tensor, scale: int = 1) -> Tensor:
     """Run a network in batches of at most `BATCH_PIXELS` pixels and concatenate the results.
 

@@ -16,6 +16,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from models.common.blocks import to_luma
 from models.common.resize import imresize
 from models.native import routine
 
@@ -30,9 +31,6 @@ PATCH = 8
 
 ENLARGE = 2
 """Factor by which networks enlarge LR frames for the search."""
-
-LUMA = (0.299, 0.587, 0.114)
-"""Weights of red, green and blue (ITU-R BT.601)."""
 
 _of_thread = local()
 
@@ -55,12 +53,8 @@ class DenseInverseSearch(nn.Module):
             empty = clip.new_empty(len(clip), clip.shape[1] - 1, 2, *clip.shape[-2:])
             return empty, empty
         height, width = clip.shape[-2:]
-        red, green, blue = (
-            plane * (255 * weight)
-            for plane, weight in zip(clip.detach().float().unbind(2), LUMA, strict=True)
-        )
         grey = F.pad(
-            red + green + blue,
+            to_luma(clip.detach().float(), 255).squeeze(2),
             (0, max(0, PATCH - width), 0, max(0, PATCH - height)),
             mode="replicate",
         )

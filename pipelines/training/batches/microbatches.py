@@ -71,6 +71,16 @@ def divide(batch: int, rank: int, world: int, most: int | None) -> list[range]:
     return [share[first : first + size] for first in range(0, len(share), size)]
 
 
+def _use_one_core() -> None:
+    """Keep the calling thread from starting OpenMP threads of its own.
+
+    With more of them than cores, those of the training sleep between all operators instead of
+    spinning, and waking them takes longer than a small operator.
+    """
+    torch.get_num_threads()  # or the first operator would set the default again
+    torch.set_num_threads(1)
+
+
 class Feeder:
     """A context manager that prepares the micro-batches of all steps in background threads.
 
@@ -92,7 +102,10 @@ class Feeder:
     ) -> None:
         self._count = len(parts)
         self._uploads = Uploads(device)
-        self._threads = ThreadPoolExecutor(_AHEAD, thread_name_prefix="batches")
+        self._cores = torch.get_num_threads()
+        self._threads = ThreadPoolExecutor(
+            _AHEAD, "batches", _use_one_core if device.type == "cpu" else None
+        )
         self._later = (
             self._threads.submit(self._uploads.begin, partial(make, step, part))
             for step in steps
@@ -107,6 +120,7 @@ class Feeder:
 
     def __exit__(self, *error: object) -> None:
         self._threads.shutdown()
+        torch.set_num_threads(self._cores)  # the default of threads that start later
 
     def next_step(self) -> Iterator[Batch]:
         """Yield the micro-batches of the next step. The caller must consume all of them."""

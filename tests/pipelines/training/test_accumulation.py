@@ -4,6 +4,7 @@ learn the same.
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -14,13 +15,14 @@ import torch
 from torch import Tensor, nn
 
 import models
+from models.common.threads import limit_threads
 from pipelines.clips.store import Store
 from pipelines.params import Schedule
 from pipelines.runtime.ray import trainer
 from pipelines.support.errors import VSRError
 from pipelines.training import loop
 from pipelines.training.batches.crops import Batch
-from pipelines.training.batches.microbatches import divide, is_out_of_memory
+from pipelines.training.batches.microbatches import Feeder, divide, is_out_of_memory
 from pipelines.training.batches.samplers import Stored
 from pipelines.training.flow import FlowTask
 from pipelines.training.restoration import Restoration
@@ -233,3 +235,16 @@ def test_out_of_memory_halves_the_micro_batch(
     ):
         run(partial(greedy, 0), name="hopeless")
     assert not said
+
+
+def test_batches_are_made_on_one_core_each_and_later_threads_keep_theirs():
+    def make(step, part):
+        torch.ones(2**17).sum()  # the first parallel operator of a thread sets its default
+        return {"threads": torch.tensor(torch.get_num_threads())}
+
+    with limit_threads(2):
+        with Feeder(make, range(6), [range(1)]) as feeder:
+            assert [int(b["threads"]) for _ in range(6) for b in feeder.next_step()] == [1] * 6
+            assert torch.get_num_threads() == 2
+        with ThreadPoolExecutor(1) as later:
+            assert later.submit(torch.get_num_threads).result() == 2

@@ -18,6 +18,9 @@ RESIDUAL_GAIN = 0.1
 3.1).
 """
 
+LUMA = (0.299, 0.587, 0.114)
+"""Weights of red, green and blue (ITU-R BT.601)."""
+
 LEAK = 0.1
 """Negative slope of leaky ReLUs."""
 
@@ -210,9 +213,11 @@ def concatenate(*parts: Tensor) -> Tensor:
 
 
 def to_luma(rgb: Tensor, gain: float = 1.0) -> Tensor:
-    """The full-range luma (..., 1, H, W) of frames (..., 3, H, W), times `gain` (ITU-R BT.601)."""
-    red, green, blue = rgb.split(1, dim=-3)
-    return red * (gain * 0.299) + green * (gain * 0.587) + blue * (gain * 0.114)
+    """The full-range luma (..., 1, H, W) of frames (..., 3, H, W), times `gain`."""
+    red, green, blue = (
+        plane * (gain * weight) for plane, weight in zip(rgb.split(1, dim=-3), LUMA, strict=True)
+    )
+    return red + green + blue
 
 
 def run_in_batches(network: Callable[..., Tensor], *inputs: Tensor, scale: int = 1) -> Tensor:

@@ -29,6 +29,15 @@ def limit_threads(count: int) -> Iterator[None]:
         torch.set_num_threads(before)
 
 
+def use_one_core() -> None:
+    """Run all later operations of the calling thread on one core; an initializer for thread pools.
+
+    One core also becomes the default of threads that start later.
+    """
+    torch.get_num_threads()  # or the first operation would set the default again
+    torch.set_num_threads(1)
+
+
 def run_both(
     first: Iterator[Item], second: Iterator[Item], device: torch.device
 ) -> tuple[list[Item], Iterator[Item]]:

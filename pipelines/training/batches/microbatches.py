@@ -11,6 +11,7 @@ from itertools import islice
 
 import torch
 
+from models.common.threads import use_one_core
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.batches.prefetch import Uploads
@@ -71,16 +72,6 @@ def divide(batch: int, rank: int, world: int, most: int | None) -> list[range]:
     return [share[first : first + size] for first in range(0, len(share), size)]
 
 
-def _use_one_core() -> None:
-    """Keep the calling thread from starting OpenMP threads of its own.
-
-    With more of them than cores, those of the training sleep between all operators instead of
-    spinning, and waking them takes longer than a small operator.
-    """
-    torch.get_num_threads()  # or the first operator would set the default again
-    torch.set_num_threads(1)
-
-
 class Feeder:
     """A context manager that prepares the micro-batches of all steps in background threads.
 
@@ -103,8 +94,10 @@ class Feeder:
         self._count = len(parts)
         self._uploads = Uploads(device)
         self._cores = torch.get_num_threads()
+        # With more OpenMP threads than cores, those of the training sleep between all operators
+        # instead of spinning, and waking them takes longer than a small operator.
         self._threads = ThreadPoolExecutor(
-            _AHEAD, "batches", _use_one_core if device.type == "cpu" else None
+            _AHEAD, "batches", use_one_core if device.type == "cpu" else None
         )
         self._later = (
             self._threads.submit(self._uploads.begin, partial(make, step, part))

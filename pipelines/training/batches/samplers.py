@@ -13,6 +13,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from models.common.threads import use_one_core
 from pipelines.clips import fit
 from pipelines.clips.store import Clip, Store
 from pipelines.degradations import recipes
@@ -331,7 +332,7 @@ def _threads(cores: int) -> ThreadPoolExecutor:
 
     Most steps of a degradation are too small to gain from several cores.
     """
-    return ThreadPoolExecutor(cores, "degrading", initializer=torch.set_num_threads, initargs=(1,))
+    return ThreadPoolExecutor(cores, "degrading", initializer=use_one_core)
 
 
 def degraded(drawn: recipes.DrawnRecipe, clip: Tensor) -> Tensor:

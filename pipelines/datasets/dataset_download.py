@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import fcntl
 import shutil
 import sys
 from pathlib import Path
 
+import filelock
 from rich.console import Console
 
 from pipelines.clips import readers
@@ -47,13 +47,13 @@ def fetch(dataset: Dataset, home: Path) -> Path:
     work = temporary_path(target, ".fetching")
     work.mkdir(parents=True, exist_ok=True)
     unpacked = work / "unpacked"
-    with (work / "lock").open("w") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise VSRError(
-                f"another command is fetching {target}: wait until it has finished."
-            ) from None
+    try:
+        lock = filelock.FileLock(work / "lock").acquire(blocking=False)
+    except filelock.Timeout:
+        raise VSRError(
+            f"another command is fetching {target}: wait until it has finished."
+        ) from None
+    with lock:
         try:
             files = [_archive(dataset, archive, home, work) for archive in dataset.archives]
             shutil.rmtree(unpacked, ignore_errors=True)  # left by a killed command

@@ -6,10 +6,11 @@ import contextlib
 import ctypes
 import gc
 import os
-import resource
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+
+from pipelines.support.system import POSIX
 
 ENVIRONMENT = {"OMP_WAIT_POLICY": "PASSIVE", "GOMP_SPINCOUNT": "2000", "THP_MEM_ALLOC_ENABLE": "1"}
 """Environment variables to set before torch is imported.
@@ -46,7 +47,7 @@ def keep_freed_memory(most: int = 256 * 2**20) -> None:
     Args:
         most: the maximum number of free bytes to keep at the end of the heap.
     """
-    mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
+    mallopt = getattr(ctypes.CDLL(None), "mallopt", None) if POSIX else None
     if mallopt is not None:
         mallopt(M_MMAP_THRESHOLD, 32 * 2**20)
         mallopt(M_TRIM_THRESHOLD, most)
@@ -88,8 +89,10 @@ def limit_memory() -> None:
     systems.
     """
     status = Path("/proc/self/status")
-    if not status.exists():
+    if not (POSIX and status.exists()):
         return
+    import resource
+
     allocated = next(
         int(line.split()[1]) * 1024
         for line in status.read_text().splitlines()

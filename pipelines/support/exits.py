@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import atexit
 import errno
+import getpass
 import os
-import pwd
 import signal
 import sys
 import threading
@@ -16,6 +16,7 @@ from contextlib import contextmanager
 from types import TracebackType
 
 from pipelines.support.errors import VSRError
+from pipelines.support.system import POSIX
 
 _DISK_FULL = {errno.ENOSPC, errno.EDQUOT}
 _UNUSABLE_PATH = {
@@ -28,7 +29,8 @@ _UNUSABLE_PATH = {
     errno.ELOOP,
 }
 _TOO_MANY_FILES = {errno.EMFILE, errno.ENFILE}
-_SIGNAL_STATUSES = {128 + number for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
+_TERMINATING = [getattr(signal, name) for name in ("SIGTERM", "SIGHUP") if hasattr(signal, name)]
+_SIGNAL_STATUSES = {128 + number for number in (signal.SIGINT, *_TERMINATING)}
 _INTERRUPTED = "interrupted: finished work is kept; run the same command again to resume."
 
 
@@ -141,9 +143,11 @@ def _message(error: OSError) -> str | None:
 
 def _ensure_user_name() -> None:
     """Set `USER` if the user id has no name, as in some containers, because DVC needs one."""
+    if not POSIX:
+        return
     try:
-        pwd.getpwuid(os.getuid())
-    except KeyError:
+        getpass.getuser()
+    except (KeyError, OSError):  # OSError from Python 3.13 on
         os.environ.setdefault("USER", f"user{os.getuid()}")
 
 
@@ -162,15 +166,8 @@ def _interrupted_by_signals() -> Iterator[None]:
     def ignore(number: int, frame: object) -> None:
         pass
 
-    previous = {
-        number: signal.getsignal(number)
-        for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT)
-    }
-    handlers = {
-        number: end
-        for number in (signal.SIGTERM, signal.SIGHUP)
-        if previous[number] == signal.SIG_DFL
-    }
+    previous = {number: signal.getsignal(number) for number in (*_TERMINATING, signal.SIGINT)}
+    handlers = {number: end for number in _TERMINATING if previous[number] == signal.SIG_DFL}
     if previous[signal.SIGINT] == signal.SIG_IGN:
         handlers[signal.SIGINT] = ignore
     if threading.current_thread() is not threading.main_thread():
@@ -198,4 +195,7 @@ def _lost_signals_repeated() -> Iterator[None]:
 
 def _repeat(number: signal.Signals) -> None:
     time.sleep(0.01)  # until the main thread has left the method that dropped the exception
-    os.kill(os.getpid(), number)  # a real signal, which also ends a wait for input
+    if not POSIX:  # on Windows, `os.kill` ends the process without any cleanup
+        signal.raise_signal(number)
+    else:
+        os.kill(os.getpid(), number)  # a real signal, which also ends a wait for input

@@ -7,13 +7,14 @@ parts nor pickled copies are fetched.
 
 from __future__ import annotations
 
-import fcntl
 import os
 import re
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+
+import filelock
 
 from models.common import frozen
 from models.common.frozen import LAYOUTS, Source
@@ -86,8 +87,7 @@ class _Place:
 @contextmanager
 def _alone(folder: Path) -> Iterator[None]:
     folder.mkdir(parents=True, exist_ok=True)
-    with (folder / ".lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with filelock.FileLock(folder / ".lock"):
         yield
 
 

@@ -7,12 +7,13 @@ syntax tree. Comments, docstrings and layout therefore do not change it.
 
 from __future__ import annotations
 
-import fcntl
 import hashlib
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
+
+import filelock
 
 from pipelines import params
 from pipelines.runtime.dependencies import code_deps, imports
@@ -155,8 +156,7 @@ def write(root: Path) -> list[Path]:
     }
     wanted |= {path: contents[modules] for path, modules in modules_by_path.items()}
     (root / _LOCK).parent.mkdir(exist_ok=True)
-    with (root / _LOCK).open("w") as lock:  # `vsr repro --dry` does not lock the workspace
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with filelock.FileLock(root / _LOCK):  # `vsr repro --dry` does not lock the workspace
         existing = {
             file.relative_to(root): file.read_bytes() for file in (root / FOLDER).rglob("*.json")
         }

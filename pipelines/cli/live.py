@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, get_args
 import typer
 
 from pipelines.support.errors import VSRError, unknown
+from pipelines.support.system import POSIX
 
 if TYPE_CHECKING:
     from fractions import Fraction
@@ -124,7 +125,7 @@ class _Interruptible(io.FileIO):
     """
 
     def readinto(self, buffer: WriteableBuffer) -> int:
-        while not select.select([self], [], [], 0.2)[0]:
+        while POSIX and not select.select([self], [], [], 0.2)[0]:  # Windows polls only sockets
             pass
         return super().readinto(buffer)
 

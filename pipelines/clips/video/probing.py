@@ -199,7 +199,7 @@ def probe(path: Path, *, by_packets: bool = False, raw: Raw | None = None) -> Vi
         if first is None:
             raise damaged(path, "none of its frames can be decoded")
         base = Fraction(file.stream.time_base or 1)
-        tagged_fps = file.stream.guessed_rate or file.stream.average_rate
+        tagged_fps = Fraction(file.stream.guessed_rate or file.stream.average_rate or 0) or None
         ticks, repeats = _frame_times(file, stamps, durations, base, tagged_fps)
         fps, variable = _frame_rate(ticks, base, tagged_fps)
         origin = Fraction(file.container.start_time or 0, av.time_base)

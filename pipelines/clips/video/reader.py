@@ -107,7 +107,7 @@ class VideoReader:
         self._log = self._stack.enter_context(_capture_log())
         try:
             self.container = self._stack.enter_context(
-                av.open(url(self.path), format=kind, options=options, metadata_errors="replace")
+                open_file(self.path, format=kind, options=options)
             )
         except (av.FFmpegError, OSError, ValueError) as error:
             self._stack.close()
@@ -278,13 +278,20 @@ class VideoReader:
         )
 
 
+def open_file(path: Path, **options: Any) -> av.container.InputContainer:
+    """Open a file for reading, even if its tags are not UTF-8. `options` are those of `av.open`."""
+    if av.__version__.startswith("18."):  # later versions always decode tags like this
+        options["metadata_errors"] = "surrogateescape"
+    return av.open(url(path), "r", **options)
+
+
 def first_packet(path: Path, track: int) -> Fraction:
     """The time of an audio track's first packet, in seconds on the file's own clock.
 
     It is 0 for an empty track. Unlike the track's start time, it includes the encoder's priming
     samples in every container.
     """
-    with av.open(url(path)) as file:
+    with open_file(path) as file:
         stream = file.streams.audio[track]
         packet = next((packet for packet in file.demux(stream) if packet.size), None)
         return Fraction((packet and packet.pts) or 0) * Fraction(stream.time_base or 0)
@@ -292,13 +299,13 @@ def first_packet(path: Path, track: int) -> Fraction:
 
 def packet_sizes(path: Path, container: str) -> list[int]:
     """The size in bytes of every packet of a file's first video stream, in coding order."""
-    with av.open(url(path), format=container) as file:
+    with open_file(path, format=container) as file:
         return [packet.size for packet in file.demux(file.streams.video[0]) if packet.size]
 
 
 def packet_times(path: Path, stream: int) -> list[tuple[int, int]]:
     """The (time, duration) of every displayed packet of a stream, in ticks and display order."""
-    with av.open(url(path), metadata_errors="replace") as file:
+    with open_file(path) as file:
         packets = (
             packet
             for packet in file.demux(file.streams[stream])
@@ -308,7 +315,9 @@ def packet_times(path: Path, stream: int) -> list[tuple[int, int]]:
 
 
 def side_data(frame: av.VideoFrame) -> Iterator[Any]:
-    return iter(cast(Any, frame.side_data))
+    """The side data of a frame. PyAV 18 iterates over the entries, PyAV 19 over their types."""
+    entries: Any = frame.side_data
+    return (entries[entry] if isinstance(entry, SideData) else entry for entry in entries)
 
 
 def _rotation(frame: av.VideoFrame) -> tuple[bool, bool, bool]:
@@ -341,7 +350,10 @@ def rotated(picture: np.ndarray, rotation: tuple[bool, bool, bool] | None) -> np
 
 def _tags(of: av.container.Container | av.stream.Stream) -> dict[str, str]:
     """The tags of a file or track, with lower-case keys; Matroska has them in upper case."""
-    return {key.lower(): value for key, value in of.metadata.items()}
+    return {
+        key.lower(): value.encode(errors="surrogateescape").decode(errors="replace")
+        for key, value in of.metadata.items()
+    }
 
 
 def codec_name(stream: av.stream.Stream) -> str:

@@ -30,6 +30,7 @@ from pipelines.clips.video.encoding import MUXERS, start_encoding
 from pipelines.clips.video.frame_cache import KeptFrames
 from pipelines.clips.video.probing import VideoInfo, probe
 from pipelines.clips.video.process import Sink, capture, check_log, find_binary, url
+from pipelines.clips.video.reader import open_file
 from pipelines.clips.video.track_plan import MOV, MP4, Plan
 from pipelines.support.errors import VSRError
 
@@ -211,7 +212,7 @@ def _join(parts: Sequence[Path], target: Path, planned: Plan) -> None:
     ticks = [round((time - times[0]) * scale) for time in times]
     ranks: list[int] = []  # for every packet, the index of its frame in display order
     for part in parts:
-        with av.open(url(part)) as file:
+        with open_file(part) as file:
             stamps = [
                 packet.pts or 0 for packet in file.demux(file.streams.video[0]) if packet.size
             ]
@@ -231,7 +232,7 @@ def _join(parts: Sequence[Path], target: Path, planned: Plan) -> None:
         stream: Any = None
         position = 0
         for part in parts:
-            with av.open(url(part)) as file:
+            with open_file(part) as file:
                 source = file.streams.video[0]
                 if stream is None:
                     # An opaque stream copies packets, without an encoder.

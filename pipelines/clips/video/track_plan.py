@@ -16,7 +16,7 @@ from pipelines.clips.video.encoding import HDR, MUXERS, Coding
 from pipelines.clips.video.frames import subsampling
 from pipelines.clips.video.probing import HdrMetadata, VideoInfo
 from pipelines.clips.video.process import capture, find_binary, url
-from pipelines.clips.video.reader import Sound, codec_name
+from pipelines.clips.video.reader import Sound, codec_name, open_file
 
 MP4 = {".mp4", ".m4v"}
 MOV = {".mp4", ".m4v", ".mov"}
@@ -280,7 +280,7 @@ def _can_hold(source: Path, stream: str, codec: str, suffix: str, encoder: str =
         ).returncode:
             return False
         try:
-            with av.open(url(copy)) as file:
+            with open_file(copy) as file:
                 return any(codec_name(stream) == codec for stream in file.streams)
         except av.EOFError:  # the track is empty
             return True

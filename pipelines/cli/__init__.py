@@ -11,6 +11,10 @@ import sys
 from collections.abc import Callable
 
 from pipelines.support.exits import translate_errors
+from pipelines.support.system import require_posix
+
+_POSIX_ONLY = {"add", "clean", "doctor", "init", "jobs", "migrate", "repro", "submit", "tune", "ui"}
+"""The commands that run stages, or prepare and lock workspaces for them."""
 
 
 def main() -> None:
@@ -25,6 +29,8 @@ def main() -> None:
 def _run() -> None:
     from pipelines.support import checkout
 
+    if _POSIX_ONLY.intersection(sys.argv[1:2]) and "--help" not in sys.argv:
+        require_posix(f"`vsr {sys.argv[1]}`")
     # `doctor` reports this check with its others, and `migrate` fixes what it finds.
     if sys.argv[1:2] not in (["doctor"], ["migrate"]):
         checkout.check()

@@ -27,13 +27,3 @@ def parallel_stages() -> int:
 def wanted_gpus() -> int | None:
     """The number of GPUs that `VSR_GPUS` requests: 0 for the CPU, None for those available."""
     return settings.GPUS.get()
-
-
-def positive_integer(variable: str) -> int | None:
-    """Read an environment variable as an integer of at least 1, or None if it is unset."""
-    return settings.integer(variable, None).get()
-
-
-def whole_number(variable: str, of: str) -> int | None:
-    """Read an environment variable as a count of the unit `of`, or None if it is unset."""
-    return settings.integer(variable, None, f"a whole number of {of}", least=0).get()

@@ -13,11 +13,11 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from functools import cache
 from typing import Protocol, TypeVar
-from unittest.mock import patch
 
 from pipelines.runtime.resources import cores, parallel_stages
 from pipelines.support.cpu import importing_torch, prepare_process
 from pipelines.support.errors import VSRError, mistake
+from pipelines.support.patching import with_items
 from pipelines.support.progress import Progress, listening
 
 Job = TypeVar("Job")
@@ -155,11 +155,8 @@ def _one_thread() -> Iterator[None]:
             from threadpoolctl import threadpool_limits
 
             stack.enter_context(threadpool_limits(1, "blas"))
-        stack.enter_context(
-            patch.dict(
-                os.environ, OMP_NUM_THREADS="1", MKL_NUM_THREADS="1", OPENBLAS_NUM_THREADS="1"
-            )
-        )
+        variables = ("OMP_NUM_THREADS", "MKL_NUM_THREADS", "OPENBLAS_NUM_THREADS")
+        stack.enter_context(with_items(os.environ, dict.fromkeys(variables, "1")))
         yield
 
 

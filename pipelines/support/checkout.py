@@ -44,7 +44,7 @@ def workspace_here() -> Path | None:
             continue
         stages = graph.read_bytes()
         if (
-            b"-m stages." in stages
+            b"-m stages.scratch" in stages
             or b"cmd:" not in stages
             or (folder / "recipes" / "degradations.yaml").is_file()
         ):

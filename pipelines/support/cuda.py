@@ -11,6 +11,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
+from typing import Any
 
 _OLDEST_DRIVER = {"12": 525, "13": 580}
 """The oldest NVIDIA driver that supports each major version of CUDA."""
@@ -76,16 +77,20 @@ def without_tf32() -> Iterator[None]:
     """
     import torch
 
-    cudnn = torch.backends.cudnn
+    cudnn: Any = torch.backends.cudnn
     # Reading `allow_tf32` raises if the program has set `fp32_precision`.
-    if cudnn.conv.fp32_precision != "tf32":  # type: ignore[attr-defined]
+    if cudnn.conv.fp32_precision != "tf32":
         yield
         return
+    recurrent = cudnn.rnn.fp32_precision
     cudnn.allow_tf32 = False
+    if cudnn.conv.fp32_precision == "tf32":  # inherited from `torch.backends.fp32_precision`
+        cudnn.conv.fp32_precision = cudnn.rnn.fp32_precision = "ieee"
     try:
         yield
     finally:
         cudnn.allow_tf32 = True
+        cudnn.rnn.fp32_precision = recurrent
 
 
 def driver_version() -> str | None:

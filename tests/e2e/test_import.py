@@ -12,7 +12,7 @@ import pytest
 
 import vsr
 from pipelines import api
-from tests.support.front_door import moving
+from tests.support.front_door import VSR, moving
 from tests.support.project import ROOT, install, wheel
 
 ALL = ("models", "pipelines", "stages")
@@ -124,6 +124,7 @@ def test_a_clip_is_restored_beside_the_users_packages(source, imports, own, tmp_
     program = PROGRAM.format(imports=imports, modules=", ".join(modules), own=own)
     file, version, scores, theirs = run(python, program, tmp_path, VSR_NETWORKS="networks")
 
+    assert os.path.isfile(file.replace("__init__.py", "py.typed"))
     assert file.startswith(str(python.parents[1]))
     assert version == tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
     assert theirs == dict.fromkeys(modules, "user")
@@ -168,3 +169,42 @@ print(json.dumps([name for name, value in settings().items() if value != before[
 @pytest.mark.slow
 def test_importing_changes_no_setting_of_the_process():
     assert run(sys.executable, SETTINGS, ROOT) == []
+
+
+def test_the_command_runs_beside_the_users_packages(tmp_path):
+    for package in ALL:
+        (tmp_path / f"{package}.py").write_text("raise RuntimeError")
+    environment = os.environ | {"PYTHONPATH": "."}
+    assert b"restore" in subprocess.check_output([VSR, "--help"], cwd=tmp_path, env=environment)
+
+
+@pytest.mark.parametrize(
+    ("folder", "command", "runs"),
+    [
+        ("theirs", "dvc exp run", False),
+        ("theirs", "-P -m stages.train", False),
+        ("ours", "dvc --cd ../theirs exp run", False),
+        ("ours", "script.py", False),
+        ("ours/recipes", "-m dvc exp run", True),
+        ("ours", "-P -m stages.train", True),
+        ("theirs", "dvc --cd=../ours exp run", True),
+    ],
+)
+def test_the_startup_hook_runs_only_in_our_workspaces(folder, command, runs, tmp_path, monkeypatch):
+    for name in ("theirs/dvc.yaml", "ours/dvc.yaml", "ours/recipes/degradations.yaml"):
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).touch()
+    calls = []
+    monkeypatch.chdir(tmp_path / folder)
+    monkeypatch.setattr(sys, "orig_argv", ["python", *command.split()])
+    monkeypatch.setattr("vsr._startup.in_workspace", lambda: calls.append(1))
+    exec((ROOT / "pipelines/runtime/shortcuts/vsr_dvc.pth").read_text())
+    assert bool(calls) == runs
+
+
+def test_dependencies_have_lower_bounds_and_leave_the_build_of_torch_open():
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    required = sum(project["optional-dependencies"].values(), project["dependencies"])
+    assert [line for line in required if ">=" not in line and "==" not in line] == []
+    locked = (ROOT / "constraints.txt").read_text().splitlines()
+    assert [line for line in locked if line.startswith(("cuda-", "nvidia-", "triton"))] == []

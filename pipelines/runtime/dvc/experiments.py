@@ -21,7 +21,7 @@ NAME = "DVC_EXP_NAME"
 """The environment variable in which DVC passes the experiment's name to a stage."""
 
 PATCHED = "DVC_EXP_PATCHED_BY_VSR"
-"""The environment variable that says that `experiment_patches` handled `--set-param`."""
+"""The environment variable that says that `dvc_experiments` handled `--set-param`."""
 
 PARAMS_FILES = (Path("params.yaml"), *params.FILES.values())
 

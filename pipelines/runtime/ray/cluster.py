@@ -21,12 +21,11 @@ from ray.exceptions import RayError, RayTaskError
 from pipelines.runtime import shortcuts
 from pipelines.runtime.ray import gpus
 from pipelines.runtime.ray.driver import Driver
-from pipelines.runtime.ray.loopback import on_loopback
 from pipelines.runtime.resources import cores
 from pipelines.runtime.resources import parallel_stages as parallel_stages  # released import path
-from pipelines.runtime.resources import positive_integer as positive_integer
 from pipelines.runtime.shortcuts.fork_server import ADDRESS as FORK_SERVER
 from pipelines.runtime.shortcuts.fork_server import forked_workers
+from pipelines.runtime.shortcuts.loopback import on_loopback
 from pipelines.support import settings
 from pipelines.support.checkout import CODE
 from pipelines.support.errors import VSRError

@@ -1,7 +1,8 @@
-"""Patches of private parts of DVC and Ray that save time and change no result.
+"""All patches of private parts of DVC and Ray. `is_known` guards them against other versions.
 
-`VSR_SHORTCUTS=0` switches them off. They also switch themselves off on a version of DVC or Ray that
-they were not written for.
+Two correct behaviour: `dvc_experiments` makes `--set-param` work with YAML aliases, and `loopback`
+keeps a local cluster on 127.0.0.1, on any version. The others save time and change no result;
+`VSR_SHORTCUTS=0` switches them off.
 
 | module | saves |
 |---|---|
@@ -32,7 +33,12 @@ def enabled(library: str) -> bool:
     Raises:
         VSRError: `VSR_SHORTCUTS` is neither 0 nor 1.
     """
-    return settings.SHORTCUTS.get() and _is_known(library, KNOWN[library])
+    return settings.SHORTCUTS.get() and is_known(library)
+
+
+def is_known(library: str) -> bool:
+    """Whether `dvc` or `ray` has the version in `KNOWN`. If not, a note is printed once."""
+    return _is_known(library, KNOWN[library])
 
 
 @cache  # so that a process prints the note once

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import lru_cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING
-from unittest.mock import patch
 
 from pipelines.runtime import shortcuts
+from pipelines.support.patching import with_items
 
 if TYPE_CHECKING:
-    from dvc.repo import Repo
     from dvc.stage import PipelineStage
 
 
@@ -27,7 +26,7 @@ def cached_params() -> Iterator[None]:
         return
     from dvc.utils.serialize import LOADERS, _common
 
-    with patch.dict(LOADERS, {".yaml": partial(_common._load_data, parser=_parse)}):
+    with with_items(LOADERS, {".yaml": partial(_common._load_data, parser=_parse)}):
         yield
 
 
@@ -51,8 +50,3 @@ def defined_stage(name: str, root: Path) -> PipelineStage:
     pipeline = ProjectFile(Repo(str(root)), str(root / "dvc.yaml"))
     pipeline.lockfile_contents = {}
     return pipeline.stages[name]
-
-
-def read_at_once(repo: Repo, stages: Iterable[PipelineStage]) -> AbstractContextManager[None]:
-    """The same as `cached_params`, for programs of release 0.3; the arguments are ignored."""
-    return cached_params()

@@ -232,15 +232,14 @@ def _without_random_ids() -> Iterator[None]:
     Otherwise all workers would inherit its state and draw the same ids, and Ray kills a worker that
     creates an object with an id already in use.
     """
-    from unittest.mock import patch
-
     from ray import actor
 
     ids = actor.ActorClassID
-    with patch.object(
-        actor, "ActorClassID", SimpleNamespace(from_random=lambda: ids(os.urandom(ids.size())))
-    ):
+    vars(actor)["ActorClassID"] = SimpleNamespace(from_random=lambda: ids(os.urandom(ids.size())))
+    try:
         yield
+    finally:
+        vars(actor)["ActorClassID"] = ids
 
 
 def _listen(address: str) -> socket.socket:

@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import Any
-from unittest.mock import patch
 
 from ray import _raylet
 from ray._private import parameter, services
 
 from pipelines.runtime.shortcuts.fork_server import ADDRESS, CLIENT
+from pipelines.support.patching import replaced
 
 _ports: Any = _raylet  # its stub lacks these names
 
@@ -42,9 +42,9 @@ def local_ray() -> Iterator[None]:
 
     start = partial(_start_raylet, services.start_raylet)
     with (
-        patch.object(parameter, "RayParams", Settings),
-        patch.object(services, "start_raylet", start),
-        patch.object(services, "start_api_server", _no_dashboard),
+        replaced(parameter, "RayParams", Settings),
+        replaced(services, "start_raylet", start),
+        replaced(services, "start_api_server", _no_dashboard),
     ):
         yield
 
@@ -62,7 +62,7 @@ def _start_raylet(start: Callable[..., object], *values: object, **named: object
     arguments = inspect.signature(start).bind(*values, **named).arguments
     for name in UNUSED:
         _ports.persist_port(arguments["session_dir"], arguments["node_id"], name, -1)
-    with patch.object(
+    with replaced(
         services, "start_ray_process", partial(_with_idle_agent, services.start_ray_process)
     ):
         return start(*values, **named)

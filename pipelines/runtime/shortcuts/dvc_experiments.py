@@ -1,7 +1,7 @@
 """Patches `dvc exp run` so that `--set-param` works on YAML files with anchors and aliases.
 
-DVC has no plug-in interface for this. `vsr_dvc.pth` calls `install` when Python starts for `dvc
-exp`.
+DVC has no plug-in interface for this. `vsr_dvc.pth` has `install` called when Python starts for `dvc
+exp` in a workspace.
 
 DVC applies `--set-param` to mappings loaded by ruamel.yaml, in which an alias is the same object as
 its anchor. It then writes all other values back too, so the new value is either lost or reaches
@@ -17,11 +17,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
-from importlib import metadata
 from pathlib import Path
 from typing import Any
 
-from pipelines.runtime.shortcuts import KNOWN
+from pipelines.runtime.shortcuts import is_known
 from pipelines.support import checkout
 from pipelines.support.errors import VSRError
 
@@ -29,7 +28,7 @@ from pipelines.support.errors import VSRError
 @cache  # Python reads the .pth files of a virtual environment twice
 def install() -> None:
     """Patch DVC in this process, if it has the version that the patches were written for."""
-    if metadata.version("dvc") != KNOWN["dvc"]:
+    if not is_known("dvc"):
         return
     from dvc.repo.experiments.executor.base import BaseExecutor
     from dvc.repo.experiments.queue.base import BaseStashQueue

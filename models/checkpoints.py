@@ -15,6 +15,7 @@ import json
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -154,9 +155,9 @@ def load(path: Path | str, expect: str | None = None) -> Network:
     """Load a checkpoint and create its network, on the CPU and in evaluation mode.
 
     Args:
-        path: safetensors or a training state of this project; a checkpoint of BasicSR or mmagic, or
-            one with the same parameter names, anywhere in a training state or as a pickled module;
-            or a single-image network that spandrel supports.
+        path: safetensors, a `state_dict()` or a training state of this project; a checkpoint of
+            BasicSR or mmagic, or one with the same parameter names, anywhere in a training state or
+            as a pickled module; or a single-image network that spandrel supports.
         expect: the required network, or None for any.
 
     Raises:
@@ -178,6 +179,8 @@ def load(path: Path | str, expect: str | None = None) -> Network:
         state, identity = _tensors(content), _identity(json.loads(metadata[METADATA]), path)
     else:
         state, identity = _search(path, content, expect)
+        if isinstance(state, _Named):
+            metadata = {METADATA: state.note}
     if identity is None or (expect is not None and identity[0] != expect):
         raise ValueError(_mismatch(path, state, identity and identity[0], expect))
     name, options = identity
@@ -204,6 +207,42 @@ Identity = tuple[str, Options]
 """The name and the options of a network."""
 
 
+class _Named(dict[str, Tensor]):
+    """A `state_dict()` of one of our networks. `note` is JSON text like that of `identify`."""
+
+    note: str
+    identity: Identity
+
+
+def _named(content: object) -> _Named | None:
+    """The parameters of a `state_dict()` whose metadata name a network that they still fit."""
+    modules = getattr(content, "_metadata", None)
+    for prefix, entries in modules.items() if isinstance(modules, Mapping) else ():
+        if not set(str(prefix).split(".")) <= {"", *WRAPPERS}:
+            continue
+        with suppress(KeyError, TypeError, ValueError):  # no note, or one of an unknown network
+            stored = json.loads(entries[METADATA])
+            tensors = _tensors(content).items()
+            state = _Named((key.removeprefix(f"{prefix}."), value) for key, value in tensors)
+            state.note, state.identity = entries[METADATA], (stored["network"], stored["options"])
+            with torch.device("meta"):
+                wanted = create(stored["network"], **stored["options"]).state_dict()
+            return None if _difference(wanted, state) else state
+    return None
+
+
+def _like_shipped(state: Mapping[str, Tensor], name: str) -> Options | None:
+    """The options of a network's shipped weights, if these have the names and shapes of `state`."""
+    for published in weights(name).values():
+        file = Path(__file__).with_name("shipped") / published.file
+        if not file.is_file():
+            continue
+        content, metadata = formats.read(file)
+        if not _difference(_tensors(content), state):
+            return _identity(json.loads(metadata[METADATA]), file)[1]
+    return None
+
+
 def _search(
     path: Path, content: object, expect: str | None
 ) -> tuple[dict[str, Tensor], Identity | None]:
@@ -226,8 +265,11 @@ def _search(
         )
     guesses: dict[str, tuple[dict[str, Tensor], Identity]] = {}
     for keys, state in candidates:
-        found = (_recognise(state, [expect]) if expect else None) or _recognise(
-            state, _candidates(state)
+        found = state.identity if isinstance(state, _Named) else None
+        found = (
+            found
+            or (_recognise(state, [expect]) if expect else None)
+            or _recognise(state, _candidates(state))
         )
         if found is None:
             continue
@@ -286,6 +328,9 @@ def _unwrap(
     ):
         return
     seen.add(id(content))
+    if named := _named(content):
+        yield keys, named
+        return
     content = (
         inert.state_of(content) or content
         if isinstance(content, Mapping)
@@ -356,6 +401,8 @@ def _recognise(
     """The first network whose pretrained weights match, with its options."""
     for name in candidates:
         options = network_class(name).options_of(state)
+        if options is None:
+            options = _like_shipped(state, name)
         if options is not None:
             return name, options
     return None

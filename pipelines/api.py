@@ -1,7 +1,7 @@
 """The functions of `import vsr` (docs/python.md). They run the code that the commands run.
 
-Clips in memory are uint8 RGB arrays (T, H, W, 3). Errors that the user can fix are raised as
-`VSRError`.
+Clips in memory are RGB arrays (T, H, W, 3): uint8, or uint16 with white at 65535. Errors that the
+user can fix are raised as `VSRError`.
 """
 
 from __future__ import annotations
@@ -14,20 +14,23 @@ import pandas as pd
 
 from pipelines import params
 from pipelines import results as stored
-from pipelines.clips.media import open_source
+from pipelines.clips.images import to_uint8
+from pipelines.clips.media import Reading, open_source
 from pipelines.degradations import recipes
 from pipelines.evaluation.score import ClipScore, score_clip, summarise
-from pipelines.footage import score_command
+from pipelines.footage import degrade_command, restore_command, score_command
+from pipelines.footage import model as loading
 from pipelines.footage.cost_estimate import announce
-from pipelines.footage.degrade_command import degrade_files, steps_of
+from pipelines.footage.degrade_command import steps_of
 from pipelines.footage.folders import say
 from pipelines.footage.guidance import InMemory
-from pipelines.footage.model import Model, load
+from pipelines.footage.journal import Comparison
+from pipelines.footage.model import Model
 from pipelines.footage.options import FileOptions, Options
-from pipelines.footage.restore_command import restore_files
 from pipelines.footage.restorer import Restorer
 from pipelines.networks import create
 from pipelines.restoring.scenes import Cuts
+from pipelines.support.arguments import convert_fields, converting
 from pipelines.support.errors import VSRError
 
 __all__ = [
@@ -47,14 +50,20 @@ __all__ = [
     "score_files",
 ]
 
+load = converting(loading.load)
+degrade_files = converting(degrade_command.degrade_files)
 
+
+@converting
 def read(path: str | Path) -> np.ndarray:
     """Read a video, an image or a folder of frames into an array (T, H, W, 3).
+
+    It is uint16 if the source has more than 8 bits per channel, else uint8.
 
     Raises:
         VSRError: the path cannot be read, or is a folder of several clips.
     """
-    clips = open_source(Path(path))
+    clips = open_source(Path(path), reading=Reading(deep=True))
     if len(clips) > 1:
         raise VSRError(
             f"{path} has {len(clips)} clips: give one of them, such as "
@@ -64,18 +73,21 @@ def read(path: str | Path) -> np.ndarray:
     return np.stack(list(clip.frames()))
 
 
+@converting
 def restore(
-    model: Model, frames: Iterable[np.ndarray], options: Options | None = None
+    model: Model | str | Path, frames: Iterable[np.ndarray], options: Options | None = None
 ) -> np.ndarray:
     """Restore a clip in memory, as `vsr restore` does.
 
     The frames are (T, h, w, 3), uint8 or uint16; the result is (T, H, W, 3) of the same type.
+    `model` is the result of `load`, or the weights to load.
 
     Raises:
         VSRError: the frames or the options do not fit the network.
     """
-    clip = _clip(frames, "restore", (np.uint8, np.uint16))
-    restorer = Restorer(model, options or Options())
+    model = model if isinstance(model, Model) else load(model)
+    clip = _clip(frames, "restore", deep=not model.network.priors)
+    restorer = Restorer(model, _checked(options))
     sizes = restorer.sizes(clip)
     for note in sizes.notes:
         say(f"{note}.")
@@ -83,6 +95,26 @@ def restore(
     return np.stack(list(restorer.frames(clip, sizes, Cuts(), say)))
 
 
+@converting
+def restore_files(
+    model: Model | str | Path,
+    source: str | Path,
+    destination: str | Path,
+    options: Options | None = None,
+) -> dict[str, Comparison | None]:
+    """Restore footage on disk, as `vsr restore` does. Repeating an interrupted call resumes it.
+
+    `model` is as in `restore`, and `options` may be `FileOptions`. Returns what --report writes, by
+    clip; None for a clip that an earlier call finished without a report.
+
+    Raises:
+        VSRError: the footage cannot be read, or does not fit the options or the network.
+    """
+    model = model if isinstance(model, Model) else load(model)
+    return restore_command.restore_files(model, source, destination, _checked(options))
+
+
+@converting
 def degrade(
     frames: Iterable[np.ndarray], recipe: str, *, name: str = "clip", fps: float = 25
 ) -> np.ndarray:
@@ -97,6 +129,8 @@ def degrade(
     Raises:
         VSRError: the recipe is unknown or does not fit the clip.
     """
+    if fps <= 0:
+        raise VSRError(f"`fps` is {fps:g}: give a number above 0.")
     clip = _clip(frames, "degrade")
     lr, _ = recipes.degrade(
         steps_of(recipe),
@@ -110,6 +144,7 @@ def degrade(
     return np.stack(list(lr))
 
 
+@converting
 def score(
     restored: Iterable[np.ndarray],
     truth: Iterable[np.ndarray] | None = None,
@@ -123,24 +158,24 @@ def score(
     """Score a restored clip (T, H, W, 3) against its ground truth; returns the metrics by name.
 
     The default metrics are PSNR and SSIM on Y, or NIQE without ground truth. The keyword arguments
-    are the options of `vsr score`.
+    are the options of `vsr score`, which also rounds deeper frames to 8 bits.
 
     Raises:
         VSRError: the clips differ in size or length, or a metric cannot be computed.
     """
-    clip = _clip(restored, "score")
+    clip = _clip(restored, "score", deep=True)
     computable, skipped = score_command.computable(metrics, truth is not None)
     if skipped:
         raise VSRError(
             f"{'; '.join(f'{name} {reason}' for name, reason in skipped.items())}: leave it out."
         )
-    reference = clip if truth is None else _clip(truth, "score")
+    reference = clip if truth is None else _clip(truth, "score", deep=True)
     scoring_protocol = score_command.protocol_of(protocol, channel, crop, skip)
     return summarise(
         [
             score_clip(
-                clip.frames(),
-                reference.frames(),
+                map(to_uint8, clip.frames()),
+                map(to_uint8, reference.frames()),
                 scoring_protocol,
                 computable,
                 clip="clip",
@@ -151,6 +186,7 @@ def score(
     ).metrics
 
 
+@converting
 def score_files(
     restored: str | Path,
     truth: str | Path | None = None,
@@ -199,6 +235,7 @@ def score_files(
     )
 
 
+@converting
 def results(workspace: str | Path | None = None, *, by_clip: bool = False) -> pd.DataFrame:
     """Load the results of a workspace as a table.
 
@@ -248,15 +285,44 @@ def _left_out(scores: Sequence[ClipScore]) -> list[str]:
     ]
 
 
-def _clip(frames: Iterable[np.ndarray], verb: str, types: Sequence[type] = (np.uint8,)) -> InMemory:
-    """Validate a caller's frames and wrap them as a clip; `verb` is for the error message."""
-    images = [np.ascontiguousarray(frame) for frame in frames]
+def _checked(options: Options | None) -> FileOptions:
+    """A caller's options, with the types and lower bounds that the command line enforces."""
+    given = vars(options or Options())
+    checked = FileOptions(**{name: given[name] for name in given.keys() & vars(FileOptions())})
+    convert_fields(checked)
+    for name, least in {"height": 1, "width": 1, "window": 1, "tile": 4}.items():
+        if (value := getattr(checked, name)) is not None and value < least:
+            raise VSRError(f"`{name}` is {value}: give at least {least}, or leave it out.")
+    return checked
+
+
+def _clip(frames: Iterable[np.ndarray], verb: str, deep: bool = False) -> InMemory:
+    """Validate a caller's frames and wrap them as a clip.
+
+    `verb` is for the error message, and `deep` admits uint16.
+    """
+    types = ("uint8", "uint16") if deep else ("uint8",)
+    advice = f"give a clip (T, H, W, 3) of {' or '.join(types)} RGB, such as `image[None]` for one image."
+    if isinstance(frames, str | Path):
+        raise VSRError(f"{frames} is a path: use `vsr.{verb}_files`, or `vsr.read` it first.")
+    try:
+        stream = iter(frames)
+    except TypeError:
+        raise VSRError(f"the frames are of type {type(frames).__name__}: {advice}") from None
+    images: list[np.ndarray] = []
+    for index, frame in enumerate(stream):
+        try:
+            image = np.ascontiguousarray(frame)
+        except (TypeError, ValueError, RuntimeError) as error:  # ragged, or a tensor on a GPU
+            raise VSRError(f"frame {index} cannot be read as an array: {advice}") from error
+        first = images[0] if images else image
+        alike = image.shape == (*first.shape[:2], 3) and image.dtype == first.dtype
+        if not (alike and image.size and image.dtype in types):
+            raise VSRError(f"frame {index} is {image.dtype} of shape {image.shape}: {advice}")
+        # A reader may fill the same buffer with its next frame.
+        images.append(image if isinstance(frames, np.ndarray | list | tuple) else image.copy())
     if not images:
         raise VSRError(f"the clip has no frames: there is nothing to {verb}.")
-    for index, image in enumerate(images):
-        if image.ndim != 3 or image.shape != (*images[0].shape[:2], 3) or image.dtype not in types:
-            raise VSRError(
-                f"frame {index} is {image.dtype} of shape {image.shape}: give a clip (T, H, W, 3) "
-                "of uint8 RGB, such as `image[None]` for one image."
-            )
+    if images[0].dtype == np.uint16 and 0 < max(image.max() for image in images) < 1024:
+        say("The frames are nearly black, as white is 65535: multiply 10-bit values by 64.")
     return InMemory(images)

@@ -6,9 +6,10 @@ OpenCV.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from threading import local
+from contextlib import contextmanager
+from threading import Lock, local
 
 import cv2
 import numpy as np
@@ -34,6 +35,9 @@ ENLARGE = 2
 """Factor by which networks enlarge LR frames for the search."""
 
 _of_thread = local()
+_counting = Lock()
+_thread_counts: list[int] = []
+"""OpenCV's thread count before each running search. The first is the program's own."""
 
 
 class DenseInverseSearch(nn.Module):
@@ -113,14 +117,28 @@ def _search_pairs(
     """Forward and backward flow, (2, T-1, 2, h, w), of grey frames (T, H, W). The threads share the
     pairs.
     """
-    cv2.setNumThreads(1)  # a fixed order of sums gives the same bytes on every machine
     earlier, later = [*frames[:-1]], [*frames[1:]]
-    with ThreadPoolExecutor(routine.threads()) as threads:
+    with _one_opencv_thread(), ThreadPoolExecutor(routine.threads()) as threads:
         flows = [
             torch.from_numpy(found).permute(2, 0, 1)
             for found in threads.map(flow, earlier + later, later + earlier)
         ]
     return torch.stack(flows).unflatten(0, (2, -1))
+
+
+@contextmanager
+def _one_opencv_thread() -> Iterator[None]:
+    """Keep OpenCV on one thread while any search runs, for the same bytes on every machine."""
+    with _counting:
+        _thread_counts.append(cv2.getNumThreads())
+        if _thread_counts[-1] != 1:
+            cv2.setNumThreads(1)
+    try:
+        yield
+    finally:
+        with _counting:
+            if (before := _thread_counts.pop()) != 1:
+                cv2.setNumThreads(before)
 
 
 def _create(preset: str) -> cv2.DISOpticalFlow:

@@ -2,14 +2,20 @@
 
 import json
 import re
+from functools import partial
 
+import cv2
 import numpy as np
 import pytest
+import safetensors.torch
+import torch
+from PIL import Image
 
 import models
 from pipelines import api, params
+from pipelines.support.cuda import without_tf32
 from tests.support import fabricated
-from tests.support.front_door import moving, pngs, put
+from tests.support.front_door import moving, pngs, put, run_ffmpeg
 from tests.support.networks.small_basicvsr import small
 
 
@@ -102,3 +108,78 @@ def test_what_is_no_clip_is_refused(frames, told):
     ):
         with pytest.raises(api.VSRError, match=told):
             call()
+
+
+def test_a_reader_may_reuse_its_buffer():
+    clip, model = np.stack(moving(3, 32, 32)), api.load(method="bicubic")
+
+    def reader():
+        buffer = np.empty_like(clip[0])
+        for buffer[:] in clip:
+            yield buffer
+
+    assert np.array_equal(api.restore(model, reader()), api.restore(model, clip))
+    assert np.array_equal(api.degrade(reader(), "bi_x4"), api.degrade(clip, "bi_x4"))
+    assert api.score(reader(), clip // 2) == api.score(clip, clip // 2)
+
+
+def test_plain_arguments_and_ten_bits(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    source = "-f lavfi -i testsrc2=s=32x24:r=10:d=0.4 -c:v ffv1 -pix_fmt yuv444p10le in.mkv"
+    run_ffmpeg(*source.split())
+    clip, model = api.read("in.mkv"), api.load(method="bicubic", device=torch.device("cpu"))
+    assert clip.dtype == np.uint16 and len(np.unique(clip)) > 256
+    assert api.restore(model, clip, api.Options(size=(36, np.int64(48)))).shape == (4, 36, 48, 3)
+    api.restore_files(model, "in.mkv", "a", api.FileOptions(start=0.2, report="a.json"))
+    assert api.score(api.read("a"), api.restore(model, clip[2:]))["psnr"] > 30
+    assert (tmp_path / "a.json").is_file()
+    api.restore_files("lite_clean", "in.mkv", "b", api.Options(scale=1))
+    on_disk = api.score_files("b", "in.mkv", "psnr").psnr.item()
+    assert api.score(api.read("b"), clip, "psnr") == {"psnr": on_disk}
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda model, clip: api.read(3),
+        lambda model, clip: api.load(denoise="much"),
+        lambda model, clip: api.restore(clip, model),
+        lambda model, clip: api.restore(model.network, clip),
+        lambda model, clip: api.restore(model, "in.mp4"),
+        lambda model, clip: api.restore(model, Image.fromarray(clip[0])),
+        lambda model, clip: api.restore(model, clip[:, :0]),
+        lambda model, clip: api.restore(model, [clip[0], clip[1].astype(np.uint16)]),
+        lambda model, clip: api.restore(model, clip, {"scale": 2}),
+        lambda model, clip: api.restore(model, clip, api.Options(scale="2")),
+        lambda model, clip: api.restore(model, clip, api.Options(height=-4)),
+        lambda model, clip: api.restore(model, clip, api.Options(window=0)),
+        lambda model, clip: api.degrade(clip, ["bi_x4"]),
+        lambda model, clip: api.degrade_files(None, "out", "bi_x4"),
+        lambda model, clip: api.score(clip, clip, crop=1.5),
+        lambda model, clip: api.score(clip, clip, [1]),
+    ],
+)
+def test_other_arguments_are_refused(call):
+    with pytest.raises(api.VSRError):
+        call(api.load(method="bicubic"), np.zeros((2, 16, 16, 3), np.uint8))
+
+
+def test_restoring_leaves_the_threads_of_opencv(request):
+    request.addfinalizer(partial(cv2.setNumThreads, cv2.getNumThreads()))
+    cv2.setNumThreads(3)
+    api.restore("lite_clean", moving(2, 16, 16))
+    assert cv2.getNumThreads() == 3
+
+
+def test_tf32_is_off_even_if_the_program_chose_it_for_all_backends():
+    with torch.backends.flags(fp32_precision="tf32"):
+        with without_tf32():
+            assert torch.backends.cudnn.conv.fp32_precision == "ieee"
+        assert torch.backends.cudnn.conv.fp32_precision == "tf32"
+
+
+@pytest.mark.parametrize("save", [torch.save, safetensors.torch.save_file])
+def test_the_state_dict_of_a_shipped_network_loads(save, tmp_path):
+    model, clip = api.load("lite_blind"), moving(2, 16, 16)
+    save(model.network.state_dict(), tmp_path / "mine.pth")
+    assert np.array_equal(api.restore(tmp_path / "mine.pth", clip), api.restore(model, clip))

@@ -174,7 +174,7 @@ def write(
     clip, priors = random_clip(network, call.frames or 1, lr)
     arguments = call.arguments(clip, priors, 0, call.state)
     try:
-        with torch.no_grad(), _quiet():
+        with torch.no_grad(), _quiet(), _merged_once(network):
             program = (
                 _trace_free(call, arguments)
                 if free_size
@@ -211,6 +211,21 @@ def write(
         {**description, "torch": torch.__version__, "opset": OPSET}, sort_keys=True
     )
     graph.save(path)
+
+
+@contextlib.contextmanager
+def _merged_once(network: Network) -> Iterator[None]:
+    """Merge the branches of re-parameterised convolutions before the block, and not within it.
+
+    SPAN and its descendants overwrite their weights in every call, which cannot be traced.
+    """
+    with contextlib.ExitStack() as stack:
+        for module in network.modules():
+            if hasattr(module, "eval_conv") and (merge := getattr(module, "update_params", None)):
+                merge()
+                vars(module)["update_params"] = lambda: None
+                stack.callback(vars(module).pop, "update_params")
+        yield
 
 
 def _trace_free(call: Call, arguments: tuple[Tensor, ...]) -> torch.export.ExportedProgram:

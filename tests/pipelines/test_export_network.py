@@ -280,3 +280,13 @@ def test_export_errors(vsr: Vsr, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
         match=r"needs onnx and onnxscript and onnxruntime: run `pip install onnx onnxruntime onnxscript`",
     ):
         export(models.create("bicubic"), tmp_path / "b.onnx", (8, 8), 1)
+
+
+@pytest.mark.slow
+def test_a_network_that_merges_its_convolutions_in_every_call(tmp_path: Path) -> None:
+    there()
+    span = pytest.importorskip("spandrel.architectures.SPAN").SPAN
+    torch.manual_seed(0)
+    state = span(num_in_ch=3, num_out_ch=3, feature_channels=8, upscale=2).state_dict()
+    torch.save({"params": state}, tmp_path / "span.pth")
+    assert export(models.load(tmp_path / "span.pth"), tmp_path / "span.onnx", (16, 24), 1)

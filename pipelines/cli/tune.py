@@ -39,7 +39,7 @@ def tune(
         typer.Option(
             metavar="FILE|NAME",
             help="The network to fine-tune; repeat it for others to rank. By default lite_blind, "
-            "or BasicVSR on a GPU.",
+            "or BasicVSR on a GPU if it is downloaded.",
         ),
     ] = None,
 ) -> None:

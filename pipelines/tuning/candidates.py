@@ -53,11 +53,12 @@ def choose(
     """
     notes = []
     if gpu and not named:
-        try:
-            weights.resolve(ON_GPU)
+        if weights.local(ON_GPU):
             named = [ON_GPU]
-        except weights.Missing as error:
-            notes.append(f"{ON_CPU} is fine-tuned in place of {ON_GPU}, which {error.brief}.")
+        else:
+            notes.append(
+                f"{ON_CPU} is fine-tuned; `--weights {ON_GPU}` downloads a larger network."
+            )
     offered = [
         entry["weights"]
         for entry in studies.shipped()[STUDY].tree["baselines"].values()

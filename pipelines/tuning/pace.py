@@ -12,6 +12,8 @@ from models.common.resize import imresize
 from models.common.threads import limit_threads
 from pipelines.params import Training
 from pipelines.restoring.speed import tensor_float
+from pipelines.support import settings
+from pipelines.training.batches.microbatches import TooLarge, is_out_of_memory
 from pipelines.training.groups import groups
 from pipelines.training.learners import Learner
 from pipelines.training.losses import charbonnier
@@ -31,11 +33,32 @@ def steps_in(
     Args:
         workers: the processes that share a batch.
         threads: the cores of each.
+
+    Raises:
+        VSRError: not even one sample fits into the GPU.
     """
+    share = -(-training.batch // workers)
+    samples = min(share, settings.TRAIN_MICROBATCH.get() or share)
+    while True:
+        try:
+            seconds = _seconds(network, training, device, samples, threads) * share / samples
+            return max(1, round(60 * minutes / (_OVERHEAD * seconds)))
+        except RuntimeError as error:
+            if not is_out_of_memory(error):
+                raise
+            if samples == 1:
+                raise TooLarge(1) from error
+        samples = -(-samples // 2)  # as the training will
+
+
+def _seconds(
+    network: Network, training: Training, device: str, samples: int, threads: int
+) -> float:
+    """The median time of a training step on a micro-batch of `samples`."""
     learner = Learner("restorer", network, training, groups(network, training))
     learner.begin(training, torch.device(device))
     learner.enable_gradients(0)
-    shape = (-(-training.batch // workers), training.clip_length, 3, training.crop, training.crop)
+    shape = (samples, training.clip_length, 3, training.crop, training.crop)
     lr = torch.rand(shape, generator=torch.Generator().manual_seed(0)).to(device)
     hr, seconds = imresize(lr, network.scale), []
     with limit_threads(threads), tensor_float(training.precision, torch.device(device)):
@@ -45,4 +68,4 @@ def steps_in(
                 {"loss": charbonnier(network(lr), hr)}, 0
             )  # reading the loss waits for the device
             seconds.append(time.perf_counter() - began)
-    return max(1, round(60 * minutes / (_OVERHEAD * statistics.median(seconds[_WARM_UP:]))))
+    return statistics.median(seconds[_WARM_UP:])

@@ -8,15 +8,20 @@ from dataclasses import dataclass
 from pipelines import metrics
 from pipelines.metrics import Metric
 from pipelines.params import Suite
+from pipelines.report.analysis.answer import briefly
 from pipelines.results import Cell
 
 
 @dataclass(frozen=True)
 class Ranking:
-    """Methods with their `scores` for each of the `metrics`, best first by the first metric."""
+    """Methods with their `scores` for each of the `metrics`, best first by the first metric.
+
+    `level` are the methods whose difference from the best one is not significant.
+    """
 
     metrics: tuple[Metric, ...]
     scores: dict[str, tuple[float, ...]]
+    level: tuple[str, ...] = ()
 
     @property
     def best(self) -> str:
@@ -38,6 +43,8 @@ class Ranking:
                 f", {_written(first, abs(self.scores[self.best][0] - self.scores[method][0]))} "
                 f"ahead of {method}"
             )
+        if self.level:
+            sentences.append(f"Its lead over {briefly(self.level)} is not significant")
         for place, metric in enumerate(others, 1):
             values = {method: scores[place] for method, scores in self.scores.items()}
             leader = (max if metric.higher_is_better else min)(values, key=values.__getitem__)

@@ -9,23 +9,24 @@ import shutil
 import signal
 import subprocess
 import sys
-from dataclasses import asdict
+from dataclasses import asdict, replace
+from functools import partial
 from pathlib import Path
 
+from models.common.threads import limit_threads
 from pipelines import params, results
 from pipelines.diagnosis.diagnose import diagnose
 from pipelines.footage import side_by_side
 from pipelines.footage.folders import say
 from pipelines.footage.model import load
 from pipelines.footage.side_by_side import Sample
+from pipelines.report.analysis import footage
 from pipelines.report.render import player
 from pipelines.report.render.player import Preview
-from pipelines.restoring import devices
 from pipelines.support import atomic, settings
-from pipelines.support.cpu import all_threads
 from pipelines.support.errors import VSRError
 from pipelines.training.saved_network import WEIGHTS
-from pipelines.tuning import candidates, workspace
+from pipelines.tuning import candidates, isolated, machine, workspace
 from pipelines.tuning.ranking import Ranking, rank
 from pipelines.tuning.workspace import BEST, BICUBIC, NAME, TUNED, Request
 
@@ -51,17 +52,18 @@ def tune(clip: Path, root: Path, request: Request) -> tuple[Preview, str]:
     asked = {"clip": str(clip.resolve()), **asdict(request)}
     _check_folder(root, asked)
     sample = side_by_side.open_sample(clip)
-    gpu = devices.choose(None) == "cuda"
+    device = machine.device()
+    gpu = device == "cuda"
     if (root / "params.yaml").is_file():
         say(f"Resuming in {root}.")
     else:
         _begin(root, asked, sample, request, gpu)
     loaded = params.load(root / "params.yaml")
     batch = workspace.training_of(loaded).batch
-    workers = settings.TRAIN_WORKERS.get() or workspace.workers(gpu, batch)
+    workers = workspace.workers(gpu, batch)
     environment = {
         settings.TRAIN_WORKERS.name: str(workers),
-        settings.TRAIN_CPUS.name: str(all_threads() // workers or 1),
+        settings.TRAIN_CPUS.name: str(machine.cores() // workers or 1),
     }
     suite = loaded.suites[NAME]
     _repro(
@@ -72,9 +74,11 @@ def tune(clip: Path, root: Path, request: Request) -> tuple[Preview, str]:
             for method in suite.methods
         ],
     )
-    ranking = rank(suite, results.load(root / "results"))
+    cells = results.load(root / "results")
+    reported = (each.found.level for each in footage.answers(loaded, cells) if each.suite == NAME)
+    ranking = replace(rank(suite, cells), level=next(reported, ()))
     atomic.write(root / BEST, _trained(root, ranking.best).read_bytes())
-    preview = _preview(root, sample, ranking, request.scale)
+    preview = _preview(root, sample, ranking, request.scale, device)
     _repro(root, environment, [])
     return preview, restore_command(clip, sample, root, request.scale)
 
@@ -170,16 +174,23 @@ def _trained(root: Path, method: str) -> Path:
     return root / "data" / "trained" / method / WEIGHTS
 
 
-def _preview(root: Path, sample: Sample, ranking: Ranking, scale: int) -> Preview:
+def _preview(root: Path, sample: Sample, ranking: Ranking, scale: int, device: str) -> Preview:
     """The clip's preview for the report, with bicubic as the last track."""
     names = sorted(ranking.scores, key=lambda name: name == BICUBIC)
-    models = {name: load(_trained(root, name)) for name in names}
-    preview = player.read(root)
-    if preview is None or preview.made_from != side_by_side.made_from(sample, models, scale):
-        with atomic.atomic_folder(root / player.FOLDER) as folder:
-            preview = side_by_side.restore_excerpt(sample, models, scale, folder)
+    restore = partial(_restored, root, sample, names, scale, device)
+    preview = isolated.call(restore) if device == "cuda" else restore()
     preview.verdict = ranking.verdict()
     for track in preview.tracks:
         track.scores = ranking.written(track.name)
     atomic.write(root / player.IN_RESULTS, preview.model_dump_json(indent=2).encode())
+    return preview
+
+
+def _restored(root: Path, sample: Sample, names: list[str], scale: int, device: str) -> Preview:
+    """Restore the sample with the named methods, unless the workspace already has that preview."""
+    models = {name: load(_trained(root, name), device=device) for name in names}
+    preview = player.read(root)
+    if preview is None or preview.made_from != side_by_side.made_from(sample, models, scale):
+        with limit_threads(machine.cores()), atomic.atomic_folder(root / player.FOLDER) as folder:
+            preview = side_by_side.restore_excerpt(sample, models, scale, folder)
     return preview

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -15,11 +16,10 @@ from pipelines.diagnosis.diagnose import Diagnosis
 from pipelines.params import Params, Training
 from pipelines.params.references import NO_PRIOR, SCRATCH
 from pipelines.runtime.dependencies import fingerprints
-from pipelines.support import checkout
-from pipelines.support.cpu import all_threads
+from pipelines.support import checkout, settings
 from pipelines.support.digests import sha256
 from pipelines.support.errors import VSRError
-from pipelines.tuning import excerpts, pace
+from pipelines.tuning import excerpts, isolated, machine, pace
 from pipelines.tuning.candidates import Candidate
 from pipelines.workspace import creation, templates, yaml_editor
 
@@ -49,11 +49,12 @@ class Request:
 
 
 def workers(gpu: bool, batch: int = _MOST_WORKERS) -> int:
-    """Return the number of training processes: one on a GPU, else one per core, up to `batch`.
+    """Return the number of training processes: one per GPU, else one per core, up to `batch`.
 
     Small crops keep only one core of a process busy, so the cores share the batch instead.
     """
-    return 1 if gpu else min(all_threads(), batch)
+    available = (settings.GPUS.get() or 1) if gpu else machine.cores()
+    return settings.TRAIN_WORKERS.get() or min(available, machine.cores(), batch)
 
 
 def initial_recipe(start: Candidate, scale: int) -> tuple[dict[str, Any], Training]:
@@ -181,19 +182,27 @@ def _training(
     options, training = initial_recipe(start, request.scale)
     count = workers(gpu)
     changes: dict[str, object] = {
-        "batch": max(training.batch, _MOST_WORKERS if gpu else count),
+        "batch": max(training.batch, count, _MOST_WORKERS if gpu else 1),
         # A flipped crop would have another blur.
         "upright": diagnosis.estimate("blur", "theta") is not None,
         "initial": training.initial if start.network.scale == request.scale else "near_base",
     }
     training = training.model_copy(update=changes)
-    trial = networks.create(start.network.name, **options)
-    iterations = pace.steps_in(
-        request.minutes, trial, training, "cuda" if gpu else "cpu", count, all_threads() // count
-    )
+    timed = partial(_steps, request.minutes, start.network.name, options, training, gpu)
+    iterations = isolated.call(timed) if gpu else timed()
     return options, training.model_copy(
         update={"iterations": iterations, "validate_every": -(-iterations // _VALIDATIONS)}
     )
+
+
+def _steps(
+    minutes: float, name: str, options: dict[str, Any], training: Training, gpu: bool
+) -> int:
+    """The number of training steps of a network that fit into `minutes` on this machine."""
+    network = networks.create(name, **options)
+    count = workers(gpu, training.batch)
+    threads = machine.cores() // count or 1
+    return pace.steps_in(minutes, network, training, "cuda" if gpu else "cpu", count, threads)
 
 
 def _corpus(root: Path, request: Request) -> dict[str, object]:

@@ -8,6 +8,7 @@ import shlex
 import shutil
 import signal
 import subprocess
+from functools import partial
 from pathlib import Path
 
 import numpy as np
@@ -15,14 +16,16 @@ import pytest
 import skimage.data
 from PIL import Image
 
-from pipelines import api, params, results
+import models
+from pipelines import api, metrics, params, results
 from pipelines.diagnosis.diagnose import diagnose
 from pipelines.diagnosis.estimate import Estimate
 from pipelines.diagnosis.recipe import HIDDEN, blur_discount, over_intervals
 from pipelines.footage.side_by_side import open_sample
-from pipelines.support.errors import VSRError
-from pipelines.tuning import candidates, excerpts, tune, workspace
+from pipelines.support.errors import VSRError, check_version
+from pipelines.tuning import candidates, excerpts, isolated, machine, pace, tune, workspace
 from pipelines.tuning.ranking import Ranking
+from pipelines.workspace import yaml_editor
 from tests.support.front_door import VSR, error, moving, put, run_ffmpeg
 
 NAME = '<b>&"'
@@ -67,11 +70,12 @@ def _only_shipped_weights(monkeypatch, tmp_path):
 @pytest.mark.timeout(1200)
 def test_from_a_clip_to_its_best_network_with_an_interruption(clip, tmp_path):
     command, root = [VSR, "tune", clip, "out", "--minutes", "0.03"], tmp_path / "out"
+    command += ["--weights", "lite_clean"]  # has never seen compression, so that tuning must gain
     environment = {
         name: value
         for name, value in os.environ.items()
-        if name not in ("MLFLOW_TRACKING_URI", "RAY_ADDRESS")
-    }
+        if name not in ("MLFLOW_TRACKING_URI", "RAY_ADDRESS", "OMP_NUM_THREADS")
+    } | {"VSR_WORKERS": "1"}
     with subprocess.Popen(
         command, cwd=tmp_path, env=environment, stderr=subprocess.PIPE, text=True
     ) as first:
@@ -79,7 +83,11 @@ def test_from_a_clip_to_its_best_network_with_an_interruption(clip, tmp_path):
         next(line for line in first.stderr if line.startswith("[ingest@clean] done"))
         first.send_signal(signal.SIGINT)
         assert "run the same command again" in first.stderr.read() and first.wait() == 130
-    recipes = (root / "recipes/methods.yaml").read_bytes()
+    text = (root / "recipes/methods.yaml").read_text()
+    methods = yaml_editor.values_of(text)  # the same steps on a machine of any speed
+    methods["lite"]["tuned"]["training"] |= {"iterations": 30, "validate_every": 15}
+    recipes = yaml_editor.with_values(text, methods).encode()
+    (root / "recipes/methods.yaml").write_bytes(recipes)
 
     done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True)
     assert done.returncode == 0 and "[ingest@clean]" not in done.stderr, done.stderr
@@ -95,7 +103,9 @@ def test_from_a_clip_to_its_best_network_with_an_interruption(clip, tmp_path):
     ).read_bytes()
     page = (root / "report/index.html").read_text()
     assert page.index('class="player"') < page.index("For your footage") and NAME not in page
-    assert re.search("kept step|nothing was gained", page)
+    assert psnr["tuned"] > psnr["lite_clean"] + 0.05 and "nothing was gained" not in page
+    doubt = r"Its lead over .*? is not significant"
+    assert set(re.findall(doubt, done.stdout)) == set(re.findall(doubt, page))
     assert all(
         (root / "report" / source).is_file() for source in re.findall(r'src="(\.\./[^"]+)"', page)
     )
@@ -203,8 +213,6 @@ def test_excerpts_share_no_pixel(tmp_path):
 
 
 def test_the_verdict_says_where_the_metrics_disagree():
-    from pipelines import metrics
-
     used = metrics.get("psnr"), metrics.get("lpips_squeeze")
     said = Ranking(used, {"smooth": (25.5, 0.3), "sharp": (25.0, 0.2)}).verdict()
     assert (
@@ -277,3 +285,55 @@ def test_the_player_works_by_pointer_and_keyboard_on_a_phone(vsr, browser, clip,
         sync.expect(image).to_have_attribute("src", re.compile(r"\./0/4\.jpg"))
         sync.expect(image).to_have_js_property("naturalWidth", 384)
     assert not heard
+
+
+def test_blank_excerpts_are_replaced(tmp_path):
+    frames = np.random.default_rng(0).integers(0, 256, (12, 30, 40, 3), np.uint8)
+    frames[:2] = frames[:, :10] = (0, 0, 255)
+    excerpts.cut(put(tmp_path / "clean", list(frames)), tmp_path / "out", 6, 4, 10)
+    pixels = np.stack([api.read(folder) for folder in (tmp_path / "out").iterdir()])
+    assert len(pixels) == 6 and pixels.std((2, 3)).min() > 30
+
+
+def test_the_settings_limit_gpus_and_cores(monkeypatch):
+    monkeypatch.setattr(machine.devices, "choose", lambda name: "cuda")
+    monkeypatch.setenv("OMP_NUM_THREADS", "8")
+    monkeypatch.setenv("VSR_GPUS", "2")
+    assert (machine.device(), workspace.workers(True), workspace.workers(False)) == ("cuda", 2, 4)
+    monkeypatch.setenv("VSR_GPUS", "0")
+    monkeypatch.setenv("VSR_WORKERS", "1")
+    assert (machine.device(), machine.cores(), workspace.workers(False)) == ("cpu", 1, 1)
+
+
+def test_a_batch_that_exceeds_the_gpu_is_timed_in_parts(monkeypatch):
+    def seconds(network, training, device, samples, threads):
+        if samples > 2:
+            raise pace.torch.OutOfMemoryError
+        return 0.5
+
+    monkeypatch.setattr(pace, "_seconds", seconds)
+    assert pace.steps_in(1.2, None, params.Training.model_construct(batch=8), "cuda", 1, 1) == 30
+
+
+def test_an_isolated_call_returns_and_raises():
+    assert isolated.call(os.getppid) == os.getpid()
+    with pytest.raises(VSRError, match="upgrade vsr"):
+        isolated.call(partial(check_version, "file", "a", 2, 1))
+
+
+@pytest.mark.slow
+def test_the_parent_leaves_the_gpu_to_other_processes(clip, tmp_path, monkeypatch):
+    """The calls that are sent away run on the CPU instead; any other use of CUDA would fail."""
+    call = isolated.call
+
+    def on_cpu(work):
+        *arguments, gpu = work.args
+        return call(partial(work.func, *arguments, {True: False, "cuda": "cpu"}[gpu]))
+
+    monkeypatch.setattr(isolated, "call", on_cpu)
+    root, sample = tmp_path / "out", open_sample(clip)
+    tune._begin(root, {}, sample, workspace.Request(None, 0.5, 4, []), gpu=True)
+    models.save(models.create("bicubic"), tune._trained(root, "bicubic"))
+    (root / "results").mkdir(exist_ok=True)
+    ranking = Ranking((metrics.get("psnr"),), {"bicubic": (25.0,)})
+    assert tune._preview(root, sample, ranking, 4, "cuda").tracks[0].scores

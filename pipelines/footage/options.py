@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from pipelines.support.arguments import convert_fields
 from pipelines.support.errors import VSRError, unknown
 
 
@@ -33,6 +34,7 @@ class Options:
     strength: float | None = None
 
     def __post_init__(self) -> None:
+        convert_fields(self)
         splitting = (self.window, self.overlap, self.tile)
         if self.protocol is not None and splitting != (None, None, None):
             raise VSRError(

@@ -13,7 +13,7 @@ from pipelines.evaluation import protocols
 from pipelines.footage.guidance import Clip
 from pipelines.footage.model import Model
 from pipelines.footage.options import Options
-from pipelines.restoring.restore import TILE_OVERLAP
+from pipelines.restoring.restore import TILE_OVERLAP, carries_state
 from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.tiles import Size
 from pipelines.support.cpu import free_memory
@@ -22,7 +22,7 @@ from pipelines.support.errors import VSRError
 WINDOW, OVERLAP = 30, 5
 """The default frames per pass, and the frames that a pass drops at each inner edge.
 
-A network can declare its own window, and free memory can allow a longer one.
+A network can declare its own. If it does not, free memory can allow a longer window.
 """
 
 LONGEST = 100
@@ -54,12 +54,19 @@ class Pieces:
     tile: int | None = None
     tile_overlap: int = TILE_OVERLAP
     short_end: bool = False
+    restarts: bool = False
 
 
 def default_passes(network: Network, window: int | None, overlap: int | None) -> tuple[int, int]:
     """Return (window, overlap) in frames, replacing each None by its default."""
     window = window or network.pass_frames or WINDOW
-    return window, min(OVERLAP, (window - 1) // 2) if overlap is None else overlap
+    usual = getattr(network, "pass_overlap", None) or OVERLAP
+    return window, min(usual, (window - 1) // 2) if overlap is None else overlap
+
+
+def restarts(network: Network) -> bool:
+    """Whether a network is online and declares after how many frames its state may start anew."""
+    return carries_state(network, tiled=False) and network.pass_frames is not None
 
 
 class Divider:
@@ -73,7 +80,14 @@ class Divider:
     def __init__(self, model: Model, options: Options) -> None:
         if options.protocol is None:
             window, overlap = default_passes(model.network, options.window, options.overlap)
-            self.asked = Pieces(window, overlap, False, options.tile, options.tile_overlap)
+            self.asked = Pieces(
+                window,
+                overlap,
+                False,
+                options.tile,
+                options.tile_overlap,
+                restarts=restarts(model.network),
+            )
         else:
             self.asked = Pieces(
                 None,
@@ -110,7 +124,11 @@ class Divider:
         """
         window, tile = self.window(clip.count), self.asked.tile
         may_tile = tile is None and self.asked.window is not None
-        longest = self._longest(clip.size, sizes) if self._lengthens else window
+        longest = (
+            self._longest(clip.size, sizes)
+            if self._lengthens and not network.pass_frames
+            else window
+        )
         if clip.size in self.used:
             tile = self.used[clip.size].tile
         elif may_tile and (tile := self._tile(network, clip, sizes, window)):

@@ -2,27 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import asdict
-from itertools import islice
 
 import numpy as np
-import torch
 
-from models.common.resize import imresize_to
 from pipelines.clips import transparency
-from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.footage import guidance
 from pipelines.footage.guidance import Clip
 from pipelines.footage.model import Model
 from pipelines.footage.options import Options
-from pipelines.footage.pieces import Divider
+from pipelines.footage.pieces import Divider, Pieces
 from pipelines.restoring import scenes
+from pipelines.restoring.finishing import Finish, tap
 from pipelines.restoring.restore import TooLarge, uses_other_frames
 from pipelines.restoring.sizes import Sizes, Wanted
 from pipelines.restoring.tiles import Size
-from pipelines.support.errors import VSRError
 
 
 class Restorer:
@@ -35,12 +31,7 @@ class Restorer:
     def __init__(self, model: Model, options: Options) -> None:
         network, checkpoint = model.network, model.checkpoint
         self.model = model
-        self._strength = 1.0 if options.strength is None else options.strength
-        if self._strength < 1 and network.time_scale > 1:
-            raise VSRError(
-                f"{network.name} adds frames, for which there is no plain resize to blend with: "
-                "leave --strength out."
-            )
+        self._finish = Finish(network, options.strength, preserves=options.protocol is None)
         self._wanted = Wanted(options.scale, options.size, options.height, options.width)
         self._guided = guidance.guiding(
             network, checkpoint, options.prior, model.device, options.masks
@@ -79,52 +70,40 @@ class Restorer:
             VSRError: see `restore` and `Divider.attempts`.
         """
         network = self._adapted(clip, self.divider.window(clip.count))
+
+        def layer(
+            frames: Iterator[np.ndarray],
+            priors: Mapping[str, Iterator[np.ndarray]],
+            pieces: Pieces,
+            alpha: bool = False,
+        ) -> Iterator[np.ndarray]:
+            frames, sources = tap(frames, first // network.time_scale)
+            restored = scenes.restore_scenes(
+                network,
+                frames,
+                cuts.found,
+                priors=priors,
+                begin=first,
+                size=sizes.asked,
+                device=self.model.device,
+                speed=self.model.speed,
+                **asdict(pieces),
+            )
+            return self._finish.frames(sizes.resized(restored), sources, first, alpha)
+
         for pieces in self.divider.attempts(network, clip, sizes, note):
-            arguments = asdict(pieces) | {
-                "begin": first,
-                "size": sizes.asked,
-                "device": self.model.device,
-                "speed": self.model.speed,
-            }
             with suppress(TooLarge, MemoryError):
                 frames, priors = self._guided(clip)
                 if self._by_scene:
                     # Find the cuts before `first`, so that finished scenes are skipped.
                     cuts.find_before(clip.frames, first // network.time_scale)
                     frames = cuts.watch(frames)
-                restored = scenes.restore_scenes(
-                    network, frames, cuts.found, priors=priors, **arguments
-                )
-                restored = self._weakened(restored, clip.frames, first)
+                restored = layer(frames, priors, pieces)
                 if alphas is not None:
-                    restored_alphas = scenes.restore_scenes(
-                        network, alphas(), cuts.found, priors=self._guided(clip)[1], **arguments
-                    )
                     restored = transparency.join_alpha(
-                        restored, self._weakened(restored_alphas, alphas, first)
+                        restored, layer(alphas(), self._guided(clip)[1], pieces, alpha=True)
                     )
-                for frame in sizes.resized(restored):
+                for frame in restored:
                     first += 1
                     yield frame
                 return
-
-    def _weakened(
-        self, restored: Iterator[np.ndarray], read: Callable[[], Iterator[np.ndarray]], first: int
-    ) -> Iterator[np.ndarray]:
-        """Blend restored frames with the bicubic upscale of their LR frames, by --strength.
-
-        `read` yields all LR frames of the clip; `restored` begins at index `first`.
-        """
-        if self._strength == 1:
-            return restored
-        return (
-            to_frame(
-                torch.lerp(
-                    imresize_to(to_tensor(lr), frame.shape[:2]).clamp(0, 1),
-                    to_tensor(frame),
-                    self._strength,
-                ),
-                frame.dtype == np.uint16,
-            )
-            for frame, lr in zip(restored, islice(read(), first, None), strict=True)
-        )

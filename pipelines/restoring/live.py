@@ -17,11 +17,12 @@ from pipelines.restoring.restore import (
     check_passes,
     checked,
     inner_overlap,
+    prepared,
     restore_passes,
-    runner,
+    steps,
     windows,
 )
-from pipelines.restoring.speed import PLAIN, Speed, accelerate
+from pipelines.restoring.speed import PLAIN, Speed
 from pipelines.restoring.tiles import Size
 from pipelines.support.errors import VSRError
 
@@ -74,6 +75,7 @@ def live(
     device: torch.device | str = "cpu",
     size: Size | None = None,
     speed: Speed = PLAIN,
+    restarts: tuple[int, int] | None = None,
 ) -> Iterator[np.ndarray]:
     """Super-resolve a stream.
 
@@ -82,22 +84,26 @@ def live(
 
     Args:
         network: see `restore`; it must not need priors.
-        frames: LR frames, (h, w, 3) uint8 RGB, as they arrive.
+        frames: LR frames, (h, w, 3) RGB, uint8 or uint16, as they arrive.
         passes: from `lookahead`.
         device: where the network runs.
         size: (H, W) of the restored frames, for networks that restore at any scale.
         speed: precision and compilation.
+        restarts: for an online network that is to start anew, the period and warm-up of `steps`.
 
     Yields:
-        The restored frames, (s*h, s*w, 3) uint8 RGB: one per LR frame, or
+        The restored frames, (s*h, s*w, 3) RGB of the same type: one per LR frame, or
         `network.output_frames(T)` for T frames if the network interpolates.
 
     Raises:
         VSRError: as `restore`.
     """
     check_inputs(network, {}, size)
-    place = torch.device(device)
-    run = runner(network)(accelerate(network.eval().to(place), speed), place, speed, mirrored=False)
+    inputs = checked(frames, {})
     yield from restore_passes(
-        run, windows(checked(frames, {}), passes.window, passes.overlap, at_once=True), size
+        prepared(network, device, speed, mirrored=False, tiled=False),
+        steps(inputs, *restarts)
+        if restarts
+        else windows(inputs, passes.window, passes.overlap, at_once=True),
+        size,
     )

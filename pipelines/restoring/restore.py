@@ -10,7 +10,7 @@ the clip. The flow of frames that two passes share is estimated once.
 - A network that interpolates frames restores each frame with the ones that follow it, so passes
   drop at least one frame at inner edges.
 - An online network restores frame by frame and carries its state through the whole clip, except in
-  tiles.
+  tiles or with `restarts`.
 - A network whose frames are independent restores frame by frame.
 
 With `tile`, each pass is restored tile by tile, every tile through all frames of the pass. Tiles
@@ -21,6 +21,7 @@ overlap as passes do. Memory then does not grow with the frame size, except for 
 from __future__ import annotations
 
 import re
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import islice, zip_longest
@@ -71,6 +72,7 @@ def restore(
     speed: Speed = PLAIN,
     begin: int = 0,
     short_end: bool = False,
+    restarts: bool = False,
 ) -> Iterator[np.ndarray]:
     """Yield a clip's restored frames, computed in the passes and tiles this module describes.
 
@@ -93,6 +95,7 @@ def restore(
         begin: index of the first restored frame to yield. Passes that end before it are skipped,
             unless the network carries a state through the clip.
         short_end: the last pass has only the frames that it needs, instead of `window`.
+        restarts: an online network starts anew every `window` frames, see `steps`.
 
     Yields:
         As many frames as came in, or `network.output_frames` of that number, less the first
@@ -104,23 +107,71 @@ def restore(
             its frames differ in size or are too small; priors or a size are missing or not
             supported by the network; the network cannot be compiled, or its output is not finite.
     """
+    priors = priors or {}
+    tiled = tile is not None
+    passes = passes_of(
+        network, checked(frames, priors), window, overlap, tiled, short_end, restarts
+    )
+    check_inputs(network, priors, size)
+    if restarts and carries_state(network, tiled):
+        skipped = max(0, begin - 1) // window * window
+        passes = islice(passes, skipped, None)
+        begin -= skipped
+    run = prepared(network, device, speed, mirrored, tiled)
+    yield from restore_passes(run, passes, size, tile, tile_overlap, begin)
+
+
+def carries_state(network: Network, tiled: bool) -> bool:
+    """Whether a pass needs the state that the previous pass has left."""
+    return isinstance(network, OnlineNetwork) and not tiled
+
+
+def prepared(
+    network: Network, device: torch.device | str, speed: Speed, mirrored: bool, tiled: bool
+) -> Runner:
+    """Move a network to its device, accelerate it, and return a runner for one clip."""
+    runner_type = Runner if tiled else runner(network)
+    network = accelerate(network.eval().to(device), speed)
+    return runner_type(network, torch.device(device), speed, mirrored and can_mirror(network))
+
+
+def passes_of(
+    network: Network,
+    frames: Iterable[Item],
+    window: int,
+    overlap: int,
+    tiled: bool,
+    short_end: bool,
+    restarts: bool,
+) -> Iterator[tuple[list[Item], int, int]]:
+    """Cut a clip into the passes that suit a network, in the format of `windows`.
+
+    The arguments are those of `restore`, and the errors those of `check_passes`.
+    """
     overlap = inner_overlap(network, overlap)
     check_passes(network, window, overlap)
+    if carries_state(network, tiled):
+        return steps(frames, window if restarts else None, overlap)
+    if not uses_other_frames(network):
+        return steps(frames)
     if network.window:
         overlap = network.window // 2
-    priors = priors or {}
-    check_inputs(network, priors, size)
-    mirrored = mirrored and can_mirror(network)
-    runner_type = Runner if mirrored or tile is not None else runner(network)
-    if runner_type is OnlineRunner or not uses_other_frames(network):
-        window, overlap = 1, 0
-    run = runner_type(
-        accelerate(network.eval().to(device), speed), torch.device(device), speed, mirrored
-    )
-    passes = windows(
-        checked(frames, priors), window, overlap, shortest=network.min_frames if short_end else None
-    )
-    yield from restore_passes(run, passes, size, tile, tile_overlap, begin)
+    return windows(frames, window, overlap, shortest=network.min_frames if short_end else None)
+
+
+def steps(
+    frames: Iterable[Item], period: int | None = None, warm_up: int = 1
+) -> Iterator[tuple[list[Item], int, int]]:
+    """Yield a pass for each frame, in the format of `windows`.
+
+    Every `period` frames, the pass begins with the `warm_up` frames before it, at least one.
+    `OnlineRunner` builds a new state from these, so another run or machine can take over there.
+    """
+    earlier: deque[Item] = deque(maxlen=max(warm_up, 1) if period else 0)
+    for index, frame in enumerate(frames):
+        context = list(earlier) if period and index % period == 0 else []
+        yield [*context, frame], len(context), len(context) + 1
+        earlier.append(frame)
 
 
 def restore_passes(
@@ -353,10 +404,19 @@ class Runner:
 class OnlineRunner(Runner):
     """Runs an online network, carrying its state from pass to pass.
 
-    `state` is empty before the first pass.
+    `state` is empty before the first pass. A pass with earlier frames as context starts anew.
     """
 
     state: list[State] = field(default_factory=list)
+
+    def restored(
+        self, inputs: Sequence[Input], first: int, last: int, size: Size | None
+    ) -> Iterator[Tensor]:
+        if first:
+            self.state.clear()
+        for context in inputs[:first]:
+            deque(super().restored([context], 0, 1, size), maxlen=0)
+        yield from super().restored(inputs[first:], 0, last - first, size)
 
     def call(self, clip: Tensor, **inputs: object) -> Tensor:
         steps: Callable[..., tuple[Tensor, State]] = self.network.unroll  # type: ignore[assignment]

@@ -2,7 +2,7 @@
 
 A cut is a change between two frames that is much larger than the changes around it and that lasts,
 unlike a flash. Frames are compared by the means of a grid of cells, which motion hardly changes.
-Dissolves and fades do not count as cuts. Accuracy: docs/footage.md.
+Dissolves, fades and the steps between held frames are no cuts. Accuracy: docs/footage.md.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ import cv2
 import numpy as np
 
 from models import Network
-from pipelines.restoring.restore import restore
+from pipelines.restoring.restore import Item, restore
 
 CELLS = 16
 """Grid cells per side."""
@@ -28,6 +28,13 @@ MIN_RATIO = 3.0
 """Minimum ratio of a cut's difference to the median difference between the frames around it."""
 CONTEXT = 3
 """Number of differences that are compared on each side of a cut."""
+MAX_HOLD = 8
+"""The most frames for which animation or a raised frame rate holds an image."""
+MAX_REPEAT_CHANGE = 1.5
+"""Maximum mean difference between the cells of a held image, from noise, in 8-bit levels."""
+MIN_CORRELATION = 0.5
+"""Minimum correlation between the cells of successive held images of one scene."""
+_REACH = CONTEXT * MAX_HOLD
 
 
 def signature(frame: np.ndarray) -> np.ndarray:
@@ -61,12 +68,12 @@ class Cuts:
         self.found: list[int] = []
 
     def watch(self, frames: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
-        """Yield the frames unchanged and add cuts to `found`, reading `CONTEXT` frames ahead."""
+        """Yield the frames unchanged and add cuts to `found`, reading `_REACH` frames ahead."""
         waiting: deque[np.ndarray] = deque()
-        near: deque[np.ndarray] = deque(maxlen=2 * CONTEXT + 2)
+        near: deque[np.ndarray] = deque(maxlen=2 * _REACH + 2)
         frames = iter(frames)
         for index in count():
-            for frame in islice(frames, CONTEXT + 1 - len(waiting)):
+            for frame in islice(frames, _REACH + 1 - len(waiting)):
                 waiting.append(frame)
                 near.append(signature(frame))
             if not waiting:
@@ -86,19 +93,30 @@ class Cuts:
 def _begins_scene(cells: Sequence[np.ndarray], index: int) -> bool:
     """Return whether there is a scene cut just before the frame `index`.
 
-    `cells` holds the signatures of `CONTEXT` + 1 frames on each side, or as many as the clip has.
+    `cells` holds the signatures of `_REACH` + 1 frames on each side, or as many as the clip has.
     """
 
     def change(one: int, other: int) -> float:
         return float(np.abs(cells[min(other, len(cells) - 1)] - cells[max(one, 0)]).mean())
 
+    def usual(hold: int) -> float:
+        """The median change around the frame, taking the largest of every `hold` frames."""
+        sides = range(index - 1, 0, -1), range(index + 1, len(cells))
+        runs = [side[n * hold : (n + 1) * hold] for side in sides for n in range(CONTEXT)]
+        return median([max(change(t - 1, t) for t in run) for run in runs if run] or [0])
+
     difference = change(index - 1, index)
     if difference <= MIN_CHANGE:
         return False
-    others = range(max(1, index - CONTEXT), min(index + CONTEXT + 1, len(cells)))
-    around = [change(other - 1, other) for other in others if other != index]
+    held = usual(1) < MAX_REPEAT_CHANGE and _alike(cells[index - 1], cells[index])
     lasting = min(change(index - 1, index + 1), change(index - 2, index))
-    return lasting > difference / 2 and difference > MIN_RATIO * (median(around) if around else 0)
+    return lasting > difference / 2 and difference > MIN_RATIO * usual(MAX_HOLD if held else 1)
+
+
+def _alike(one: np.ndarray, other: np.ndarray) -> bool:
+    """Whether two signatures correlate, as those of a moving scene do and two slides do not."""
+    one, other = (cells - cells.mean((0, 1)) for cells in (one, other))
+    return bool(np.vdot(one, other) > MIN_CORRELATION * np.linalg.norm(one) * np.linalg.norm(other))
 
 
 def restore_scenes(
@@ -140,8 +158,8 @@ def restore_scenes(
             starts
         )  # a whole clip that is too short is an error
         if extended:
-            scene = _extended(head, min_frames)
-            scene_priors = {name: _extended(prior, min_frames) for name, prior in heads.items()}
+            scene = extend(head, min_frames)
+            scene_priors = {name: extend(prior, min_frames) for name, prior in heads.items()}
         else:
             scene = chain(head, scene)
             scene_priors = {name: chain(heads[name], prior) for name, prior in scene_priors.items()}
@@ -184,7 +202,7 @@ def _hold_last(frames: Iterable[np.ndarray], times: int, clip: _Scenes) -> Itera
         yield from repeat(last, times)
 
 
-def _extended(frames: list[np.ndarray], length: int) -> list[np.ndarray]:
+def extend(frames: list[Item], length: int) -> list[Item]:
     """Extend a scene to `length` frames by playing it forwards and backwards.
 
     An empty scene stays empty.

@@ -18,7 +18,6 @@ from pipelines.report.papers import verdicts
 from pipelines.report.render import formats, latex
 from pipelines.results import Cell, ClipScores, Scores
 from pipelines.support import checkout
-from pipelines.support.errors import VSRError
 from pipelines.support.spreadsheets import as_text
 from pipelines.weights import default
 from pipelines.weights.registry import network_weights
@@ -210,20 +209,14 @@ def here(monkeypatch):
             raise weights.Missing(f"no {name}")
 
     monkeypatch.setattr(weights, "resolve", resolve)
-    monkeypatch.setattr(default, "resolve", resolve)
     return names
 
 
-def test_the_default_says_which_and_why(here):
-    with pytest.raises(VSRError, match="the default is missing: no realesr_general_x4v3"):
-        default.choose()
-    here.update({BASICVSR, "lite_blind"})
-    assert (
-        "using lite_blind (realesr_general_x4v3 cannot be downloaded), this project's own"
-        in default.choose()[1]
-    )
+def test_the_default_is_our_own_whatever_else_is_available(here):
     here.add("realesr_general_x4v3")
-    assert default.choose()[0] == "realesr_general_x4v3"
+    name, message = default.choose()
+    assert name == default.DEFAULT
+    assert f"using {name}, this project's own" in message and "Real-ESRGAN" in message
 
 
 def test_the_best_pretrained_network_is_fine_tuned(here):

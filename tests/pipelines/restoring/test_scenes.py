@@ -44,6 +44,20 @@ def test_cuts_are_found_but_not_motion_and_flashes() -> None:
     assert cuts(deep) == [9, 13, 14]
 
 
+@pytest.mark.parametrize("holds", [(2,), (3,), (8,), (2, 3), (1, 4, 2)])
+def test_held_frames_are_no_cuts(holds: tuple[int, ...]) -> None:
+    def held(images: list[np.ndarray]) -> list[np.ndarray]:
+        return list(np.repeat(images, np.resize(holds, len(images)), axis=0))
+
+    shot = held(scene(1, 20)[::2])
+    assert cuts(shot) == []
+    assert cuts(held(scene(1, 10)) + held(scene(2, 10))) == [len(shot)]
+
+
+def test_quick_slides_are_cuts() -> None:
+    assert cuts([scene(seed, 1)[0] for seed in range(5) for _ in range(4)]) == [4, 8, 12, 16]
+
+
 @pytest.mark.parametrize("begin", [0, 1, 3, 7])
 def test_no_state_crosses_a_cut(begin: int) -> None:
     parts = [
@@ -105,6 +119,17 @@ def test_restoring_resumes_at_any_frame() -> None:
             assert same(
                 list(restore(network, clip, window=7, overlap=2, begin=begin)), whole[begin:]
             )
+
+
+def test_an_online_network_restarts_after_a_warm_up() -> None:
+    clip = moving(16, 8, 8)
+    how = {"window": 7, "overlap": 2}
+    whole = list(restore(Running(), clip, restarts=True, **how))
+    assert same(whole[7:14], list(restore(Running(), clip[5:14], **how))[2:])
+    for begin in range(16):
+        assert same(
+            list(restore(Running(), clip, restarts=True, begin=begin, **how)), whole[begin:]
+        )
 
 
 def test_single_frame_networks_need_no_cuts() -> None:

@@ -1,0 +1,136 @@
+"""Finishes restored frames by their source: keeps what needs no restoring, and applies --strength.
+
+Networks shift white and black by a few levels and tint grey images. Frames here are (H, W, 3) RGB,
+uint8 or uint16 at full scale.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import reduce
+from itertools import count
+
+import cv2
+import numpy as np
+
+from models import Network
+from models.common.resize import imresize_to
+from pipelines.clips.levels import to_frame, to_tensor
+from pipelines.support.errors import VSRError
+
+_NEIGHBOURS = np.ones((5, 5), np.uint8)
+"""The LR pixels that must be equal for the middle one to be flat: all that bicubic would read."""
+
+
+@dataclass(frozen=True)
+class Finish:
+    """The last step of restoring, at the output size.
+
+    Attributes:
+        network: the network that made the frames.
+        strength: its share in a blend with the bicubic resize; None for no blend.
+        preserves: whether to apply `preserve`.
+
+    Raises:
+        VSRError: the network interpolates frames, and is to be blended.
+    """
+
+    network: Network
+    strength: float | None = None
+    preserves: bool = True
+
+    def __post_init__(self) -> None:
+        if self.strength not in (None, 1) and self.network.time_scale > 1:
+            raise VSRError(
+                f"{self.network.name} adds frames, for which there is no plain resize to blend "
+                "with: leave --strength out."
+            )
+
+    def frames(
+        self,
+        restored: Iterable[np.ndarray],
+        sources: Iterator[np.ndarray],
+        first: int = 0,
+        alpha: bool = False,
+    ) -> Iterator[np.ndarray]:
+        """Yield the finished frames.
+
+        Args:
+            restored: the frames of a clip from index `first` on.
+            sources: its LR frames from index `first // time_scale` on. Each is taken only after a
+                frame that was restored from it, so they may come from `tap`.
+            alpha: whether the frames are grey images of an alpha channel.
+        """
+        time_scale = self.network.time_scale
+        latest: deque[np.ndarray] = deque(maxlen=2)
+        taken = first // time_scale
+        for index, frame in enumerate(restored, first):
+            while (taken - 1) * time_scale < index:
+                latest.append(next(sources))
+                taken += 1
+            if self.preserves:
+                frame = preserve(frame, latest if index % time_scale else [latest[-1]], alpha)
+            if self.strength is not None and self.strength < 1:
+                plain = imresize_to(to_tensor(latest[-1]), frame.shape[:2]).clamp_(0, 1)
+                blend = plain.lerp_(to_tensor(frame), self.strength)
+                frame = to_frame(blend, frame.dtype == np.uint16)
+            yield frame
+
+
+def tap(
+    frames: Iterable[np.ndarray], first: int = 0
+) -> tuple[Iterator[np.ndarray], Iterator[np.ndarray]]:
+    """Return an iterator over all frames, and one that follows behind it from index `first` on.
+
+    Unlike `itertools.tee`, it holds only the frames that the second is yet to yield.
+    """
+    waiting: deque[np.ndarray] = deque()
+
+    def leading() -> Iterator[np.ndarray]:
+        for index, frame in enumerate(frames):
+            if index >= first:
+                waiting.append(frame)
+            yield frame
+
+    return leading(), (waiting.popleft() for _ in count())
+
+
+def preserve(frame: np.ndarray, sources: Sequence[np.ndarray], alpha: bool = False) -> np.ndarray:
+    """Return a restored frame that is grey if its source is, and has the source's flat areas.
+
+    These are the black and the white ones, those of any level in an `alpha` channel, and a whole
+    frame of one colour. Other flat areas may be a codec's blocks, which the network should smooth.
+
+    Args:
+        frame: the restored frame, of any size.
+        sources: its LR frame, or the two between which it was interpolated.
+    """
+    if all(map(_is_grey, sources)):
+        frame = cv2.cvtColor(cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY), cv2.COLOR_GRAY2RGB)
+    highest = cv2.dilate(reduce(np.maximum, sources), _NEIGHBOURS)
+    lowest = cv2.erode(reduce(np.minimum, sources), _NEIGHBOURS)
+    flat = _within(highest - lowest, 0, 0)
+    if not alpha and not flat.all():
+        white = np.iinfo(frame.dtype).max
+        level = white // 255  # conversion from YUV can miss black and white by that
+        flat &= _within(lowest, 0, level) | _within(lowest, white - level, white)
+    if not flat.any():
+        return frame
+    size = frame.shape[1::-1]
+    inside = cv2.resize(flat, size, interpolation=cv2.INTER_AREA) // 255
+    colours = cv2.resize(lowest, size, interpolation=cv2.INTER_NEAREST)
+    return cv2.copyTo(colours, inside, frame.copy())
+
+
+def _within(frame: np.ndarray, least: int, most: int) -> np.ndarray:
+    """A mask (H, W) that is 255 where all channels are within the bounds, and 0 elsewhere."""
+    return cv2.inRange(frame, (least,) * 3, (most,) * 3)
+
+
+def _is_grey(frame: np.ndarray) -> bool:
+    """Whether the channels are equal to within half of an 8-bit level."""
+    red, green, blue = cv2.split(frame)
+    tint = max(cv2.norm(green, other, cv2.NORM_INF) for other in (red, blue))
+    return tint <= np.iinfo(frame.dtype).max // 510

@@ -14,7 +14,7 @@ from pipelines.runtime.ray import devices_used, trainer
 from pipelines.runtime.ray.cluster import connect
 from pipelines.runtime.ray.outbox import Outbox
 from pipelines.runtime.tracking import tracked
-from pipelines.training import saved_network
+from pipelines.training import long_clip, saved_network
 from pipelines.training.loop import Task
 from pipelines.training.optimisation.selection import describe
 from pipelines.training.state import final_weights, load
@@ -41,7 +41,10 @@ def train(
             "only `validate_every` has changed, which changes no weight: kept the trained network"
         )
     # Build the task once here, so that errors in the recipe surface before any worker starts.
-    task_notes = getattr(build(), "notes", [])
+    task = build()
+    task_notes = getattr(task, "notes", [])
+    long = long_clip.LongClip.of(task)
+    del task  # its networks would occupy memory throughout the training
     for note in task_notes:
         print(f"warning: {note}." if note.startswith("left out") else f"{note}.", flush=True)
     tracking.preflight()
@@ -77,10 +80,17 @@ def train(
                     f" {schedule.iterations} steps", f" {outcome['steps']} steps"
                 )
                 record |= {"kept": outcome, "notes": [first_note, *notes, *record["notes"][1:]]}
+            outbox = Outbox(run, stage.work / trainer.UNSENT)
+            if long is not None:
+                loss = long.loss(network)
+                outbox.curves({state["step"]: {"validation/long_clip_loss": loss}})
+                for note in long_clip.describe(loss):
+                    print(f"warning: {note}.", flush=True)
+                    record["notes"].append(note)
             record = saved_network.write(
                 out, network, {**record, "device": devices_used.of(stage.work)}
             )
-            Outbox(run, stage.work / trainer.UNSENT).flush()
+            outbox.flush()
             run.tag(
                 tracking.device_tags(device=record["device"])
                 | tracked.outcome_tags(record, schedule.iterations)

@@ -9,13 +9,9 @@ from __future__ import annotations
 import cv2
 import numpy as np
 
+from pipelines.clips.psnr import PEAK, PSNR_CAP, luma, psnr  # noqa: F401 - released from here
 from pipelines.metrics.framewise import Framewise
 from pipelines.metrics.metric import Metric
-
-PEAK = 255.0
-PSNR_CAP = 100.0
-"""The PSNR in dB of a frame that equals the ground truth. Its PSNR would be infinite, and so would
-the mean of the clip."""
 
 WINDOW = 11
 """Side length of the Gaussian window of SSIM, pixels."""
@@ -23,27 +19,6 @@ SIGMA = 1.5
 """Standard deviation of that window, pixels."""
 EXPONENTS = (0.0448, 0.2856, 0.3001, 0.2363, 0.1333)
 """Weights of the scales of MS-SSIM, from fine to coarse."""
-
-
-def luma(rgb: np.ndarray) -> np.ndarray:
-    """Luma (Y) of ITU-R BT.601 in limited range, 16 to 235, not rounded.
-
-    Args:
-        rgb: (H, W, 3) uint8.
-
-    Returns:
-        (H, W) float64.
-    """
-    return 16 + rgb.astype(np.float64) @ (np.array([65.481, 128.553, 24.966]) / 255)
-
-
-def psnr(restored: np.ndarray, truth: np.ndarray) -> float:
-    """Peak signal-to-noise ratio in dB, at most `PSNR_CAP`.
-
-    It is computed from the mean squared error over all pixels and channels.
-    """
-    error = np.mean(np.square(restored - truth))
-    return PSNR_CAP if error == 0 else min(PSNR_CAP, float(10 * np.log10(PEAK**2 / error)))
 
 
 def ssim(restored: np.ndarray, truth: np.ndarray) -> float:

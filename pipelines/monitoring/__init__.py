@@ -1,8 +1,4 @@
-"""Reports the progress of a training.
-
-No stage's fingerprint includes this code. Of its results, only the PSNR can affect which weights
-are kept, and PSNR has only one correct value.
-"""
+"""Reports the progress of a training."""
 
 import numpy as np
 

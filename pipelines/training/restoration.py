@@ -16,11 +16,11 @@ from torch import Tensor, nn
 from models import Network
 from models.common.interpolation import interpolate_frames
 from pipelines import networks
-from pipelines.monitoring import Images, Metrics, validation
+from pipelines.monitoring import Images, Metrics
 from pipelines.params import Training
 from pipelines.restoring.compilation import compile_parts
 from pipelines.support.errors import VSRError
-from pipelines.training import groups, objective
+from pipelines.training import groups, objective, validation
 from pipelines.training.batches.clip_sets import listed
 from pipelines.training.batches.crops import CPU, Batch
 from pipelines.training.batches.latents import LATENTS
@@ -52,7 +52,7 @@ class Restoration:
 
     def __init__(self, network: Network, training: Training, source: Source) -> None:
         _check(network, training, source)
-        self.network, self.training, self._source = network, training, source
+        self.network, self.training, self.source = network, training, source
         self.learners = [Learner("restorer", network, training, groups.groups(network, training))]
         self.views, short_clip_notes = _long_enough(network, training, source.views)
         self.notes = [*getattr(source, "notes", ()), *short_clip_notes]
@@ -71,7 +71,7 @@ class Restoration:
             compile_parts(network)
 
     def batch(self, step: int, indices: Iterable[int], device: torch.device = CPU) -> Batch:
-        return self._source.batch(step, indices, device)
+        return self.source.batch(step, indices, device)
 
     def loss(self, learner: str, batch: Batch) -> dict[str, Tensor]:
         if learner == DISCRIMINATOR:
@@ -123,7 +123,7 @@ class Restoration:
 
         All frames of the crop are compared, or only the middle one if the network restores windows.
         """
-        clip = self._source.middle(view, device)
+        clip = self.source.middle(view, device)
         if self.network.window is not None:
             first = (len(clip["lr"]) - self.network.window) // 2
             clip = {
@@ -166,7 +166,7 @@ class Restoration:
             name: float(np.mean([mean[name] for mean in means.values()]))
             for name in ("psnr", "gain")
         }
-        if self._source.scale is None:
+        if self.source.scale is None:
             metrics |= {f"psnr_x{scale:g}": mean["psnr"] for scale, mean in means.items()}
         return metrics, validation.images(by_scale[max(by_scale)], step)
 

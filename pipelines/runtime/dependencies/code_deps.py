@@ -25,6 +25,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "models.common.blocks": _OF_NETWORKS,
     "models.common.deform": _OF_NETWORKS,
     "models.backbones.edvr": _OF_NETWORKS,
+    "models.backbones.framewise": _OF_NETWORKS,
     "models.common.frozen": "in the fingerprints of all networks",
     "models.diffusion.latent": _OF_NETWORKS,
     "models.backbones.online": _OF_NETWORKS,
@@ -32,7 +33,6 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "models.spynet": _OF_NETWORKS,
     PARALLAX: "its fingerprint is the `source` of its corpora, which ingest depends on",
     "pipelines.support.checkout": "locates the code",
-    "pipelines.support.cuda": "decides where the work runs",
     "pipelines.support.digests": "every implementation of SHA-256 gives the same hash",
     "pipelines.support.downloads": "downloaded files are verified",
     "pipelines.support.errors": "messages",
@@ -42,12 +42,13 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     "pipelines.weights.pretrained": "finds pretrained parts, whose SHA-256 the networks contain",
     "pipelines.restoring.forecast": "messages",
     "pipelines.runtime": "decides where and when the work runs",
-    "pipelines.monitoring": "training progress, curves and images, and PSNR, which is standard",
+    "pipelines.monitoring.progress": "messages and curves",
     "pipelines.support.atomic": "decides when outputs are published, not what they contain",
     "pipelines.support.exits": "messages",
     "pipelines.support.cpu": "decides how threads wait for each other",
     "pipelines.support.progress": "messages",
     "pipelines.support.settings": "says where the work runs and which inputs are refused",
+    "pipelines.support.system": "names the operating system",
     "stages.common": "starts and ends a stage",
 }
 """Modules and whole packages that cannot change the outputs of any stage, with the reason."""
@@ -104,7 +105,8 @@ def of_modules(modules: Iterable[str], code: Path) -> dict[str, Path]:
 
 def of_network(name: str, code: Path, own: Path | None = None) -> dict[str, Path]:
     """The source files of a network by module name. `own` is the folder of the user's networks."""
-    return follow(f"models.{name}", code, own=own)
+    files = follow(f"models.{name}", code, own=own) | follow("models.checkpoints", code)
+    return dict(sorted(files.items()))
 
 
 def of_parallax(code: Path) -> dict[str, Path]:

@@ -19,10 +19,10 @@ from pipelines.clips.store import Clip, Store
 from pipelines.degradations import recipes
 from pipelines.degradations.draw import draw, hr_frames_needed, rng, scale_of, time_scale_of
 from pipelines.degradations.steps.sharpen import unsharp
-from pipelines.monitoring import validation
 from pipelines.params import Bicubic, Range, Recipe, Training
 from pipelines.priors.kinds import KINDS, mirror_in_time
 from pipelines.support.errors import VSRError
+from pipelines.training import validation
 from pipelines.training.batches.crops import (
     CPU,
     Batch,

@@ -20,11 +20,11 @@ from torch._inductor.exc import InductorError, InvalidCxxCompiler
 import models
 from models.common.blocks import residual_blocks
 from pipelines.clips.store import Store
-from pipelines.monitoring import Images, Metrics, validation
+from pipelines.monitoring import Images, Metrics
 from pipelines.monitoring.progress import TrainingLog
 from pipelines.params import Training
 from pipelines.support.errors import VSRError
-from pipelines.training import loop
+from pipelines.training import loop, validation
 from pipelines.training.batches.crops import Batch
 from pipelines.training.batches.samplers import Stored
 from pipelines.training.flow import FlowTask

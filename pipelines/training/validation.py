@@ -10,8 +10,8 @@ from torch import Tensor
 
 from pipelines import networks
 from pipelines.clips.levels import to_frame
+from pipelines.clips.psnr import luma, psnr
 from pipelines.clips.store import Clip, Store
-from pipelines.metrics import luma, psnr
 from pipelines.monitoring import Images, Metrics
 
 SIDE = 256

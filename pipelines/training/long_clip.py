@@ -1,0 +1,100 @@
+"""Validates a recurrent network on a long clip, on which its state may diverge.
+
+Trainings and their validations see only a few frames at a time, but users restore hundreds.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+
+import torch
+
+from models import Network
+from models.backbones.framewise import FramewiseNetwork
+from pipelines.clips.levels import to_frame
+from pipelines.priors.kinds import KINDS
+from pipelines.training.batches.crops import CPU, Batch
+from pipelines.training.batches.samplers import mirrored
+from pipelines.training.restoration import Restoration
+from pipelines.training.validation import luma_psnr
+
+FRAMES = 100
+"""The minimum length of the long clip."""
+TOLERANCE = 0.5
+"""A loss of more dB than this on the long clip is reported as divergence."""
+_EXCERPT = 5
+_SIDE = 32
+"""The largest side of the LR excerpt, in pixels."""
+
+
+@dataclass(frozen=True)
+class LongClip:
+    """An excerpt to repeat: `lr` (T, 3, h, w), its priors (T, C, h, w) and its `hr` frames."""
+
+    excerpt: Batch
+
+    @staticmethod
+    def of(task: object) -> LongClip | None:
+        """Crop the last validation clip of a task; None unless it trains a recurrent network."""
+        if not isinstance(task, Restoration) or not _is_recurrent(task.network):
+            return None
+        view, network = task.views[-1], task.network
+        clip = task.source.middle(view, CPU)
+        frames = min(len(clip["lr"]), max(_EXCERPT, network.min_frames))
+        side = round(_SIDE * view.scale)
+        return LongClip(
+            {name: clip[name][:frames, :, :_SIDE, :_SIDE] for name in ("lr", *network.priors)}
+            | {"hr": clip["hr"][: network.output_frames(frames), :, :side, :side]}
+        )
+
+    def loss(self, network: Network) -> float:
+        """Return the PSNR on Y, in dB, that a network on the CPU loses on `FRAMES` frames.
+
+        The excerpt is played back and forth, or in a loop if a prior cannot be reversed. Its worst
+        repetition in the long clip is compared with the worse one in a clip of only two.
+        """
+        cycles = math.ceil(FRAMES / (2 * len(self.excerpt["lr"])))
+        return self._worst_psnr(network, 1) - self._worst_psnr(network, cycles)
+
+    @torch.no_grad()
+    def _worst_psnr(self, network: Network, cycles: int) -> float:
+        """Restore `2 * cycles` repetitions in one pass; return the lowest PSNR of any of them."""
+        hr = self.excerpt["hr"]
+        inputs = {name: self.excerpt[name][None] for name in ("lr", *network.priors)}
+        turns = all(len(KINDS[n].to_next) == len(KINDS[n].to_previous) for n in network.priors)
+        inputs = {
+            name: clip.repeat(1, cycles if turns else 2 * cycles, 1, 1, 1)
+            for name, clip in (mirrored(inputs) if turns else inputs).items()
+        }
+        size = {"size": tuple(hr.shape[-2:])} if network.any_scale else {}
+        restored = network.eval()(inputs.pop("lr"), **inputs, **size)[0]
+        truth = [to_frame(frame) for frame in hr]
+        return min(
+            luma_psnr(
+                [to_frame(frame) for frame in part[: len(truth)]],
+                truth[::-1] if turns and index % 2 else truth,
+            )
+            for index, part in enumerate(
+                restored.split(len(self.excerpt["lr"]) * network.time_scale)
+            )
+        )
+
+
+def describe(loss: float) -> list[str]:
+    """Return a model-card note if a result of `LongClip.loss` exceeds `TOLERANCE`."""
+    note = (
+        f"the network diverges on long clips, losing {loss:.1f} dB within {FRAMES} frames: raise "
+        "`clip_length`, or restore with a short `--window`"
+    )
+    return [note] if loss > TOLERANCE else []
+
+
+def _is_recurrent(network: Network) -> bool:
+    """Whether a frame may depend on all earlier ones. Diffusion models work in chunks instead."""
+    return not (
+        network.window
+        or network.lookahead
+        or network.needs_truth
+        or isinstance(network, FramewiseNetwork)
+    )

@@ -30,7 +30,7 @@ from pipelines.footage.options import FileOptions, Options
 from pipelines.footage.restorer import Restorer
 from pipelines.networks import create
 from pipelines.restoring.scenes import Cuts
-from pipelines.support.arguments import convert_fields, converting
+from pipelines.support.arguments import converting
 from pipelines.support.errors import VSRError
 
 __all__ = [
@@ -286,10 +286,9 @@ def _left_out(scores: Sequence[ClipScore]) -> list[str]:
 
 
 def _checked(options: Options | None) -> FileOptions:
-    """A caller's options, with the types and lower bounds that the command line enforces."""
+    """A caller's options, with the lower bounds that the command line enforces."""
     given = vars(options or Options())
     checked = FileOptions(**{name: given[name] for name in given.keys() & vars(FileOptions())})
-    convert_fields(checked)
     for name, least in {"height": 1, "width": 1, "window": 1, "tile": 4}.items():
         if (value := getattr(checked, name)) is not None and value < least:
             raise VSRError(f"`{name}` is {value}: give at least {least}, or leave it out.")

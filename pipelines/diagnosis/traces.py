@@ -55,7 +55,7 @@ def has_halved_colour(frames: Sequence[np.ndarray]) -> bool:
     crops = np.stack([frame[top : top + height, left : left + width] for frame in frames]).astype(
         np.float32
     )
-    light = crops @ np.array([0.299, 0.587, 0.114], np.float32)
+    light = luma(crops)
     blocks = np.stack([light, crops[..., 0] - light, crops[..., 2] - light]).reshape(
         3, -1, 16, width // 16, 16
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import contextlib
 import ctypes
 import gc
@@ -66,8 +67,15 @@ def importing_torch() -> Iterator[None]:
         yield
     finally:
         if first:
-            gc.freeze()
+            freeze_objects()
         gc.enable()
+
+
+def freeze_objects() -> None:
+    """Exempt all existing objects from garbage collection."""
+    gc.freeze()
+    if "triton" in sys.modules:  # it would report them as leaks at exit
+        atexit.register(gc.unfreeze)
 
 
 def free_memory() -> int:

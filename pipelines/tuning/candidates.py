@@ -67,7 +67,8 @@ def choose(
     candidates: dict[str, Candidate] = {}
     for text in dict.fromkeys([*named, ON_CPU, *filter(weights.local, offered)]):
         path = weights_file(text)
-        network, registered = networks.restorer(networks.load(path)), path != Path(text)
+        network = networks.restorer(networks.load(path))
+        registered = path != Path(text) and not weights.is_path(text)
         if network.priors or network.time_scale > 1 or network.frozen:
             raise VSRError(
                 f"--weights {text}: {network.name} needs priors or a pipeline, or adds frames: "

@@ -121,7 +121,7 @@ class VideoReader:
         self.decoder = self.stream.codec_context
         try:
             limits.check_frame(
-                _refused_size(self._log) or (self.stream.height, self.stream.width), self.path
+                _refused_size(self._log) or (self.decoder.height, self.decoder.width), self.path
             )
         except VSRError:
             self._stack.close()

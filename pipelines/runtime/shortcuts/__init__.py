@@ -1,8 +1,8 @@
 """All patches of private parts of DVC and Ray. `is_known` guards them against other versions.
 
-Two correct behaviour: `dvc_experiments` makes `--set-param` work with YAML aliases, and `loopback`
-keeps a local cluster on 127.0.0.1, on any version. The others save time and change no result;
-`VSR_SHORTCUTS=0` switches them off.
+Three correct behaviour: `dvc_experiments` makes `--set-param` work with YAML aliases, and `loopback`
+and `rendezvous` keep local ports on 127.0.0.1, on any version. The others save time and change no
+result; `VSR_SHORTCUTS=0` switches them off.
 
 | module | saves |
 |---|---|

@@ -1,4 +1,4 @@
-"""`vsr restore - -`: restores a stream from standard input to standard output."""
+"""`vsr restore SRC -`: restores standard input or a file to a stream on standard output."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import select
 import sys
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, get_args
+from typing import TYPE_CHECKING, TextIO, get_args
 
 import typer
 
@@ -16,10 +16,13 @@ from pipelines.support.errors import VSRError, unknown
 from pipelines.support.system import POSIX
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
     from fractions import Fraction
 
+    import numpy as np
     from _typeshed import WriteableBuffer
 
+    from pipelines.clips.video.stream import Header
     from pipelines.footage.model import Model
     from pipelines.footage.options import FileOptions
     from pipelines.restoring.live import Lookahead
@@ -31,17 +34,17 @@ as for other tools."""
 
 
 def is_stream(source: Path, destination: Path) -> bool:
-    """Whether SRC and DST name standard input and output.
+    """Whether DST names standard output.
 
     Raises:
-        VSRError: only one of the two is `-`.
+        VSRError: only SRC is `-`.
     """
-    if (source == STREAM) != (destination == STREAM):
+    if source == STREAM != destination:
         raise VSRError(
-            "streams are read from standard input and written to standard output: use - for both "
-            "SRC and DST, or for neither."
+            "a stream from standard input is written to standard output: use - for both SRC and "
+            "DST, and let ffmpeg write the file."
         )
-    return source == STREAM
+    return destination == STREAM
 
 
 def restore(model: Model, options: FileOptions) -> None:
@@ -53,7 +56,8 @@ def restore(model: Model, options: FileOptions) -> None:
     """
     from pipelines.clips import video
     from pipelines.footage.cost_estimate import announce
-    from pipelines.footage.pieces import Pieces, default_passes
+    from pipelines.footage.pieces import Pieces, default_passes, restarts
+    from pipelines.restoring.finishing import Finish, tap
     from pipelines.restoring.live import live, lookahead
     from pipelines.restoring.restore import TooLarge
     from pipelines.restoring.sizes import Wanted
@@ -67,12 +71,9 @@ def restore(model: Model, options: FileOptions) -> None:
         raise unknown("matrix", matrix, get_args(video.Matrix))
     passes = lookahead(network, window, overlap)
     headerless = video.raw_header(raw) if raw is not None else None
-    for stream, name in ((sys.stdin, "input"), (sys.stdout, "output")):
-        if stream is None or stream.isatty():
-            raise VSRError(
-                f"standard {name} is a terminal: use a pipe, e.g. "
-                "`ffmpeg … | vsr restore - - | ffmpeg …`."
-            )
+    finish = Finish(network, options.strength)
+    _check_pipe(sys.stdin, "input")
+    _check_pipe(sys.stdout, "output")
     stdin = io.BufferedReader(_Interruptible(sys.stdin.fileno(), closefd=False))
     # `matrix` was checked above.
     source = video.Stream(stdin, "standard input", headerless, matrix)  # type: ignore[arg-type]
@@ -86,36 +87,85 @@ def restore(model: Model, options: FileOptions) -> None:
     for note in sizes.notes:
         typer.echo(f"{note}.", err=True)
     announce(model, [(passes.window, (header.height, header.width))], Pieces(window=None))
+    arriving, sources = tap(source.frames())
     frames = sizes.resized(
         live(
             network,
-            source.frames(),
+            arriving,
             passes,
             device=model.device,
             size=sizes.asked,
             speed=model.speed,
+            restarts=(window, overlap) if restarts(network) else None,
         )
     )
-    start_time = time.monotonic()
     try:
-        like = header.faster(network.time_scale)
-        count = video.write_stream(frames, sys.stdout.buffer, like, "standard output", matrix)  # type: ignore[arg-type]
-    except BrokenPipeError:
-        # Otherwise the interpreter would try to write the rest of the buffer when it exits.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        raise SystemExit(BROKEN_PIPE) from None
+        _write(model, finish.frames(frames, sources), header, matrix)
     except TooLarge as error:
         raise VSRError(
             f"{passes.window} frames of {header.width}x{header.height} do not fit into memory: "
             "choose a smaller --window, if the network has one, or another --device."
         ) from error
-    seconds = time.monotonic() - start_time
-    typer.echo(
-        f"{network.name}: {count} frames in {seconds:.1f} s, {count / seconds:.1f} per second",
-        err=True,
-    )
     if source.fault:
         raise source.fault
+
+
+def restore_file(model: Model, source: Path, options: FileOptions) -> None:
+    """Restore one clip as for a file, and write it to standard output.
+
+    Raises:
+        VSRError: SRC cannot be restored, or has several clips or transparency.
+        SystemExit: the reader of standard output has closed the pipe.
+    """
+    from pipelines.clips.media.piping import stream_format
+    from pipelines.footage.cost_estimate import announce
+    from pipelines.footage.folders import say
+    from pipelines.footage.inputs import open_lr
+    from pipelines.footage.restore_command import parse_fps
+    from pipelines.footage.restorer import Restorer
+    from pipelines.restoring.scenes import Cuts
+
+    _check_pipe(sys.stdout, "output")
+    restorer = Restorer(model, options)
+    fps = parse_fps(options.fps)
+    clip, *others = open_lr(source, None, options, fps, not model.network.priors).values()
+    if others:
+        raise VSRError(
+            f"a stream holds one clip, and {source} has more: give one, e.g. {clip.path}."
+        )
+    sizes = restorer.sizes(clip, (2, 2) if clip.info else (1, 1))
+    header, matrix, notes = stream_format(clip, sizes.written, fps)
+    for note in *sizes.notes, *notes:
+        say(f"{note}.")
+    announce(model, [(clip.count, clip.size)], restorer.divider.asked)
+    _write(model, restorer.frames(clip, sizes, Cuts(), say), header, matrix)
+
+
+def _check_pipe(stream: TextIO | None, name: str) -> None:
+    if stream is None or stream.isatty():
+        raise VSRError(
+            f"standard {name} is a terminal: use a pipe, e.g. "
+            "`ffmpeg … | vsr restore - - | ffmpeg …`."
+        )
+
+
+def _write(model: Model, frames: Iterable[np.ndarray], header: Header, matrix: str) -> None:
+    """Write restored frames to standard output with their source's header, and report the speed."""
+    from pipelines.clips import video
+
+    start_time = time.monotonic()
+    try:
+        like = header.faster(model.network.time_scale)
+        count = video.write_stream(frames, sys.stdout.buffer, like, "standard output", matrix)  # type: ignore[arg-type]
+    except BrokenPipeError:
+        # Otherwise the interpreter would try to write the rest of the buffer when it exits.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        raise SystemExit(BROKEN_PIPE) from None
+    seconds = time.monotonic() - start_time
+    typer.echo(
+        f"{model.network.name}: {count} frames in {seconds:.1f} s, {count / seconds:.1f} per second",
+        err=True,
+    )
 
 
 class _Interruptible(io.FileIO):

@@ -35,8 +35,12 @@ OF_STREAMS |= {
     "channels_last",
     "prompt",
     "denoise",
+    "strength",
 }
 """The parameters of `restore` that apply to streams."""
+
+OF_WRITTEN_FILES = {"codec", "crf", "report", "cluster"}
+"""Those that do not apply when a file is restored to a stream."""
 
 PANELS = {
     "Network": (
@@ -58,7 +62,14 @@ PANELS = {
         "--tile-overlap",
         "--cuts",
     ),
-    "Device and speed": ("--device", "--compile", "--channels-last", "--precision", "--fast"),
+    "Device and speed": (
+        "--device",
+        "--compile",
+        "--channels-last",
+        "--precision",
+        "--fast",
+        "--cluster",
+    ),
     "Input": (
         "--raw",
         "--matrix",
@@ -101,8 +112,8 @@ def restore(
         typer.Option(
             metavar="FILE|NAME",
             help="The network's weights: a checkpoint of this project, BasicSR, mmagic or "
-            "spandrel, or the name of published weights. If --method is also omitted, default "
-            "weights are used.",
+            "spandrel, the name of published weights, or models:/vsr@ALIAS in MLflow. If --method "
+            "is also omitted, default weights are used.",
         ),
     ] = None,
     scale: Annotated[
@@ -153,8 +164,8 @@ def restore(
         typer.Option(
             min=1,
             metavar="FRAMES",
-            help="Frames per pass; fewer need less memory. By default 30 (star: 80), or up to 100 "
-            "for recurrent networks if memory allows.",
+            help="Frames per pass; fewer need less memory. By default the network's own number, "
+            "else 30, or up to 100 for recurrent networks if memory allows.",
         ),
     ] = None,
     overlap: Annotated[
@@ -162,8 +173,8 @@ def restore(
         typer.Option(
             min=0,
             metavar="FRAMES",
-            help="Frames that neighbouring passes both restore and then drop at the cut; 5 by "
-            "default, fewer with a short --window.",
+            help="Frames that neighbouring passes both restore and then drop at the cut; by "
+            "default 5 or the network's own number, fewer with a short --window.",
         ),
     ] = None,
     tile: Annotated[
@@ -215,8 +226,8 @@ def restore(
     matrix: Annotated[
         str | None,
         typer.Option(
-            help="Colour matrix of a stream, bt601 (default) or bt709, or of videos without such a "
-            "tag."
+            help="Colour matrix of a stream, bt601 (default), bt709 or bt2020, or of videos "
+            "without such a tag."
         ),
     ] = None,
     codec: Annotated[
@@ -321,6 +332,14 @@ def restore(
             "networks.",
         ),
     ] = None,
+    cluster: Annotated[
+        bool,
+        typer.Option(
+            "--cluster",
+            help="Restore with Ray: on the cluster at RAY_ADDRESS, or else on all GPUs or cores of "
+            "this machine.",
+        ),
+    ] = False,
 ) -> None:
     """Super-resolve a video, an image or folders of frames.
 
@@ -332,7 +351,7 @@ def restore(
 
     `vsr restore - -` restores a stream frame by frame as it arrives: YUV4MPEG2 (ffmpeg's -f
     yuv4mpegpipe) from standard input to standard output. Networks that need the whole clip get one
-    --window at a time.
+    --window at a time. `vsr restore FILE -` writes a clip as such a stream.
     """
     options = FileOptions(
         scale=scale, size=size, height=height, width=width,
@@ -344,7 +363,13 @@ def restore(
     )  # fmt: skip
     if stream := live.is_stream(source, destination):
         file_options = [
-            option for option in context.command.params if option.name not in OF_STREAMS
+            option
+            for option in context.command.params
+            if (
+                option.name not in OF_STREAMS
+                if source == live.STREAM
+                else option.name in OF_WRITTEN_FILES
+            )
         ]
         if unsupported := [
             option.opts[0]
@@ -355,14 +380,16 @@ def restore(
                 f"{' and '.join(unsupported)} cannot be applied to a stream: leave them out, or "
                 "restore a file."
             )
+    if cluster and device == "mps":
+        raise VSRError("--cluster cannot use Apple's GPU: leave out --cluster or --device.")
     prepare_process()
     with importing_torch():
         from pipelines.clips.media import check_exists
         from pipelines.footage.model import load
         from pipelines.footage.restore_command import restore_files
 
-    if weights is None and method is None and not stream:
-        check_exists(source)  # before the default is downloaded
+    if source != live.STREAM and (cluster or weights is None and method is None):
+        check_exists(source)  # before Ray starts or the default is announced
     speed = {"fast": fast, "compiled": compile_network, "channels_last": channels_last}
     model = load(
         weights,
@@ -373,9 +400,17 @@ def restore(
         denoise=denoise,
         **speed,
     )
+    if cluster:
+        from pipelines.runtime.ray import ordered
+
+        with ordered.workers(on_cpu=device == "cpu") as workers:
+            restore_files(model, source, destination, options, workers)
+        return
     if model.device == "cpu":
         limit_memory()
-    if stream:
+    if source == live.STREAM:
         live.restore(model, options)
+    elif stream:
+        live.restore_file(model, source, options)
     else:
         restore_files(model, source, destination, options)

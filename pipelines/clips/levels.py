@@ -8,6 +8,9 @@ import numpy as np
 import torch
 from torch import Tensor
 
+_STRIP = 32
+"""Rows that are converted at a time, so that they stay in the processor's cache."""
+
 
 def rounded(levels: Tensor) -> Tensor:
     """Convert levels from 0 to 255 to uint8 as MATLAB does: rounded half up and clipped."""
@@ -30,7 +33,16 @@ def to_frame(image: Tensor, deep: bool = False) -> np.ndarray:
         exact = image.cpu().double()  # Apple's GPU has no float64
         levels = (exact * 65535).add_(0.5).floor_().clamp_(0, 65535).to(torch.int32)
         return levels.permute(1, 2, 0).contiguous().numpy().astype(np.uint16)
-    return quantise(image * 255)
+    if not image.is_cpu or image.dtype != torch.float32 or type(image) is not Tensor:
+        return quantise(image * 255)
+    planes = image.detach().numpy()
+    frame = np.empty((*planes.shape[1:], len(planes)), np.uint8)
+    for top in range(0, len(frame), _STRIP):
+        strip = planes[:, top : top + _STRIP] * np.float32(255)
+        strip += 0.5
+        strip = strip.clip(0, 255, out=strip).astype(np.uint8)
+        np.stack([*strip], axis=-1, out=frame[top : top + _STRIP])
+    return frame
 
 
 def to_planes(frames: np.ndarray) -> Tensor:

@@ -40,7 +40,7 @@ def check_name(destination: Path) -> None:
 
 def open_lr(
     source: Path,
-    destination: Path,
+    destination: Path | None,
     options: FileOptions,
     fps: Fraction | None,
     deep: bool,
@@ -51,14 +51,15 @@ def open_lr(
     Prints what these edits did, and any guess about a video's colours that the options bear on.
 
     Args:
-        destination: DST, which is only checked.
+        destination: DST, which is only checked; None for a stream.
         fps: the frame rate of a folder of frames, for times in --from and --to.
         deep: accept more than 8 bits per channel.
         failures: receives the reason for each clip of a folder that cannot be opened, keyed by clip
             name. Without it, the first such error is raised.
     """
     span = edits.position("--from", options.start), edits.position("--to", options.end)
-    check_name(destination)
+    if destination:
+        check_name(destination)
     alpha: Alpha = "refuse" if options.alpha is None else "keep" if options.alpha else "drop"
     read_options = reading("lr", options.exclude, options.raw)
     read_options = replace(
@@ -68,7 +69,8 @@ def open_lr(
     if failures and not clips:
         raise VSRError(next(iter(failures.values())))
     _check_read(source, clips, options.raw, options.matrix, options.levels)
-    check_apart(source, destination)
+    if destination:
+        check_apart(source, destination)
     fields = options.fields or ("auto" if options.deinterlace else None)
     return {name: _edited(clip, span, fields, fps) for name, clip in clips.items()}
 

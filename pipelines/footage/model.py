@@ -113,9 +113,15 @@ def _blend_with_twin(network: Network, checkpoint: Path | None, share: float) ->
 def weights_file(text: str) -> Path:
     """Resolve a path or a name of pretrained weights to a checkpoint, downloading it if needed.
 
+    `models:/vsr@ALIAS` names a model in MLflow.
+
     Raises:
         VSRError: no pretrained network has this name, or its weights cannot be downloaded.
     """
+    if text.startswith("models:/"):
+        from pipelines.runtime.tracking.model_download import weights_of
+
+        return weights_of(text)
     from pipelines import weights  # imports the schema of params.yaml, which is slow
 
     path = Path(text)

@@ -11,6 +11,7 @@ from pipelines.clips import media
 from pipelines.clips.media import Footage, Writing
 from pipelines.footage.folders import say
 from pipelines.footage.journal import Comparison
+from pipelines.footage.pace import PassProgress, frame_pixels
 from pipelines.footage.restorer import Restorer
 from pipelines.restoring.scenes import Cuts
 from pipelines.restoring.sizes import Sizes
@@ -25,10 +26,12 @@ def write_restored(
     writing: Writing,
     identity: Mapping[str, object],
     progress: Progress,
+    pace: float | None = None,
 ) -> Comparison:
     """Restore a clip, streaming its frames into DST, and return its entry for --report.
 
-    A partial output is resumed if it was written with the same `identity` (the resume key).
+    A partial output is resumed if it was written with the same `identity` (the resume key). `pace`
+    is the expected time per LR pixel in seconds.
     """
     model = restorer.model
     cuts = Cuts()
@@ -38,7 +41,14 @@ def write_restored(
     def frames(first: int) -> Iterator[np.ndarray]:
         progress.earlier(first)
         splitting["cuts"] = cuts.found
-        return progress.counted(
+        network = model.network
+        pieces = restorer.divider.used.get(clip.size, restorer.divider.asked)
+        return PassProgress(
+            progress,
+            pace and pace * frame_pixels(clip) / network.time_scale,
+            network.output_frames(clip.count) - first,
+            network.output_frames(pieces.window or clip.count),
+        ).counted(
             restorer.frames(
                 clip, sizes, cuts, progress.note, first, clip.alphas if clip.transparent else None
             )
@@ -77,4 +87,9 @@ def write_restored(
         )
     if splitting["cuts"] is not None and (pieces := restorer.divider.used.get(clip.size)):
         splitting |= {"window": pieces.window, "tile": pieces.tile}
-    return {**comparison, **splitting, "device": model.device, "precision": model.speed.precision}
+    return {
+        **comparison,
+        **splitting,
+        "device": restorer.device,
+        "precision": model.speed.precision,
+    }

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import asdict
+from contextlib import ExitStack
+from dataclasses import asdict, replace
 from fractions import Fraction
 from pathlib import Path
 
 from pipelines.clips import media
 from pipelines.clips.media import Footage, Writing
 from pipelines.clips.media.destination import lost_metadata
+from pipelines.footage.cluster import ClusterRestorer, Workers
 from pipelines.footage.cost_estimate import announce
 from pipelines.footage.folders import each_clip, say
 from pipelines.footage.inputs import open_lr
@@ -17,6 +19,7 @@ from pipelines.footage.journal import Comparison, Journal, file_stamp
 from pipelines.footage.model import Model
 from pipelines.footage.options import FileOptions
 from pipelines.footage.outputs import write_restored
+from pipelines.footage.pace import forecast
 from pipelines.footage.restorer import Restorer
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
@@ -43,7 +46,11 @@ They enter the resume key only when set, so that release's partial outputs still
 
 
 def restore_files(
-    model: Model, source: str | Path, destination: str | Path, options: FileOptions | None = None
+    model: Model,
+    source: str | Path,
+    destination: str | Path,
+    options: FileOptions | None = None,
+    workers: Workers | None = None,
 ) -> dict[str, Comparison | None]:
     """Restore footage as `vsr restore` does. Repeating an interrupted call resumes it.
 
@@ -52,6 +59,7 @@ def restore_files(
         source: a video, an image, a folder of frames, or a folder of clips.
         destination: the file or folder to write. Existing outputs are never replaced.
         options: the other options of the command.
+        workers: those of --cluster; None to restore in this process.
 
     Returns:
         The source-to-output comparison of each clip, keyed by clip name, as --report writes it;
@@ -64,10 +72,10 @@ def restore_files(
     source, destination = Path(source), Path(destination)
     options = options or FileOptions()
     writing = Writing(
-        codec=options.codec, crf=options.crf, fps=_parse_fps(options.fps), silent=options.no_sound
+        codec=options.codec, crf=options.crf, fps=parse_fps(options.fps), silent=options.no_sound
     )
-    restorer = Restorer(model, options)
-    identity = _identity(model, options)
+    restorer = ClusterRestorer(model, options, workers) if workers else Restorer(model, options)
+    identity = _identity(replace(model, device=restorer.device), options)
     journal = Journal(destination, options.report)
 
     unreadable: dict[str, str] = {}
@@ -97,15 +105,21 @@ def restore_files(
         (clip.count, clip.size) for clip in remaining.values() for _ in range(1 + clip.transparent)
     ]
     announce(model, workload, restorer.divider.asked)
+    job = [(clip, sizes[name]) for name, clip in remaining.items()]
+    pace = None if workers else forecast(restorer, job)
+    if workers:
+        say(f"--cluster: restoring on {workers.device}, {workers.count} parts at a time.")
 
     def restore_clip(clip: Footage, progress: Progress) -> None:
         comparison = write_restored(
-            restorer, clip, sizes[clip.name], destination, writing, identity, progress
+            restorer, clip, sizes[clip.name], destination, writing, identity, progress, pace
         )
         journal.record(clip, comparison)
 
     total_frames = sum(model.network.output_frames(clip.count) for clip in remaining.values())
-    with journal.recording():
+    with journal.recording(), ExitStack() as stack:
+        if isinstance(restorer, ClusterRestorer):
+            stack.enter_context(restorer.expecting(job))
         each_clip(remaining, destination, restore_clip, total_frames, unreadable)
     return journal.finished
 
@@ -159,7 +173,7 @@ def _check_used(
         )
 
 
-def _parse_fps(text: str | None) -> Fraction | None:
+def parse_fps(text: str | None) -> Fraction | None:
     """Parse --fps, such as `24` or `30000/1001`, as a positive fraction; None if it is unset."""
     if text is None:
         return None

@@ -31,6 +31,7 @@ class Restorer:
     def __init__(self, model: Model, options: Options) -> None:
         network, checkpoint = model.network, model.checkpoint
         self.model = model
+        self.device = model.device
         self._finish = Finish(network, options.strength, preserves=options.protocol is None)
         self._wanted = Wanted(options.scale, options.size, options.height, options.width)
         self._guided = guidance.guiding(

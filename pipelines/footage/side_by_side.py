@@ -14,9 +14,10 @@ from pathlib import Path
 import numpy as np
 from PIL import Image
 
-from pipelines.clips import media
+from pipelines.clips import image_metadata, media, video
 from pipelines.clips.images import to_uint8
 from pipelines.clips.media import Footage, edits
+from pipelines.clips.video import display
 from pipelines.footage import journal
 from pipelines.footage.guidance import InMemory
 from pipelines.footage.model import Model
@@ -35,11 +36,15 @@ REGION = (144, 224)
 _SAMPLE = 150
 """The most frames in a `Sample`."""
 _SKIPPED_SECONDS = 60
-"""The latest start of a sample.
+"""The latest start of a sample, unless the clip shows little there.
 
 That is past a long clip's opening titles. Its middle would be slow to reach, because all frames
 before the sample have to be decoded.
 """
+_SEARCHED_SECONDS = 300
+"""How much of a clip is searched for a better start."""
+_PROBES = 200
+"""The most frames that this search rates."""
 
 
 @dataclass(frozen=True)
@@ -58,7 +63,7 @@ class Sample:
 
 
 def open_sample(path: Path) -> Sample:
-    """Open one clip and sample up to 150 frames from its middle, starting at most 60 s in.
+    """Open one clip and sample up to 150 frames from a part that is worth looking at.
 
     Raises:
         VSRError: the path cannot be read, or holds several clips.
@@ -70,14 +75,40 @@ def open_sample(path: Path) -> Sample:
             f"{next(iter(clips.values())).path}."
         )
     (clip,) = clips.values()
-    count = min(clip.count, _SAMPLE)
-    first = min((clip.count - count) // 2, round(_SKIPPED_SECONDS * clip.rate))
+    first = _start(clip)
+    count = min(clip.count - first, _SAMPLE)
     if clip.info:
         start, end = (edits.Position(Fraction(index), "f") for index in (first, first + count - 1))
         part, _ = edits.part(clip, start, end)
     else:
         part = replace(clip, count=count, files=clip.files[first : first + count])
     return Sample(clip, edits.progressive(part)[0], first)
+
+
+def _start(clip: Footage) -> int:
+    """The first frame of a sample: near the middle, but past black frames, fades and titles."""
+    if clip.count <= FRAMES:
+        return 0
+    usual = min(max(0, clip.count - _SAMPLE) // 2, round(_SKIPPED_SECONDS * clip.rate))
+    searched = min(clip.count, FRAMES + round(_SEARCHED_SECONDS * clip.rate))
+    step = -(-searched // _PROBES)
+    probes = (
+        islice(video.lumas(clip.path, clip.info), 0, searched, step)
+        if clip.info
+        else replace(clip, files=clip.files[:searched:step]).frames()
+    )
+    textures = np.repeat([_texture(probe) for probe in probes], step)[:searched]
+    of_excerpts = np.convolve(textures, np.ones(FRAMES), "valid")
+    return usual if of_excerpts[usual] >= 0.8 * of_excerpts.max() else int(of_excerpts.argmax())
+
+
+def _texture(frame: np.ndarray) -> float:
+    """The share of a frame's values that differ visibly from their neighbours.
+
+    Unlike a sum of gradients, it is small for bright letters on a plain ground.
+    """
+    rows = to_uint8(frame[::4]).astype(np.int16)
+    return float(np.count_nonzero(np.abs(np.diff(rows, axis=1)) > 2) / rows.size)
 
 
 def made_from(sample: Sample, models: Mapping[str, Model], scale: float) -> str:
@@ -105,8 +136,11 @@ def restore_excerpt(
         VSRError: a model cannot restore the clip.
     """
     clip = _excerpt(sample.part)
+    if any(model.network.priors for model in models.values()):  # priors need 8 bits
+        clip = InMemory([to_uint8(image) for image in clip.images])
     whole = sample.whole
     share = clip.count * clip.size[0] * clip.size[1] / (whole.count * whole.size[0] * whole.size[1])
+    profile = image_metadata.read(whole.files[0]).profile if whole.files else None
     tracks = []
     with Progress("preview", len(models)) as progress:
         for index, (name, model) in enumerate(models.items()):
@@ -121,9 +155,13 @@ def restore_excerpt(
                 Track(name=name, time=format_clock(max(1, (time.perf_counter() - began) / share)))
             )
             (folder / str(index)).mkdir()
-            for number, frame in enumerate(frames[:: model.network.time_scale]):
+            shown = display.shown(frames[:: model.network.time_scale], whole.info)
+            for number, frame in enumerate(shown):
                 Image.fromarray(frame).save(
-                    folder / str(index) / f"{number}.jpg", quality=95, subsampling=0
+                    folder / str(index) / f"{number}.jpg",
+                    quality=95,
+                    subsampling=0,
+                    icc_profile=profile,
                 )
             progress.clip()
     region = (
@@ -135,24 +173,21 @@ def restore_excerpt(
     return Preview(
         clip=whole.name.encode(errors="replace").decode(),
         made_from=made_from(sample, models, scale),
-        size=sizes.written,
+        size=display.shown_size(sizes.written, whole.info),
         frames=clip.count,
         fps=float(sample.part.rate),
         about=f"{clip.count} of {whole.count} frames from frame {sample.first}{region}, "
-        f"at ×{scale:g}.",
+        f"at ×{scale:g}." + " HDR is tone-mapped for this page only." * display.is_hdr(whole.info),
         tracks=tracks,
     )
 
 
 def _excerpt(clip: Footage) -> InMemory:
-    """Crop the first `FRAMES` frames to `REGION`, around the first frame's most detailed place."""
-    images: list[np.ndarray] = []
-    for frame in map(to_uint8, islice(clip.frames(), FRAMES)):
-        if not images:
-            left, top, width, height = detail_region(frame)
-            rows, columns = map(_around, (top + height // 2, left + width // 2), REGION, clip.size)
-        images.append(frame[rows, columns].copy())
-    return InMemory(images)
+    """Crop the first `FRAMES` frames to `REGION`, around the most detailed place in them."""
+    richest = max(islice(clip.frames(), FRAMES), key=_texture)
+    left, top, width, height = detail_region(to_uint8(richest))
+    rows, columns = map(_around, (top + height // 2, left + width // 2), REGION, clip.size)
+    return InMemory([frame[rows, columns].copy() for frame in islice(clip.frames(), FRAMES)])
 
 
 def _around(centre: int, most: int, length: int) -> slice:

@@ -133,7 +133,7 @@ def _sentences(network: Network, job: Job, device: str, speed: Speed, loaded: in
         _downloads(network, part_bytes),
         f"{network.name} needs {_size(weights)} for weights and {_size(memory)} for frames, "
         f"counted in float32; {device} has {_size(free)} free{advice}.",
-        f"{network.name} takes {_duration(operations / rate)} or more for {frames} frames: "
+        f"{network.name} takes {duration(operations / rate)} or more for {frames} frames: "
         f"{operations / 1e9:,.0f} GMAC are counted, and a trial convolution on {device} did "
         f"{rate / 1e9:,.0f} per second.",
     ]
@@ -226,7 +226,8 @@ def _size(count: float) -> str:
     return f"{count / 1e9:.1f} GB" if count >= 1e9 else f"{math.ceil(count / 1e6)} MB"
 
 
-def _duration(seconds: float) -> str:
+def duration(seconds: float) -> str:
+    """Format a time roughly, e.g. as `40 s` or `3 h`."""
     for unit, length in ("days", 86400), ("h", 3600), ("min", 60):
         if seconds >= 2 * length:
             return f"{seconds / length:.0f} {unit}"

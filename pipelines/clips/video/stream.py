@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from typing import IO, Literal
 
@@ -19,11 +19,11 @@ import numpy as np
 from ffmpeg.nodes import FilterableStream
 
 from pipelines.clips import limits
-from pipelines.clips.video.frames import SWSCALE, raw_input
+from pipelines.clips.video.frames import SWSCALE, raw_format, raw_input
 from pipelines.clips.video.process import SINGLE_THREAD, Converter, arguments_of
 from pipelines.support.errors import VSRError
 
-Matrix = Literal["bt601", "bt709"]
+Matrix = Literal["bt601", "bt709", "bt2020"]
 MAGIC = b"YUV4MPEG2 "
 MAX_HEADER = 1024
 """Maximum length of a header, in bytes."""
@@ -37,11 +37,13 @@ class Chroma:
         pixels: ffmpeg's pixel format.
         subsampling: pixels per chroma sample, (down, across); None without chroma.
         location: ffmpeg's name for the position of the chroma samples.
+        deep: whether samples have more than 8 bits, and so take two bytes.
     """
 
     pixels: str
     subsampling: tuple[int, int] | None
     location: str | None = None
+    deep: bool = False
 
 
 CHROMA = {
@@ -54,9 +56,15 @@ CHROMA = {
     "mono": Chroma("gray", None),
 }
 """Pixel layouts by the tag C of a header. The first is the default."""
+CHROMA |= {
+    f"{tag}{bits}": replace(CHROMA[like], pixels=f"{CHROMA[like].pixels}{bits}le", deep=True)
+    for tag, like in {"420p": "420mpeg2", "422p": "422", "444p": "444", "mono": "mono"}.items()
+    for bits in (10, 12, 16)
+}
 
 RAW = {"yuv420p": "420jpeg", "yuv422p": "422", "yuv444p": "444", "gray": "mono"}
 """The header's tag C for each pixel format that headerless frames may have."""
+RAW |= {chroma.pixels: tag for tag, chroma in CHROMA.items() if chroma.deep}
 
 
 @dataclass(frozen=True)
@@ -103,10 +111,10 @@ class Header:
 
     @property
     def frame_bytes(self) -> int:
-        luma, subsampling = self.height * self.width, self.chroma.subsampling
-        if subsampling is None:
-            return luma
-        return luma + 2 * (-(-self.height // subsampling[0])) * (-(-self.width // subsampling[1]))
+        samples = self.height * self.width
+        if subsampling := self.chroma.subsampling:
+            samples += 2 * (-(-self.height // subsampling[0])) * (-(-self.width // subsampling[1]))
+        return samples * (2 if self.chroma.deep else 1)
 
     def _tag(self, letter: str, default: str) -> str:
         return next((tag[1:] for tag in self.tags if tag[0] == letter), default)
@@ -145,7 +153,7 @@ class Stream:
         matrix: the colour matrix of the frames.
 
     Raises:
-        VSRError: the stream has another format, or frames that do not fit 8-bit RGB.
+        VSRError: the stream has another format, or transparency.
     """
 
     def __init__(
@@ -165,7 +173,7 @@ class Stream:
         """Why the stream ended early; None if it did not."""
 
     def frames(self) -> Iterator[np.ndarray]:
-        """Yield the frames as they arrive, (H, W, 3) uint8 RGB.
+        """Yield the frames as they arrive, (H, W, 3) RGB: uint8, or uint16 above 8 bits.
 
         A damaged stream ends at the damage and sets `fault`.
 
@@ -173,13 +181,14 @@ class Stream:
             VSRError: the first frame is damaged, or ffmpeg fails.
         """
         shape = (self.header.height, self.header.width, 3)
+        dtype = np.dtype(np.uint16 if self.header.chroma.deep else np.uint8)
         with contextlib.closing(
-            Converter(self._to_rgb(), int(np.prod(shape)), f"reading {self._name}")
+            Converter(self._to_rgb(), int(np.prod(shape)) * dtype.itemsize, f"reading {self._name}")
         ) as to_rgb:
             header = self.header.line()
             count = 0
             while data := self._next(count):
-                yield np.frombuffer(to_rgb(header, b"FRAME\n", data), np.uint8).reshape(shape)
+                yield np.frombuffer(to_rgb(header, b"FRAME\n", data), dtype).reshape(shape)
                 header = b""
                 count += 1
         if self.fault and not count:
@@ -214,9 +223,9 @@ class Stream:
         for tag in header.tags:
             if tag[0] == "C" and tag[1:] not in CHROMA:
                 raise VSRError(
-                    f"{self._name} has chroma {tag[1:]}, which is not supported (8 bits without "
-                    "transparency in 4:2:0, 4:2:2, 4:4:4 or gray are): let ffmpeg convert it, e.g. "
-                    "with `-pix_fmt yuv420p`."
+                    f"{self._name} has chroma {tag[1:]}, which is not supported (8, 10, 12 or 16 "
+                    "bits without transparency in 4:2:0, 4:2:2, 4:4:4 or gray are): let ffmpeg "
+                    "convert it, e.g. with `-pix_fmt yuv420p`."
                 )
         return header
 
@@ -258,7 +267,7 @@ class Stream:
         rgb = source.filter(
             "scale", in_color_matrix=self._matrix, out_range="pc", flags=SWSCALE, **layout
         )
-        return _raw_output(rgb.filter("format", "rgb24"))
+        return _raw_output(rgb.filter("format", raw_format(self.header.chroma.deep, False)))
 
 
 def write(
@@ -271,7 +280,7 @@ def write(
     """Write frames as a y4m stream, each as soon as it arrives.
 
     Args:
-        frames: (H, W, 3) uint8 RGB, all of the same size.
+        frames: (H, W, 3) RGB of one size; uint8, or uint16 if `like` has more than 8 bits.
         target: the file to write.
         like: the header of the source, whose rate, aspect, fields, chroma and range are kept.
         name: the target's name, for error messages.
@@ -306,7 +315,8 @@ def write(
 
 def _to_yuv(header: Header, matrix: Matrix) -> list[str]:
     """ffmpeg's arguments to convert raw RGB to the frames of a stream."""
-    source = ffmpeg.input("pipe:", **raw_input(header.height, header.width, 25), **SINGLE_THREAD)
+    rgb = raw_input(header.height, header.width, 25, raw_format(header.chroma.deep, False))
+    source = ffmpeg.input("pipe:", **rgb, **SINGLE_THREAD)
     layout = {"out_chroma_loc": header.chroma.location} if header.chroma.location else {}
     levels = "pc" if header.full_range else "tv"
     yuv = source.filter("scale", out_color_matrix=matrix, out_range=levels, flags=SWSCALE, **layout)

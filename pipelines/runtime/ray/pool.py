@@ -222,23 +222,14 @@ def run(
     """
     if not jobs:
         return
-    size = _pool_size(len(jobs), gpus)
+    size = pool_size(len(jobs), gpus)
     cores = _cores_each(size) if native and not gpus else 1
     with Progress(
         label, len(jobs), sum(lengths[clip] for clip in jobs) if lengths else None
     ) as progress:
-        pool = _Pool(jobs, factory, sink, progress, size, gpus, cores, lengths or {}, direct)
+        pool = Pool(jobs, factory, sink, progress, size, gpus, cores, lengths or {}, direct)
         while pool.running or pool.waiting:
-            pool.start_actors()
-            ready, _ = ray.wait(
-                [*pool.starting, *pool.running], num_returns=1, timeout=1.0, fetch_local=True
-            )
-            for call in ready:
-                if call in pool.starting:
-                    pool.actor_started(call)
-                else:
-                    pool.receive(call)
-            pool.read_counts()
+            pool.step(1.0)
     if pool.failures:
         raise failed(label, pool.failures, len(jobs))
 
@@ -264,11 +255,12 @@ class _Attempt:
     received: int = 0
 
 
-class _Pool(Generic[Job, Result]):
+class Pool(Generic[Job, Result]):
     """Schedules the waiting clips on actors, and tracks the starting and running actors.
 
     A clip is assigned to an actor only once the actor runs, so no clip waits for an actor that has
-    no core yet.
+    no core yet. While `expects_more` is set, the caller may add to `jobs` and `waiting`, and actors
+    without a clip stay alive.
     """
 
     def __init__(
@@ -287,6 +279,8 @@ class _Pool(Generic[Job, Result]):
         self.starting: dict[ObjectRef[bool], _Handle] = {}
         self.running: dict[ObjectRef[Result] | ObjectRefGenerator, _Attempt] = {}
         self.failures: dict[str, str] = {}
+        self.expects_more = False
+        self._idle: list[tuple[_Handle, bool]] = []
         self._jobs, self._factory, self._sink, self._progress = jobs, factory, sink, progress
         self._lengths, self._direct = lengths, direct
         self._actor_class = ray.remote(_Actor).options(
@@ -303,6 +297,30 @@ class _Pool(Generic[Job, Result]):
         self._failed_starts = 0
         self._numbers = itertools.count()
         self._counts_read = time.monotonic()
+
+    def step(self, timeout: float) -> None:
+        """Give out waiting clips, and handle the next event that comes within `timeout` seconds."""
+        while self._idle and self.waiting:
+            self._assign(*self._idle.pop())
+        self.start_actors()
+        if not self._actors():
+            time.sleep(timeout)
+            return
+        ready, _ = ray.wait(
+            [*self.starting, *self.running], num_returns=1, timeout=timeout, fetch_local=True
+        )
+        for call in ready:
+            if call in self.starting:
+                self.actor_started(call)
+            else:
+                self.receive(call)
+        self.read_counts()
+
+    def close(self) -> None:
+        """End all actors, even those at work."""
+        self._idle.clear()
+        for actor in *self.starting.values(), *(attempt.actor for attempt in self.running.values()):
+            ray.kill(actor)
 
     def start_actors(self) -> None:
         """Start actors for waiting clips, up to a limit that doubles from two as time passes."""
@@ -396,7 +414,7 @@ class _Pool(Generic[Job, Result]):
     def _assign(self, actor: _Handle, writes: bool) -> None:
         """Give the next waiting clip to an actor.
 
-        If no clip waits or the pool is full, the actor ends, because its last handle is released.
+        If none is to come or the pool is full, the actor ends, because its last handle is released.
         """
         if self.waiting and self._actors() < self._max_actors:
             clip = self.waiting.popleft()
@@ -411,9 +429,12 @@ class _Pool(Generic[Job, Result]):
                 )
                 call = stream.remote(job, attempt.number)
             self.running[call] = attempt
+        elif self.expects_more and not self.waiting:
+            self._idle.append((actor, writes))
 
     def _actor_died(self, attempt: _Attempt, error: RayError) -> None:
         """Queue the clip of a dead actor again, or fail it after too many attempts."""
+        self._idle.clear()  # they may have been on the same node, and would use up the attempts
         clip = attempt.clip
         out_of_memory = _cause(error, OutOfMemoryError)
         if out_of_memory:
@@ -431,6 +452,8 @@ class _Pool(Generic[Job, Result]):
             self.failures[clip] = _out_of_memory(str(out_of_memory))
         else:
             self.waiting.append(clip)
+            if not out_of_memory:
+                self._progress.note("a worker was lost, and its unfinished work is queued again")
             if out_of_memory and attempt.alone:
                 time.sleep(_RETRY_SECONDS * 2 ** (self._memory_kills[clip] - 1))
 
@@ -470,7 +493,12 @@ class _Pool(Generic[Job, Result]):
             self._memory_reported = True
 
 
-def _pool_size(jobs: int, gpus: float) -> int:
+def pool_size(jobs: int, gpus: float) -> int:
+    """The number of workers, at most `jobs`, that can each have a core and `gpus` of a GPU.
+
+    Raises:
+        VSRError: there is room for none.
+    """
     resources = ray.cluster_resources()
     size = min(jobs, int(resources.get("CPU", 0)))
     if gpus and (count := wanted()):

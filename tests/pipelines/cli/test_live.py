@@ -322,6 +322,28 @@ def test_weights_and_a_network_that_looks_ahead(piped: Piped, tmp_path: Path) ->
     assert written == expected.getvalue()
 
 
+@pytest.mark.parametrize(("tag", "chroma"), [("420p10", 96), ("444p10", 384), ("mono10", 0)])
+def test_ten_bits_pass_at_strength_zero(piped: Piped, tag: str, chroma: int) -> None:
+    samples = np.r_[400:592, [512] * chroma].astype("<u2")
+    start = f"YUV4MPEG2 W16 H12 F24:1 C{tag} XCOLORRANGE=LIMITED\nFRAME\n".encode()
+    done, written = piped(start + samples.tobytes(), "-", "-", "--scale", 1, "--strength", 0)
+    assert done.code == 0 and written.startswith(start)
+    assert np.abs(np.frombuffer(written[len(start) :], "<u2") - samples.astype(int)).max() <= 1
+
+
+@pytest.mark.parametrize("pixels", ["yuv420p", "yuv422p10le"])
+def test_a_file_becomes_the_stream_that_a_pipe_gives(
+    piped: Piped, tmp_path: Path, pixels: str
+) -> None:
+    given_ = stream(3, "W16 H12 F24:1 Ip A4:3 C420mpeg2")
+    given_ = by_ffmpeg(given_, "-pix_fmt", pixels, "-strict", -1, "-f", "yuv4mpegpipe")
+    (file := tmp_path / "in.y4m").write_bytes(given_)
+    _, expected = piped(given_, "-", "-", "--method", "bicubic")
+    done, written = piped(b"", file, "-", "--method", "bicubic")
+    assert done.code == 0 and written.split()[:7] == expected.split()[:7]
+    assert written.partition(b"\n")[2] == expected.partition(b"\n")[2]
+
+
 def test_frames_without_a_header(piped: Piped) -> None:
     words = ("-", "-", "--method", "bicubic", "--scale", 2)
     marked = piped(stream(2), *words)[1]
@@ -412,7 +434,7 @@ def test_complete_frames_of_a_damaged_stream_are_restored(
         (stream(0), "- -", "has no frames"),
         (b"RIFF" + bytes(99), "- -", "standard input is not YUV4MPEG2"),
         (b"YUV4MPEG2 H12 F24:1\n", "- -", "does not declare the size"),
-        (stream(1).replace(b"C420jpeg", b"C420p10"), "- -", "has chroma 420p10"),
+        (stream(1).replace(b"C420jpeg", b"C444alpha"), "- -", "has chroma 444alpha"),
         (stream(1)[:-9], "- -", "ends within frame 0"),
         (planes(1)[:-9], "- - --raw 16x12:yuv420p@24", "ends within frame 0"),
         (
@@ -444,7 +466,8 @@ def test_complete_frames_of_a_damaged_stream_are_restored(
             "--no-sound and --cuts cannot be applied to a stream",
         ),
         (stream(1), "- out.mp4", "use - for both SRC and DST"),
-        (stream(1), "in.mp4 -", "use - for both SRC and DST"),
+        (stream(1), "in.mp4 -", "does not exist"),
+        (stream(1), "in.mp4 - --crf 3 --cluster", "--crf and --cluster cannot be applied"),
     ],
 )
 def test_streams_that_cannot_be_restored(

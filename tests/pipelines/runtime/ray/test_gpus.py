@@ -124,7 +124,7 @@ def test_a_cluster_whose_gpu_comes_late(
     for metric, wanted in ("ssim", ("cpu", 0)), ("lpips_alex", ("cuda", 1)):
         with placement.placed(None, tmp_path, runs_network(["psnr", metric])) as place:
             assert (place.device, place.gpus) == wanted
-    assert [pool._pool_size(1000, share) for share in (0, 1)] == [65, 1]
+    assert [pool.pool_size(1000, share) for share in (0, 1)] == [65, 1]
     assert devices_used.of(tmp_path) == "cpu+cuda"
 
     unusable = "declares a GPU to Ray, but PyTorch finds none there"
@@ -166,7 +166,7 @@ def test_a_training_grows_into_the_gpus_that_it_has_reserved(
 def test_a_pool_asks_for_the_gpus_that_are_wanted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("VSR_GPUS", "8")
     monkeypatch.setattr(ray, "cluster_resources", lambda: {"CPU": 12, "GPU": 1})
-    assert [pool._pool_size(100, share) for share in (1, 0.5, 0)] == [8, 16, 12]
+    assert [pool.pool_size(100, share) for share in (1, 0.5, 0)] == [8, 16, 12]
 
 
 def test_the_cpu_can_be_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -78,7 +78,7 @@ def test_short_work_keeps_to_its_share_of_two_cores(
     monkeypatch.setenv("VSR_PARALLEL_STAGES", stages)
     monkeypatch.setattr(pool, "_SHARING_SECONDS", sharing)
     with patch.object(
-        pool._Pool, "_start_actor", autospec=True, side_effect=pool._Pool._start_actor
+        pool.Pool, "_start_actor", autospec=True, side_effect=pool.Pool._start_actor
     ) as start:
         _build({f"clip{seed}": {"seed": seed} for seed in range(4)}, tmp_path)
     assert start.call_count == actors
@@ -313,7 +313,7 @@ def test_the_longest_clips_start_first_and_the_bytes_are_the_same_whoever_writes
     monkeypatch.setattr(writing, "SHARD_BYTES", 10_000)
     wanted = _written_here(jobs, tmp_path / "here")
     assert len(wanted) == 4  # two shards of two clips, one of a single clip, and the manifest
-    monkeypatch.setattr(pool, "_pool_size", lambda jobs, gpus: 1)
+    monkeypatch.setattr(pool, "pool_size", lambda jobs, gpus: 1)
     if not reached:
         monkeypatch.setattr(pool, "Direct", Unreached)
     jobs = {clip: {**job, "log": str(tmp_path / "log")} for clip, job in jobs.items()}

@@ -328,7 +328,8 @@ def test_ten_bits_pass_at_strength_zero(piped: Piped, tag: str, chroma: int) -> 
     start = f"YUV4MPEG2 W16 H12 F24:1 C{tag} XCOLORRANGE=LIMITED\nFRAME\n".encode()
     done, written = piped(start + samples.tobytes(), "-", "-", "--scale", 1, "--strength", 0)
     assert done.code == 0 and written.startswith(start)
-    assert np.abs(np.frombuffer(written[len(start) :], "<u2") - samples.astype(int)).max() <= 1
+    most = 0 if chroma else 2  # grey has full range, which ffmpeg's round trip brightens by 0.3 %
+    assert np.abs(np.frombuffer(written[len(start) :], "<u2") - samples.astype(int)).max() <= most
 
 
 @pytest.mark.parametrize("pixels", ["yuv420p", "yuv422p10le"])

@@ -1,0 +1,69 @@
+"""Compressed clips made by ffmpeg, and commands, for the benchmarks of `vsr restore` at ×2."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import Iterable
+from itertools import islice
+from pathlib import Path
+
+import numpy as np
+from PIL import Image
+
+from pipelines.clips.media import open_source
+from pipelines.clips.video.process import find_binary
+
+HALF = "scale=iw/2:ih/2:flags=bicubic+accurate_rnd+full_chroma_int+full_chroma_inp"
+YUV = f"{HALF}:out_color_matrix=bt709,format=yuv420p"
+CODINGS = {
+    "clean": f"-vf {HALF},format=gbrp -c:v ffv1",
+    "crf23": f"-vf {YUV} -c:v libx264 -crf 23",
+    "crf32": f"-vf {YUV} -c:v libx264 -crf 32",
+    "noise_mpeg2": f"-vf {YUV},noise=alls=8:allf=t -c:v mpeg2video -q:v 5",
+}
+"""ffmpeg's options that halve and compress a clip."""
+
+
+def ffmpeg(*words: object) -> list[str]:
+    """The command line of a quiet ffmpeg."""
+    return [find_binary(), "-v", "error", "-nostdin", "-y", *map(str, words)]
+
+
+def restore_command(source: Path, target: Path, weights: str, *options: str) -> list[str]:
+    """The command line of `vsr restore` at ×2 on the CPU."""
+    words = [str(source), str(target), "--weights", weights, "--scale", "2", "--device", "cpu"]
+    return [sys.executable, "-m", "pipelines.cli", "restore", *words, *options]
+
+
+def looped(video: Path, target: Path, frames: int, size: tuple[int, int]) -> Path:
+    """Write `frames` frames of a looped video at (height, width), by x264 at CRF 23."""
+    options = f"-an -frames:v {frames} -vf scale={size[1]}:{size[0]} -c:v libx264 -crf 23"
+    subprocess.run(ffmpeg("-stream_loop", -1, "-i", video, *options.split(), target), check=True)
+    return target
+
+
+def clips(folders: Iterable[Path], frames: int, most: tuple[int, int]) -> Iterable[np.ndarray]:
+    """Yield each clip's first frames (T, H, W, 3), centre-cropped to multiples of 4 up to `most`."""
+    for folder in folders:
+        for clip in open_source(folder).values():
+            height, width = (min(sides) // 4 * 4 for sides in zip(clip.size, most, strict=True))
+            top, left = (clip.size[0] - height) // 2, (clip.size[1] - width) // 2
+            whole = np.stack(list(islice(clip.frames(), frames)))
+            yield whole[:, top : top + height, left : left + width].copy()
+
+
+def halved(truth: np.ndarray, coding: str, target: Path) -> Path:
+    """Write a clip (T, H, W, 3) uint8 to a `.mkv` by one of `CODINGS`."""
+    source = f"-f rawvideo -pix_fmt rgb24 -s {truth.shape[2]}x{truth.shape[1]} -i pipe:"
+    command = ffmpeg(*source.split(), *CODINGS[coding].split(), "-threads", 1, target)
+    subprocess.run(command, input=truth.tobytes(), check=True)
+    return target
+
+
+def resized(frames: Iterable[np.ndarray], size: tuple[int, int]) -> np.ndarray:
+    """Frames (H, W, 3) uint8 as a clip of this (height, width), by Lanczos."""
+    images = (
+        Image.fromarray(frame).resize(size[::-1], Image.Resampling.LANCZOS) for frame in frames
+    )
+    return np.stack([np.asarray(image) for image in images])

@@ -14,10 +14,11 @@ from pipelines.runtime.ray import devices_used, trainer
 from pipelines.runtime.ray.cluster import connect
 from pipelines.runtime.ray.outbox import Outbox
 from pipelines.runtime.tracking import tracked
-from pipelines.training import long_clip, saved_network
+from pipelines.training import saved_network
 from pipelines.training.loop import Task
 from pipelines.training.optimisation.selection import describe
 from pipelines.training.state import final_weights, load
+from pipelines.training.validation import long_clip
 from stages.common import ROOT
 
 

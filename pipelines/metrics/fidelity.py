@@ -9,9 +9,9 @@ from __future__ import annotations
 import cv2
 import numpy as np
 
-from pipelines.clips.psnr import PEAK, PSNR_CAP, luma, psnr  # noqa: F401 - released from here
 from pipelines.metrics.framewise import Framewise
 from pipelines.metrics.metric import Metric
+from pipelines.support.psnr import PEAK, PSNR_CAP, luma, psnr  # noqa: F401 - released from here
 
 WINDOW = 11
 """Side length of the Gaussian window of SSIM, pixels."""

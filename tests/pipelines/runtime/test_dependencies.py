@@ -253,7 +253,7 @@ def test_an_edit_affects_only_what_uses_it(code: Path) -> None:
         "stages/report",
     }
     assert affected(code, "pipelines/clips/parallax/scene.py") == {"parallax"}
-    assert "stages/train" in affected(code, "pipelines/clips/psnr.py")
+    assert "stages/train" in affected(code, "pipelines/support/psnr.py")
     assert "stages/train" not in affected(code, "pipelines/metrics/fidelity.py")
     assert not affected(code, "models/common/resize.py", '# a comment\n"""and a docstring"""')
     for words in (

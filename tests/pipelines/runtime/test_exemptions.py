@@ -53,7 +53,7 @@ def test_a_training_runs_only_fingerprinted_code(hr: Store, lr: Store, degradati
         *code_deps.of_network("safmn", ROOT),
         *code_deps.of_modules(of_profile, ROOT),
     }
-    assert "pipelines.clips.psnr" in run
+    assert "pipelines.support.psnr" in run
     others = {name for name in run - covered if file_of(name, ROOT)}
     # Bicubic interpolation is only the baseline of the curve `gain`.
     harmless = ("models.bicubic", "pipelines.moved", "pipelines.params")

@@ -9,8 +9,8 @@ from torch import Tensor
 import models
 from pipelines.clips.store import Store
 from pipelines.training.batches.samplers import Stored
-from pipelines.training.long_clip import LongClip, describe
 from pipelines.training.restoration import Restoration
+from pipelines.training.validation.long_clip import LongClip, describe
 from tests.support.moving import training
 
 

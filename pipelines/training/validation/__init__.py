@@ -10,9 +10,9 @@ from torch import Tensor
 
 from pipelines import networks
 from pipelines.clips.levels import to_frame
-from pipelines.clips.psnr import luma, psnr
 from pipelines.clips.store import Clip, Store
 from pipelines.monitoring import Images, Metrics
+from pipelines.support.psnr import luma, psnr
 
 SIDE = 256
 """Maximum side of the centre crops that are validated, in pixels."""

@@ -27,7 +27,8 @@ LAYERS = (
     {"pipelines.exporting", "pipelines.metrics", "pipelines.restoring"},
     {"pipelines.diagnosis", "pipelines.evaluation", "pipelines.monitoring"},
     {"pipelines.report", "pipelines.training"},
-    {"pipelines.footage", "pipelines.runtime"},
+    {"pipelines.runtime"},
+    {"pipelines.footage"},
     {"pipelines.tuning"},
     {"pipelines.api", "pipelines.cli", "stages"},
 )

@@ -1,24 +1,40 @@
-"""Trained networks in MLflow's model registry, by reference: DVC stores the files."""
+"""Logs trained networks as MLflow models, links them to evaluations, and registers them."""
 
 from __future__ import annotations
 
 import os
+import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pipelines import params
+from pipelines.runtime.tracking import model_files
 from pipelines.runtime.tracking.connection import connect, exclusive, translate_errors
 from pipelines.runtime.tracking.encoding import redact
 from pipelines.runtime.tracking.runs import Run, log_texts
+from pipelines.support import digests
+from pipelines.support.patching import with_items
+from pipelines.training.saved_network import RECORD
 
 if TYPE_CHECKING:  # importing mlflow takes seconds
-    from mlflow import MlflowClient
+    from mlflow import MlflowClient, entities
+
+MAX_BYTES = 500_000_000
+"""Larger weights are not uploaded: their model only refers to the file that DVC stores."""
+
+ID = "vsr.model.id"
+PATH = "vsr.model.path"
+SHA256 = "vsr.model.sha256"
+EXTERNAL = "mlflow.model.isExternal"
+"""The tag of a model that has no files."""
 
 
 def register_model(
     run: Run, name: str, path: str, sha256: str, *, registered: str | None = None
 ) -> None:
-    """Log a trained network as an MLflow model that refers to its file by path and SHA-256.
+    """Log a trained network as an output of its run. A registered one gets its files by `upload`.
 
     Does nothing if the run already has a model with that SHA-256.
 
@@ -35,28 +51,113 @@ def register_model(
     """
     from mlflow.entities import LoggedModelStatus
 
-    tags = {
-        "vsr.model.path": redact(path),
-        "vsr.model.sha256": sha256,
-        "mlflow.model.isExternal": "true",
-    }
+    tags = {PATH: redact(path), SHA256: sha256}
     with translate_errors(run.uri), exclusive(run.uri):
         client = connect(run.uri)
         stored_run = client.get_run(run.id)
-        if stored_run.data.tags.get("vsr.model.sha256") == sha256:
+        if stored_run.data.tags.get(SHA256) == sha256:
             return
-        model = client.create_logged_model(stored_run.info.experiment_id, name, run.id, tags=tags)
+        model = client.create_logged_model(
+            stored_run.info.experiment_id, name, run.id, tags={**tags, EXTERNAL: "true"}
+        )
+        _link_training(client, stored_run, model.model_id)
         client.finalize_logged_model(model.model_id, LoggedModelStatus.READY)
         if registered:
+            upload(run, model.model_id)
             _create_registered_model(client, registered)
             source = f"models:/{model.model_id}"
             version_tags = {**tags, "vsr.model.name": name}
-            with _as_default_store(run.uri):
+            with as_default_store(run.uri):
                 client.create_model_version(
                     registered, source, run.id, tags=version_tags, model_id=model.model_id
                 )
         # These tags mark the steps above as done, so they come last.
-        log_texts(client, run.id, {}, {**tags, "vsr.model.id": model.model_id})
+        log_texts(client, run.id, {}, {**tags, ID: model.model_id})
+
+
+def upload(run: Run, model_id: str) -> bool:
+    """Add the files to a model that is only a reference, as all were before release 0.5.
+
+    It stays one if the workspace lacks the weights with its SHA-256, or they exceed `MAX_BYTES`.
+    Returns whether the model exists; a user may have deleted it.
+
+    Raises:
+        VSRError: MLflow does not answer or reports an error.
+    """
+    with translate_errors(run.uri), as_default_store(run.uri):
+        client = connect(run.uri)
+        model = _logged_model(client, model_id)
+        if model is None or EXTERNAL not in model.tags:
+            return model is not None
+        if not model.params:
+            _link_training(client, client.get_run(run.id), model_id)
+        weights = params.ROOT / model.tags[PATH]
+        if weights.is_file() and weights.stat().st_size > MAX_BYTES:
+            print(
+                f"MLflow only refers to {model.tags[PATH]}, which exceeds {MAX_BYTES / 1e6:g} MB."
+            )
+        elif weights.is_file() and digests.sha256(weights) == model.tags[SHA256]:
+            with tempfile.TemporaryDirectory() as folder:
+                model_files.write(Path(folder), run.id, model_id)
+                for file in (weights, weights.with_name(RECORD), *Path(folder).iterdir()):
+                    client.log_model_artifact(model_id, str(file))
+            client.delete_logged_model_tag(model_id, EXTERNAL)
+    return True
+
+
+def link_evaluation(run: Run, model_id: str, dataset: str) -> None:
+    """Make a model an input of an evaluation, and give it that run's scores, for the Models page.
+
+    `dataset` names the input of the run under which the scores are shown.
+
+    Raises:
+        VSRError: MLflow does not answer or reports an error.
+    """
+    from mlflow.entities import LoggedModelInput, Metric, RunTag
+
+    with translate_errors(run.uri):
+        client = connect(run.uri)
+        stored = client.get_run(run.id)
+        assert stored.inputs is not None
+        inputs = {each.dataset.name: each.dataset.digest for each in stored.inputs.dataset_inputs}
+        link = {
+            "model_id": model_id,
+            "dataset_name": dataset,
+            "dataset_digest": inputs.get(dataset, "unknown"),
+        }
+        # With the same time and step, the run itself gets no second point.
+        scores = [
+            Metric(point.key, point.value, point.timestamp, point.step, **link)
+            for point in stored.data.to_proto().metrics
+            if not point.key.startswith("cost/") and not point.key.endswith("/lossless_frames")
+        ]
+        if all(each.model_id != model_id for each in stored.inputs.model_inputs or ()):
+            client.log_inputs(run.id, models=[LoggedModelInput(model_id)])
+        client.log_batch(run.id, metrics=scores, tags=[RunTag(ID, model_id)])
+
+
+def _link_training(client: MlflowClient, run: entities.Run, model_id: str) -> None:
+    """Make a model an output of its training, with that run's params."""
+    from mlflow.entities import LoggedModelOutput
+
+    outputs = run.outputs.model_outputs if run.outputs else []
+    if all(output.model_id != model_id for output in outputs):
+        step = int(run.data.tags.get("vsr.kept_step", 0))
+        client.log_outputs(run.info.run_id, [LoggedModelOutput(model_id, step)])
+    if run.data.params:
+        client.log_model_params(model_id, run.data.params)
+
+
+def _logged_model(client: MlflowClient, model_id: str) -> entities.LoggedModel | None:
+    """Return a logged model, or None if a user has deleted it."""
+    from mlflow.exceptions import MlflowException
+
+    try:
+        return client.get_logged_model(model_id)
+    except MlflowException as error:
+        if error.error_code != "RESOURCE_DOES_NOT_EXIST":
+            raise
+        return None
 
 
 def set_alias(registered: str, alias: str, run: Run) -> bool:
@@ -78,21 +179,14 @@ def set_alias(registered: str, alias: str, run: Run) -> bool:
 
 
 @contextmanager
-def _as_default_store(store: str) -> Iterator[None]:
+def as_default_store(store: str) -> Iterator[None]:
     """Set `MLFLOW_TRACKING_URI` to `store` during the block.
 
     MLflow's registry looks up a logged model in the default store (`mlflow.db` in the working
     directory), not in its client's store.
     """
-    previous = os.environ.get("MLFLOW_TRACKING_URI")
-    os.environ["MLFLOW_TRACKING_URI"] = store
-    try:
+    with with_items(os.environ, {"MLFLOW_TRACKING_URI": store}):
         yield
-    finally:
-        if previous is None:
-            del os.environ["MLFLOW_TRACKING_URI"]
-        else:
-            os.environ["MLFLOW_TRACKING_URI"] = previous
 
 
 def _create_registered_model(client: MlflowClient, name: str) -> None:

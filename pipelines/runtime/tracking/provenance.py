@@ -43,6 +43,8 @@ def provenance_tags() -> dict[str, str]:
 def dataset_inputs(inputs: Sequence[tuple[str, str, str]]) -> list[DatasetInput]:
     """Convert (name, digest, context) triples to MLflow dataset inputs.
 
+    A name is a path in the workspace, which becomes the source of the dataset.
+
     The contexts of one dataset are joined, because a run cannot have the same dataset twice.
 
     Raises:
@@ -58,9 +60,12 @@ def dataset_inputs(inputs: Sequence[tuple[str, str, str]]) -> list[DatasetInput]
                 f"MLflow accepts {_MAX_DIGEST}."
             )
         contexts.setdefault((name, digest), []).append(context)
+    root = experiments.original(params.ROOT)
     return [
         DatasetInput(
-            Dataset(name, digest, source_type="dvc", source=json.dumps({"path": name})),
+            Dataset(
+                name, digest, source_type="local", source=json.dumps({"uri": str(root / name)})
+            ),
             [InputTag("mlflow.data.context", ", ".join(dict.fromkeys(of_dataset)))],
         )
         for (name, digest), of_dataset in contexts.items()

@@ -192,16 +192,17 @@ class Run:
 
     @contextmanager
     def working(self) -> Iterator[None]:
-        """End the run after the block: as finished, or as failed if the block raises.
+        """End the run after the block: as finished, as killed if it is interrupted, or as failed.
 
         Raises:
             VSRError: the block succeeded, but MLflow does not answer or reports an error.
         """
         try:
             yield
-        except BaseException:
+        except BaseException as cause:
             try:
-                self.finish("FAILED")
+                # Signals arrive as KeyboardInterrupt or SystemExit.
+                self.finish("FAILED" if isinstance(cause, Exception) else "KILLED")
             except VSRError as error:
                 print(f"MLflow still shows this run as running: {error}", file=sys.stderr)
             raise

@@ -23,6 +23,7 @@ from pipelines.results import Cell, Cost, Result, Timing
 from pipelines.runtime import tracking
 from pipelines.runtime.dvc import experiments
 from pipelines.runtime.dvc.lineage import Stage
+from pipelines.runtime.tracking import models
 from pipelines.support.spreadsheets import as_text
 from pipelines.training.saved_network import Record
 
@@ -175,8 +176,8 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
     """Log the report to MLflow, and bring the other runs up to date with it.
 
     This updates the suite tags of trainings and evaluations, the costs and verdicts of evaluations,
-    each suite's saved view, and the alias of each suite's best network. Reports whose results
-    differ only in timing share one run.
+    the scores of models, each suite's saved view, and the alias of each suite's best network.
+    Reports whose results differ only in timing share one run.
 
     Args:
         folder: folder of the report.
@@ -209,6 +210,7 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
     judged = _verdicts(run, cells, params)
     networks = {cell.method: str(cell.run_key) for cell in cells}
     trainings: dict[str, tracking.Run] = {}
+    model_ids: dict[str, str] = {}
     for experiment, tag in ((METHODS, tracking.RUN_KEY), (EVALUATIONS, "vsr.network")):
         for other, tags in tracking.find_runs(experiment).items():
             network = tags.get(tag, "")
@@ -216,6 +218,11 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
                 continue  # of another recipe, or of someone else on the same server
             if experiment == METHODS:
                 trainings[network] = other
+                if models.ID in tags and models.upload(other, tags[models.ID]):
+                    model_ids[network] = tags[models.ID]
+            elif network in model_ids and tags.get(models.ID) != model_ids[network]:
+                lr = f"data/lr/{tags['vsr.corpus']}/{tags['vsr.degradation']}"
+                models.link_evaluation(other, model_ids[network], lr)
             pair = (
                 (tags.get("vsr.corpus"), tags.get("vsr.degradation"))
                 if experiment == EVALUATIONS

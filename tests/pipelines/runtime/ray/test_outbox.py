@@ -175,7 +175,7 @@ def test_the_error_that_ended_a_run_is_told(
     kept = Run.find_or_create(name="toy", run_key="abc", params={}, tags={}, inputs=[])
     with pytest.raises(KeyboardInterrupt), kept.working():
         raise KeyboardInterrupt
-    assert MlflowClient(tracking.uri()).get_run(kept.id).info.status == "FAILED"
+    assert MlflowClient(tracking.uri()).get_run(kept.id).info.status == "KILLED"
     with kept.working():
         pass
     assert MlflowClient(tracking.uri()).get_run(kept.id).info.status == "FINISHED"

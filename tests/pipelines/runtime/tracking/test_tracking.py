@@ -14,13 +14,17 @@ from contextlib import closing
 from multiprocessing import Queue
 from pathlib import Path
 
+import mlflow
 import numpy as np
 import pytest
 from mlflow import MlflowClient
 
+import vsr
+from pipelines import params
 from pipelines.runtime import tracking
-from pipelines.runtime.tracking import Run
+from pipelines.runtime.tracking import Run, models
 from pipelines.support.errors import VSRError
+from pipelines.training import saved_network
 from tests.support.processes import context
 from tests.support.servers import free_port, mlflow_server, stop
 
@@ -181,6 +185,43 @@ def test_an_alias_marks_the_newest_version_of_a_training(store: str) -> None:
         best.source.startswith("models:/")
         and best.tags["vsr.model.path"] == "data/trained/a/model.safetensors"
     )
+
+
+def test_a_model_loads_with_its_params_and_scores(
+    store: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(params, "ROOT", tmp_path)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    run, client, file = start(), MlflowClient(store), "m/model.safetensors"
+    record = saved_network.write(tmp_path / "m", vsr.create("bicubic", scale=3), {})
+    with monkeypatch.context() as patched:
+        patched.setattr(models, "MAX_BYTES", 1)
+        tracking.register_model(run, "m", file, record["sha256"], registered="vsr")
+    assert vsr.load("models:/vsr/1").checkpoint == tmp_path / file
+    (output,) = client.get_run(run.id).outputs.model_outputs
+    assert models.upload(run, output.model_id) and tracking.set_alias("vsr", "best", run)
+    clip = np.random.default_rng(0).integers(0, 256, (2, 8, 8, 3), np.uint8)
+    expected = vsr.restore(tmp_path / file, clip)
+    shutil.rmtree(tmp_path / "m")
+    assert np.array_equal(mlflow.pyfunc.load_model("models:/vsr@best").predict(clip), expected)
+    for name in ("vsr@best", "vsr/latest", output.model_id):
+        assert np.array_equal(vsr.restore(f"models:/{name}", clip), expected)
+
+    evaluation = start("scored")
+    evaluation.metrics(0, {"y/psnr": 30.0})
+    models.link_evaluation(evaluation, output.model_id, "data/lr/a/bi_x4")
+    model = client.get_logged_model(output.model_id)
+    assert [(each.value, each.dataset_digest) for each in model.metrics] == [(30.0, DIGEST)]
+    assert model.params["crop"] == "32"
+    assert len(client.get_metric_history(evaluation.id, "y/psnr")) == 1
+    (given,) = client.get_run(run.id).inputs.dataset_inputs
+    assert mlflow.data.get_source(given).uri == str(tmp_path / "data/lr/a/bi_x4")
+
+    for copy in tmp_path.rglob("model.safetensors"):
+        copy.write_bytes(b"damaged")
+    for name, message in {"vsr@best": "damaged", "vsr@bets": "'best'", "vsr": "no model"}.items():
+        with pytest.raises(VSRError, match=message):
+            vsr.load(f"models:/{name}")
 
 
 def test_runs_are_found_by_tag(store: str) -> None:

@@ -32,7 +32,7 @@ from ray.train.torch import TorchTrainer
 from ray.util.placement_group import PlacementGroup, placement_group_table, remove_placement_group
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
-from pipelines.monitoring import Images, Points
+from pipelines.monitoring import Images, Points, system
 from pipelines.monitoring.progress import Tracker, TrainingLog
 from pipelines.params import Schedule
 from pipelines.runtime import shortcuts
@@ -43,6 +43,7 @@ from pipelines.runtime.ray.outbox import Outbox
 from pipelines.runtime.ray.periodic import repeating
 from pipelines.runtime.resources import parallel_stages
 from pipelines.runtime.shortcuts.fork_server import TRAINING_MODULES, preload
+from pipelines.runtime.shortcuts.rendezvous import LoopbackConfig
 from pipelines.support import settings
 from pipelines.support.cpu import keep_freed_memory
 from pipelines.support.errors import VSRError, mistake
@@ -334,6 +335,7 @@ def _attempt(config: _Config, workers: Workers, name: str, storage: Path) -> Exc
     try:
         _fit(
             train_loop_config=config,
+            torch_config=LoopbackConfig(),
             scaling_config=ScalingConfig(
                 num_workers=workers.count, use_gpu=workers.gpu, resources_per_worker=resources
             ),
@@ -412,6 +414,7 @@ def _work(loop_config: dict[str, object]) -> None:
     workers = config["workers"]
     torch.set_num_threads(workers.cpus)
     keep_freed_memory()
+    system.load()  # starts the first interval
     driver = config["driver"]
     driver.join()
     context = ray.train.get_context()
@@ -471,7 +474,9 @@ class _DriverTracker:
     outbox: Outbox
 
     def curves(self, points: Points) -> None:
-        """Pass metric points to the outbox."""
+        """Pass metric points to the outbox, the last with the load of this worker's machine."""
+        last = max(points)
+        points = {**points, last: points[last] | system.load()}
         self.outbox = self.driver.call(_forward, self.outbox, "curves", points)
 
     def images(self, step: int, images: Images) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 from dataclasses import dataclass
 from functools import partial
@@ -10,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+import psutil
 import pytest
 import ray
 import torch
@@ -45,6 +47,18 @@ class FileTracker:
             file.write(f"{step} image {','.join(images)}\n")
 
 
+@dataclass
+class Listening(Line):
+    """Notes the addresses at which its worker listens."""
+
+    def loss(self, learner: str, batch: Batch) -> dict[str, Tensor]:
+        with (self.folder / "listening").open("a") as file:
+            for port in psutil.Process().net_connections():
+                if port.status == psutil.CONN_LISTEN:
+                    file.write(port.laddr.ip.removeprefix("::ffff:") + "\n")
+        return super().loss(learner, batch)
+
+
 @pytest.mark.slow
 def test_a_run_goes_on_whatever_stops_it(cluster: None, tmp_path: Path) -> None:
     """One of two workers is killed before the checkpoint of step 8 is written, then step 10 finds a
@@ -58,7 +72,7 @@ def test_a_run_goes_on_whatever_stops_it(cluster: None, tmp_path: Path) -> None:
 
     with pytest.raises(VSRError, match=r"^the clip 'x' is damaged: make it again\.$"):
         trainer.run(
-            partial(make, tmp_path, kill_at=8, wrong_at=10),
+            partial(make, tmp_path, Listening, kill_at=8, wrong_at=10),
             SCHEDULE,
             workers=trainer.Workers(2, 1, False),
             **arguments,
@@ -78,7 +92,10 @@ def test_a_run_goes_on_whatever_stops_it(cluster: None, tmp_path: Path) -> None:
         and "resuming at step 8/12" in said
         and said[-1].startswith("step 12/12")
     )
-    tracked = (tmp_path / "tracked").read_text().splitlines()
+    logged = (tmp_path / "tracked").read_text()
+    assert "system/cpu_utilization_percentage" in logged
+    tracked = re.sub(r"system/\w+,", "", logged).splitlines()
+    assert set((tmp_path / "listening").read_text().split()) == {"127.0.0.1"}
     assert {
         "12 gradient,loss,rate,samples_per_second,steps_per_second,waiting",
         "12 validation/slope",

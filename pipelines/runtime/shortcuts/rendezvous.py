@@ -1,0 +1,53 @@
+"""Keeps a training whose workers share one machine on 127.0.0.1.
+
+PyTorch's rendezvous store would listen on all interfaces, and Gloo and NCCL on the host's address.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import sys
+from typing import Any
+
+from ray.train.torch import TorchConfig, config
+from ray.util import get_node_ip_address
+from torch.distributed import TCPStore
+
+from pipelines.support.patching import replaced
+
+_HOST = "127.0.0.1"
+_stores: list[TCPStore] = []
+"""Keeps the server alive in the worker of rank 0."""
+
+
+class LoopbackConfig(TorchConfig):
+    """A `TorchConfig` that opens ports to the network only for workers on several machines."""
+
+    @property
+    def backend_cls(self) -> type:
+        return _Backend
+
+
+class _Backend(config._TorchBackend):
+    def on_start(self, worker_group: Any, backend_config: TorchConfig) -> None:  # type: ignore[override]
+        if len(set(worker_group.execute(get_node_ip_address))) > 1:
+            return super().on_start(worker_group, backend_config)
+        worker_group.execute(_choose_interface)
+        with replaced(config, "get_address_and_port", _listen):
+            super().on_start(worker_group, backend_config)
+
+
+def _choose_interface() -> None:
+    for variable in ("GLOO_SOCKET_IFNAME", "NCCL_SOCKET_IFNAME"):
+        os.environ.setdefault(variable, "lo0" if sys.platform == "darwin" else "lo")
+
+
+def _listen() -> tuple[str, int]:
+    """Start a store's server and return its address. `init_process_group` then shares it."""
+    listener = socket.create_server((_HOST, 0))
+    port = listener.getsockname()[1]
+    _stores.append(
+        TCPStore(_HOST, port, is_master=True, multi_tenant=True, master_listen_fd=listener.detach())
+    )
+    return _HOST, port

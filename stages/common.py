@@ -11,6 +11,7 @@ from pathlib import Path
 from pipelines import params
 from pipelines.runtime.dvc import lineage
 from pipelines.support import checkout
+from pipelines.support.cpu import freeze_objects
 from pipelines.support.errors import VSRError
 from pipelines.support.exits import translate_errors
 from stages import STARTED
@@ -29,7 +30,7 @@ def main(work: Callable[[argparse.Namespace], None], *arguments: str, about: str
         arguments: names of the required options.
         about: the description for `--help`.
     """
-    gc.freeze()  # imported objects are permanent, so the garbage collector can skip them
+    freeze_objects()  # imported objects are permanent, so the garbage collector can skip them
     gc.enable()
     parser = argparse.ArgumentParser(description=about)
     for argument in arguments:
@@ -38,7 +39,7 @@ def main(work: Callable[[argparse.Namespace], None], *arguments: str, about: str
         parsed = parser.parse_args()
         checkout.use_networks(params.workspace() / checkout.NETWORKS)
         work(parsed)
-    gc.freeze()  # shortens the collection at exit, which takes up to a second with torch
+    freeze_objects()  # shortens the collection at exit, which takes up to a second with torch
 
 
 def begin(name: str) -> tuple[lineage.Stage, params.Params]:

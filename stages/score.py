@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from argparse import Namespace
+from collections.abc import Sequence
 
 from pipelines import results
 from pipelines.clips.store import Store
@@ -22,6 +23,13 @@ def run(arguments: Namespace) -> None:
         from stages.evaluation.score_clips import score_and_log
 
         score_and_log(*cell, log)
+
+
+def runs_network(names: Sequence[str]) -> bool:
+    """Whether one of these metrics runs a neural network. Release 0.3 had this function here."""
+    from stages.evaluation import score_clips
+
+    return score_clips.runs_network(names)
 
 
 if __name__ == "__main__":

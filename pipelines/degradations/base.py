@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import TYPE_CHECKING, ClassVar
 
 from pipelines.degradations.entries import ClipState, Entry, Scale
@@ -99,3 +100,8 @@ def implementation(step: Step) -> BaseStep:
     """A step of a recipe as an instance of the class that implements its `op`."""
     cls = step_class(step.op)
     return step if isinstance(step, cls) else cls.model_construct(**dict(step))
+
+
+def released_draw(method: Callable[..., list[Entry]]) -> Callable[..., list[Entry]]:
+    """Wrap a step's `draw` as the function of release 0.3, whose first parameter is `step`."""
+    return lambda step, generator, state: method(step, generator, state)

@@ -20,6 +20,7 @@ from pipelines.runtime.dvc import lineage
 from pipelines.runtime.dvc.stage_graph import StageGraph
 from pipelines.runtime.migration import (
     documents,
+    lock2,
     lock_update,
     lockfile,
     params1,
@@ -126,8 +127,9 @@ def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path)
 
 
 @pytest.mark.slow
-def test_third_release_retrains_nothing_and_resumes(tmp_path):
-    root = unpack("ec9a12a", tmp_path)
+@pytest.mark.parametrize("release", ["ec9a12a", "655a035"])
+def test_later_releases_retrain_nothing_and_resume(release, tmp_path):
+    root = unpack(release, tmp_path)
     before, (work,) = contents(root), (root / ".vsr" / "work").iterdir()
     tracking.Run.find_or_create(
         name="interrupted", run_key=work.name, params={}, tags={}, inputs=[]
@@ -148,9 +150,13 @@ def test_third_release_retrains_nothing_and_resumes(tmp_path):
     ]
     last = lineage.stage("train@interrupted", root).work / "last.pt"
     assert not work.exists() and state.load(last)["step"]
-    with pytest.raises(VSRError, match="does not name its network: resume"):
-        networks.load(last)
-    assert "lite" in params.load(root / PARAMS).methods
+    if release == "ec9a12a":
+        with pytest.raises(VSRError, match="does not name its network: resume"):
+            networks.load(last)
+    assert params.load(root / PARAMS).methods.keys() >= params.load().methods.keys()
+    # Only so is every entry of a release recognised, and no entry of today's code refused.
+    unchanged = lock2.on_disk(root).items() & lockfile.released()
+    assert not [path for path, _ in unchanged if "/stages/" in path]
     lockfile.check_migrated(root)
     assert migrate(root).startswith("Nothing to do")
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import ast
 import functools
 import json
 import pkgutil
-import re
 import shutil
 import tarfile
 from pathlib import Path
@@ -28,14 +28,18 @@ from pipelines.runtime import tracking
 from pipelines.support.errors import VSRError
 from pipelines.training import loop, saved_network, state
 from pipelines.training.tasks import restoration_task
+from stages.score import runs_network
 from tests.released import write
 from tests.support.front_door import Vsr, error, pngs
 
 HERE = Path(__file__).parent
-FIRST, SECOND = RELEASES = ("8a6e9fb", "d887e7c")
+FIRST, SECOND, THIRD, LAST = RELEASES = ("8a6e9fb", "d887e7c", "ec9a12a", "655a035")
 RESULT = "results/plain/parallax/bi_x4"
 
-each_release = pytest.mark.parametrize("release", RELEASES)
+each_release = pytest.mark.parametrize(
+    "release",
+    [FIRST, *(pytest.param(name, marks=pytest.mark.slow) for name in (SECOND, THIRD)), LAST],
+)
 
 
 @functools.cache
@@ -52,11 +56,12 @@ def unpack(release: str, folder: Path, *archives: str) -> Path:
 
 @pytest.fixture
 def workspace(release: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The files of a release in the working directory. Both have the same entries; params.yaml is the second's, which needs no migration."""
+    """The files of a release in the working directory. All have the same entries; the first gets the second's params.yaml, which needs no migration."""
     root = unpack(release, tmp_path / "workspace", "stores", "results", "workspace", "training")
-    second = unpack(SECOND, tmp_path / "second", "workspace")
-    shutil.copy(second / "params.yaml", root)
-    shutil.copytree(second / "recipes", root / "recipes", dirs_exist_ok=True)
+    if release == FIRST:
+        second = unpack(SECOND, tmp_path / "second", "workspace")
+        shutil.copy(second / "params.yaml", root)
+        shutil.copytree(second / "recipes", root / "recipes")
     (root / "dvc.yaml").write_text("stages: {}\n")
     monkeypatch.chdir(root)
     monkeypatch.delenv("MLFLOW_TRACKING_URI", raising=False)
@@ -87,12 +92,19 @@ def test_networks_recipes_and_profiles_stay(release: str) -> None:
     assert gone(released["profiles"], shipped.methods) == []
 
 
-@each_release
-def test_environment_variables_stay_in_the_code(release: str) -> None:
-    code = "".join(file.read_text() for file in (HERE.parent.parent / "pipelines").rglob("*.py"))
-    assert [
-        name for name in surface(release)["variables"] if not re.search(rf"\b{name}\b", code)
-    ] == []
+def test_environment_variables_stay_in_the_code() -> None:
+    """Each is a whole string or a keyword in the code; a docstring or a message does not count."""
+    released = {name for release in RELEASES for name in surface(release)["variables"]}
+    for file in (HERE.parent.parent / "pipelines").rglob("*.py"):
+        text = file.read_text()
+        for node in ast.walk(ast.parse(text)) if any(name in text for name in released) else ():
+            if isinstance(node, ast.Constant | ast.keyword):
+                released.discard(node.value if isinstance(node, ast.Constant) else node.arg)
+    assert released <= {"RAY_AUTH_MODE", "RAY_AUTH_TOKEN_PATH", "RAY_TMPDIR"}  # Ray reads these
+
+
+def test_runs_network_stays_in_the_stage_score() -> None:
+    assert runs_network(["psnr", "lpips_alex"]) and not runs_network(["psnr", "niqe"])
 
 
 def accepts(now: list[str], released: list[str]) -> bool:

@@ -1,4 +1,4 @@
-"""Writes what a release offered and stored, with the release's own code. `tests/test_released.py` holds later commits to it.
+"""Writes what a release offered and stored, with the release's own code. `test_released.py` holds later commits to it.
 
 In a clone of the release that may be changed, since its params.yaml is replaced:
 
@@ -189,6 +189,9 @@ def _python_names(first: bool) -> dict[str, list[str]]:
     """The parameters of public functions, classes and methods by `module:name`; of the first release, those that its docs showed."""
     files = sorted(file for top in ("models", "pipelines") for file in Path(top).rglob("*.py"))
     found = {f"models:{name}": parameters(getattr(models, name)) for name in models.__all__}
+    if Path("vsr").is_dir():
+        vsr = importlib.import_module("vsr")
+        found |= {f"vsr:{name}": parameters(getattr(vsr, name)) for name in vsr.__all__}
     for file in files:
         module = ".".join(file.with_suffix("").parts).removesuffix(".__init__")
         shown = module in (
@@ -276,6 +279,7 @@ def _tiny_params(first: bool) -> None:
         "max_masks": 64,
     }
     motion = {"backend": "dis", "preset": "medium", "enlarge": 4}
+    tree["corpora"] = {"parallax": tree["corpora"]["parallax"]}
     tree["corpora"]["parallax"] |= {
         "height": 48,
         "width": 48,

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field, model_validator
 
-from pipelines.degradations.base import BaseStep
+from pipelines.degradations.base import BaseStep, released_draw
 from pipelines.degradations.entries import (
     ClipState,
     Entry,
@@ -119,4 +119,5 @@ def _betas(beta: Drawn, generator: Generator, count: int) -> list[float]:
     return random_walk(float(generator.uniform(first, last)), beta, generator, count)
 
 
-draw, apply, Values = Blur.draw, Blur.apply, dict  # their names in release 0.3
+# The names of release 0.3.
+draw, apply, Values = released_draw(Blur.draw), Blur.apply, dict

@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from itertools import chain
 from typing import TYPE_CHECKING, ClassVar, cast
 
-from pipelines.degradations.base import BaseStep, step_class
+from pipelines.degradations.base import BaseStep, released_draw, step_class
 from pipelines.degradations.entries import ClipState, Entry, per_clip
 from pipelines.degradations.steps import resize
 from pipelines.params.degradations import Drawn, middle
@@ -130,4 +130,5 @@ def compress(
         yield (frame[:height, :width] for frame in decoded) if bottom or right else decoded, info
 
 
-draw, apply, Values = Codec.draw, Codec.apply_to_stream, dict  # their names in release 0.3
+# The names of release 0.3.
+draw, apply, Values = released_draw(Codec.draw), Codec.apply_to_stream, dict

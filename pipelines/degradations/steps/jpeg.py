@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import model_validator
 
-from pipelines.degradations.base import BaseStep
+from pipelines.degradations.base import BaseStep, released_draw
 from pipelines.degradations.entries import ClipState, Entry, make_entry, per_frame
 from pipelines.params.degradations import Drawn, high, low, middle
 
@@ -126,4 +126,5 @@ def _compressed(frame: np.ndarray, quality: int) -> np.ndarray:
     return np.asarray(Image.open(file))
 
 
-draw, apply, Values = Jpeg.draw, Jpeg.apply, dict  # their names in release 0.3
+# The names of release 0.3.
+draw, apply, Values = released_draw(Jpeg.draw), Jpeg.apply, dict

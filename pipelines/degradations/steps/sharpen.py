@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field, PositiveFloat
 
-from pipelines.degradations.base import BaseStep
+from pipelines.degradations.base import BaseStep, released_draw
 from pipelines.degradations.entries import ClipState, Entry
 from pipelines.params.degradations import Odd
 
@@ -118,4 +118,5 @@ def _bands(length: int, side: int, device: torch.device) -> list[tuple[slice, Te
     return bands
 
 
-draw, apply, Values = Sharpen.draw, Sharpen.apply, dict  # their names in release 0.3
+# The names of release 0.3.
+draw, apply, Values = released_draw(Sharpen.draw), Sharpen.apply, dict

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Literal
 
 from pydantic import PositiveInt
 
-from pipelines.degradations.base import BaseStep
+from pipelines.degradations.base import BaseStep, released_draw
 from pipelines.degradations.entries import ClipState, Entry
 from pipelines.params.degradations import Odd
 from pipelines.support.errors import VSRError
@@ -80,4 +80,5 @@ def _subsample(frames: Iterator[Tensor], factor: int, length: int) -> Iterator[T
             del window[:factor]
 
 
-draw, apply, Values = Temporal.draw, Temporal.apply_to_stream, dict  # their names in release 0.3
+# The names of release 0.3.
+draw, apply, Values = released_draw(Temporal.draw), Temporal.apply_to_stream, dict

@@ -2,7 +2,7 @@
 
 `plan.py` computes the new files, `journal.py` backs up the old ones and writes the new,
 `lock_update.py` converts dvc.lock, and `work.py` renames the folders of interrupted trainings.
-Versions 1, 2 and 3 are the formats of releases 0.1, 0.2 and 0.3.
+Versions 1, 2 and 3 are the formats of releases 0.1, 0.2, and 0.3 onwards.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ def migrate(root: Path, say: Callable[[str], None], *, dry: bool = False) -> Non
         journal.apply(root, planned, backup)
         creation.ensure_repository(root)
         outdated = lock_update.relock(root, planned.kept, work.interrupted(root).values())
-        for line in work.carry_over(root, lockfile.read(backup)):
+        for line in work.carry_over(root, lockfile.read(backup), planned.fingerprints):
             say(line)
         journal.finish(backup)
     outdated += planned.edited

@@ -1,4 +1,4 @@
-"""Converts the dvc.lock entries of releases 0.2 and 0.3.
+"""Converts the dvc.lock entries of release 0.2 and later ones.
 
 Current fingerprints replace their dependencies on code. The hashes of data stay.
 """
@@ -16,17 +16,17 @@ from pipelines.support import checkout
 
 
 def convert(entries: Entries, root: Path) -> Entries:
-    """Return all entries, with those of 0.2 and 0.3 rewritten to depend on the current code.
+    """Return all entries, with those of earlier releases rewritten to depend on the current code.
 
     DVC then treats their outputs as up to date. The fingerprints in the workspace `root` must be
     current.
     """
-    released = lockfile.of_version(entries, 2) | of_third_release(entries, root)
+    released = lockfile.of_version(entries, 2) | of_released_code(entries, root)
     return entries | {name: _converted(name, entry, root) for name, entry in released.items()}
 
 
-def of_third_release(entries: Entries, root: Path) -> Entries:
-    """The dvc.lock entries that depend on a release 0.3 fingerprint that has since changed.
+def of_released_code(entries: Entries, root: Path) -> Entries:
+    """The dvc.lock entries that depend on a released fingerprint that has since changed.
 
     The report is left out, because it is cheap to regenerate.
     """
@@ -41,6 +41,14 @@ def of_third_release(entries: Entries, root: Path) -> Entries:
         name: entries[name]
         for name, code in recorded.items()
         if not code.items() <= current.items()
+    }
+
+
+def on_disk(root: Path) -> dict[str, str]:
+    """The MD5 of each fingerprint that is now in the workspace, keyed by path."""
+    return {
+        file.relative_to(root).as_posix(): _md5(file.read_bytes())
+        for file in (root / fingerprints.FOLDER).rglob("*.json")
     }
 
 

@@ -49,11 +49,12 @@ def check_migrated(root: Path) -> None:
         VSRError: an earlier release wrote dvc.lock or dvc.yaml.
     """
     text = (root / LOCK).read_bytes() if (root / LOCK).is_file() else b""  # parsing takes a second
-    third = any(
-        released()[f"data/code/stages/{stage}.json"].encode() in text
-        for stage in ("degrade", "start", "train")
+    old = any(
+        md5.encode() in text
+        for path, md5 in released()
+        if path in (f"data/code/stages/{stage}.json" for stage in ("degrade", "start", "train"))
     )
-    if third or (b"path: stages/" in text and any(map(version, read(root).values()))):
+    if old or (b"path: stages/" in text and any(map(version, read(root).values()))):
         raise VSRError(
             f"{root / LOCK} was written by an earlier release: run `vsr migrate` first, "
             "or all networks are trained again."
@@ -98,19 +99,23 @@ def version(entry: Entry) -> int | None:
 
 
 @cache
-def released() -> dict[str, str]:
-    """The DVC hashes of released code, keyed by path: 0.2's symlink folders, 0.3's fingerprints."""
-    return dict(json.loads(Path(__file__).with_name("released_code.json").read_text()))
+def released() -> frozenset[tuple[str, str]]:
+    """The (path, DVC hash) of released code: 0.2's symlink folders, later releases' fingerprints.
+
+    Recipes and profiles are left out, because users define their own.
+    """
+    releases = json.loads(Path(__file__).with_name("released_code.json").read_text())
+    return frozenset(item for hashes in releases.values() for item in hashes.items())
 
 
 def released_code(entry: Entry) -> dict[str, str]:
-    """The fingerprints that a dvc.lock entry records with their release 0.3 hash, as path: hash."""
+    """The fingerprints that a dvc.lock entry records with a released hash, as path: hash."""
     hashes = {
         path: str(item.get("md5"))
         for path, item in by_path(entry, "deps").items()
         if path.startswith("data/code/")
     }
-    return {path: md5 for path, md5 in hashes.items() if released().get(path) == md5}
+    return {path: md5 for path, md5 in hashes.items() if (path, md5) in released()}
 
 
 def by_path(entry: Entry, kind: str) -> dict[str, dict[str, object]]:

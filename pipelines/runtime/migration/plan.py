@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -40,6 +40,7 @@ class Plan:
         kept: the version 1 stages whose outputs stay valid, from `lock1.unchanged`.
         edited: the version 1 trainings that are not kept, because their inputs have changed.
         changes: one line per change, to show to the user.
+        fingerprints: the MD5 of each fingerprint before the migration, keyed by path.
     """
 
     files: dict[str, str]
@@ -47,6 +48,7 @@ class Plan:
     kept: list[str]
     edited: list[str]
     changes: list[str]
+    fingerprints: dict[str, str] = field(default_factory=dict)
 
 
 def make(root: Path) -> Plan | None:
@@ -61,7 +63,7 @@ def make(root: Path) -> Plan | None:
     v2_entries = lockfile.of_version(entries, 2)
     if "version" in tree and not v1_entries and not v2_entries:
         params.load(root / PARAMS)
-        return _additions(root, len(lock2.of_third_release(entries, root)))
+        return _additions(root, len(lock2.of_released_code(entries, root)))
     shipped = templates.files(root)
     changes = []
     old_tree = tree
@@ -128,7 +130,7 @@ def make(root: Path) -> Plan | None:
 def _additions(root: Path, released: int) -> Plan | None:
     """The plan for a workspace whose params.yaml is current: add the newer stages and recipes.
 
-    `released` is the number of entries of release 0.3 in dvc.lock.
+    `released` is the number of entries of earlier releases in dvc.lock.
     """
     shipped = templates.files(root)
     texts = {
@@ -148,7 +150,7 @@ def _additions(root: Path, released: int) -> Plan | None:
     }
     changes = [f"{file}: gets what is new" for file in files]
     changes += [f"dvc.lock: {released} stages count as made by today's code"] * bool(released)
-    return Plan(files, {}, [], [], changes) if changes else None
+    return Plan(files, {}, [], [], changes, lock2.on_disk(root)) if changes else None
 
 
 def _other_files(root: Path, shipped: dict[Path, str]) -> dict[Path, str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from itertools import product
 from pathlib import Path
 
@@ -24,7 +24,7 @@ def interrupted(root: Path) -> dict[Path, str]:
     return {folder: stage for folder, stage in stages.items() if StageName(stage).trains}
 
 
-def carry_over(root: Path, before: Entries) -> Iterator[str]:
+def carry_over(root: Path, before: Entries, written: Mapping[str, str]) -> Iterator[str]:
     """Give interrupted trainings their new run keys, so that they resume after the migration.
 
     The work folder is renamed and the MLflow run retagged only if params and data are unchanged.
@@ -33,6 +33,7 @@ def carry_over(root: Path, before: Entries) -> Iterator[str]:
     Args:
         root: the workspace.
         before: the entries of dvc.lock before the migration.
+        written: the MD5 of each fingerprint before the migration, keyed by path.
 
     Raises:
         VSRError: MLflow does not answer.
@@ -46,7 +47,7 @@ def carry_over(root: Path, before: Entries) -> Iterator[str]:
         if (
             folder != stage.work
             and not stage.work.exists()
-            and folder.name in _old_keys(stage, before)
+            and folder.name in _old_keys(stage, before, written)
         ):
             for run in tracking.find_runs(
                 "vsr/methods", f"tags.`{tracking.RUN_KEY}` = '{folder.name}'"
@@ -58,13 +59,13 @@ def carry_over(root: Path, before: Entries) -> Iterator[str]:
         yield f"{name}: the interrupted training {fate}"
 
 
-def _old_keys(stage: lineage.Stage, before: Entries) -> Iterator[str]:
+def _old_keys(stage: lineage.Stage, before: Entries, written: Mapping[str, str]) -> Iterator[str]:
     """The run keys that earlier releases could have given a stage with these params and data."""
     from dvc.dependency import Dependency
     from dvc.repo import Repo
     from dvc.stage import Stage
 
-    known: set[tuple[str, object]] = {*lockfile.released().items()}
+    known: set[tuple[str, object]] = {*lockfile.released(), *written.items()}
     known |= {
         (path, dep.get("md5"))
         for entry in before.values()
@@ -81,10 +82,15 @@ def _old_keys(stage: lineage.Stage, before: Entries) -> Iterator[str]:
                 )
     code = [Path(path) for path in stage.hashes if fingerprints.is_fingerprint(Path(path))]
     data = {path: value for path, value in stage.hashes.items() if Path(path) not in code}
-    code = [path for path in code if path.parent != fingerprints.PROFILES]  # new in release 0.4
-    for hashes in product(
-        *([pair for pair in known if lock2.fingerprint(pair[0]) == path] for path in code)
+    without_profile = [path for path in code if path.parent != fingerprints.PROFILES]
+    # Release 0.4 added the profile to the key, and left out `validate_every`.
+    for paths, values in (
+        (code, lineage._effective(stage.params)),
+        (without_profile, stage.params),
     ):
-        yield lineage.run_key(
-            stage.name, stage.params, data | {path: str(md5) for path, md5 in hashes}
-        )
+        for hashes in product(
+            *([pair for pair in known if lock2.fingerprint(pair[0]) == path] for path in paths)
+        ):
+            yield lineage.run_key(
+                stage.name, values, data | {path: str(md5) for path, md5 in hashes}
+            )

@@ -174,12 +174,22 @@ lite:                           # this project's own network; the study `lite` t
       seed: 0
       ema: 0.99
   fine_tuned:                   # adapts the shipped weights to a degradation, in ten minutes on a CPU; `vsr tune` sets the steps
-    training: {<<: *lite, iterations: 1200, batch: 2, rate: 7.0e-4, final_rate: 1.0e-5, warmup: 10, ema: null, keep: best, validate_every: 400,
+    training: &lite_tuned {<<: *lite, iterations: 1200, batch: 2, rate: 7.0e-4, final_rate: 1.0e-5, warmup: 10, ema: null, keep: best, validate_every: 400,
                validate_on: {frames: 30, crop: 96}, losses: &psnr [{kind: psnr, weight: 0.01}]}
   blind_1:
     training: {<<: *lite, iterations: 4000, clip_length: 8, rate: 1.5e-3, final_rate: 1.0e-5, seed: 2}
   blind_2:
     training: {<<: *lite, rate: 1.2e-3, final_rate: 1.0e-5, losses: *psnr, seed: 3}
+lite_video:                     # Lite for edited video of any length
+  shipped: {}
+  fine_tuned: {training: *lite_tuned}
+  blind:
+    training: &steady {<<: *lite, iterations: 3000, rate: 9.0e-4, final_rate: 1.0e-5, losses: *psnr, validate_every: 600, seed: 4}
+  clean:                        # the backbone of DCGU, SEEM and Ada-VSR
+    training: {<<: *steady, iterations: 1800, rate: 7.0e-4}
+lite_fast:
+  shipped:
+    training: {<<: *steady, iterations: 9000, batch: 12, crop: 48, clip_length: 1, rate: 2.5e-3, validate_every: 3000}
 
 iconvsr:                        # CVPR 2021; starts from a flow network and a trained EDVR-M, both frozen for 5000 iterations
   published:
@@ -931,3 +941,51 @@ cascade:                        # interpolation, then upsampling: the baseline f
 resized:                        # a network of a fixed scale, then a bicubic resize: the baseline for any scale
   basicvsr:                     # not trained: uses its start, a pretrained BasicVSR
     options: {network: basicvsr}
+
+# The seven systems on Lite, whose weights come with the package. The study `systems` trains them, and each control as long as its `short`.
+
+dap_lite:
+  shipped:
+    training: &dap_lite {<<: *steady, iterations: 2400, batch: 2, rate: 1.5e-3}
+  short:
+    training: &dap_short {<<: *dap_lite, iterations: 250}
+  no_offsets:
+    options: {offsets: false}
+    training: *dap_short
+dcgu_lite:
+  shipped:
+    training: &dcgu_lite
+      <<: *steady
+      iterations: 600
+      batch: 2
+      clip_length: 5
+      rate: 3.0e-3
+      validate_on: {frames: 5, crop: 32}
+      groups: [{prefix: head., rate: 1, frozen: 0}, {prefix: narrow., rate: 1, frozen: 0}, {prefix: "", rate: 0, frozen: 0}]
+      degradation: [{op: bicubic, scale: {low: 1.3, high: 4}}]
+  square:
+    options: {points: square}
+    training: *dcgu_lite
+ada_lite:
+  supervised:                   # stage 1, both networks together
+    training: &ada_lite
+      <<: *steady
+      iterations: 900
+      batch: 2
+      clip_length: 5
+      losses: [{kind: psnr, weight: 0.01}, {kind: l1, weight: 1, of: between}]
+      degradation: [*every_second, {op: bicubic, scale: 4}]
+seem_lite:                      # the paper's efficient tuning: the backbone is frozen
+  shipped:
+    training: &seem_lite {<<: *steady, iterations: 150, batch: 2, clip_length: 6, rate: 1.5e-4, warmup: 10, ema: null, groups: *seem_only}
+  zeroed:
+    options: {zeroed: true}
+    training: *seem_lite
+rdg_lite:
+  shipped:
+    training: &rdg_lite {<<: *steady, iterations: 700, batch: 2, clip_length: 6, rate: 1.2e-3}
+  short:
+    training: &rdg_short {<<: *rdg_lite, iterations: 150, warmup: 10, ema: null}
+  zeroed:
+    options: {zeroed: true}
+    training: *rdg_short

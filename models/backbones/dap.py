@@ -232,7 +232,7 @@ class DAP(OnlineNetwork):
         self.register_buffer("initial_offsets", initial_offsets, persistent=False)
         predicting_levels = levels if pyramid else int(offsets)
         self.off = nn.ModuleList(
-            _offset_predictor(encoder_channels, samples) for _ in range(predicting_levels)
+            offset_predictor(encoder_channels, samples) for _ in range(predicting_levels)
         )
         self.attn = nn.ModuleList(
             DeformableAttention(encoder_channels, encoder_channels, attention)
@@ -324,7 +324,7 @@ def upsample_x2_like(x: Tensor, like: Tensor) -> Tensor:
     return bilinear(x, (2 * height, 2 * width))[..., : like.shape[-2], : like.shape[-1]]
 
 
-def _offset_predictor(channels: int, samples: int) -> nn.Sequential:
+def offset_predictor(channels: int, samples: int) -> nn.Sequential:
     """Predicts changes of the offsets from two concatenated feature maps; initially zero."""
     return nn.Sequential(
         nn.Conv2d(2 * channels, channels, 3, padding=1),

@@ -61,6 +61,7 @@ class Network(nn.Module):
             imports it, so that DVC tracks its code.
         frozen: the parts of a pretrained pipeline that it uses, by name. They are not among its
             parameters.
+        pass_overlap: frames that a pass over footage drops at each inner edge; None for the default.
         on_frame: if set, a recurrent network calls it with the number of frames that its current
             pass has made so far.
     """
@@ -83,6 +84,7 @@ class Network(nn.Module):
     restores: bool = True
     discriminator: type[Network] | None = None
     frozen: Mapping[str, Frozen] = MappingProxyType({})
+    pass_overlap: int | None = None
     on_frame: Callable[[int], None] | None = None
 
     def output_frames(self, frames: int) -> int:

@@ -124,7 +124,7 @@ class Training(Schedule, Losses):
     """Stop early after this many validations in a row without a new best."""
     validate_on: ValidationCrop | None = optional()
     """The part of each clip to validate on. For the defaults, see `validated_frames` and
-    `pipelines.monitoring.validation.SIDE`."""
+    `pipelines.training.validation.SIDE`."""
 
     @property
     def selects(self) -> bool:

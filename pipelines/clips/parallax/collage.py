@@ -11,14 +11,14 @@ splits of `parallax`.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
 import cv2
 import numpy as np
 
-from pipelines.clips.parallax import textures
+from pipelines.clips.parallax import editing, textures
 from pipelines.clips.parallax.patterns import PATTERNS, noise
 from pipelines.params import Collage, Split
 
@@ -94,6 +94,16 @@ def clips(spec: Collage) -> list[tuple[str, Split]]:
 
 def render(spec: Collage, name: str, split: Split) -> Iterator[dict[str, np.ndarray]]:
     """Yield a clip's frames as `rgb` (H, W, 3) uint8; they depend only on the arguments."""
+    frames: Iterable[np.ndarray] = _footage(spec, name, split)
+    rng = np.random.default_rng([spec.seed, zlib.crc32(name.encode()), 2])
+    if rng.random() < (spec.edited or 0):
+        frames = editing.edit(rng, np.stack(list(frames)))
+    for frame in frames:
+        yield {"rgb": frame}
+
+
+def _footage(spec: Collage, name: str, split: Split) -> Iterator[np.ndarray]:
+    """Yield a clip's frames before editing, (H, W, 3) uint8."""
     rng = np.random.default_rng([spec.seed, zlib.crc32(name.encode())])
     # A second generator, so that `soft` and `restless` leave the clips that they do not select
     # unchanged.
@@ -125,7 +135,7 @@ def render(spec: Collage, name: str, split: Split) -> Iterator[dict[str, np.ndar
         if soft:
             light = cv2.GaussianBlur(light, (0, 0), lens)
         light += grain * rng.standard_normal((spec.height, spec.width, 1), np.float32)
-        yield {"rgb": np.clip(np.rint(light), 0, 255).astype(np.uint8)}
+        yield np.clip(np.rint(light), 0, 255).astype(np.uint8)
 
 
 def _composite(layers: list[_Layer], time: float, pixels: np.ndarray) -> np.ndarray:

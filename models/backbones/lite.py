@@ -1,0 +1,357 @@
+"""The backbone of Lite, this project's own small video network.
+
+It carries an estimate of the luma at four times the resolution through the clip, backwards and then
+forwards. In each frame the estimate is warped at that resolution, which keeps the sub-pixel detail
+that warping LR features would blur. A small trunk compares it with the LR frame, and decides for
+every pixel how much of it to keep and what to add.
+
+Sources: Sajjadi et al., "Frame-Recurrent Video Super-Resolution", CVPR 2018, for warping the HR
+estimate; Irani and Peleg, "Improving Resolution by Image Registration", CVGIP 1991, for the
+back-projection error; Chan et al., "BasicVSR", CVPR 2021, Sec. 4, for coupled propagation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
+from typing import NamedTuple
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from models.backbones.recurrent import RecurrentFeatures
+from models.common.blocks import (
+    BATCH_PIXELS,
+    LEAK,
+    LeakyConv2d,
+    check_scale,
+    concatenate,
+    residual_blocks,
+    to_luma,
+)
+from models.common.box import box_filter
+from models.common.registry import Network, check_positive
+from models.common.resize import imresize, weight_matrix
+from models.common.warp import flow_warp
+from models.native import phases
+
+FINE = 4
+"""Resolution of the estimate over that of the LR frames, at every output scale."""
+PHASES = FINE**2
+"""Channels of the estimate on the LR grid: the pixels of each square of `FINE`, row by row."""
+MEMORY = 16
+"""Channels of the features that are propagated beside the estimate."""
+GAIN = 8.0
+"""Factor on luma inside the network, which brings its fine detail to the magnitude of the features.
+"""
+TRAINED_FRAMES = 8
+"""Length of the clips that the shipped weights were trained on."""
+AT_REST, LEAK_AT_REST = 0.1, 0.25
+"""Flow in LR pixels below which a pixel is at rest, and the share of the state that it then loses
+in every frame after `TRAINED_FRAMES`. Warping smooths the state of moving pixels. Without that,
+small errors add up over a long static shot.
+"""
+
+EXPOSURE_WINDOW = 7
+"""Side in LR pixels of the window in which `SteadyPropagation` matches brightness."""
+REHEARSED, REHEARSAL = 0.3, 56
+"""Share of the training steps that have a `rehearsal`, and its greatest length in frames."""
+
+Carried = tuple[Tensor, Tensor]
+"""The recurrent state: the estimate (N, `PHASES`, h, w) and the memory (N, `MEMORY`, h, w)."""
+Refine = Callable[[nn.Module, int, Tensor], Tensor]
+"""Runs a trunk's residual blocks on the features of frame t, with a plug-in around them."""
+
+
+class Frame(NamedTuple):
+    """The inputs that both directions take from one LR frame, (N, C, h, w) each."""
+
+    centred: Tensor
+    """RGB in [-1, 1]."""
+    luma: Tensor
+    """Times `GAIN`."""
+    base: Tensor
+    """The `PHASES` of that luma's bicubic upscaling."""
+
+    @staticmethod
+    def of(rgb: Tensor) -> Frame:
+        """Prepare frames (N, 3, h, w) in [0, 1]."""
+        luma = to_luma(rgb, GAIN)
+        return Frame(2 * rgb - 1, luma, pack(imresize(luma.float(), FINE)))
+
+
+class Propagation(nn.Module):
+    """One direction of `Lite`.
+
+    Args:
+        context: channels that each frame receives from the other direction.
+        channels, blocks: width and number of the residual blocks.
+    """
+
+    rehearses = False
+
+    def __init__(self, context: int, channels: int, blocks: int) -> None:
+        super().__init__()
+        self.first = LeakyConv2d(3 + 1 + PHASES + MEMORY + context, channels)
+        self.body = residual_blocks(channels, blocks)
+        self.update = nn.Conv2d(channels, 2 * PHASES + MEMORY, 3, padding=1)
+        self.downscale = nn.Conv2d(PHASES, 1, 3, padding=1, bias=False).requires_grad_(False)
+        with torch.no_grad():
+            nn.init.kaiming_normal_(self.first.weight, a=LEAK)
+            self.update.weight.mul_(0.3)
+            taps = torch.from_numpy(weight_matrix(5 * FINE, 1 / FINE)[2, FINE:-FINE]).view(3, FINE)
+            self.downscale.weight.copy_(
+                torch.einsum("ya,xb->abyx", taps, taps).reshape(1, PHASES, 3, 3) / taps.sum() ** 2
+            )
+
+    def forward(
+        self,
+        frames: Sequence[Frame],
+        flows: Tensor,
+        order: range,
+        context: Callable[[], tuple[Tensor, ...]],
+        refine: Refine | None = None,
+    ) -> Iterator[tuple[Tensor, Tensor]]:
+        """Propagate through the frames `order` of a clip.
+
+        Args:
+            frames: all T frames of the clip.
+            flows: (N, T-1, 2, h, w); entry t aligns the frames t and t+1 in this direction.
+            context: returns the next frame's features from the other direction, (N, C, h, w) each.
+            refine: replaces the residual blocks.
+
+        Yields:
+            For each frame its features (N, channels, h, w), and the detail (N, `PHASES`, h, w) that
+            the estimate has beyond bicubic upscaling, times `GAIN`.
+        """
+        coverage = self.coverage(frames[0].base)
+
+        def advance(
+            state: Carried | None, before: int, t: int, inputs: tuple[Tensor, ...]
+        ) -> tuple[Tensor, Tensor, Carried]:
+            compared = None
+            if state is not None:
+                flow = flows[:, min(t, before)]
+                if t - before != order.step:  # a rehearsal, on its way back
+                    flow = invert(flow)
+                carried, error = self.compare(frames[t], warp_estimate(state[0], flow), coverage)
+                kept = self.damp((carried, flow_warp(state[1], flow)), flow, order.index(t))
+                compared = error, *kept
+            return self.correct(
+                frames[t], compared, inputs, partial(refine, self.body, t) if refine else None
+            )
+
+        state, before = None, order.start
+        contexts: Iterable[tuple[Tensor, ...]] = (context() for _ in order)
+        if self.rehearses and self.training and self.first.weight.requires_grad:
+            contexts = list(contexts)
+            with torch.no_grad():
+                for index in rehearsal(len(order)):
+                    state = advance(state, before, order[index], contexts[index])[2]
+                    before = order[index]
+        for t, inputs in zip(order, contexts, strict=True):
+            features, detail, state = advance(state, before, t, inputs)
+            before = t
+            yield features, detail
+
+    def coverage(self, like: Tensor) -> Tensor:
+        """The share (1, 1, h, w) of the downscaling kernel inside frames (..., h, w). Its taps
+        beyond the border must add no error.
+        """
+        return self.downscale(like.new_ones(1, PHASES, *like.shape[-2:]))
+
+    def compare(self, frame: Frame, warped: Tensor, coverage: Tensor) -> tuple[Tensor, Tensor]:
+        """The detail (N, `PHASES`, h, w) that an aligned estimate has beyond the frame's bicubic
+        upscaling, and its back-projection error (N, 1, h, w).
+        """
+        return warped - frame.base, 2 * (frame.luma * coverage - self.downscale(warped))
+
+    def damp(self, state: Carried, flow: Tensor, age: int) -> Carried:
+        """The aligned detail and memory after `age` frames, less `LEAK_AT_REST`."""
+        if age < TRAINED_FRAMES:
+            return state
+        at_rest = flow.abs().amax(dim=1, keepdim=True) < AT_REST
+        damping = 1 - LEAK_AT_REST * at_rest.to(state[0].dtype)
+        return state[0] * damping, state[1] * damping
+
+    def correct(
+        self,
+        frame: Frame,
+        compared: tuple[Tensor, Tensor, Tensor] | None,
+        context: tuple[Tensor, ...] = (),
+        body: Callable[[Tensor], Tensor] | None = None,
+    ) -> tuple[Tensor, Tensor, Carried]:
+        """One step of the recurrence: the frame's features and detail, and the new state.
+
+        Args:
+            compared: the error and the detail from `compare`, and the aligned memory; None for the
+                first frame.
+            context: further inputs, (N, C, h, w) each.
+            body: replaces the residual blocks.
+        """
+        centred, luma, base = frame
+        error, carried, memory = compared or (
+            torch.zeros_like(luma),
+            torch.zeros_like(base),
+            centred.new_zeros(len(base), MEMORY, *base.shape[-2:]),
+        )
+        features = (body or self.body)(
+            self.first(concatenate(centred, error, carried, memory, *context))
+        )
+        added, gate, memory = self.update(features).split([PHASES, PHASES, MEMORY], dim=1)
+        # The sigmoid of a slice of so few channels would not be vectorised.
+        detail = torch.addcmul(added, gate.clone().sigmoid_(), carried)
+        return features, detail, (base + detail, memory)
+
+
+class SteadyPropagation(Propagation):
+    """A `Propagation` for edited video of any length, with the same parameters.
+
+    The estimate takes its local brightness from every new frame, so it follows fades and cannot
+    drift. A `rehearsal` in training replaces the damping of pixels at rest.
+    """
+
+    rehearses = True
+
+    def compare(self, frame: Frame, warped: Tensor, coverage: Tensor) -> tuple[Tensor, Tensor]:
+        carried, error = super().compare(frame, warped, coverage)
+        exposure = box_filter(error, EXPOSURE_WINDOW)
+        return torch.add(carried, exposure, alpha=0.5), error - exposure
+
+    def damp(self, state: Carried, flow: Tensor, age: int) -> Carried:
+        return state
+
+    def follow(self, frame: Frame, aligned: Carried | None) -> tuple[Tensor, Tensor, Carried]:
+        """`correct`, for an online network that has aligned the state itself."""
+        if aligned is None:
+            return self.correct(frame, None)
+        carried, error = self.compare(frame, aligned[0], self.coverage(frame.base))
+        return self.correct(frame, (error, carried, aligned[1]))
+
+
+def rehearsal(frames: int) -> list[int]:
+    """Draw the frames that a recurrence runs over before a training clip, without gradients.
+
+    They go back and forth through the clip and end at its frame 1, so the step begins with the
+    state of a long shot and learns to remove the errors that build up in it. Most steps have none.
+    """
+    if frames < 2 or torch.rand((), device="cpu") >= REHEARSED:
+        return []
+    cycle = [*range(frames - 1), *range(frames - 1, 0, -1)]
+    length = int(torch.randint(REHEARSAL // 4, REHEARSAL, (), device="cpu"))
+    return [cycle[index % len(cycle)] for index in range(-length, 0)]
+
+
+class LiteNetwork(RecurrentFeatures, Network):
+    """Super-resolution of whole clips, of any length and frame size.
+
+    Args:
+        channels: width of the trunks.
+        blocks: residual blocks per direction.
+        flow: see `RecurrentFeatures.add_flow`.
+        scale: 4, 2, or 1 to restore without upscaling. Only the last layer depends on it.
+
+    Raises:
+        ValueError: an option has an invalid value.
+    """
+
+    skips = True
+    propagation = Propagation
+
+    def __init__(
+        self, channels: int = 48, blocks: int = 2, flow: str = "dis", scale: int = 4
+    ) -> None:
+        super().__init__()
+        check_positive(self.name, channels=channels, blocks=blocks)
+        check_scale(self.name, scale)
+        self.channels, self.scale = channels, scale
+        self.add_flow(flow)
+        self.backward_trunk = self.propagation(0, channels, blocks)
+        self.forward_trunk = self.propagation(channels + PHASES, channels, blocks)
+        self.last = nn.Conv2d(channels, 3 * scale**2, 3, padding=1)
+        self.shuffle = nn.PixelShuffle(scale)
+        for parameter in self.last.parameters():
+            nn.init.zeros_(parameter)
+
+    def forward(
+        self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
+    ) -> Tensor:
+        """(N, T, 3, h, w) to (N, T, 3, sh, sw); the keywords are those of
+        `RecurrentNetwork.forward`.
+        """
+        kept = kept or range(clip.shape[1])
+        inputs = self.propagate(clip, *self.flows(clip, flow), kept)
+        return self.upsample_frames(self.upsample, inputs, batched=True)
+
+    def propagate(
+        self,
+        clip: Tensor,
+        to_next: Tensor,
+        to_previous: Tensor,
+        kept: range,
+        refine: Refine | None = None,
+    ) -> Iterator[tuple[Tensor, ...]]:
+        """Run both directions over a clip; yield the arguments of `upsample` for the frames `kept`."""
+        frames = prepare(clip)
+        order = range(len(frames))
+        backward = list(self.backward_trunk(frames, to_next, order[::-1], tuple, refine))
+        # Popping the backward features frees their memory in inference.
+        forward = self.forward_trunk(frames, to_previous, order[: kept.stop], backward.pop, refine)
+        return ((clip[:, t], *state) for t, state in enumerate(forward) if t in kept)
+
+    def upsample(self, frame: Tensor, features: Tensor, detail: Tensor) -> Tensor:
+        """The restored frame (N, 3, sh, sw), from the LR frame and the results of the forward
+        `Propagation`.
+        """
+        residual = self.shuffle(self.last(features).contiguous())
+        return compose(frame, residual, detail, int(self.scale))
+
+
+def compose(frame: Tensor, residual: Tensor, detail: Tensor, scale: int = FINE) -> Tensor:
+    """Add a residual (N, 3, sh, sw) and the luma detail (N, `PHASES`, h, w), both times `GAIN`, to
+    the bicubic upscaling of frames (N, 3, h, w).
+    """
+    luma = unpack(detail)
+    if scale != FINE:
+        luma = F.avg_pool2d(luma, FINE // scale)
+    return torch.add(imresize(frame.float(), scale), residual + luma, alpha=1 / GAIN)
+
+
+def prepare(clip: Tensor) -> list[Frame]:
+    """Prepare the frames of a clip (N, T, 3, h, w), several at a time if they are small."""
+    together = max(1, BATCH_PIXELS // (clip[:, 0, 0].numel() * PHASES))
+    frames: list[Frame] = []
+    for part in clip.transpose(0, 1).split(together):
+        batches = Frame.of(part.flatten(0, 1))
+        frames += map(Frame, *(batch.unflatten(0, part.shape[:2]).unbind() for batch in batches))
+    return frames
+
+
+def warp_estimate(estimate: Tensor, flow: Tensor) -> Tensor:
+    """Warp an estimate (N, 16, h, w) at its full resolution, along LR flow (N, 2, h, w)."""
+    if phases.fits(estimate, flow):
+        return phases.warp(estimate, flow)
+    fine_flow = F.interpolate(flow.contiguous() * FINE, scale_factor=FINE, mode="bilinear")
+    return pack(flow_warp(unpack(estimate), fine_flow, "border"))
+
+
+def invert(flow: Tensor) -> Tensor:
+    """The flow (N, 2, h, w) in the opposite direction, to first order."""
+    return -flow_warp(flow, -flow, "border")
+
+
+def pack(plane: Tensor) -> Tensor:
+    """`pixel_unshuffle` of (N, 1, 4h, 4w) to (N, 16, h, w), directly into the channels-last layout
+    of the features.
+    """
+    count, _, height, width = plane.shape
+    squares = plane.reshape(count, height // FINE, FINE, width // FINE, FINE).transpose(2, 3)
+    return squares.flatten(3).permute(0, 3, 1, 2)
+
+
+def unpack(packed: Tensor) -> Tensor:
+    """The inverse of `pack`."""
+    count, _, height, width = packed.shape
+    squares = packed.permute(0, 2, 3, 1).unflatten(3, (FINE, FINE))
+    return squares.transpose(2, 3).reshape(count, 1, height * FINE, width * FINE)

@@ -1,7 +1,7 @@
 """DAP's deformable attention pyramid on one direction of Lite: online, with trained weights.
 
 Source: Fuoli et al., "Fast Online Video Super-Resolution with Deformable Attention Pyramid", WACV
-2023, Sec. 3. `docs/systems.md` lists the differences from the paper.
+2023, Sec. 3. `docs/lite.md` lists the differences from the paper.
 """
 
 from __future__ import annotations

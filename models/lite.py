@@ -42,3 +42,10 @@ WEIGHTS = {
 @register("lite")
 class Lite(LiteNetwork):
     """`LiteNetwork` with the plain `Propagation`."""
+
+    pass_overlap = 2
+
+    @property
+    def pass_frames(self) -> int:
+        """Few, because errors build up beyond `TRAINED_FRAMES`."""
+        return 12

@@ -182,14 +182,12 @@ lite:                           # this project's own network; the study `lite` t
     training: {<<: *lite, rate: 1.2e-3, final_rate: 1.0e-5, losses: *psnr, seed: 3}
 lite_video:                     # Lite for edited video of any length
   shipped: {}
-  fine_tuned: {training: *lite_tuned}
+  fine_tuned:
+    training: *lite_tuned
   blind:
     training: &steady {<<: *lite, iterations: 3000, rate: 9.0e-4, final_rate: 1.0e-5, losses: *psnr, validate_every: 600, seed: 4}
   clean:                        # the backbone of DCGU, SEEM and Ada-VSR
     training: {<<: *steady, iterations: 1800, rate: 7.0e-4}
-lite_fast:
-  shipped:
-    training: {<<: *steady, iterations: 9000, batch: 12, crop: 48, clip_length: 1, rate: 2.5e-3, validate_every: 3000}
 
 iconvsr:                        # CVPR 2021; starts from a flow network and a trained EDVR-M, both frozen for 5000 iterations
   published:
@@ -942,21 +940,19 @@ resized:                        # a network of a fixed scale, then a bicubic res
   basicvsr:                     # not trained: uses its start, a pretrained BasicVSR
     options: {network: basicvsr}
 
-# The seven systems on Lite, whose weights come with the package. The study `systems` trains them, and each control as long as its `short`.
+# Systems on Lite, whose weights come with the package, and their controls. The study `lite_video` trains them.
 
 dap_lite:
   shipped:
-    training: &dap_lite {<<: *steady, iterations: 2400, batch: 2, rate: 1.5e-3}
-  short:
-    training: &dap_short {<<: *dap_lite, iterations: 250}
+    training: &dap_lite {<<: *steady, iterations: 1100, batch: 2, rate: 1.2e-3}
   no_offsets:
     options: {offsets: false}
-    training: *dap_short
+    training: *dap_lite
 dcgu_lite:
   shipped:
     training: &dcgu_lite
       <<: *steady
-      iterations: 600
+      iterations: 400
       batch: 2
       clip_length: 5
       rate: 3.0e-3
@@ -966,26 +962,3 @@ dcgu_lite:
   square:
     options: {points: square}
     training: *dcgu_lite
-ada_lite:
-  supervised:                   # stage 1, both networks together
-    training: &ada_lite
-      <<: *steady
-      iterations: 900
-      batch: 2
-      clip_length: 5
-      losses: [{kind: psnr, weight: 0.01}, {kind: l1, weight: 1, of: between}]
-      degradation: [*every_second, {op: bicubic, scale: 4}]
-seem_lite:                      # the paper's efficient tuning: the backbone is frozen
-  shipped:
-    training: &seem_lite {<<: *steady, iterations: 150, batch: 2, clip_length: 6, rate: 1.5e-4, warmup: 10, ema: null, groups: *seem_only}
-  zeroed:
-    options: {zeroed: true}
-    training: *seem_lite
-rdg_lite:
-  shipped:
-    training: &rdg_lite {<<: *steady, iterations: 700, batch: 2, clip_length: 6, rate: 1.2e-3}
-  short:
-    training: &rdg_short {<<: *rdg_lite, iterations: 150, warmup: 10, ema: null}
-  zeroed:
-    options: {zeroed: true}
-    training: *rdg_short

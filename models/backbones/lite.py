@@ -53,8 +53,8 @@ in every frame after `TRAINED_FRAMES`. Warping smooths the state of moving pixel
 small errors add up over a long static shot.
 """
 
-EXPOSURE_WINDOW = 7
-"""Side in LR pixels of the window in which `SteadyPropagation` matches brightness."""
+WINDOW = 7
+"""Side in LR pixels of the window in which `SteadyPropagation` compares frames."""
 REHEARSED, REHEARSAL = 0.3, 56
 """Share of the training steps that have a `rehearsal`, and its greatest length in frames."""
 
@@ -89,7 +89,7 @@ class Propagation(nn.Module):
         channels, blocks: width and number of the residual blocks.
     """
 
-    rehearses = False
+    steady = False
 
     def __init__(self, context: int, channels: int, blocks: int) -> None:
         super().__init__()
@@ -144,15 +144,23 @@ class Propagation(nn.Module):
 
         state, before = None, order.start
         contexts: Iterable[tuple[Tensor, ...]] = (context() for _ in order)
-        if self.rehearses and self.training and self.first.weight.requires_grad:
+        if self.steady and self.training and self.first.weight.requires_grad:
             contexts = list(contexts)
             with torch.no_grad():
                 for index in rehearsal(len(order)):
                     state = advance(state, before, order[index], contexts[index])[2]
                     before = order[index]
+        held: tuple[Tensor, ...] = ()
         for t, inputs in zip(order, contexts, strict=True):
             features, detail, state = advance(state, before, t, inputs)
-            before = t
+            if held and self.steady and not self.training:
+                change = box_filter((frames[t].luma - frames[before].luma).abs(), WINDOW)
+                features, detail, memory = (
+                    torch.lerp(new, old.to(new.dtype), (change == 0).to(new.dtype))
+                    for new, old in zip((features, detail, state[1]), held, strict=True)
+                )
+                state = frames[t].base + detail, memory
+            before, held = t, (features, detail, state[1])
             yield features, detail
 
     def coverage(self, like: Tensor) -> Tensor:
@@ -209,14 +217,15 @@ class SteadyPropagation(Propagation):
     """A `Propagation` for edited video of any length, with the same parameters.
 
     The estimate takes its local brightness from every new frame, so it follows fades and cannot
-    drift. A `rehearsal` in training replaces the damping of pixels at rest.
+    drift. A `rehearsal` in training replaces the damping of pixels at rest. In inference,
+    a region that repeats the frame before keeps its result, since it adds no information.
     """
 
-    rehearses = True
+    steady = True
 
     def compare(self, frame: Frame, warped: Tensor, coverage: Tensor) -> tuple[Tensor, Tensor]:
         carried, error = super().compare(frame, warped, coverage)
-        exposure = box_filter(error, EXPOSURE_WINDOW)
+        exposure = box_filter(error, WINDOW)
         return torch.add(carried, exposure, alpha=0.5), error - exposure
 
     def damp(self, state: Carried, flow: Tensor, age: int) -> Carried:

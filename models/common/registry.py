@@ -11,10 +11,12 @@ import difflib
 import functools
 import importlib
 import inspect
+import json
 import os
 import re
 import sys
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import asdict
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any, TypeVar
@@ -86,6 +88,14 @@ class Network(nn.Module):
     frozen: Mapping[str, Frozen] = MappingProxyType({})
     pass_overlap: int | None = None
     on_frame: Callable[[int], None] | None = None
+
+    def _save_to_state_dict(self, destination: Any, prefix: str, keep_vars: bool) -> None:
+        """Also note the name and options in PyTorch's metadata, which `checkpoints.load` reads."""
+        super()._save_to_state_dict(destination, prefix, keep_vars)
+        if hasattr(destination, "_metadata") and hasattr(self, "options"):
+            frozen = {name: asdict(source) for name, source in self.frozen_sources.items()}
+            note = {"network": self.name, "options": self.options, "frozen": frozen}
+            destination._metadata[prefix[:-1]]["vsr"] = json.dumps(note, default=repr)
 
     def output_frames(self, frames: int) -> int:
         """Number of output frames for a clip of `frames` frames."""

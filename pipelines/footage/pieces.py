@@ -60,7 +60,7 @@ class Pieces:
 def default_passes(network: Network, window: int | None, overlap: int | None) -> tuple[int, int]:
     """Return (window, overlap) in frames, replacing each None by its default."""
     window = window or network.pass_frames or WINDOW
-    usual = getattr(network, "pass_overlap", None) or OVERLAP
+    usual = network.pass_overlap or OVERLAP
     return window, min(usual, (window - 1) // 2) if overlap is None else overlap
 
 

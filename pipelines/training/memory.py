@@ -12,7 +12,6 @@ import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, cast
-from unittest.mock import patch
 
 import torch
 from torch import Tensor
@@ -23,6 +22,7 @@ from pipelines import networks, params
 from pipelines.degradations.draw import scale_of
 from pipelines.params import Training
 from pipelines.priors import kinds
+from pipelines.support.patching import replaced
 from pipelines.training import losses, objective
 from pipelines.training.allocations import Allocations
 from pipelines.training.batches.crops import Batch
@@ -68,7 +68,7 @@ def estimate(method: str, options: Mapping[str, object], training: Training) -> 
     """
     with (
         Allocations() as allocations,
-        patch.object(F, "scaled_dot_product_attention", _attention(F.scaled_dot_product_attention)),
+        replaced(F, "scaled_dot_product_attention", _attention(F.scaled_dot_product_attention)),
     ):
         with META:
             network = networks.restorer(networks.create(method, **options))

@@ -178,7 +178,7 @@ def published(name: str) -> Weights | None:
     from models.common import registry
 
     network = max(
-        (network for network in models.names() if name.startswith(f"{network}_")),
+        (network for network in models.names() if f"{name}_".startswith(f"{network}_")),
         key=len,
         default=None,
     )

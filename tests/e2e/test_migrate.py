@@ -130,6 +130,8 @@ def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path)
 @pytest.mark.parametrize("release", ["ec9a12a", "655a035"])
 def test_later_releases_retrain_nothing_and_resume(release, tmp_path):
     root = unpack(release, tmp_path)
+    for file in (root / "dvc.yaml", root / "dvc.lock"):  # as in a clone of the release
+        file.write_text(file.read_text().replace(checkout.SAFE, checkout.PLAIN))
     before, (work,) = contents(root), (root / ".vsr" / "work").iterdir()
     tracking.Run.find_or_create(
         name="interrupted", run_key=work.name, params={}, tags={}, inputs=[]

@@ -9,6 +9,7 @@ from torch.nn import functional as F
 
 import models
 from models import lite
+from models.backbones.lite import pack
 from models.common.resize import imresize
 from pipelines import api, weights
 from pipelines.clips import parallax
@@ -70,7 +71,7 @@ def test_a_long_static_shot_does_not_diverge(name, truth):
 
 def test_packing_is_pixel_unshuffle():
     plane = torch.rand(2, 1, 12, 20)
-    assert torch.equal(lite._pack(plane), F.pixel_unshuffle(plane, 4)) and torch.equal(
+    assert torch.equal(pack(plane), F.pixel_unshuffle(plane, 4)) and torch.equal(
         lite._unpack(lite._pack(plane)), plane
     )
 

@@ -141,7 +141,8 @@ def _additions(root: Path, released: int) -> Plan | None:
         yaml.load(shipped[GRAPH], yaml.CSafeLoader)["stages"].keys()
         - _read(root / GRAPH)[1].get("stages", {}).keys()
     )
-    if new_stages or lockfile.has_old_graph(root):
+    # Converted entries have today's commands, which differ from those of an old clone.
+    if new_stages or released or lockfile.has_old_graph(root):
         texts |= _other_files(root, shipped)
     files = {
         str(file): new

@@ -33,6 +33,9 @@ os.environ["DVC_NO_ANALYTICS"] = (
 os.environ["RAY_TRAIN_HEALTH_CHECK_INTERVAL_S"] = (
     "0.5"  # trainings of a second would wait two for their end
 )
+# Ray's dashboard asks the metadata services of clouds where it runs, even without usage statistics.
+# A closed port as the proxy keeps these requests on this machine.
+os.environ |= {"http_proxy": "http://127.0.0.1:9", "no_proxy": "127.0.0.1,localhost,::1"}
 os.environ["VSR_OFFLINE"] = "1"  # no test asks a publisher, except those that lift this
 
 prepare_process()

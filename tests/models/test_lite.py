@@ -5,11 +5,12 @@ from __future__ import annotations
 import numpy as np
 import pytest
 import torch
+from skimage import data
 from torch.nn import functional as F
 
 import models
-from models import lite
-from models.backbones.lite import pack
+from models.backbones.lite import pack, rehearsal, unpack
+from models.common.lucas_kanade import lucas_kanade
 from models.common.resize import imresize
 from pipelines import api, weights
 from pipelines.clips import parallax
@@ -18,7 +19,7 @@ from pipelines.restoring.cost import cost
 from pipelines.training import saved_network
 from pipelines.training.warm_start import begin_with
 
-SHIPPED = ("lite_clean", "lite_blind")
+SHIPPED = ("lite_clean", "lite_blind", "lite_video")
 
 
 @pytest.fixture(scope="module")
@@ -72,13 +73,13 @@ def test_a_long_static_shot_does_not_diverge(name, truth):
 def test_packing_is_pixel_unshuffle():
     plane = torch.rand(2, 1, 12, 20)
     assert torch.equal(pack(plane), F.pixel_unshuffle(plane, 4)) and torch.equal(
-        lite._unpack(lite._pack(plane)), plane
+        unpack(pack(plane)), plane
     )
 
 
 def test_the_fixed_convolution_downscales_like_bicubic():
     plane = imresize(torch.rand(1, 1, 12, 12, generator=torch.Generator().manual_seed(0)), 4)
-    ours = models.create("lite").forward_trunk.downscale(lite._pack(plane))
+    ours = models.create("lite").forward_trunk.downscale(pack(plane))
     assert (ours - imresize(plane, 0.25))[
         ..., 2:-2, 2:-2
     ].abs().max() < 0.03  # it lacks the outer two of 16 taps at each side
@@ -102,3 +103,48 @@ def test_a_training_step_restores_the_frames_of_inference(kept):
     with torch.no_grad():
         one_by_one = torch.cat([network.eval()(clip[None], kept=kept) for clip in clips])
     torch.testing.assert_close(network.train()(clips, kept=kept), one_by_one, atol=1e-4, rtol=0)
+
+
+def gains(name, truth):
+    """The gain in dB over bicubic of every frame, restored in one pass."""
+    hr = torch.from_numpy(np.stack(truth)).permute(0, 3, 1, 2).float() / 255
+    lr = (255 * imresize(hr, 0.25).clamp(0, 1)).round() / 255
+    with torch.no_grad():
+        restored = api.load(name).network.eval()(lr[None])[0].clamp(0, 1)
+    plain, ours = ((x - hr).square().mean((1, 2, 3)) for x in (imresize(lr, 4), restored))
+    return 10 * torch.log10(plain / ours)
+
+
+def test_a_long_pan_by_whole_pixels_stays_above_bicubic():
+    photo = np.dstack([data.camera()] * 3)
+    assert gains("lite_video", [photo[110:206, 150 + t : 246 + t] for t in range(90)]).min() > 1
+
+
+def test_a_fade_stays_above_bicubic():
+    photo = data.chelsea()
+    fade = [photo[70:166, 100 + 3 * t : 196 + 3 * t] * (1 - t / 26) for t in range(20)]
+    assert gains("lite_video", fade).min() > 0
+
+
+def test_equal_frames_stay_equal_across_passes(truth):
+    lr = api.degrade(np.repeat(truth[:1, :64, :64], 70, axis=0), "bi_x4")
+    restored = api.restore(api.load("lite_video"), lr)
+    assert np.ptp(restored, axis=0).max() <= 1
+
+
+def test_a_rehearsal_leads_frame_by_frame_to_the_first():
+    torch.manual_seed(0)
+    paths = [path for _ in range(30) if (path := rehearsal(5))]
+    assert 0 < len(paths) < 30
+    for path in paths:
+        assert set(np.abs(np.diff([*path, 0]))) == {1} and set(path) == set(range(5))
+
+
+def test_lucas_kanade_finds_a_known_shift():
+    y, x = torch.meshgrid(torch.arange(32.0), torch.arange(32.0), indexing="ij")
+    current, previous = (
+        (((x + right) / 2).sin() + ((y + down) / 2).cos())[None, None] / 4
+        for right, down in ((0.3, -0.2), (0, 0))
+    )
+    found = lucas_kanade(current, previous, torch.zeros(1, 2, 32, 32))[0, :, 8:-8, 8:-8]
+    assert torch.allclose(found, torch.tensor([0.3, -0.2])[:, None, None], atol=0.03)

@@ -391,7 +391,8 @@ def test_every_frame_counts_and_every_parameter_is_used(name: str) -> None:
 @each(
     name
     for name in RESTORING
-    if name not in ("bicubic", "resized", "lite")  # the last one adds its estimate of the luma too
+    if name not in ("bicubic", "resized")
+    and "lite" not in name  # these add their estimate of the luma too
     and network_class(name).time_scale == 1
     and not network_class(name).needs_truth
 )
@@ -539,7 +540,7 @@ def test_what_is_moved_is_restored_moved(name: str, axis: int) -> None:
         there.narrow(axis, 4 * reach, 4 * (seen - pixels)),
     )
     rounding = (
-        1e-3 if name == "lite" else 1e-5
+        1e-3 if "lite" in name else 1e-5
     )  # it warps a thousand HR pixels, whose positions are float32
     assert torch.allclose(here, there, atol=rounding) and not torch.allclose(
         here, here.roll(4, axis), atol=1e-2

@@ -38,6 +38,7 @@ def test_there_is_a_study_for_every_suite_and_paper():
         *PAPERS,
         *PRETRAINED,
         "lite",
+        "lite_video",
         studies.STARTER,
         studies.SYSTEMS,
     }

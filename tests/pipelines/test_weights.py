@@ -339,6 +339,7 @@ def test_what_networks_say_of_their_published_parameters() -> None:
         "spynet",
     }
     published |= {"realbasicvsr", "realesr_animevideo", "realesr_general", "realesrgan", "lite"}
+    published |= {"lite_video", "dap_lite", "dcgu_lite"}
     assert published == {_network(name) for name in own}
     for name, known in own.items():
         found = weights.find(name)
@@ -358,6 +359,11 @@ def test_what_networks_say_of_their_published_parameters() -> None:
         corpus, _, degradation = known.trained_on.partition("/")
         if network.name == "lite":  # named after the footage that they are for
             assert corpus == {"lite_clean": "collage", "lite_blind": "everyday"}[name]
+        elif found.shipped:
+            assert name == network.name and corpus in ("edited", "sharp")
+            if network.any_scale:
+                assert degradation.startswith("any scale")
+                continue
         else:
             assert corpus in ("reds", "vimeo90k", "df2k", "rdg") and name.startswith(
                 f"{network.name}_{corpus}"
@@ -370,7 +376,9 @@ def test_what_networks_say_of_their_published_parameters() -> None:
 
 def _network(name: str) -> str:
     """The network that published weights are named after."""
-    return max((network for network in models.names() if name.startswith(f"{network}_")), key=len)
+    return max(
+        (network for network in models.names() if f"{name}_".startswith(f"{network}_")), key=len
+    )
 
 
 def test_what_is_reported_is_what_papers_print() -> None:

@@ -113,7 +113,7 @@ def test_published_recipes_are_in_single_precision() -> None:
     """
     for method, profiles in params.load(SHIPPED).methods.items():
         for profile, entry in profiles.items():
-            if entry.training is not None and method not in ("star", "lite"):
+            if entry.training is not None and method != "star" and "lite" not in method:
                 adam = entry.training.optimiser
                 assert (entry.training.precision, adam.kind, adam.betas, adam.decay) == (
                     "float32",

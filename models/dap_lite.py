@@ -20,10 +20,10 @@ from models.backbones.dap import (
     offset_predictor,
     upsample_x2_like,
 )
+from models.backbones.lucas_kanade import lucas_kanade
 from models.backbones.online import OnlineNetwork, State
 from models.common.blocks import concatenate, to_luma
 from models.common.box import box_filter
-from models.common.lucas_kanade import lucas_kanade
 from models.common.registry import check_booleans, check_positive, register
 from models.common.warp import flow_warp
 from models.common.zero_init import zero_init

@@ -56,8 +56,8 @@ def restore(model: Model, options: FileOptions) -> None:
     """
     from pipelines.clips import video
     from pipelines.footage.cost_estimate import announce
+    from pipelines.footage.finishing import Finish, tap
     from pipelines.footage.pieces import Pieces, default_passes, restarts
-    from pipelines.restoring.finishing import Finish, tap
     from pipelines.restoring.live import live, lookahead
     from pipelines.restoring.restore import TooLarge
     from pipelines.restoring.sizes import Wanted

@@ -10,12 +10,12 @@ import numpy as np
 
 from pipelines.clips import transparency
 from pipelines.footage import guidance
+from pipelines.footage.finishing import Finish, tap
 from pipelines.footage.guidance import Clip
 from pipelines.footage.model import Model
 from pipelines.footage.options import Options
 from pipelines.footage.pieces import Divider, Pieces
 from pipelines.restoring import scenes
-from pipelines.restoring.finishing import Finish, tap
 from pipelines.restoring.restore import TooLarge, uses_other_frames
 from pipelines.restoring.sizes import Sizes, Wanted
 from pipelines.restoring.tiles import Size

@@ -93,7 +93,7 @@ def _unraisablehook(dropped: sys.UnraisableHookArgs) -> None:
     if isinstance(error, KeyboardInterrupt):
         start_new_thread(_repeat, (signal.SIGINT,))
     elif isinstance(error, SystemExit) and error.code in _SIGNAL_STATUSES:
-        start_new_thread(_repeat, (signal.Signals(int(error.code) - 128),))
+        start_new_thread(_repeat, (signal.Signals(int(error.code or 0) - 128),))
     else:
         sys.__unraisablehook__(dropped)
 

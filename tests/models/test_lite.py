@@ -10,7 +10,7 @@ from torch.nn import functional as F
 
 import models
 from models.backbones.lite import pack, rehearsal, unpack
-from models.common.lucas_kanade import lucas_kanade
+from models.backbones.lucas_kanade import lucas_kanade
 from models.common.resize import imresize
 from pipelines import api, weights
 from pipelines.clips import parallax

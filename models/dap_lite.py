@@ -26,12 +26,20 @@ from models.common.blocks import concatenate, to_luma
 from models.common.box import box_filter
 from models.common.registry import check_booleans, check_positive, register
 from models.common.warp import flow_warp
+from models.common.weights import shipped
 from models.common.zero_init import zero_init
 
 LEVELS, SAMPLES, ENCODED = 3, 3, 16
 """Levels of the pyramid, samples per pixel, and channels of the encoder."""
 OFFSET_UNIT = 0.1
 """LR pixels per unit of a predicted offset: an HR estimate needs finer offsets than LR features."""
+
+WEIGHTS = shipped(
+    "dap_lite",
+    "3c0a112236d1d7ca812ae3e53c102d5d2e9e5525faf80eef5ddd8bef42815141",
+    "sharp/bi_x4",
+    "docs/lite.md",
+)
 
 
 @register("dap_lite")

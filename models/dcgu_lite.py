@@ -15,7 +15,7 @@ from torch.nn import functional as F
 from models.backbones.any_scale import Size, output_size
 from models.backbones.lite import GAIN, PHASES, LiteNetwork, SteadyPropagation
 from models.common.blocks import concatenate
-from models.common.registry import register
+from models.common.registry import check_positive, register
 from models.common.resize import imresize_to
 from models.common.zero_init import zero_init
 from models.heads.dcgu import DCGU
@@ -51,6 +51,7 @@ class DCGULite(LiteNetwork):
         points: str = "searched",
     ) -> None:
         super().__init__(channels, blocks, flow)
+        check_positive(self.name, head_channels=head_channels)
         searched = points == "searched"
         self.head = DCGU(
             head_channels,

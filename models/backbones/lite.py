@@ -125,7 +125,7 @@ class Propagation(nn.Module):
             For each frame its features (N, channels, h, w), and the detail (N, `PHASES`, h, w) that
             the estimate has beyond bicubic upscaling, times `GAIN`.
         """
-        coverage = self.coverage(frames[0].base)
+        coverage = self.coverage(frames[0].luma)
 
         def advance(
             state: Carried | None, before: int, t: int, inputs: tuple[Tensor, ...]
@@ -235,7 +235,7 @@ class SteadyPropagation(Propagation):
         """`correct`, for an online network that has aligned the state itself."""
         if aligned is None:
             return self.correct(frame, None)
-        carried, error = self.compare(frame, aligned[0], self.coverage(frame.base))
+        carried, error = self.compare(frame, aligned[0], self.coverage(frame.luma))
         return self.correct(frame, (error, carried, aligned[1]))
 
 

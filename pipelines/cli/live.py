@@ -55,8 +55,8 @@ def restore(model: Model, options: FileOptions) -> None:
         SystemExit: the reader of standard output has closed the pipe.
     """
     from pipelines.clips import video
+    from pipelines.clips.media.finishing import Finish, tap
     from pipelines.footage.cost_estimate import announce
-    from pipelines.footage.finishing import Finish, tap
     from pipelines.footage.pieces import Pieces, default_passes, restarts
     from pipelines.restoring.live import live, lookahead
     from pipelines.restoring.restore import TooLarge

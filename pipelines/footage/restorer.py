@@ -9,8 +9,8 @@ from dataclasses import asdict
 import numpy as np
 
 from pipelines.clips import transparency
+from pipelines.clips.media.finishing import Finish, tap
 from pipelines.footage import guidance
-from pipelines.footage.finishing import Finish, tap
 from pipelines.footage.guidance import Clip
 from pipelines.footage.model import Model
 from pipelines.footage.options import Options

@@ -6,7 +6,7 @@ import torch
 
 from models import Network
 from pipelines import api
-from pipelines.footage.finishing import Finish, preserve
+from pipelines.clips.media.finishing import Finish, preserve
 from pipelines.restoring.speed import PLAIN
 from tests.support.front_door import moving
 

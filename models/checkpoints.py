@@ -266,6 +266,8 @@ def _search(
     guesses: dict[str, tuple[dict[str, Tensor], Identity]] = {}
     for keys, state in candidates:
         found = state.identity if isinstance(state, _Named) else None
+        if found and expect and expect != found[0]:  # spandrel may know the same parameters
+            found = _recognise(state, [expect]) or found
         found = (
             found
             or (_recognise(state, [expect]) if expect else None)

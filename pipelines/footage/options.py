@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,6 +35,8 @@ class Options:
     strength: float | None = None
 
     def __post_init__(self) -> None:
+        if isinstance(self.scale, float) and not math.isfinite(self.scale):
+            raise VSRError(f"--scale is {self.scale}: choose a finite number above 0.")
         convert_fields(self)
         splitting = (self.window, self.overlap, self.tile)
         if self.protocol is not None and splitting != (None, None, None):

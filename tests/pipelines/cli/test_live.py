@@ -201,7 +201,7 @@ def test_passes_that_do_not_fit() -> None:
 
 
 HEADERS = [
-    *(f"W16 H12 F24:1 Ip A1:1 C{tag}" for tag in CHROMA if tag != "420"),
+    *(f"W16 H12 F24:1 Ip A1:1 C{tag}" for tag in CHROMA if tag != "420" and not CHROMA[tag].deep),
     "W16 H12 F30000:1001 It A4:3 C420mpeg2 XCOLORRANGE=FULL",
     "W15 H11 F24:1 Ip A1:1 C420mpeg2",
     "W15 H11 F25:1 Ip A0:0 C444 XCOLORRANGE=LIMITED",

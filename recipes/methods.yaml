@@ -186,7 +186,7 @@ lite_video:                     # Lite for edited video of any length
     training: *lite_tuned
   blind:
     training: &steady {<<: *lite, iterations: 3000, rate: 9.0e-4, final_rate: 1.0e-5, losses: *psnr, validate_every: 600, seed: 4}
-  clean:                        # the backbone of DCGU, SEEM and Ada-VSR
+  clean:                        # the initial checkpoint of dap_lite
     training: {<<: *steady, iterations: 1800, rate: 7.0e-4}
 
 iconvsr:                        # CVPR 2021; starts from a flow network and a trained EDVR-M, both frozen for 5000 iterations
@@ -948,17 +948,3 @@ dap_lite:
   no_offsets:
     options: {offsets: false}
     training: *dap_lite
-dcgu_lite:
-  shipped:
-    training: &dcgu_lite
-      <<: *steady
-      iterations: 400
-      batch: 2
-      clip_length: 5
-      rate: 3.0e-3
-      validate_on: {frames: 5, crop: 32}
-      groups: [{prefix: head., rate: 1, frozen: 0}, {prefix: narrow., rate: 1, frozen: 0}, {prefix: "", rate: 0, frozen: 0}]
-      degradation: [{op: bicubic, scale: {low: 1.3, high: 4}}]
-  square:
-    options: {points: square}
-    training: *dcgu_lite

@@ -1,4 +1,4 @@
-# The shipped weights lite_video, dap_lite and dcgu_lite, trained from the first Lite, with controls
+# The shipped weights lite_video and dap_lite, trained from the first Lite, with a control
 #
 # Each part is a stage of its own, and resumes after an interruption.
 
@@ -15,8 +15,6 @@ experiments:
   lite_backbone: {method: lite_video, profile: clean, corpus: sharp, degradation: bi_x4, prior: none, start: lite_clean}
   dap_lite_1: {method: dap_lite, profile: shipped, corpus: sharp, degradation: bi_x4, prior: none, start: lite_backbone}
   dap_lite_no_offsets: {method: dap_lite, profile: no_offsets, corpus: sharp, degradation: bi_x4, prior: none, start: lite_backbone}
-  dcgu_lite_1: {method: dcgu_lite, profile: shipped, corpus: sharp, degradation: in_step, prior: none, start: lite_backbone}
-  dcgu_lite_square: {method: dcgu_lite, profile: square, corpus: sharp, degradation: in_step, prior: none, start: lite_backbone}
 
 baselines:
   bicubic: {method: bicubic, profile: published, prior: none}
@@ -30,8 +28,8 @@ tests:
 
 suites:
   lite_video:
-    title: Networks on Lite, beside their initial checkpoints and controls
-    methods: [bicubic, lite_clean, lite_blind, lite_video_1, lite_backbone, dap_lite_1, dap_lite_no_offsets, dcgu_lite_1, dcgu_lite_square]
+    title: Networks on Lite, beside their initial checkpoints
+    methods: [bicubic, lite_clean, lite_blind, lite_video_1, lite_backbone, dap_lite_1, dap_lite_no_offsets]
     corpora: [sharp]
     degradations: [bi_x4, video_x4]
     metrics: [psnr, ssim]

@@ -19,7 +19,7 @@ from pipelines.restoring.cost import cost
 from pipelines.training import saved_network
 from pipelines.training.warm_start import begin_with
 
-SHIPPED = ("lite_clean", "lite_blind", "lite_video")
+SHIPPED = ("lite_clean", "lite_blind", "lite_video", "dap_lite")
 
 
 @pytest.fixture(scope="module")
@@ -115,9 +115,10 @@ def gains(name, truth):
     return 10 * torch.log10(plain / ours)
 
 
-def test_a_long_pan_by_whole_pixels_stays_above_bicubic():
+@pytest.mark.parametrize("name", ["lite_video", "dap_lite"])
+def test_a_long_pan_by_whole_pixels_stays_above_bicubic(name):
     photo = np.dstack([data.camera()] * 3)
-    assert gains("lite_video", [photo[110:206, 150 + t : 246 + t] for t in range(90)]).min() > 1
+    assert gains(name, [photo[110:206, 150 + t : 246 + t] for t in range(90)]).min() > 1
 
 
 def test_a_fade_stays_above_bicubic():

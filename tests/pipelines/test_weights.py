@@ -339,7 +339,7 @@ def test_what_networks_say_of_their_published_parameters() -> None:
         "spynet",
     }
     published |= {"realbasicvsr", "realesr_animevideo", "realesr_general", "realesrgan", "lite"}
-    published |= {"lite_video", "dap_lite", "dcgu_lite"}
+    published |= {"lite_video", "dap_lite"}
     assert published == {_network(name) for name in own}
     for name, known in own.items():
         found = weights.find(name)
@@ -361,9 +361,6 @@ def test_what_networks_say_of_their_published_parameters() -> None:
             assert corpus == {"lite_clean": "collage", "lite_blind": "everyday"}[name]
         elif found.shipped:
             assert name == network.name and corpus in ("edited", "sharp")
-            if network.any_scale:
-                assert degradation.startswith("any scale")
-                continue
         else:
             assert corpus in ("reds", "vimeo90k", "df2k", "rdg") and name.startswith(
                 f"{network.name}_{corpus}"

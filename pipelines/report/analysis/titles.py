@@ -31,7 +31,6 @@ NETWORKS = {
     "lite": "Lite",
     "lite_video": "Lite for video",
     "dap_lite": "DAP on Lite",
-    "dcgu_lite": "DCGU on Lite",
     "safmn": "SAFMN",
     "sdatc": "SDATC",
     "sdatc_mini": "SDATC",

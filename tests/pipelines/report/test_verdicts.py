@@ -176,7 +176,8 @@ def test_the_study_has_every_pretrained_network():
         entry.get("weights"): entry
         for entry in studies.shipped()["published"].tree["baselines"].values()
     }
-    assert network_weights().keys() - there.keys() - {"lite_clean", "lite_blind"} == {
+    ours = {"lite_clean", "lite_blind", "lite_video", "dap_lite"}
+    assert network_weights().keys() - there.keys() - ours == {
         "spynet_sintel",
         "spynet_mmagic",
         "rdg_s_rdg",

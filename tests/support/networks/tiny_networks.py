@@ -90,7 +90,6 @@ TINY: dict[str, Options] = {
     "iconvsr": RECURRENT | KEYFRAMES | SUB_PIXEL,
     "lite": RECURRENT | {"flow": "own"},
     "lite_video": RECURRENT | {"flow": "own"},
-    "dcgu_lite": RECURRENT | {"flow": "own", "head_channels": 8},
     "dap_lite": {"channels": 8, "blocks": 1},
     "safmn": FRAMEWISE,
     "sdatc": LATENT | CLEANED | CONTROLLED | {"vae_layers": 1},

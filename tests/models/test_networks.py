@@ -636,4 +636,7 @@ def test_a_still_scene_is_restored_still(name: str) -> None:
     restored = run(network, still)[0]
     within = (restored[5] - restored[5 + network.period]).abs().max()
     at_ends = min((restored[5] - restored[end]).abs().max() for end in (0, 11))
-    assert within < 1e-2 * at_ends and at_ends > 1e-9
+    if name == "lite_video":  # a repeated frame keeps its result
+        assert within == at_ends == 0
+    else:
+        assert within < 1e-2 * at_ends and at_ends > 1e-9

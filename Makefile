@@ -1,5 +1,5 @@
-# make demo      the embedded corpus, degraded, restored, compared: a few small methods
-# make benchmark pretrained networks on Vid4, beside their published figures, in a workspace of its own
+# make demo      the embedded corpus, degraded, restored, compared: the seven systems, and two short trainings
+# make benchmark the seven systems and pretrained networks on Vid4, in a workspace of its own
 # make demo-all  likewise with all small studies, in a workspace of its own
 # make test      style, types and the quick tests, in five minutes
 # make test-slow the other tests, and a job on a local cluster
@@ -18,8 +18,9 @@ BIN := .venv/bin
 READY := .venv/.ready
 # An environment that was made elsewhere and moved has the old place in all of its scripts.
 MOVED := $(shell test -f .venv/bin/activate && ! test -L .venv && ! grep -qF '$(CURDIR)/.venv' .venv/bin/activate && echo moved)
-DEMO := bicubic lite_clean basicvsr_bi basicvsr_tuned_bi seem_basicvsr_bi basicvsr_plusplus_bi dap_bi cascade_flow cascade_basicvsr
-DEMO_SUITES := downscaled blurred degraded frame_rate
+DEMO := bicubic lite_clean lite_video dcgu_lite dap_lite ada_lite seem_lite_segments rdg_lite sdatc_lite star_lite basicvsr_muon lite_tuned_bd cascade_flow
+DEMO_SUITES := downscaled blurred degraded frame_rate buffers
+BENCHMARK_SUITES := benchmark $(addprefix seven_,x4 scales frame_rate compressed realworld rendered)
 STUDIES := fidelity guided robustness online realworld space_time arbitrary_scale rendering compressed
 ALL := workspaces/demo-all
 BENCHMARK := workspaces/benchmark
@@ -43,7 +44,8 @@ FROM_HERE = for name in VSR_DATA VSR_WEIGHTS; do value=$$(printenv $$name); case
 benchmark: $(READY)
 	test -f $(BENCHMARK)/params.yaml || $(BIN)/vsr init $(BENCHMARK) --study benchmark
 	@$(FROM_HERE); cd $(BENCHMARK) && vsr="$(CURDIR)/$(BIN)/vsr" && \
-		"$$vsr" fetch vid4 && "$$vsr" repro --jobs 2 --skip-missing && echo && "$$vsr" report --tables
+		"$$vsr" add seven && "$$vsr" fetch vid4 && \
+		"$$vsr" repro --jobs 2 --skip-missing $(addprefix --suite ,$(BENCHMARK_SUITES)) && echo && "$$vsr" report --tables
 	@echo "These paths are in $(BENCHMARK); for MLflow, run vsr ui there."
 
 demo: $(READY)
@@ -51,8 +53,7 @@ demo: $(READY)
 	@echo
 	@echo "Runs:    make ui, then http://127.0.0.1:5000"
 	@echo "Priors:  this demo downloads nothing, so Felzenszwalb's masks stand in for SAM's and DIS's flow for RAFT's."
-	@echo "         SAM and RAFT, with SEEM and SDATC on them: $(BIN)/vsr repro -j 2 seem_basicvsr_sam sdatc_mini_raft"
-	@echo "         All seven systems: $(BIN)/dvc repro"
+	@echo "         With SAM and RAFT: $(BIN)/vsr repro -j 2 seem_lite cascade_raft"
 
 demo-all: $(READY)
 	test -f $(ALL)/params.yaml || $(BIN)/vsr init $(ALL) $(addprefix --study ,$(STUDIES))

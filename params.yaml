@@ -1,4 +1,4 @@
-# All seven systems at small size, with SAM's masks and RAFT's flow
+# All seven systems with their shipped weights, SAM's masks, RAFT's flow and three short trainings
 #
 # All settings that results depend on. After an edit, `dvc repro` runs only the stages that it affects. `vsr add --list` shows more to compare.
 # Environment variables say where the work runs (RAY_ADDRESS, VSR_WORKERS, VSR_WEIGHTS, MLFLOW_TRACKING_URI).
@@ -20,58 +20,50 @@ corpora:                          # HR clips
 degradations: [bi_x4, bd_x4, crf25_x4, realworld_x4, bi_x4_t2, aniso_x4_t2] # applied to every corpus
 
 priors:                           # models that compute masks or flow
-  # Set for a CPU and frames of 96x54 pixels; the study `seem` has the published size, grid and thresholds.
-  sam_tiny: {backend: sam2, weights: sam2.1_hiera_tiny, side: 512, points_per_side: 6, masks_per_point: 3, pred_iou_threshold: 0.7,
-             stability_threshold: 0.9, nms_threshold: 0.7, max_masks: 64, batch: 4}
+  # As seem_lite was trained with, for a CPU; the study `seem` has the published size, grid and thresholds.
+  sam_lite: {backend: sam2, weights: sam2.1_hiera_tiny, side: 512, points_per_side: 6, masks_per_point: 3, pred_iou_threshold: 0.5,
+             stability_threshold: 0.8, nms_threshold: 0.7, max_masks: 64, batch: 4}
   raft: {backend: raft, weights: raft_small, updates: 12, enlarge: 4, batch: 4}
   # Their classical substitutes need no download, so `make demo` uses them.
   segments: {backend: felzenszwalb, scale: 60, sigma: 0.6, min_size: 24, max_masks: 64}
   motion: {backend: dis, preset: medium, enlarge: 4}
 
 masks:                            # a prior and the frames to compute it for: hr/<corpus> or lr/<corpus>/<degradation>
-  sam_parallax_bi_x4: {prior: sam_tiny, frames: lr/parallax/bi_x4}
+  sam_lite_parallax_bi_x4: {prior: sam_lite, frames: lr/parallax/bi_x4}
   segments_parallax_bi_x4: {prior: segments, frames: lr/parallax/bi_x4}
 
 flows:
-  raft_parallax_crf25_x4: {prior: raft, frames: lr/parallax/crf25_x4}
+  raft_parallax_bi_x4_t2: {prior: raft, frames: lr/parallax/bi_x4_t2}
   motion_parallax_bi_x4_t2: {prior: motion, frames: lr/parallax/bi_x4_t2}
   motion_parallax_aniso_x4_t2: {prior: motion, frames: lr/parallax/aniso_x4_t2}
 
 # An experiment names the network that it starts from: an entry of starts, joins, baselines or experiments, or `scratch`.
 # All of them are written to data/trained/<name>, so their names must be unique.
 
-starts:                           # networks to start from: flow networks, trained on exact flow or published, and autoencoders for latent diffusion
-  latents_parallax:
-    network: autoencoder
-    options: {channels: [16, 32, 64], layers: 1, latents: 8, groups: 8, attention: false, base: bicubic}
-    corpus: parallax
-    training: {iterations: 400, batch: 4, crop: 64, clip_length: 1, rate: 1.0e-3, final_rate: 1.0e-5, optimiser: {kind: adamw, betas: [0.9, 0.99], decay: 0.01},
-               precision: float32, ema: 0.99, clip_gradients: 1.0, validate_every: 100, seed: 0}
+starts: {}                        # networks to start from: flow networks, trained on exact flow or published, and autoencoders for latent diffusion
 
 joins: {}                         # pairs of networks to start from together, each {first: NAME, second: NAME}
 
 experiments:                      # methods trained on a corpus: on its LR clips under a degradation, or on HR clips degraded `in_step`
   basicvsr_bi: {method: basicvsr, profile: small, corpus: parallax, degradation: bi_x4, prior: none, start: scratch}
-  basicvsr_plusplus_bi: {method: basicvsr_plusplus, profile: small, corpus: parallax, degradation: bi_x4, prior: none, start: scratch}
-  # SEEM on SAM's masks, on their substitute, and trained as long without masks
-  seem_basicvsr_sam: {method: seem_basicvsr, profile: small, corpus: parallax, degradation: bi_x4, prior: sam_tiny, start: basicvsr_bi}
-  seem_basicvsr_bi: {method: seem_basicvsr, profile: small, corpus: parallax, degradation: bi_x4, prior: segments, start: basicvsr_bi}
-  basicvsr_tuned_bi: {method: basicvsr, profile: small_tuned, corpus: parallax, degradation: bi_x4, prior: none, start: basicvsr_bi}
-  # DCGU, DAP, RDG, SDATC on RAFT's flow, STAR
-  basicvsr_dcgu: {method: basicvsr_dcgu, profile: small, corpus: parallax, degradation: in_step, prior: none, start: basicvsr_bi}
-  dap_bi: {method: dap_64, profile: small, corpus: parallax, degradation: bi_x4, prior: none, start: scratch}
-  rdg_s_rendered: {method: rdg_s, profile: small, corpus: parallax, degradation: rendered, prior: rendered, start: scratch}
-  sdatc_mini_raft: {method: sdatc_mini, profile: small_denoiser, corpus: parallax, degradation: crf25_x4, prior: raft, start: latents_parallax}
-  star_mini_crf25: {method: star_mini, profile: small, corpus: parallax, degradation: crf25_x4, prior: none, start: latents_parallax}
-  # Ada-VSR in its three stages, and interpolation before BasicVSR
-  ada_ssr_bi: {method: ada_ssr, profile: small, corpus: parallax, degradation: bi_x4, prior: none, start: scratch}
-  ada_vsr_first: {method: ada_vsr, profile: small_tsr, corpus: parallax, degradation: in_step, prior: none, start: ada_ssr_bi}
-  ada_vsr_meta: {method: ada_vsr, profile: small_meta, corpus: parallax, degradation: in_step, prior: none, start: ada_vsr_first}
-  cascade_basicvsr: {method: cascade, profile: small_basicvsr, corpus: parallax, degradation: aniso_x4_t2, prior: motion, start: basicvsr_bi}
+  basicvsr_muon: {method: basicvsr, profile: small_muon, corpus: parallax, degradation: bi_x4, prior: none, start: scratch}
+  lite_tuned_bd: {method: lite, profile: small_tuned, corpus: parallax, degradation: bd_x4, prior: none, start: lite_clean}
+  # Profiles without a training: Ada-VSR adapts to each clip, and a cascade interpolates along RAFT's flow before Lite.
+  ada_lite: {method: ada_lite, profile: adapting, corpus: parallax, degradation: in_step, prior: none, start: ada_lite_fixed}
+  cascade_raft: {method: cascade, profile: lite, corpus: parallax, degradation: bi_x4_t2, prior: raft, start: lite_clean}
 
 baselines:                        # methods that are not trained here
   bicubic: {method: bicubic, profile: published, prior: none}
   lite_clean: {method: lite, profile: shipped, prior: none, weights: lite_clean}
+  lite_video: {method: lite_video, profile: shipped, prior: none, weights: lite_video}
+  dcgu_lite: {method: dcgu_lite, profile: shipped, prior: none, weights: dcgu_lite}
+  dap_lite: {method: dap_lite, profile: shipped, prior: none, weights: dap_lite}
+  ada_lite_fixed: {method: ada_lite, profile: fixed, prior: none, weights: ada_lite}
+  seem_lite: {method: seem_lite, profile: shipped, prior: sam_lite, weights: seem_lite}
+  rdg_lite: {method: rdg_lite, profile: shipped, prior: rendered, weights: rdg_lite}
+  sdatc_lite: {method: sdatc_lite, profile: shipped, prior: none, weights: sdatc_lite}
+  star_lite: {method: star_lite, profile: shipped, prior: none, weights: star_lite}
+  seem_lite_segments: {method: seem_lite, profile: shipped, prior: segments, weights: seem_lite}
   cascade_flow: {method: cascade, profile: published, prior: motion}
 
 tests:                            # all experiments and baselines are tested on all of these pairs that they can restore
@@ -83,31 +75,31 @@ tests:                            # all experiments and baselines are tested on 
 suites:                           # the tables of the report
   downscaled:
     title: Bicubic downscaling, restored with and without masks, later frames and a head for any scale
-    methods: [bicubic, lite_clean, basicvsr_bi, basicvsr_plusplus_bi, basicvsr_tuned_bi, seem_basicvsr_bi, seem_basicvsr_sam, dap_bi, basicvsr_dcgu]
+    methods: [bicubic, lite_clean, dcgu_lite, dap_lite, seem_lite, seem_lite_segments, basicvsr_bi, basicvsr_muon]
     corpora: [parallax]
     degradations: [bi_x4]
     metrics: [psnr, ssim]
   blurred:
-    title: Blur and decimation, restored by networks that were trained on bicubic downscaling
-    methods: [bicubic, basicvsr_bi, basicvsr_plusplus_bi]
+    title: Blur and decimation, restored before and after a short fine-tuning
+    methods: [bicubic, lite_clean, lite_tuned_bd]
     corpora: [parallax]
     degradations: [bd_x4]
     metrics: [psnr, ssim]
   degraded:
     title: H.264 and real-world degradation, restored with and without latent diffusion
-    methods: [bicubic, basicvsr_bi, sdatc_mini_raft, star_mini_crf25]
+    methods: [bicubic, lite_video, sdatc_lite, star_lite]
     corpora: [parallax]
     degradations: [crf25_x4, realworld_x4]
     metrics: [psnr, ssim]
   frame_rate:
     title: Twice the frames and four times the size, under known and unknown blur
-    methods: [cascade_flow, cascade_basicvsr, ada_vsr_first, ada_vsr_meta]
+    methods: [cascade_flow, cascade_raft, ada_lite_fixed, ada_lite]
     corpora: [parallax]
     degradations: [bi_x4_t2, aniso_x4_t2]
     metrics: [psnr, ssim]
   buffers:
     title: Rendered at low resolution, guided by the renderer's buffers
-    methods: [bicubic, rdg_s_rendered]
+    methods: [bicubic, dap_lite, rdg_lite]
     corpora: [parallax]
     degradations: [rendered]
     metrics: [psnr, ssim]

@@ -19,6 +19,7 @@ class LiteVideo(LiteNetwork):
     """`LiteNetwork` with the `SteadyPropagation`."""
 
     propagation = SteadyPropagation
+    pass_overlap = 4
 
     @property
     def pass_frames(self) -> int:

@@ -15,7 +15,7 @@ paper.
   are not in the paper.
 - Sampling starts from pure noise, without guidance by text. The motion error is scaled by the
   variance of the step (Eq. 13), not by its logarithm.
-- AdaIN gives the result the colours of the LR frames last, which also changes PSNR.
+- AdaIN gives the result the colours of the upscaled LR frames last, which also changes PSNR.
 """
 
 from __future__ import annotations
@@ -33,7 +33,6 @@ from models.common.blocks import pad_to_multiple
 from models.common.frozen import Frozen
 from models.common.priors import FLOW_CHANNELS, check_prior, pad_flow
 from models.common.registry import Network, check_booleans, check_positive, register, unknown_name
-from models.common.repeats import alike
 from models.common.resize import imresize_to
 from models.common.zero_init import zero_init
 from models.diffusion import chunks, latent, noise
@@ -41,10 +40,10 @@ from models.diffusion.colour import adain
 from models.diffusion.control import ControlEncoder
 from models.diffusion.latent import Run, check_widths, denoiser, predict_noise
 from models.diffusion.sdatc import stable_diffusion
-from models.diffusion.sdatc.motion import MotionError, resize_flow
 from models.diffusion.sdatc.pretrained_vae import PretrainedAutoencoder
 from models.diffusion.sdatc.prompts import CompressionPrompts
 from models.diffusion.sdatc.refining import FeatureWarping, SpatioTemporalAttention
+from models.diffusion.sdatc.sampler import GuidedSampler
 from models.diffusion.sdatc.swin import DistortionControl
 from models.diffusion.tiling import InTiles
 
@@ -55,7 +54,7 @@ MODULES = ("dcm", "capm", "stam", "cfw")
 
 
 @register("sdatc")
-class SDATC(Network):
+class SDATC(GuidedSampler, Network):
     """×4 super-resolution of compressed clips by latent diffusion.
 
     The distortion control module upsamples and cleans the LR frames. The result conditions the
@@ -64,8 +63,9 @@ class SDATC(Network):
 
     All modules added to Stable Diffusion are initially neutral: before any training, sampling and
     decoding are those of Stable Diffusion. A clip is restored in chunks, whose noise depends only
-    on `seed` and on the position within the chunk. At the end, the colour statistics of the LR
-    frames are transferred to the output. The prior `flow` is that of the LR frames.
+    on `seed` and on the position within the chunk. At the end, the colour statistics of the
+    bicubically upscaled frames are transferred to the output. The prior `flow` is that of the LR
+    frames.
 
     Args:
         stage: the training stage: "denoiser" for the distortion control module and the denoiser,
@@ -447,44 +447,6 @@ class SDATC(Network):
         ):
             return InTiles(self.tile, factor * like.shape[-1], like.device)
         return latent.recomputing if self.recomputes else latent.plainly
-
-    def sample(self, condition: Tensor, flow: Tensor) -> Tensor:
-        """Sample latents (N, T, C, h, w) for a condition of the same shape, guided by flow in LR
-        pixels (Eq. 13).
-        """
-        _, frames, *shape = condition.shape
-        generator = torch.Generator().manual_seed(self.seed)
-        # All clips of a batch get the same noise, so that the result does not depend on the batch.
-        latents = noise.draw((1, frames, *shape), condition, generator).expand_as(condition)
-        motion_error = (
-            MotionError(resize_flow(flow, (shape[-2], shape[-1])))
-            if self.guidance and frames > 1
-            else None
-        )
-        for time, following in alike(noise.steps(self.steps)):
-            flat = latents.flatten(0, 1)
-            times = torch.full((len(flat),), time, device=flat.device)
-            predicted = self.predict(flat, condition.flatten(0, 1), times).unflatten(
-                0, condition.shape[:2]
-            )
-            alpha, sigma = float(self.schedule.alpha[time]), float(self.schedule.sigma[time])
-            if self.predicts == "residual":
-                clean = condition + predicted
-            else:
-                clean = (
-                    (latents - sigma * predicted) / alpha
-                    if self.predicts == "noise"
-                    else alpha * latents - sigma * predicted
-                )
-            mean, variance = noise.posterior(self.schedule, time, following, latents, clean)
-            latents = mean
-            if following is not None:
-                latents = latents + variance**0.5 * noise.draw(
-                    (1, frames, *shape), condition, generator
-                )
-            if motion_error is not None and variance:
-                latents = latents - self.guidance * variance * motion_error.gradient(latents)
-        return latents
 
     def predict(self, noisy: Tensor, condition: Tensor, times: Tensor) -> Tensor:
         """The output of the denoiser for latents (N, C, h, w) at the time steps (N,), and for a

@@ -10,7 +10,6 @@ from collections.abc import Sequence
 
 import torch
 from torch import Tensor
-from torch.nn import functional as F
 
 from models.autoencoder import Autoencoder
 from models.common.base import bilinear
@@ -22,20 +21,22 @@ from models.diffusion.colour import adain
 from models.diffusion.latent import check_widths
 from models.diffusion.star import frequency as loss
 from models.diffusion.star import liem as gates
+from models.diffusion.star.sampler import HintedSampler
 from models.diffusion.star.video_unet import ControlledVideoUNet, UNetConfig
 
 PREDICTIONS = ("velocity", "residual")
 
 
 @register("star_mini")
-class STARMini(Network):
+class STARMini(HintedSampler, Network):
     """×4 super-resolution by latent video diffusion. Sampling starts from the latents of the
     upsampled LR clip plus noise, and these latents also condition the denoiser.
 
     The noise schedule is the released one, and sampling uses the stochastic DPM-Solver++(2M). There
     is no text, hence no classifier-free guidance. A clip is restored in chunks, whose noise depends
-    only on `seed` and on the chunk length. At the end, the colour statistics of the LR frames are
-    transferred to the output. Frames are padded by reflection, whereas the release pads with white.
+    only on `seed` and on the chunk length. At the end, the colour statistics of the bicubically
+    upscaled frames are transferred to the output. Frames are padded by reflection, whereas the
+    release pads with white.
 
     Args:
         channels: widths of the denoiser's levels, finest first.
@@ -60,7 +61,6 @@ class STARMini(Network):
         ValueError: an option has an invalid value, or diffusers is not installed.
     """
 
-    text: Tensor
     scale = 4
     needs_truth = True
 
@@ -172,66 +172,13 @@ class STARMini(Network):
                 self.vae.encode(part.flatten(0, 1))[0].unflatten(0, part.shape[:2])
                 for part in (pad_to_multiple(truth, self._multiple), self._upsample(clip))
             )
-        times = torch.randint(noise.LEVELS, (len(clip),), device=clip.device)
-        added = torch.randn_like(latents)
-        alpha, sigma = self.schedule.at(times, latents)
-        noisy = alpha * latents + sigma * added
-        predicted = self.denoiser.predict(noisy, hint, times, self.text.expand(len(clip), -1, -1))
-        target = alpha * added - sigma * latents if self.predicts == "velocity" else latents - hint
-        losses = {self.predicts: F.mse_loss(predicted, target)}
-        if self.frequency != "none":
-            noise_level = times / (noise.LEVELS - 1)
-            output, target = self._clean(noisy, hint, predicted, alpha, sigma), latents
-            if self.frequency == "released":
-                with torch.no_grad():
-                    output, target = (
-                        self.vae.decode(x.flatten(0, 1)).unflatten(0, x.shape[:2])
-                        for x in (output, target)
-                    )
-            frequency = loss.dynamic_frequency(output, target, noise_level, self.frequency)
-            losses["frequency"] = ((1 - noise_level) * frequency).mean()
-        return losses
+        return self.denoise(latents, hint)[1]
 
-    def sample(self, hint: Tensor) -> Tensor:
-        """Sample latents (N, T, C, h, w), conditioned on those of the LR clip."""
-        generator = torch.Generator().manual_seed(self.seed)
-        shape = (
-            1,
-            *hint.shape[1:],
-        )  # the same noise for all clips, so that the result does not depend on the batch
-        text = self.text.expand(len(hint), -1, -1)
-        alpha, sigma = (
-            float(self.schedule.alpha[self.first]),
-            float(self.schedule.sigma[self.first]),
-        )
-        latents = alpha * hint + sigma * noise.draw(shape, hint, generator)
-        second_order = noise.SecondOrder(self.schedule)
-        for time, following in noise.steps(self.steps, self.first):
-            alpha, sigma = float(self.schedule.alpha[time]), float(self.schedule.sigma[time])
-            times = torch.full((len(hint),), time, device=hint.device)
-            clean = self._clean(
-                latents, hint, self.denoiser.predict(latents, hint, times, text), alpha, sigma
-            )
-            mean, variance = noise.posterior(
-                self.schedule, time, following, latents, second_order(time, following, clean)
-            )
-            latents = mean
-            if following is not None:
-                latents = latents + variance**0.5 * noise.draw(shape, hint, generator)
-        return latents
-
-    def _clean(
-        self,
-        noisy: Tensor,
-        hint: Tensor,
-        predicted: Tensor,
-        alpha: Tensor | float,
-        sigma: Tensor | float,
-    ) -> Tensor:
-        """The clean latents according to the output of the denoiser."""
-        return (
-            alpha * noisy - sigma * predicted if self.predicts == "velocity" else hint + predicted
-        )
+    def compared(self, latents: Tensor) -> Tensor:
+        if self.frequency != "released":
+            return latents
+        with torch.no_grad():
+            return self.vae.decode(latents.flatten(0, 1)).unflatten(0, latents.shape[:2])
 
     @property
     def _multiple(self) -> int:

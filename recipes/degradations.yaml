@@ -1,6 +1,7 @@
 # Recipes of degradations by name: the steps from HR to LR (pipelines/params/degradations.py, docs/degradations.md).
 # The list `degradations` in params.yaml selects the ones to use.
 
+bi_x1_5: [{op: bicubic, scale: 1.5}]
 bi_x2: [{op: bicubic, scale: 2}]
 bi_x2_5: [{op: bicubic, scale: 2.5}]
 bi_x3: [{op: bicubic, scale: 3}]
@@ -178,6 +179,17 @@ video_x4:                       # mostly compression, after several downscalers;
       - {share: 0.27, steps: [{op: bicubic, scale: 4}, *any_crf]}
       - {share: 0.05, steps: [*fit, *any_crf]}
       - {share: 0.07, steps: [{op: bicubic, scale: 4}, {op: x264, crf: 34, preset: medium}]}
-      - {share: 0.08, steps: [{op: bicubic, scale: 4}, {op: gaussian_noise, sigma: {low: 1, high: 8}, grey: 0.6}, {op: mpeg4, bit_rate: {low: 1500, high: 6000}, fps: 1}]}
+      - {share: 0.08, steps: [{op: bicubic, scale: 4}, &grain {op: gaussian_noise, sigma: {low: 1, high: 8}, grey: 0.6}, {op: mpeg4, bit_rate: {low: 1500, high: 6000}, fps: 1}]}
       - {share: 0.17, steps: *blurred}
       - {share: 0.08, steps: *realworld}
+video_x2:                       # likewise for `lite_fast`
+  - op: choice
+    of:
+      - {share: 0.85, steps: [{op: bicubic, scale: 2}]}
+      - {share: 0.15, steps: [{op: fit, scale: 2, modes: *modes}]}
+  - op: choice
+    of:
+      - {share: 0.2, steps: []}
+      - {share: 0.55, steps: [*any_crf]}
+      - {share: 0.05, steps: [*grain, *any_crf]}
+      - {share: 0.2, steps: [*grain, {op: mpeg4, bit_rate: {low: 4000, high: 20000}, fps: 1}]}

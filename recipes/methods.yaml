@@ -148,6 +148,9 @@ basicvsr:                       # CVPR 2021
   small_tuned:
     options: *small_basicvsr
     training: &small_recurrent_tuned {<<: *small_recurrent, iterations: 500, rate: 1.0e-3}
+  small_muon:
+    options: *small_basicvsr
+    training: {<<: *small_recurrent, iterations: 500, optimiser: {kind: muon, betas: [0.95, 0.99], decay: 0.05}}
   small_spynet:                 # with a flow network that was trained for minutes
     options: {<<: *small_basicvsr, flow: own}
     training: {<<: *small_recurrent, groups: [{prefix: spynet., rate: 0, frozen: 0}]}
@@ -176,6 +179,8 @@ lite:                           # this project's own network; the study `lite` t
   fine_tuned:                   # adapts the shipped weights to a degradation, in ten minutes on a CPU; `vsr tune` sets the steps
     training: &lite_tuned {<<: *lite, iterations: 1200, batch: 2, rate: 7.0e-4, final_rate: 1.0e-5, warmup: 10, ema: null, keep: best, validate_every: 400,
                validate_on: {frames: 30, crop: 96}, losses: &psnr [{kind: psnr, weight: 0.01}]}
+  small_tuned:
+    training: {<<: *lite_tuned, iterations: 100, clip_length: 5, validate_every: 50, validate_on: {frames: 8, crop: 48}}
   blind_1:
     training: {<<: *lite, iterations: 4000, clip_length: 8, rate: 1.5e-3, final_rate: 1.0e-5, seed: 2}
   blind_2:
@@ -186,8 +191,13 @@ lite_video:                     # Lite for edited video of any length
     training: *lite_tuned
   blind:
     training: &steady {<<: *lite, iterations: 3000, rate: 9.0e-4, final_rate: 1.0e-5, losses: *psnr, validate_every: 600, seed: 4}
-  clean:                        # the initial checkpoint of dap_lite
+  clean:                        # the backbone that the systems on Lite start from
     training: {<<: *steady, iterations: 1800, rate: 7.0e-4}
+  realworld:                    # the cleaning network of star_lite
+    training: {<<: *steady, iterations: 700, seed: 6}
+lite_fast:
+  shipped:
+    training: {<<: *steady, iterations: 9000, batch: 12, crop: 48, clip_length: 1, rate: 2.5e-3, validate_every: 3000}
 
 iconvsr:                        # CVPR 2021; starts from a flow network and a trained EDVR-M, both frozen for 5000 iterations
   published:
@@ -936,11 +946,17 @@ cascade:                        # interpolation, then upsampling: the baseline f
     options: {interpolate: flow}
   small_basicvsr:               # not trained: uses its start, a small BasicVSR
     options: {interpolate: flow, network: basicvsr, options: *small_basicvsr}
+  lite:
+    options: {interpolate: flow, network: lite}
+  lite_video:
+    options: {interpolate: flow, network: lite_video}
 resized:                        # a network of a fixed scale, then a bicubic resize: the baseline for any scale
   basicvsr:                     # not trained: uses its start, a pretrained BasicVSR
     options: {network: basicvsr}
+  lite:
+    options: {network: lite}
 
-# Systems on Lite, whose weights come with the package, and their controls. The study `lite_video` trains them.
+# Systems on Lite, whose weights come with the package, and their controls. The study `shipped` trains them.
 
 dap_lite:
   shipped:
@@ -948,3 +964,78 @@ dap_lite:
   no_offsets:
     options: {offsets: false}
     training: *dap_lite
+dcgu_lite:
+  backbone:
+    options: {points: none}
+    training: {<<: *steady, iterations: 2200, rate: 7.0e-4, seed: 5, validate_on: {frames: 5, crop: 32}, degradation: &up_to_x4 [{op: bicubic, scale: {low: 1.4, high: 4.3}}]}
+  shipped:
+    training: &dcgu_lite
+      <<: *steady
+      iterations: 300
+      batch: 2
+      clip_length: 5
+      ema: null
+      rate: 3.0e-3
+      validate_on: {frames: 5, crop: 32}
+      groups: [{prefix: head., rate: 1, frozen: 0}, {prefix: narrow., rate: 1, frozen: 0}, {prefix: "", rate: 0, frozen: 0}]
+      degradation: *up_to_x4
+  square:
+    options: {points: square}
+    training: *dcgu_lite
+ada_lite:
+  supervised:                   # stage 1, both networks together
+    training: &ada_lite
+      <<: *steady
+      iterations: 900
+      batch: 2
+      clip_length: 5
+      losses: [{kind: psnr, weight: 0.01}, {kind: l1, weight: 1, of: between}]
+      degradation: [*every_second, {op: bicubic, scale: 4}]
+  shipped:                      # stage 2 and, when restoring, stage 3
+    training:
+      <<: *ada_lite
+      iterations: 100
+      crop: 48
+      rate: 1.0e-4
+      warmup: 5
+      ema: null
+      degradation:
+        - *every_second
+        - op: choice
+          of:
+            - {share: 0.6, steps: [{op: bicubic, scale: 4}]}
+            - {share: 0.4, steps: [{op: anisotropic, sigma_x: {low: 1.5, high: 4}, sigma_y: {low: 1.5, high: 4}, theta: {low: -3.141593, high: 3.141593}, size: 21, scale: 4}]}
+      meta: {steps: 3, rate: 0.01, order: 1}
+    adaptation: &ada_lite_adapts {steps: 20, rate: 3.0e-4, optimiser: adam, kernel: diagnosed}
+  adapting: {adaptation: *ada_lite_adapts}   # not trained: the weights of its start, with stage 3
+  fixed: {}                     # and without it
+seem_lite:                      # the paper's efficient tuning: the backbone is frozen
+  shipped:
+    training: &seem_lite {<<: *steady, iterations: 150, batch: 2, clip_length: 6, rate: 1.5e-4, warmup: 10, ema: null, groups: *seem_only}
+  zeroed:
+    options: {zeroed: true}
+    training: *seem_lite
+rdg_lite:
+  shipped:
+    training: &rdg_lite {<<: *steady, iterations: 700, batch: 2, clip_length: 6, rate: 1.2e-3}
+  short:
+    training: &rdg_short {<<: *rdg_lite, iterations: 150, warmup: 10, ema: null}
+  zeroed:
+    options: {zeroed: true}
+    training: *rdg_short
+sdatc_lite:
+  shipped:
+    training: &sdatc_lite
+      <<: *steady
+      iterations: 1200
+      batch: 2
+      clip_length: 5
+      rate: 1.5e-3
+      groups: &lite_frozen [{prefix: backward_trunk., rate: 0, frozen: 0}, {prefix: forward_trunk., rate: 0, frozen: 0}, {prefix: last., rate: 0, frozen: 0}]
+      losses: [&residual {kind: own, of: residual, weight: 0.02}, {kind: l1, weight: 1}, {kind: texture, weight: 0.4}]
+  no_dcm:
+    options: {dcm: false}
+    training: *sdatc_lite
+star_lite:
+  shipped:
+    training: {<<: *sdatc_lite, losses: [*residual, {kind: own, of: frequency, weight: 0.02}, {kind: l1, weight: 1}, {kind: texture, weight: 0.55}]}

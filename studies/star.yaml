@@ -28,7 +28,7 @@ baselines:
 
 tests:
   corpora:
-    udm10: {split: test, passes: {window: 32, overlap: 5}, protocols: [udm10], metrics: [psnr, ssim]}
+    udm10: {split: test, passes: {window: 32, overlap: 5}, protocols: [udm10], metrics: [psnr, ssim, lpips_alex, warping_error_raft_large]}
   degradations: [realworld_x4]
 
 suites:
@@ -37,10 +37,10 @@ suites:
     methods: [bicubic, realbasicvsr_published, realesrgan_published, star_light, star_heavy, star_reds]
     corpora: [udm10]
     degradations: [realworld_x4]
-    metrics: [psnr, ssim]
+    metrics: [psnr, ssim, lpips_alex, warping_error_raft_large]
   star_frequency:
     title: STAR, Table 4
     methods: [star_without_frequency, star_unseparated, star_inverse, star_reds]
     corpora: [udm10]
     degradations: [realworld_x4]
-    metrics: [psnr, ssim]
+    metrics: [psnr, ssim, lpips_alex, warping_error_raft_large]

@@ -100,12 +100,7 @@ class AnyScaleNetwork(RecurrentFeatures, Network):
         Raises:
             ValueError: the size is smaller than that of the clip; or see `flows`.
         """
-        height, width = clip.shape[-2:]
-        size = size or (round(self.scale * height), round(self.scale * width))
-        if size[0] < height or size[1] < width:
-            raise ValueError(
-                f"{self.name} upscales, but {size[1]}x{size[0]} is smaller than {width}x{height}: give a larger size."
-            )
+        size = output_size(self, clip, size)
         to_next, to_previous = self.flows(clip, flow)
         kept = kept or range(clip.shape[1])
         # Heads may need the frames before `kept`, too.
@@ -122,3 +117,18 @@ class AnyScaleNetwork(RecurrentFeatures, Network):
             ],
             dim=1,
         )
+
+
+def output_size(network: Network, clip: Tensor, size: Size | None) -> Size:
+    """`size`, or by default that of the clip (..., h, w) times the network's scale, rounded.
+
+    Raises:
+        ValueError: it is smaller than that of the clip.
+    """
+    height, width = clip.shape[-2:]
+    size = size or (round(network.scale * height), round(network.scale * width))
+    if size[0] < height or size[1] < width:
+        raise ValueError(
+            f"{network.name} upscales, but {size[1]}x{size[0]} is smaller than {width}x{height}: give a larger size."
+        )
+    return size

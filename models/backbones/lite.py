@@ -13,6 +13,7 @@ back-projection error; Chan et al., "BasicVSR", CVPR 2021, Sec. 4, for coupled p
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from typing import NamedTuple
 
 import torch
@@ -34,6 +35,7 @@ from models.common.registry import Network, check_positive
 from models.common.resize import imresize, weight_matrix
 from models.common.warp import flow_warp
 from models.native import phases
+from models.native.recycling import recycling
 
 FINE = 4
 """Resolution of the estimate over that of the LR frames, at every output scale."""
@@ -59,6 +61,8 @@ REHEARSED, REHEARSAL = 0.3, 56
 
 Carried = tuple[Tensor, Tensor]
 """The recurrent state: the estimate (N, `PHASES`, h, w) and the memory (N, `MEMORY`, h, w)."""
+Refine = Callable[[nn.Module, int, Tensor], Tensor]
+"""Runs a trunk's residual blocks on the features of frame t, with a plug-in around them."""
 
 
 class Frame(NamedTuple):
@@ -108,6 +112,7 @@ class Propagation(nn.Module):
         flows: Tensor,
         order: range,
         context: Callable[[], tuple[Tensor, ...]],
+        refine: Refine | None = None,
     ) -> Iterator[tuple[Tensor, Tensor]]:
         """Propagate through the frames `order` of a clip.
 
@@ -115,6 +120,7 @@ class Propagation(nn.Module):
             frames: all T frames of the clip.
             flows: (N, T-1, 2, h, w); entry t aligns the frames t and t+1 in this direction.
             context: returns the next frame's features from the other direction, (N, C, h, w) each.
+            refine: replaces the residual blocks.
 
         Yields:
             For each frame its features (N, channels, h, w), and the detail (N, `PHASES`, h, w) that
@@ -133,7 +139,9 @@ class Propagation(nn.Module):
                 carried, error = self.compare(frames[t], warp_estimate(state[0], flow), coverage)
                 kept = self.damp((carried, flow_warp(state[1], flow)), flow, order.index(t))
                 compared = error, *kept
-            return self.correct(frames[t], compared, inputs)
+            return self.correct(
+                frames[t], compared, inputs, partial(refine, self.body, t) if refine else None
+            )
 
         state, before = None, order.start
         contexts: Iterable[tuple[Tensor, ...]] = (context() for _ in order)
@@ -181,6 +189,7 @@ class Propagation(nn.Module):
         frame: Frame,
         compared: tuple[Tensor, Tensor, Tensor] | None,
         context: tuple[Tensor, ...] = (),
+        body: Callable[[Tensor], Tensor] | None = None,
     ) -> tuple[Tensor, Tensor, Carried]:
         """One step of the recurrence: the frame's features and detail, and the new state.
 
@@ -188,6 +197,7 @@ class Propagation(nn.Module):
             compared: the error and the detail from `compare`, and the aligned memory; None for the
                 first frame.
             context: further inputs, (N, C, h, w) each.
+            body: replaces the residual blocks.
         """
         centred, luma, base = frame
         error, carried, memory = compared or (
@@ -195,7 +205,9 @@ class Propagation(nn.Module):
             torch.zeros_like(base),
             centred.new_zeros(len(base), MEMORY, *base.shape[-2:]),
         )
-        features = self.body(self.first(concatenate(centred, error, carried, memory, *context)))
+        features = (body or self.body)(
+            self.first(concatenate(centred, error, carried, memory, *context))
+        )
         added, gate, memory = self.update(features).split([PHASES, PHASES, MEMORY], dim=1)
         # The sigmoid of a slice of so few channels would not be vectorised.
         detail = torch.addcmul(added, gate.clone().sigmoid_(), carried)
@@ -288,13 +300,15 @@ class LiteNetwork(RecurrentFeatures, Network):
         to_next: Tensor,
         to_previous: Tensor,
         kept: range,
+        refine: Refine | None = None,
     ) -> Iterator[tuple[Tensor, ...]]:
         """Run both directions over a clip; yield the arguments of `upsample` for the frames `kept`."""
         frames = prepare(clip)
         order = range(len(frames))
-        backward = list(self.backward_trunk(frames, to_next, order[::-1], tuple))
+        with recycling():
+            backward = list(self.backward_trunk(frames, to_next, order[::-1], tuple, refine))
         # Popping the backward features frees their memory in inference.
-        forward = self.forward_trunk(frames, to_previous, order[: kept.stop], backward.pop)
+        forward = self.forward_trunk(frames, to_previous, order[: kept.stop], backward.pop, refine)
         return ((clip[:, t], *state) for t, state in enumerate(forward) if t in kept)
 
     def upsample(self, frame: Tensor, features: Tensor, detail: Tensor) -> Tensor:

@@ -205,10 +205,11 @@ def leaky_relu(x: Tensor) -> Tensor:
 def concatenate(*parts: Tensor) -> Tensor:
     """Concatenate the channels of (N, C, H, W) tensors. On a CPU the result is channels-last, as
     convolutions need it; `torch.cat` would give up that layout if a single part, such as a frame,
-    lacks it.
+    lacks it, or has one channel.
     """
     if parts[0].is_cpu and not torch.compiler.is_compiling():
-        parts = tuple(part.contiguous(memory_format=torch.channels_last) for part in parts)
+        pixels = [part.permute(0, 2, 3, 1).contiguous() for part in parts]
+        return torch.cat(pixels, dim=3).permute(0, 3, 1, 2)
     return torch.cat(parts, dim=1)
 
 

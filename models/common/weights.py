@@ -28,6 +28,8 @@ class Published:
         reported: results that the publishers report for this file, by `<test set>/<degradation>`
             and metric: PSNR in dB and SSIM, on RGB for REDS4 and RDG's scenes and on luma
             otherwise.
+        prior: the model of the prior that it was trained with, as under `priors` in params.yaml.
+        adaptation: how it adapts to each clip, as `adaptation` in a profile.
     """
 
     url: str
@@ -39,6 +41,8 @@ class Published:
     trained_on: str | None = None
     differs: str | None = None
     reported: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
+    prior: Mapping[str, object] | None = None
+    adaptation: Mapping[str, object] | None = None
 
 
 def shipped(

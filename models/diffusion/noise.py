@@ -35,7 +35,11 @@ class Schedule:
         broadcastable to it.
         """
         shape = (-1, *(1,) * (like.dim() - 1))
-        places = times.cpu()
+        places = (
+            torch.zeros(len(times), dtype=torch.long, device="cpu")
+            if times.is_meta
+            else times.cpu()
+        )
         return tuple(part[places].to(like).view(shape) for part in (self.alpha, self.sigma))  # type: ignore[return-value]
 
 

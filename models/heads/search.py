@@ -45,6 +45,13 @@ class PatchSearch(nn.Module):
         # A bias of the keys would add the same value to all scores of a query.
         self.theta = nn.Linear(patch * patch * EMBEDDING, EMBEDDING, bias=False)
 
+    @torch.no_grad()
+    def tie(self) -> None:
+        """Give queries and keys the same weights, so that an untrained search finds similar patches."""
+        self.theta.weight.copy_(self.phi.weight)
+        self.phi.bias.zero_()
+        self.embed.bias.zero_()
+
     def arrange(self, patches: Tensor) -> tuple[Tensor, int]:
         """The order of patches (N, M, pixels, C) by their hashes, (N, M) int64, and the length of
         the chunks that it is cut into.

@@ -76,7 +76,7 @@ def preview(
         list[str] | None,
         typer.Option(
             metavar="FILE|NAME",
-            help="A network to show; can be repeated. By default lite_blind and lite_clean.",
+            help="A network to show; can be repeated. By default lite_video and lite_clean.",
         ),
     ] = None,
     scale: Annotated[float, typer.Option(help="The factor to upscale by.")] = 4,
@@ -92,7 +92,7 @@ def preview(
         from pipelines.support.atomic import atomic_folder
 
     sample = side_by_side.open_sample(clip)
-    models = {text: load(text) for text in weights or ("lite_blind", "lite_clean")} | {
+    models = {text: load(text) for text in weights or ("lite_video", "lite_clean")} | {
         "bicubic": load(method="bicubic")
     }
     with atomic_folder(folder.resolve()) as building:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import numpy as np
 
+from pipelines.diagnosis.cuts import cuts_of
 from pipelines.diagnosis.estimate import Unknown
 from pipelines.diagnosis.look import DARK, Look
 from pipelines.diagnosis.records import Interlacing
-from pipelines.restoring.scenes import cuts_of
 
 AROUND = 4
 """Neighbouring frames on each side that define the usual amount of motion."""

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 import numpy as np
 
 from pipelines.clips.images import to_uint8
+from pipelines.diagnosis.cuts import signature
 from pipelines.diagnosis.spectra import luma
-from pipelines.restoring.scenes import signature
 from pipelines.support.errors import VSRError
 
 KEPT = 6
@@ -31,7 +31,7 @@ class Look:
 
     Attributes:
         kept: a few evenly spaced sample frames, (H, W, 3) uint8 RGB.
-        signatures: one per frame, see `pipelines.restoring.scenes`.
+        signatures: one per frame, see `pipelines.diagnosis.cuts`.
         steps: mean luma difference of each frame from the previous one, in 8-bit levels; -1 for the
             first frame.
         combs: for each frame, the difference of neighbouring lines relative to lines two apart, in

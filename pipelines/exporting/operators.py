@@ -191,6 +191,11 @@ def _length(x: onnx_ir.Value, axis: int) -> onnx_ir.Value:
     return op.Gather(op.Shape(x), _integer(axis))
 
 
+def type_as(x: onnx_ir.Value, like: onnx_ir.Value) -> onnx_ir.Value:
+    """`Tensor.type_as` as a node. Torch omits a cast to the same type, and then fails on constants."""
+    return op.CastLike(x, like)
+
+
 def _integer(number: Side) -> onnx_ir.Value:
     """Convert a constant or computed integer to a scalar in the graph."""
     return _constant(np.array(number, np.int64)) if isinstance(number, int) else op.Squeeze(number)
@@ -209,6 +214,7 @@ def _constant(values: np.ndarray) -> onnx_ir.Value:
 
 TABLE: dict[Callable[..., object], Callable[..., object]] = {
     torch.ops.torchvision.deform_conv2d.default: deform_conv2d,
+    torch.ops.aten.type_as.default: type_as,
     torch.ops.vsr.imresize.default: imresize,
     torch.ops.aten.adaptive_max_pool2d.default: adaptive_max_pool2d,
 }

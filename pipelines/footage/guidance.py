@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
@@ -14,6 +15,11 @@ from typing import TYPE_CHECKING, Protocol
 import numpy as np
 
 from models import Network
+from models.common import registry
+from models.common.weights import Published
+from pipelines.clips.corpora.clips import Frames
+from pipelines.clips.media import Footage
+from pipelines.clips.places import Folder
 from pipelines.footage.folders import say
 from pipelines.support.errors import VSRError
 
@@ -52,7 +58,8 @@ class InMemory:
         return iter(self.images)
 
 
-Guiding = Callable[[Clip], tuple[Iterator[np.ndarray], Mapping[str, Iterator[np.ndarray]]]]
+Inputs = tuple[Iterator[np.ndarray], Mapping[str, Iterator[np.ndarray]]]
+Guiding = Callable[[Clip], Inputs]
 Adapting = Callable[[Clip, int], Network]
 
 
@@ -64,7 +71,8 @@ def guiding(
     Args:
         network: the restoring network.
         weights: its checkpoint. A training record beside it names the prior used in training.
-        name: a prior of params.yaml; None for the one in the record.
+        name: a prior of params.yaml; None for the one in the record or of shipped weights, or for
+            the G-buffers beside the frames.
         device: the device that computes the prior.
         masks: instead of `name`, an entry of `masks` in params.yaml, or that entry's prior. It may
             differ from the prior in the record.
@@ -73,6 +81,8 @@ def guiding(
         VSRError: a prior is given but the network uses none or was trained with another; a needed
             prior is not named; or it cannot be computed from footage.
     """
+    from pydantic import TypeAdapter
+
     from pipelines import params
     from pipelines.priors import computed
 
@@ -84,6 +94,13 @@ def guiding(
         if name is not None:
             raise VSRError(f"{network.name} uses no prior: omit --prior.")
         return lambda clip: (clip.frames(), {})
+    if name is None and masks is None:
+        if "motion" in network.priors:
+            return partial(_with_gbuffers, network)
+        if (published := _published(network, weights)) and published.prior:
+            return _computing(
+                network, TypeAdapter(computed.Model).validate_python(published.prior), device
+            )
     config = params.load()
     usable_priors = config.priors_of(network.priors)
     trained_prior = _trained_prior(weights)
@@ -97,7 +114,7 @@ def guiding(
     if not usable_priors or (trained_prior and trained_prior["kind"] == "rendered"):
         raise VSRError(
             f"{network.name} needs {kinds} from a renderer, which cannot be computed from footage: "
-            "test it on a rendered corpus."
+            "omit --prior, and give a folder of frames with G-buffers."
         )
     if name is None and trained_prior:
         name = str(trained_prior["name"])
@@ -108,12 +125,37 @@ def guiding(
         )
     model = params.entry("prior", usable_priors, name)
     _check_prior(trained_prior, name, model)
+    return _computing(network, model, device)
+
+
+def _computing(
+    network: Network, model: params.MaskModel | params.FlowModel, device: str
+) -> Guiding:
+    from pipelines.priors import computed
+
     worker = computed.worker(model, device)
     return lambda clip: computed.with_priors(worker, network.priors, clip.frames(), clip.size)
 
 
-DEFAULT = {"steps": 5, "rate": 1e-4, "optimiser": "adam", "kernel": "estimated"}
-"""The adaptation settings if there is no training record: those published for `ada_vsr`."""
+def _with_gbuffers(network: Network, clip: Clip) -> Inputs:
+    """The frames of a rendered clip, and its priors from the G-buffer file beside each frame."""
+    from pipelines.clips.corpora import own
+    from pipelines.priors import computed
+
+    if not isinstance(clip, Footage) or not clip.files:
+        raise VSRError(
+            f"{network.name} needs G-buffers from a renderer: give a folder of frames, each with "
+            "an EXR or NPZ file of the same name."
+        )
+    folder = Folder(clip.files[0].parent)
+    frames = Frames(folder, tuple(file.name for file in clip.files))
+    rendered = own.with_buffers(frames, folder.entries().files, "or choose other weights")
+    buffers = (rendered.read_buffers(file, clip.size) for file in rendered.buffers)
+    return clip.frames(), computed.by_kind(buffers, network.priors)
+
+
+DEFAULT = {"steps": 5, "rate": 1e-4, "optimiser": "adam", "kernel": "diagnosed"}
+"""The adaptation settings of weights that have none: Ada-VSR's, with our estimate of the blur."""
 
 
 def adapting(network: Network, weights: Path | None, steps: int | None, device: str) -> Adapting:
@@ -134,6 +176,8 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
 
     record = _record(weights)
     settings = saved_network.adaptation(record) if record else None
+    if settings is None and (published := _published(network, weights)) and published.adaptation:
+        settings = params.Adaptation.model_validate(published.adaptation)
     if steps is not None and steps > 0:
         settings = params.Adaptation.model_validate(
             {**(settings.model_dump() if settings else DEFAULT), "steps": steps}
@@ -150,11 +194,23 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
         from pipelines.restoring.adaptation import adaptation_range, adapted
 
         span = adaptation_range(clip.count, most)
-        return adapted(
-            network, list(islice(clip.frames(), span.start, span.stop)), settings, device
-        )
+        frames = list(islice(clip.frames(), span.start, span.stop))
+        if (student := adapted(network, frames, settings, device)) is network:
+            say("No blur was found to adapt to: restoring with the weights as they are.")
+        return student
 
     return adapted_to
+
+
+def _published(network: Network, weights: Path | None) -> Published | None:
+    """The registered weights with this file's bytes, if they name a prior or an adaptation."""
+    for known in registry.weights(network.name).values():
+        if weights and (known.prior or known.adaptation):
+            from pipelines.weights import digest
+
+            if digest(weights) == known.sha256:
+                return known
+    return None
 
 
 def _record(weights: Path | None) -> Record | None:

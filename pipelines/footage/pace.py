@@ -22,6 +22,7 @@ from pipelines.restoring.sizes import Sizes
 from pipelines.restoring.speed import fastest_precision
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
+from pipelines.weights.default import FASTEST
 
 MIN_PIXELS = 2**20
 """Jobs with fewer LR pixels get no trial."""
@@ -101,6 +102,8 @@ def _trial(model: Model, clip: Footage, sizes: Sizes, pieces: Pieces, pixels: fl
 
 
 def _faster(model: Model) -> Iterator[str]:
+    if model.checkpoint and model.checkpoint.stem != FASTEST:
+        yield f"--weights {FASTEST}, a small network for ×2"
     if model.speed.precision == "float32" != fastest_precision(model.device)[0]:
         yield "--fast"
     yield "--cluster, with more GPUs or machines"

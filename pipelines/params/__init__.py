@@ -88,6 +88,7 @@ from pipelines.params.optimisation import (
     Period,
     Precision,
     Psnr,
+    Texture,
 )
 from pipelines.params.priors import (
     Dis,

@@ -72,13 +72,15 @@ class Adaptation(Strict):
 
     The LR clip is downsampled once more, and the network learns to restore the LR clip from the
     result, for `steps` of `optimiser` at learning rate `rate`. `kernel` is the blur of the
-    downsampling: the true one of the clip (`oracle`), one `estimated` from it, or `bicubic`.
+    downsampling: the true one of the clip (`oracle`), the one that `vsr diagnose` finds
+    (`diagnosed`), one `estimated` by a fit to its spectrum, or `bicubic`. With `diagnosed`, a clip
+    without blur is not adapted to.
     """
 
     steps: PositiveInt
     rate: PositiveFloat
     optimiser: Literal["adam", "sgd"]
-    kernel: Literal["oracle", "estimated", "bicubic"]
+    kernel: Literal["oracle", "diagnosed", "estimated", "bicubic"]
 
 
 class ValidationCrop(Strict):

@@ -125,6 +125,12 @@ class Huber(OutputLoss):
     delta: PositiveFloat
 
 
+class Texture(OutputLoss):
+    """Mean absolute difference in local contrast: a perceptual loss without pretrained weights."""
+
+    kind: Literal["texture"]
+
+
 class Fft(OutputLoss):
     """Mean absolute difference of the Fourier coefficients of frames."""
 
@@ -173,6 +179,7 @@ Loss = Annotated[
     | Mse
     | Psnr
     | Huber
+    | Texture
     | Fft
     | FrameDifference
     | Perceptual

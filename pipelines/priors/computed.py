@@ -52,8 +52,13 @@ def with_priors(
         `kinds.planes`).
     """
     frames, input_frames = itertools.tee(frames)
-    computed = itertools.tee(map(_as_stored, worker.stream(input_frames, size)), len(names))
-    return frames, {
+    return frames, by_kind(map(_as_stored, worker.stream(input_frames, size)), names)
+
+
+def by_kind(frames: Iterable[Frame], names: Sequence[str]) -> dict[str, Iterator[np.ndarray]]:
+    """Split the store columns of frames into an iterator of network inputs for each kind."""
+    computed = itertools.tee(frames, len(names))
+    return {
         name: map(partial(kinds.planes, kinds.get(name)), columns)
         for name, columns in zip(names, computed, strict=True)
     }

@@ -45,14 +45,17 @@ def adapted(
             kernel `oracle`.
 
     Returns:
-        The copy, on the device.
+        The copy, on the device; or the network itself if the kernel `diagnosed` finds no blur.
 
     Raises:
         VSRError: the network cannot be adapted, the clip is too short or too small, its degradation
             is unknown, or the loss is not finite.
     """
     student = copy.deepcopy(network).to(device).eval().requires_grad_(True)
-    degraded, target = pair(student, to_tensor(list(frames)), adaptation, drawn)
+    clip = to_tensor(list(frames))
+    degraded, target = pair(student, clip, adaptation, drawn)
+    if adaptation.kernel == "diagnosed" and kernel.diagnosed(clip, round(network.scale)) is None:
+        return network
     degraded = degraded.to(device)
     target = target.to(device)
     optimiser = OPTIMISERS[adaptation.optimiser](student.parameters(), lr=adaptation.rate)
@@ -142,6 +145,7 @@ def _reduction(
                 f"{scale}: choose a network of the clip's scale."
             )
         return dict(drawn)
-    if adaptation.kernel == "bicubic":
-        return {"scale": [scale, scale], "steps": [{"op": "bicubic", "scale": [scale, scale]}]}
-    return kernel.estimated(clip, scale)
+    if adaptation.kernel == "estimated":
+        return kernel.estimated(clip, scale)
+    blur = kernel.diagnosed(clip, scale) if adaptation.kernel == "diagnosed" else None
+    return blur or {"scale": [scale, scale], "steps": [{"op": "bicubic", "scale": [scale, scale]}]}

@@ -17,8 +17,11 @@ import math
 import torch
 from torch import Tensor
 
+from models.common.blocks import to_luma
 from pipelines.degradations import filtering
 from pipelines.degradations.noise import LUMA
+from pipelines.diagnosis import estimator, spectra
+from pipelines.diagnosis.estimate import Estimate
 
 BAND = (0.04, 0.4)
 """The range of frequencies to fit, in cycles per LR pixel.
@@ -36,6 +39,12 @@ Vid4.
 SIDE = 21
 SIGMAS = (0.2, 5.0)
 """The kernel's side and the range of its standard deviations, in HR pixels at a scale of 4."""
+
+SHARP = 0.45
+"""The standard deviation in LR pixels up to which blur counts as the scene's own. Bicubic
+downscaling of a sharp scene looks like 0.3.
+"""
+DIAGNOSED_FRAMES = 8
 
 
 def estimated(clip: Tensor, scale: int) -> dict[str, object]:
@@ -57,6 +66,31 @@ def estimated(clip: Tensor, scale: int) -> dict[str, object]:
         float(min(max(math.sqrt(max(variance, 0.0)), low), high)) for variance in variances.tolist()
     )
     theta = math.atan2(float(axes[1, 1]), float(axes[0, 1]))
+    return _gaussian(sigma_x, sigma_y, theta, scale)
+
+
+def diagnosed(clip: Tensor, scale: int) -> dict[str, object] | None:
+    """Like `estimated`, by the trained estimator of `vsr diagnose`, which also knows its error.
+
+    Returns:
+        None unless the clip is probably blurred beyond `SHARP`. That includes clips with too little
+        detail to tell.
+    """
+    frames = clip[:: -(-len(clip) // DIAGNOSED_FRAMES)]
+    measured = spectra.spectra(to_luma(frames, 255)[:, 0].cpu().numpy())
+    if measured is None:
+        return None
+    found = estimator.estimate(measured, None)
+    widest = estimator.blur(found)["sigma_x"]
+    # Half way to the lower end of its interval: sharpening a soft scene does more harm than good.
+    if not isinstance(widest, Estimate) or math.sqrt(widest.low * widest.value) <= SHARP:
+        return None
+    *sigmas, theta = estimator.axes(found.mean[:3])
+    sigma_x, sigma_y = (scale * min(sigma, SIGMAS[1] / 4) for sigma in sigmas)
+    return _gaussian(sigma_x, sigma_y, theta, scale)
+
+
+def _gaussian(sigma_x: float, sigma_y: float, theta: float, scale: int) -> dict[str, object]:
     size = (SIDE - 1) * scale // 8 * 2 + 1
     weights = filtering.block_kernel(size, sigma_x, sigma_y, theta, scale)
     entry = {

@@ -10,6 +10,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
+from models.common.blocks import LUMA, to_luma
 from pipelines.support.errors import VSRError, unknown
 
 Form = Literal["vanilla", "lsgan", "hinge"]
@@ -37,10 +38,32 @@ def psnr(restored: Tensor, truth: Tensor, floor: float = 1.5 / 255) -> Tensor:
     of every sample, so that flat crops do not dominate the gradient.
     """
     red, green, blue = (restored - truth).unbind(-3)
-    luma = 0.299 * red + 0.587 * green + 0.114 * blue
+    luma = LUMA[0] * red + LUMA[1] * green + LUMA[2] * blue
     planes = (luma, (blue - luma) / 1.772, (red - luma) / 1.402)
     y, cb, cr = (10 * torch.log10(plane.square().flatten(1).mean(1) + floor**2) for plane in planes)
     return ((6 * y + cb + cr) / 8).mean()
+
+
+def texture(restored: Tensor, truth: Tensor) -> Tensor:
+    """Return the mean difference in local contrast between frames (..., 3, H, W) of at least 12x12.
+
+    Contrast is the root mean square of the luma's first and second differences in several
+    directions, over squares of 4x4 pixels, at two resolutions. It ignores where exactly an edge
+    lies, so unlike a pixel loss it does not reward blur, and it needs no pretrained network. After
+    the subband statistics of Portilla and Simoncelli, "A Parametric Texture Model", IJCV 2000.
+    """
+
+    def contrast(luma: Tensor) -> Tensor:
+        centre, right, below = luma[:, 1:-1, 1:-1], luma[:, 1:-1, 2:], luma[:, 2:, 1:-1]
+        across, down = right - centre, below - centre
+        second = across + luma[:, 1:-1, :-2] - centre, down + luma[:, :-2, 1:-1] - centre
+        bands = torch.stack([across, down, luma[:, 2:, 2:] - centre, right - below, *second], 1)
+        return (F.avg_pool2d(bands.square(), 4) + 255**-2).sqrt()
+
+    lumas = [to_luma(frames).flatten(0, -3) for frames in (restored, truth)]
+    halves = [F.avg_pool2d(luma, 2) for luma in lumas]
+    fine, coarse = (F.l1_loss(contrast(ours), contrast(theirs)) for ours, theirs in (lumas, halves))
+    return (fine + coarse) / 2
 
 
 def fft(restored: Tensor, truth: Tensor) -> Tensor:

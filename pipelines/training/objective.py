@@ -117,6 +117,8 @@ def _function(loss: params.Loss) -> Callable[[Tensor, Tensor], Tensor] | None:
             return F.mse_loss
         case params.Psnr():
             return losses.psnr
+        case params.Texture():
+            return losses.texture
         case params.Fft():
             return losses.fft
         case params.FrameDifference():

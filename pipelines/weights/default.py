@@ -5,6 +5,9 @@ from __future__ import annotations
 DEFAULT = "lite_video"
 """They ship with the package, so a command gives the same result online and offline."""
 
+FASTEST = "lite_fast"
+"""The shipped weights to suggest for a long job."""
+
 PREFERRED = {DEFAULT: "this project's own video network, which stays faithful to the source"}
 """The default weights with their description for the user."""
 

@@ -302,7 +302,7 @@ def test_a_network_is_imported_when_it_is_asked_for(tmp_path: Path) -> None:
     """
     models.save(models.create("spynet"), tmp_path / "ours.safetensors")
     torch.save(
-        {"params": models.create("edvr_m", channels=8, groups=2).state_dict()},
+        {"params": dict(models.create("edvr_m", channels=8, groups=2).state_dict())},
         tmp_path / "theirs.pth",
     )
     steps = {

@@ -52,6 +52,8 @@ pytestmark = pytest.mark.usefixtures("narrow_flow_network")
 
 CONTINUOUS: Options = {"points": "square", "gate": False, "gps": False, "range_filter": "none"}
 """Options of DCGU without discrete choices, which rounding errors could change."""
+SAMPLING = ("sdatc_lite", "star_lite")
+"""Recurrent networks whose noise differs from pixel to pixel and from frame to frame."""
 
 
 def of_kind(*kinds: type, but: tuple[str, ...] = ()) -> list[str]:
@@ -513,7 +515,7 @@ def test_rows_are_treated_like_columns(name: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("axis", [-1, -2])
-@each(of_kind(RecurrentFeatures, EDVR, but=("dcgu",)))
+@each(of_kind(RecurrentFeatures, EDVR, but=("dcgu", "dcgu_lite", *SAMPLING)))
 def test_what_is_moved_is_restored_moved(name: str, axis: int) -> None:
     """Shifting a scene by four pixels shifts the restored scene. Four pixels are one pixel on
     EDVR's coarsest level. Borders are left out, where flow differs. DCGU is left out, because it
@@ -615,10 +617,10 @@ def test_the_future_is_treated_like_the_past(name: str) -> None:
 
 
 @pytest.mark.slow
-@each(of_kind(RecurrentFeatures))
+@each(of_kind(RecurrentFeatures, but=("ada_lite", "dcgu_lite", *SAMPLING)))
 def test_a_still_scene_is_restored_still(name: str) -> None:
     """Far from the ends of a clip, where the influence of the initial state has faded. The context
-    of DCGU does not fade and is left out.
+    of DCGU does not fade and is left out, as are frames that random weights interpolate.
     """
     network = continuous(name, context="bicubic")
     for key, parameter in network.named_parameters():
@@ -636,7 +638,7 @@ def test_a_still_scene_is_restored_still(name: str) -> None:
     restored = run(network, still)[0]
     within = (restored[5] - restored[5 + network.period]).abs().max()
     at_ends = min((restored[5] - restored[end]).abs().max() for end in (0, 11))
-    if name == "lite_video":  # a repeated frame keeps its result
+    if name in ("lite_video", "seem_lite"):  # a repeated frame keeps its result
         assert within == at_ends == 0
     else:
         assert within < 1e-2 * at_ends and at_ends > 1e-9

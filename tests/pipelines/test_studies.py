@@ -18,7 +18,7 @@ from tests.support.project import recall_analyses
 
 RELEASED = choices.shipped()
 PAPERS = {"dcgu", "seem", "ada_vsr", "sdatc", "dap", "rdg", "star"}
-PRETRAINED = {"benchmark", "published"}
+PRETRAINED = {"benchmark", "published", "seven"}
 
 
 @pytest.fixture
@@ -38,7 +38,8 @@ def test_there_is_a_study_for_every_suite_and_paper():
         *PAPERS,
         *PRETRAINED,
         "lite",
-        "lite_video",
+        "shipped",
+        "small_systems",
         studies.STARTER,
         studies.SYSTEMS,
     }
@@ -77,23 +78,14 @@ def test_the_shipped_params_have_every_system_and_agree_with_the_studies():
     loaded = params.load(checkout.SHIPPED / "params.yaml")
     assert costs.stages(loaded) <= 350
     methods = {each.method for each in loaded.tested.values()}
-    assert methods >= {
-        "basicvsr_dcgu",
-        "seem_basicvsr",
-        "rdg_s",
-        "dap_64",
-        "star_mini",
-        "ada_vsr",
-        "sdatc_mini",
-        "basicvsr_plusplus",
-    }
+    assert methods >= {f"{paper.removesuffix('_vsr')}_lite" for paper in PAPERS}
     consumed = {
         (each.method, loaded.priors[each.prior].backend)
-        for each in loaded.experiments.values()
+        for each in loaded.tested.values()
         if each.prior in loaded.priors
     }
-    assert consumed >= {("seem_basicvsr", "sam2"), ("sdatc_mini", "raft")}
-    assert not creation.params_of([studies.SYSTEMS, *RELEASED["suites"]]).kept
+    assert consumed >= {("seem_lite", "sam2"), ("cascade", "raft")}
+    assert not creation.params_of([studies.SYSTEMS, "small_systems", *RELEASED["suites"]]).kept
 
 
 @pytest.mark.slow

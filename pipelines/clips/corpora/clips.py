@@ -97,10 +97,11 @@ class Frames:
             rgb = decode_picture(self.place.read(name), str(self.place / name))
             size = size or (rgb.shape[0], rgb.shape[1])
             self._check_size((rgb.shape[0], rgb.shape[1]), name, size)
-            buffers = self._read_buffers(self.buffers[index], size) if self.buffers else {}
+            buffers = self.read_buffers(self.buffers[index], size) if self.buffers else {}
             yield {"rgb": rgb, **buffers}
 
-    def _read_buffers(self, name: str, size: tuple[int, int]) -> Frame:
+    def read_buffers(self, name: str, size: tuple[int, int]) -> Frame:
+        """Read one of `buffers`, whose frame has this (height, width); see `gbuffers.read`."""
         buffers = gbuffers.read(self.place.read(name), str(self.place / name))
         for array in buffers.values():
             if array.shape[:2] != size:

@@ -247,7 +247,16 @@ def no_folders(place: Place) -> VSRError:
 
 def _with_buffers(place: Place, files: list[str]) -> Frames:
     """Select the frames among a clip's files, and pair each with the G-buffer of the same stem."""
-    clip = frames(place, files)
+    return with_buffers(frames(place, files), files, "or use `kind: frames`")
+
+
+def with_buffers(clip: Frames, files: list[str], otherwise: str) -> Frames:
+    """Pair each frame with the G-buffer of the same stem among the `files` of its folder.
+
+    Raises:
+        VSRError: a frame has two, or none; `otherwise` then ends the advice.
+    """
+    place = clip.place
     buffers: dict[str, str] = {}
     for file in files:
         path = PurePosixPath(file)
@@ -264,6 +273,6 @@ def _with_buffers(place: Place, files: list[str]) -> Frames:
         if stem not in buffers:
             raise VSRError(
                 f"{place / name} has no G-buffer {stem}.exr or {stem}.npz beside it: "
-                "render it, or use `kind: frames`."
+                f"render it, {otherwise}."
             )
     return Frames(place, clip.names, buffers=tuple(buffers[stem] for stem in stems))

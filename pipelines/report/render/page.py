@@ -216,12 +216,12 @@ def _choices(
 def _highlight(
     rankings: Sequence[answer.Answer], cells: Sequence[Cell]
 ) -> pictures.Highlight | None:
-    """Crop the frames of the reference, the runner-up and the best method on the first pair."""
+    """Crop the frames of the reference and the best method on the first pair."""
     if not rankings:
         return None
     first = rankings[0]
     cell_index = tables.find(cells)
-    shown = dict.fromkeys((first.reference, first.second.method, first.best.method))
+    shown = dict.fromkeys((first.reference, first.best.method))
     keys = [(method, first.pair.corpus, first.pair.degradation) for method in shown]
     return pictures.highlight(
         first.pair,

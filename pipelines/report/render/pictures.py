@@ -26,6 +26,7 @@ Picture = NDArray[np.uint8]
 
 CLIPS = 4  # clips shown per test pair
 STEP = 8  # grid on which crops start, so that they show whole LR pixels at the usual scales
+HIGHLIGHT = 208  # side of the first picture: large enough to tell what it shows
 REGION = (384, 512)  # height and width that larger frames are cropped to
 
 PICTURES = 6_000_000
@@ -154,7 +155,7 @@ def highlight(pair: Pair, cells: Sequence[Cell]) -> Highlight | None:
     clip = max(psnr_range, key=lambda clip: psnr_range[clip])
     truth = read(samples[0][clip] / "truth.png")
     frames = [read(by_clip[clip] / "restored.png", truth.shape) for by_clip in samples]
-    side = crop_side(*truth.shape[:2])
+    side = min(*truth.shape[:2], HIGHLIGHT)
     top, left = busiest_window([truth, *frames], side)
     window = np.s_[top : top + side, left : left + side]
     tiles = [

@@ -17,7 +17,7 @@ def test_a_long_job_is_forecast_and_its_frames_are_the_same(tmp_path, monkeypatc
     monkeypatch.setattr(pace, "LONG_SECONDS", 0)
     api.restore_files(api.load(), source, tmp_path / "long")
     told = capsys.readouterr().err
-    assert "All 3 frames take about" in told and "--cluster, with more GPUs" in told
+    assert "All 3 frames take about" in told and "Faster: --weights lite_fast" in told
     assert np.array_equal(pngs(tmp_path / "short"), pngs(tmp_path / "long"))
 
 

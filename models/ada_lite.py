@@ -1,0 +1,92 @@
+"""Ada-VSR with Lite as its spatial network, with trained weights.
+
+Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learning", ACM MM 2021.
+`docs/systems.md` lists the differences from the paper.
+"""
+
+from __future__ import annotations
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from models.backbones.lite import GAIN, LiteNetwork, SteadyPropagation, invert
+from models.common.blocks import ConvResidualBlocks, concatenate, run_in_batches
+from models.common.interpolation import interleave
+from models.common.registry import register
+from models.common.resize import imresize
+from models.common.warp import flow_warp
+from models.common.zero_init import zero_init
+
+
+class Temporal(nn.Module):
+    """The temporal network: blends and corrects two frames that were warped half way."""
+
+    def __init__(self, channels: int = 32) -> None:
+        super().__init__()
+        self.body = ConvResidualBlocks(11, channels, 1)
+        self.last = zero_init(nn.Conv2d(channels, 4, 3, padding=1))
+
+    def forward(self, before: Tensor, after: Tensor, to_before: Tensor, to_after: Tensor) -> Tensor:
+        """The frame (N, 3, h, w) between two others, from its flow (N, 2, h, w) to each."""
+        first, second = _warp(before, to_before), _warp(after, to_after)
+        differences = GAIN * (second - first), first + second - before - after
+        inputs = concatenate(first + second - 1, *differences, (to_before + to_after).tanh())
+        share, residual = self.last(self.body(inputs)).split([1, 3], dim=1)
+        return first + share.sigmoid() * (second - first) + residual / GAIN
+
+
+@register("ada_lite")
+class AdaLite(LiteNetwork):
+    """×4 spatial and ×2 temporal super-resolution of clips with at least two frames.
+
+    Args:
+        channels, blocks, flow: see `LiteNetwork`.
+
+    Raises:
+        ValueError: an option has an invalid value.
+    """
+
+    propagation = SteadyPropagation
+    time_scale = 2
+    min_frames = 2
+    skips = False
+
+    def __init__(self, channels: int = 48, blocks: int = 2, flow: str = "dis") -> None:
+        super().__init__(channels, blocks, flow)
+        self.tsr = Temporal()
+        # Tells the trunks that a frame is interpolated, so that they trust their estimate more.
+        self.interpolated = nn.Parameter(torch.zeros(channels))
+
+    def forward(self, clip: Tensor, *, flow: Tensor | None = None) -> Tensor:  # type: ignore[override]
+        """(N, T, 3, h, w) RGB in [0, 1] to (N, 2T - 1, 3, 4h, 4w), not clamped.
+
+        Raises:
+            ValueError: the clip has a single frame.
+        """
+        return self.learn(clip, flow=flow)["restored"]
+
+    def learn(self, clip: Tensor, *, flow: Tensor | None = None) -> dict[str, Tensor]:  # type: ignore[override]
+        """See `Network`. Also returns `between`, all frames at LR resolution, (N, 2T - 1, 3, h, w)."""
+        self.check_length(clip)
+        onward, back = (each.flatten(0, 1) / 2 for each in self.flows(clip, flow))
+        to_after, to_before = -invert(onward), -invert(back)
+        pairs = clip[:, :-1].flatten(0, 1), clip[:, 1:].flatten(0, 1)
+        new = run_in_batches(self.tsr, *pairs, to_before, to_after, scale=2)
+        between = interleave(clip, new.unflatten(0, (len(clip), -1)))
+        to_next, to_previous = (
+            torch.stack(halves, dim=1).reshape(len(clip), -1, *onward.shape[1:])
+            for halves in ((onward, to_after), (to_before, back))
+        )
+
+        def marked(blocks: nn.Module, t: int, features: Tensor) -> Tensor:
+            return blocks(features + GAIN * self.interpolated[:, None, None] if t % 2 else features)
+
+        inputs = self.propagate(between, to_next, to_previous, range(between.shape[1]), marked)
+        return {"restored": self.upsample_frames(self.upsample, inputs, True), "between": between}
+
+
+def _warp(frame: Tensor, flow: Tensor) -> Tensor:
+    """`flow_warp` on the bicubic upscaling ×3 of a frame, which blurs less."""
+    fine = flow_warp(imresize(frame.float(), 3), F.interpolate(3 * flow, scale_factor=3), "border")
+    return fine[..., 1::3, 1::3]

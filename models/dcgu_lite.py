@@ -1,0 +1,128 @@
+"""Dynamic context-guided upsampling on Lite, for any scale, with trained weights.
+
+Source: Huang et al., "Arbitrary-Scale Video Super-Resolution Guided by Dynamic Context", AAAI 2024.
+`docs/lite.md` lists the differences from the paper.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from models.backbones.any_scale import Size, output_size
+from models.backbones.lite import GAIN, PHASES, LiteNetwork, SteadyPropagation
+from models.common.blocks import concatenate
+from models.common.registry import check_positive, register
+from models.common.resize import imresize_to
+from models.common.zero_init import zero_init
+from models.heads.dcgu import DCGU
+
+MATCH_WEIGHT = 0.1
+"""Initial weight of global candidates and of the range filter; at 0 the search has no gradient."""
+
+
+@register("dcgu_lite")
+class DCGULite(LiteNetwork):
+    """DCGU upsamples Lite's features, its detail and the back-projection error of its frame.
+
+    The result is added to that frame, resampled.
+
+    Args:
+        channels, blocks, flow: see `LiteNetwork`.
+        head_channels: width of the features that are upsampled.
+        neighbours: see `DCGU`.
+        points: "searched", or "square" for the paper's ablation without any search; "none" leaves
+            out the head, so that the backbone learns the scales five times as fast.
+
+    Raises:
+        ValueError: an option has an invalid value.
+    """
+
+    propagation = SteadyPropagation
+    any_scale = True
+
+    def __init__(
+        self,
+        channels: int = 48,
+        blocks: int = 2,
+        flow: str = "dis",
+        head_channels: int = 16,
+        neighbours: int = 9,
+        points: str = "searched",
+    ) -> None:
+        super().__init__(channels, blocks, flow)
+        check_positive(self.name, head_channels=head_channels)
+        # Added to the trunks' features: at smaller scales, footage is smoother on the LR grid.
+        self.by_scale = nn.Parameter(torch.zeros(channels))
+        self.head: DCGU | None = None
+        if points == "none":
+            return
+        searched = points == "searched"
+        self.head = DCGU(
+            head_channels,
+            hidden=32,
+            neighbours=neighbours,
+            patch=4,
+            context="confidence",
+            points=points,
+            gate=searched,
+            gps=searched,
+            range_filter="similarity" if searched else "none",
+        )
+        self.narrow = nn.Conv2d(channels + PHASES + 3, head_channels, 3, padding=1)
+        zero_init(self.head.conv_last)
+        if self.head.search is not None:
+            self.head.search.tie()
+        for weight in self.head.match_weight, self.head.delta:
+            if weight is not None:
+                nn.init.constant_(weight, MATCH_WEIGHT)
+
+    def forward(
+        self,
+        clip: Tensor,
+        size: Size | None = None,
+        *,
+        flow: Tensor | None = None,
+        kept: range | None = None,
+    ) -> Tensor:
+        """See `AnyScaleNetwork.forward`."""
+        size = output_size(self, clip, size)
+        kept = kept or range(clip.shape[1])
+        to_next, to_previous = self.flows(clip, flow)
+        shift = GAIN * math.log2(4 * clip.shape[-1] / size[1]) * self.by_scale[:, None, None]
+
+        def scaled(blocks: nn.Module, t: int, x: Tensor) -> Tensor:
+            return blocks(x + shift)
+
+        def base(*inputs: Tensor) -> Tensor:
+            return resample(self.upsample(*inputs), size)
+
+        if self.head is None:
+            inputs = self.propagate(clip, to_next, to_previous, kept, scaled)
+            return self.upsample_frames(base, inputs, batched=True)
+        inputs = self.propagate(clip, to_next, to_previous, range(kept.stop), scaled)
+        bases = []
+
+        def features() -> Iterator[Tensor]:
+            for frame, *state in inputs:
+                bases.append(base(frame, *state))
+                error = frame - imresize_to(bases[-1], (frame.shape[-2], frame.shape[-1]))
+                yield self.narrow(concatenate(*state, GAIN**2 * error))
+
+        residuals = self.head.frames(self.counted(features()), to_previous, size)
+        frames = (bases.pop() + residual / GAIN for residual in residuals)
+        return torch.stack([frame for t, frame in enumerate(frames) if t in kept], dim=1)
+
+
+def resample(frames: Tensor, size: Size) -> Tensor:
+    """Resize restored frames (N, 3, H, W): the mean of bicubic with and without antialiasing.
+
+    They have little fine detail to alias, and the whole filter would blur them a second time.
+    """
+    if frames.shape[-2:] == size:
+        return frames
+    return (F.interpolate(frames, size, mode="bicubic") + imresize_to(frames, size)) / 2

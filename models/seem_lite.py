@@ -1,0 +1,62 @@
+"""Lite with SEEM before and after the residual blocks of both directions, with trained weights.
+
+Source: Lu et al., "Can SAM Boost Video Super-Resolution?", arXiv:2305.06524, Sec. 3.5.
+`docs/systems.md` lists the differences from the paper.
+"""
+
+from __future__ import annotations
+
+import torch
+from torch import Tensor, nn
+
+from models import seem
+from models.backbones.lite import LiteNetwork, SteadyPropagation
+from models.common.priors import MASK_CHANNELS, check_prior
+from models.common.registry import check_booleans, register
+
+
+@register("seem_lite")
+class SEEMLite(LiteNetwork):
+    """×4 super-resolution guided by masks. Until SEEM is trained, it gives Lite's frames.
+
+    Args:
+        channels, blocks, flow: see `LiteNetwork`.
+        zeroed: replace the masks by zeros, as a control for the added parameters.
+
+    Raises:
+        ValueError: an option has an invalid value.
+    """
+
+    propagation = SteadyPropagation
+    priors = ("masks",)
+
+    def __init__(
+        self, channels: int = 48, blocks: int = 2, flow: str = "dis", zeroed: bool = False
+    ) -> None:
+        super().__init__(channels, blocks, flow)
+        check_booleans(self.name, zeroed=zeroed)
+        self.zeroed = zeroed
+        self.seem = seem.modules(
+            channels, ("backward_pre", "backward_post", "forward_pre", "forward_post")
+        )
+
+    def forward(
+        self,
+        clip: Tensor,
+        masks: Tensor | None = None,
+        *,
+        flow: Tensor | None = None,
+        kept: range | None = None,
+    ) -> Tensor:
+        """See `SEEMBasicVSR.forward`."""
+        masks = check_prior(self.name, "masks", clip, masks, MASK_CHANNELS)
+        masks = torch.zeros_like(masks) if self.zeroed else masks
+        representations = list(map(self.seem["fr"], clip.unbind(1), masks.unbind(1)))
+
+        def guided(blocks: nn.Module, t: int, x: Tensor) -> Tensor:
+            direction = "forward" if blocks is self.forward_trunk.body else "backward"
+            x = blocks(x + self.seem[f"{direction}_pre"](x, representations[t]))
+            return x + self.seem[f"{direction}_post"](x, representations[t])
+
+        inputs = self.propagate(clip, *self.flows(clip, flow), kept or range(clip.shape[1]), guided)
+        return self.upsample_frames(self.upsample, inputs, batched=True)

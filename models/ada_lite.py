@@ -16,7 +16,16 @@ from models.common.interpolation import interleave
 from models.common.registry import register
 from models.common.resize import imresize
 from models.common.warp import flow_warp
+from models.common.weights import shipped
 from models.common.zero_init import zero_init
+
+WEIGHTS = shipped(
+    "ada_lite",
+    "56b7be416392a3621affbc08d3f9a4e81fe5de245b3a97a367fb524f25d9f56b",
+    "sharp/bi_x4_t2",
+    "docs/systems.md",
+    adaptation={"steps": 20, "rate": 3e-4, "optimiser": "adam", "kernel": "diagnosed"},
+)
 
 
 class Temporal(nn.Module):

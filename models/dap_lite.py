@@ -1,7 +1,7 @@
 """DAP's deformable attention pyramid on one direction of Lite: online, with trained weights.
 
 Source: Fuoli et al., "Fast Online Video Super-Resolution with Deformable Attention Pyramid", WACV
-2023, Sec. 3. `docs/lite.md` lists the differences from the paper.
+2023, Sec. 3. `docs/systems.md` lists the differences from the paper.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ WEIGHTS = shipped(
     "dap_lite",
     "3c0a112236d1d7ca812ae3e53c102d5d2e9e5525faf80eef5ddd8bef42815141",
     "sharp/bi_x4",
-    "docs/lite.md",
+    "docs/systems.md",
 )
 
 

@@ -18,11 +18,19 @@ from models.backbones.lite import GAIN, PHASES, LiteNetwork, SteadyPropagation
 from models.common.blocks import concatenate
 from models.common.registry import check_positive, register
 from models.common.resize import imresize_to
+from models.common.weights import shipped
 from models.common.zero_init import zero_init
 from models.heads.dcgu import DCGU
 
 MATCH_WEIGHT = 0.1
 """Initial weight of global candidates and of the range filter; at 0 the search has no gradient."""
+
+WEIGHTS = shipped(
+    "dcgu_lite",
+    "e881a2309a9ccdb6dbc3ee9af53aae78d290b52122dba9ec1bf63052851a50c5",
+    "sharp/any scale to 4.3",
+    "docs/systems.md",
+)
 
 
 @register("dcgu_lite")
@@ -75,8 +83,6 @@ class DCGULite(LiteNetwork):
         )
         self.narrow = nn.Conv2d(channels + PHASES + 3, head_channels, 3, padding=1)
         zero_init(self.head.conv_last)
-        if self.head.search is not None:
-            self.head.search.tie()
         for weight in self.head.match_weight, self.head.delta:
             if weight is not None:
                 nn.init.constant_(weight, MATCH_WEIGHT)

@@ -15,7 +15,15 @@ from models.backbones.online import State
 from models.backbones.rdg import RDG
 from models.common.registry import check_booleans, check_positive, register
 from models.common.warp import flow_warp
+from models.common.weights import shipped
 from models.common.zero_init import zero_init
+
+WEIGHTS = shipped(
+    "rdg_lite",
+    "44316d3b92b864b5ce1e06426f1339c2ea0eb1781698afea62f0eef0a887e302",
+    "sets/rendered",
+    "docs/systems.md",
+)
 
 
 @register("rdg_lite")

@@ -14,6 +14,7 @@ from models.backbones.lite import PHASES
 from models.common.blocks import concatenate, residual_blocks
 from models.common.registry import check_booleans, check_positive, register
 from models.common.resize import imresize
+from models.common.weights import shipped
 from models.common.zero_init import zero_init
 from models.diffusion import noise
 from models.diffusion.control import timestep_embedding
@@ -23,7 +24,14 @@ from models.diffusion.sdatc.refining import SpatioTemporalAttention
 from models.diffusion.sdatc.sampler import GuidedSampler
 
 RESIDUAL = 0.1
-"""A typical standard deviation of the difference between the true latents and the condition."""
+"""The assumed standard deviation of the difference between the true latents and the condition."""
+
+WEIGHTS = shipped(
+    "sdatc_lite",
+    "2cb866bbdb77712646b01760805c7ed76ee6bfbb01eb9ad7bee9a62b71916223",
+    "sharp/crf25_x4",
+    "docs/systems.md",
+)
 
 
 class Denoiser(nn.Module):
@@ -80,6 +88,7 @@ class SDATCLite(GuidedSampler, DiffusionOnLite):
     """
 
     predicts = "residual"
+    trailing = True
     adjustable = ("steps", "guidance", "seed")
 
     def __init__(
@@ -88,7 +97,7 @@ class SDATCLite(GuidedSampler, DiffusionOnLite):
         blocks: int = 2,
         flow: str = "dis",
         width: int = 48,
-        steps: int = 3,
+        steps: int = 2,
         guidance: float = 0.1,
         dcm: bool = True,
         seed: int = 1,

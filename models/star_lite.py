@@ -11,10 +11,18 @@ from torch import Tensor, nn
 
 from models.backbones.lite import PHASES
 from models.common.registry import check_positive, register
+from models.common.weights import shipped
 from models.diffusion import noise
 from models.diffusion.on_lite import DiffusionOnLite
 from models.diffusion.star.sampler import HintedSampler
 from models.diffusion.star.video_unet import ControlledVideoUNet, InputConv, UNetConfig
+
+WEIGHTS = shipped(
+    "star_lite",
+    "e82446bb9ff88b8e865c8db81048e8e131eb457e313742555753e7514aa4da61",
+    "sharp/realworld_x4",
+    "docs/systems.md",
+)
 
 
 @register("star_lite")
@@ -30,6 +38,7 @@ class STARLite(HintedSampler, DiffusionOnLite):
     """
 
     predicts, frequency, first = "residual", "paper", 899
+    trailing = True
     shrink = 2
 
     def __init__(

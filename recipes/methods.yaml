@@ -971,9 +971,9 @@ dcgu_lite:
   shipped:
     training: &dcgu_lite
       <<: *steady
-      iterations: 300
+      iterations: 250
       batch: 2
-      clip_length: 5
+      clip_length: 4
       ema: null
       rate: 3.0e-3
       validate_on: {frames: 5, crop: 32}
@@ -1027,7 +1027,7 @@ sdatc_lite:
   shipped:
     training: &sdatc_lite
       <<: *steady
-      iterations: 1200
+      iterations: 700
       batch: 2
       clip_length: 5
       rate: 1.5e-3

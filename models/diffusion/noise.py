@@ -69,12 +69,22 @@ def shifted_cosine(bound: float = 15, least: float = 2, most: float = 4) -> Sche
     return Schedule(sigma[0] + (sigma - sigma[0]) * (1 - sigma[0]) / (sigma[-1] - sigma[0]))
 
 
-def steps(count: int, first: int = LEVELS - 1) -> Iterator[tuple[int, int | None]]:
+def steps(
+    count: int, first: int = LEVELS - 1, trailing: bool = False
+) -> Iterator[tuple[int, int | None]]:
     """The time steps of a sampling, evenly spaced from `first` to 0, each with the next one; the
     last has None.
+
+    `trailing` steps end one interval before 0, a noise level that a short training hardly sees (Lin
+    et al., "Common Diffusion Noise Schedules and Sample Steps are Flawed", WACV 2024).
     """
     times = (
-        torch.linspace(first, 0, count, dtype=torch.float64, device="cpu").round().int().tolist()
+        torch.linspace(
+            first, first / count if trailing else 0, count, dtype=torch.float64, device="cpu"
+        )
+        .round()
+        .int()
+        .tolist()
     )
     return zip(times, [*times[1:], None], strict=True)
 

@@ -223,6 +223,8 @@ class DCGU(Head):
             self.threshold = MLP(neighbours + gps * len(inner), [16], 1)
             nn.init.constant_(self.threshold.last.bias, math.log(0.02 / 0.98))
         self.search = PatchSearch(channels, patch) if gps else None
+        if self.search is not None:
+            self.search.tie()
         self.match_weight = nn.Parameter(torch.zeros(())) if gps else None
         self.offsets = DeformableSampling(side) if points == "deformable" else None
         self.delta = nn.Parameter(torch.zeros(())) if range_filter != "none" else None

@@ -339,7 +339,7 @@ def test_what_networks_say_of_their_published_parameters() -> None:
         "spynet",
     }
     published |= {"realbasicvsr", "realesr_animevideo", "realesr_general", "realesrgan", "lite"}
-    published |= {"lite_video", "dap_lite"}
+    published |= {name for name in models.names() if "lite" in name}
     assert published == {_network(name) for name in own}
     for name, known in own.items():
         found = weights.find(name)
@@ -360,12 +360,16 @@ def test_what_networks_say_of_their_published_parameters() -> None:
         if network.name == "lite":  # named after the footage that they are for
             assert corpus == {"lite_clean": "collage", "lite_blind": "everyday"}[name]
         elif found.shipped:
-            assert name == network.name and corpus in ("edited", "sharp")
+            assert name == network.name and corpus in ("edited", "sharp", "objects", "sets")
         else:
             assert corpus in ("reds", "vimeo90k", "df2k", "rdg") and name.startswith(
                 f"{network.name}_{corpus}"
             )
-        assert degradation in recipes or (corpus, degradation) == ("rdg", params.RENDERED)
+        assert (
+            degradation in recipes
+            or network.any_scale
+            or (network.name[:3], degradation) == ("rdg", params.RENDERED)
+        )
         for pair in known.reported:
             test_set, _, under = pair.partition("/")
             assert test_set in TEST_SETS and under == degradation

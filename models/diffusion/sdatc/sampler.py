@@ -18,6 +18,7 @@ class GuidedSampler:
     steps: int
     guidance: float
     seed: int
+    trailing = False
 
     def predict(self, noisy: Tensor, condition: Tensor, times: Tensor) -> Tensor:
         """The denoiser's output for latents and their condition, (N, C, h, w), at time steps (N,)."""
@@ -36,7 +37,7 @@ class GuidedSampler:
             if self.guidance and frames > 1
             else None
         )
-        for time, following in alike(noise.steps(self.steps)):
+        for time, following in alike(noise.steps(self.steps, trailing=self.trailing)):
             flat = latents.flatten(0, 1)
             times = torch.full((len(flat),), time, device=flat.device)
             predicted = self.predict(flat, condition.flatten(0, 1), times).unflatten(

@@ -22,6 +22,7 @@ class HintedSampler:
     steps: int
     first: int
     seed: int
+    trailing = False
 
     def denoise(self, latents: Tensor, condition: Tensor) -> tuple[Tensor, dict[str, Tensor]]:
         """Add noise of a random level to the true latents (N, T, C, h, w), and remove it.
@@ -67,7 +68,7 @@ class HintedSampler:
         )
         latents = alpha * hint + sigma * noise.draw(shape, hint, generator)
         second_order = noise.SecondOrder(self.schedule)
-        for time, following in noise.steps(self.steps, self.first):
+        for time, following in noise.steps(self.steps, self.first, self.trailing):
             alpha, sigma = float(self.schedule.alpha[time]), float(self.schedule.sigma[time])
             times = torch.full((len(hint),), time, device=hint.device)
             clean = self._clean(

@@ -176,7 +176,7 @@ def test_the_study_has_every_pretrained_network():
         entry.get("weights"): entry
         for entry in studies.shipped()["published"].tree["baselines"].values()
     }
-    ours = {"lite_clean", "lite_blind", "lite_video", "dap_lite"}
+    ours = {name for name in network_weights() if "lite" in name}
     assert network_weights().keys() - there.keys() - ours == {
         "spynet_sintel",
         "spynet_mmagic",

@@ -1,0 +1,122 @@
+"""The shipped weights of each system do their job, outside any workspace."""
+
+import subprocess
+
+import av
+import numpy as np
+import pytest
+import torch
+from PIL import Image
+from skimage import data
+
+import models
+from pipelines import api
+from pipelines.clips import parallax
+from pipelines.clips.video.process import find_binary
+from pipelines.footage import guidance
+from pipelines.params import Parallax, Rendered
+from pipelines.training.losses import texture
+from pipelines.workspace import studies
+from tests.support.front_door import error
+
+
+@pytest.fixture(autouse=True)
+def elsewhere(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def pan(side=144):
+    """A photograph that no weights were trained on."""
+    photo = np.dstack([data.camera()] * 3)
+    return np.stack([photo[60 + t :, 110 + 3 * t :][:side, :side] for t in range(5)])
+
+
+def psnr(restored, truth):
+    return api.score(restored, truth, ["psnr"])["psnr"]
+
+
+@pytest.mark.parametrize(
+    ("name", "recipe", "scale", "least"),
+    [
+        ("dcgu_lite", "bi_x1_5", 1.5, 2),
+        ("dcgu_lite", "bi_x3", 3, 2),
+        ("lite_fast", "bi_x2", 2, 1),
+        ("sdatc_lite", "crf25_x4", 4, 0.3),
+        ("star_lite", "realworld_x4", 4, 0.3),
+    ],
+)
+def test_gain_over_bicubic(name, recipe, scale, least):
+    lr = api.degrade(pan(), recipe)
+    ours, bicubic = (
+        psnr(api.restore(model, lr, options=api.Options(scale=scale)), pan())
+        for model in (api.load(name), api.load(method="bicubic"))
+    )
+    assert ours > bicubic + least
+
+
+@pytest.mark.slow
+def test_ada_adapts_to_blur_and_to_nothing_else():
+    truth, model = pan(384), api.load("ada_lite")
+
+    def both(recipe):
+        lr = api.degrade(truth, recipe)
+        return api.restore(model, lr), api.restore(model, lr, options=api.Options(adapt=0))
+
+    assert np.array_equal(*both("bi_x4_t2"))
+    adapted, fixed = both("iso24_x4_t2")
+    assert psnr(adapted, truth) > psnr(fixed, truth) + 0.6
+
+
+def test_ada_doubles_the_frame_rate_under_the_same_audio(vsr):
+    sources = "-f lavfi -i testsrc2=32x24:r=10:d=1 -f lavfi -i sine=d=1"
+    subprocess.run([find_binary(), "-v", "error", *sources.split(), "in.mp4"], check=True)
+    assert vsr("restore", "in.mp4", "out.mp4", "--weights", "ada_lite").code == 0
+    with av.open("out.mp4") as file:
+        audio = file.streams.audio[0]
+        assert float(audio.duration * audio.time_base) == pytest.approx(1, abs=0.03)
+        times = [frame.time for frame in file.decode(video=0)]
+    assert times[:19] == pytest.approx(np.arange(19) / 20)
+
+
+@pytest.mark.slow
+def test_rdg_reads_the_buffers_beside_the_frames(vsr, tmp_path):
+    sizes = {"height": 128, "width": 192, "frames": 5, "rendered": Rendered(scale=4)}
+    spec = Parallax(kind="parallax", source="", seed=0, clips={"test": 1}, **sizes)
+    ((name, _),) = parallax.clips(spec)
+    (tmp_path / "shot").mkdir()
+    for t, frame in enumerate(parallax.rendered(spec, name)):
+        Image.fromarray(frame["rgb"]).save(f"shot/{t}.png")
+        buffers = {key: frame[key] for key in ("depth", "normals", "albedo")}
+        np.savez(f"shot/{t}.npz", motion=frame["flow_backward"] * [1, -1], **buffers)
+    assert vsr("restore", "shot", "large", "--weights", "rdg_lite").code == 0
+    truth = np.stack([frame["rgb"] for frame in parallax.render(spec, name)])
+    bicubic = api.restore(api.load(method="bicubic"), api.read("shot"))
+    assert psnr(api.read("large"), truth) > psnr(bicubic, truth) + 1
+    (tmp_path / "shot/3.npz").unlink()
+    assert "3.png has no G-buffer" in error(vsr("restore", "shot", "b", "--weights", "rdg_lite"))
+    assert not (tmp_path / "b").exists()
+
+
+def test_seem_gets_the_prior_that_it_was_trained_with(monkeypatch):
+    made = []
+    monkeypatch.setattr("pipelines.priors.computed.worker", lambda model, _: made.append(model))
+    model = api.load("seem_lite")
+    guidance.guiding(model.network, model.checkpoint, None, "cpu")
+    trained = studies.shipped()["shipped"].tree["priors"]["sam_lite"]
+    assert made[0].model_dump(exclude_unset=True) == trained
+
+
+@pytest.mark.parametrize("name", ["sdatc_lite", "star_lite"])
+def test_an_untrained_denoiser_keeps_the_frames_of_lite(name):
+    lite, network = api.load("lite_video").network, models.create(name).eval()
+    assert not network.load_state_dict(lite.state_dict(), strict=False).unexpected_keys
+    clip = torch.rand(1, 14, 3, 9, 11, generator=torch.Generator().manual_seed(0))
+    with torch.no_grad():
+        assert torch.allclose(network(clip), lite(clip), atol=1e-5)
+
+
+def test_the_texture_loss_prefers_shifted_stripes_to_blur():
+    stripes = (torch.arange(32.0) % 2).expand(1, 3, 32, 32)
+    assert texture(1 - stripes, stripes) == pytest.approx(0, abs=1e-6)
+    # Of six differences, three are 1 and one is 2; at half the resolution all are 0.
+    assert texture(torch.full_like(stripes, 0.5), stripes) == pytest.approx(5 / 12, abs=0.002)

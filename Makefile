@@ -53,7 +53,7 @@ demo: $(READY)
 	@echo
 	@echo "Runs:    make ui, then http://127.0.0.1:5000"
 	@echo "Priors:  this demo downloads nothing, so Felzenszwalb's masks stand in for SAM's and DIS's flow for RAFT's."
-	@echo "         With SAM and RAFT: $(BIN)/vsr repro -j 2 seem_lite cascade_raft"
+	@echo "         With SAM and RAFT: $(BIN)/vsr repro -j 2 seem_lite_sam cascade_raft"
 
 demo-all: $(READY)
 	test -f $(ALL)/params.yaml || $(BIN)/vsr init $(ALL) $(addprefix --study ,$(STUDIES))

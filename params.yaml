@@ -20,16 +20,16 @@ corpora:                          # HR clips
 degradations: [bi_x4, bd_x4, crf25_x4, realworld_x4, bi_x4_t2, aniso_x4_t2] # applied to every corpus
 
 priors:                           # models that compute masks or flow
-  # As seem_lite was trained with, for a CPU; the study `seem` has the published size, grid and thresholds.
-  sam_lite: {backend: sam2, weights: sam2.1_hiera_tiny, side: 512, points_per_side: 6, masks_per_point: 3, pred_iou_threshold: 0.5,
-             stability_threshold: 0.8, nms_threshold: 0.7, max_masks: 64, batch: 4}
+  # Set for a CPU and frames of 96x54 pixels; the study `seem` has the published size, grid and thresholds.
+  sam_tiny: {backend: sam2, weights: sam2.1_hiera_tiny, side: 512, points_per_side: 6, masks_per_point: 3, pred_iou_threshold: 0.7,
+             stability_threshold: 0.9, nms_threshold: 0.7, max_masks: 64, batch: 4}
   raft: {backend: raft, weights: raft_small, updates: 12, enlarge: 4, batch: 4}
   # Their classical substitutes need no download, so `make demo` uses them.
   segments: {backend: felzenszwalb, scale: 60, sigma: 0.6, min_size: 24, max_masks: 64}
   motion: {backend: dis, preset: medium, enlarge: 4}
 
 masks:                            # a prior and the frames to compute it for: hr/<corpus> or lr/<corpus>/<degradation>
-  sam_lite_parallax_bi_x4: {prior: sam_lite, frames: lr/parallax/bi_x4}
+  sam_parallax_bi_x4: {prior: sam_tiny, frames: lr/parallax/bi_x4}
   segments_parallax_bi_x4: {prior: segments, frames: lr/parallax/bi_x4}
 
 flows:
@@ -59,7 +59,7 @@ baselines:                        # methods that are not trained here
   dcgu_lite: {method: dcgu_lite, profile: shipped, prior: none, weights: dcgu_lite}
   dap_lite: {method: dap_lite, profile: shipped, prior: none, weights: dap_lite}
   ada_lite_fixed: {method: ada_lite, profile: fixed, prior: none, weights: ada_lite}
-  seem_lite: {method: seem_lite, profile: shipped, prior: sam_lite, weights: seem_lite}
+  seem_lite_sam: {method: seem_lite, profile: shipped, prior: sam_tiny, weights: seem_lite}
   rdg_lite: {method: rdg_lite, profile: shipped, prior: rendered, weights: rdg_lite}
   sdatc_lite: {method: sdatc_lite, profile: shipped, prior: none, weights: sdatc_lite}
   star_lite: {method: star_lite, profile: shipped, prior: none, weights: star_lite}
@@ -75,7 +75,7 @@ tests:                            # all experiments and baselines are tested on 
 suites:                           # the tables of the report
   downscaled:
     title: Bicubic downscaling, restored with and without masks, later frames and a head for any scale
-    methods: [bicubic, lite_clean, dcgu_lite, dap_lite, seem_lite, seem_lite_segments, basicvsr_bi, basicvsr_muon]
+    methods: [bicubic, lite_clean, dcgu_lite, dap_lite, seem_lite_sam, seem_lite_segments, basicvsr_bi, basicvsr_muon]
     corpora: [parallax]
     degradations: [bi_x4]
     metrics: [psnr, ssim]

@@ -71,9 +71,9 @@ class DiffusionOnLite(LiteNetwork):
             restored.append(self.decode(change[:, keep], cleaned[:, part][:, keep]))
         return torch.cat(restored, dim=1)
 
-    def learn(
+    def learn(  # type: ignore[override]
         self, clip: Tensor, *, truth: Tensor, flow: Tensor | None = None
-    ) -> dict[str, Tensor]:  # type: ignore[override]
+    ) -> dict[str, Tensor]:
         """See `Network`. Returns the losses of `denoise`, and `restored`, its decoded estimate."""
         cleaned = self.clean(clip, *self.flows(clip, flow))
         condition = self.condition(cleaned)

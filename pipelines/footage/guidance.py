@@ -21,6 +21,7 @@ from pipelines.clips.corpora.clips import Frames
 from pipelines.clips.media import Footage
 from pipelines.clips.places import Folder
 from pipelines.footage.folders import say
+from pipelines.support.digests import sha256
 from pipelines.support.errors import VSRError
 
 if TYPE_CHECKING:
@@ -114,7 +115,7 @@ def guiding(
     if not usable_priors or (trained_prior and trained_prior["kind"] == "rendered"):
         raise VSRError(
             f"{network.name} needs {kinds} from a renderer, which cannot be computed from footage: "
-            "omit --prior, and give a folder of frames with G-buffers."
+            "test it on a rendered corpus."
         )
     if name is None and trained_prior:
         name = str(trained_prior["name"])
@@ -197,6 +198,8 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
         frames = list(islice(clip.frames(), span.start, span.stop))
         if (student := adapted(network, frames, settings, device)) is network:
             say("No blur was found to adapt to: restoring with the weights as they are.")
+        elif settings.kernel == "diagnosed":
+            say("Adapted to the clip's blur. If its softness is intended, give --adapt 0.")
         return student
 
     return adapted_to
@@ -204,12 +207,11 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
 
 def _published(network: Network, weights: Path | None) -> Published | None:
     """The registered weights with this file's bytes, if they name a prior or an adaptation."""
+    if weights is None or network.name not in registry.names():
+        return None
     for known in registry.weights(network.name).values():
-        if weights and (known.prior or known.adaptation):
-            from pipelines.weights import digest
-
-            if digest(weights) == known.sha256:
-                return known
+        if (known.prior or known.adaptation) and sha256(weights) == known.sha256:
+            return known
     return None
 
 

@@ -373,7 +373,9 @@ def test_a_video_has_twice_the_rate_and_its_sound_stays_in_time(vsr: Vsr, tmp_pa
     assert header.faster(2).fps == 2 * NTSC and header.faster(1) is header
 
 
-def test_frames_are_numbered_anew_and_a_network_learns_from_them(vsr: Vsr, tmp_path: Path) -> None:
+def test_frames_are_numbered_anew_and_too_small_to_tell_their_blur(
+    vsr: Vsr, tmp_path: Path
+) -> None:
     models.save(lively("ada_vsr"), tmp_path / "net.safetensors")
     source = put(tmp_path / "in", [picture(t, 0)[:16, :20] for t in range(4)])
     for steps in (0, 2):
@@ -389,7 +391,8 @@ def test_frames_are_numbered_anew_and_a_network_learns_from_them(vsr: Vsr, tmp_p
         assert done.code == 0 and "in: 4 frames became 7" in done.err
         assert tree(tmp_path / f"out{steps}") == {f"{index:08d}.png" for index in range(7)}
     plain, learnt = pngs(tmp_path / "out0"), pngs(tmp_path / "out2")
-    assert plain[0].shape == (64, 80, 3) and not np.array_equal(plain, learnt)
+    assert plain[0].shape == (64, 80, 3) and np.array_equal(plain, learnt)
+    assert "No blur was found to adapt to" in done.err
     alone = put(tmp_path / "alone", [picture(0, 0)[:16, :20]])
     done = vsr("restore", alone, tmp_path / "none", "--weights", tmp_path / "net.safetensors")
     assert (

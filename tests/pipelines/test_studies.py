@@ -145,7 +145,7 @@ def test_a_study_that_does_not_fit_changes_nothing(vsr, root):
     (root / "params.yaml").write_text(before.replace("[bicubic, ", "[dap_bi, "))
     before = (root / "params.yaml").read_bytes()
     assert "'dap_bi' is in both experiments and baselines" in error(vsr("add", "online"))
-    assert "did you mean 'seem'?" in error(vsr("add", "guided", "seen"))
+    assert "did you mean 'seem'?" in error(vsr("add", "guided", "seeem"))
     assert (root / "params.yaml").read_bytes() == before
 
 

@@ -55,16 +55,18 @@ def test_gain_over_bicubic(name, recipe, scale, least):
 
 
 @pytest.mark.slow
-def test_ada_adapts_to_blur_and_to_nothing_else():
-    truth, model = pan(384), api.load("ada_lite")
+@pytest.mark.parametrize(("name", "steps"), [("ada_lite", None), ("lite_clean", 20)])
+def test_adapting_to_blur_and_to_nothing_else(name, steps):
+    truth, model = pan(384), api.load(name)
 
     def both(recipe):
         lr = api.degrade(truth, recipe)
-        return api.restore(model, lr), api.restore(model, lr, options=api.Options(adapt=0))
+        return [api.restore(model, lr, api.Options(adapt=count)) for count in (steps, 0)]
 
     assert np.array_equal(*both("bi_x4_t2"))
     adapted, fixed = both("iso24_x4_t2")
-    assert psnr(adapted, truth) > psnr(fixed, truth) + 0.6
+    kept = truth[:: 2 // model.network.time_scale]
+    assert psnr(adapted, kept) > psnr(fixed, kept) + 0.6
 
 
 def test_ada_doubles_the_frame_rate_under_the_same_audio(vsr):

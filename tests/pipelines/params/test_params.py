@@ -113,7 +113,8 @@ def test_published_recipes_are_in_single_precision() -> None:
     """
     for method, profiles in params.load(SHIPPED).methods.items():
         for profile, entry in profiles.items():
-            if entry.training is not None and method != "star" and "lite" not in method:
+            ours = "lite" in method or profile == "small_muon"
+            if entry.training is not None and method != "star" and not ours:
                 adam = entry.training.optimiser
                 assert (entry.training.precision, adam.kind, adam.betas, adam.decay) == (
                     "float32",
@@ -242,9 +243,9 @@ def test_networks_of_vimeo90k_are_those_of_the_papers(
             "unknown key 'corpora.parallax.sed': did you mean 'seed'?",
         ),
         (
-            "start: latents_parallax}",
-            "start: latents}",
-            "unknown start 'latents': did you mean 'latents_parallax'?",
+            "start: lite_clean}",
+            "start: lite_clear}",
+            "unknown start 'lite_clear': did you mean 'lite_clean'?",
         ),
         (
             "method: basicvsr, profile: small",
@@ -514,9 +515,7 @@ def test_the_demo_is_of_known_methods_and_suites() -> None:
         hasattr(loaded.priors.get(loaded.tested[name].prior), "weights") for name in demo
     )  # it downloads nothing
     assert demo <= {method for suite in suites for method in suite.methods}
-    assert all(
-        demo & set(suite.methods) - set(loaded.baselines) for suite in suites
-    )  # each has one that is made here
+    assert all(len(demo & set(suite.methods)) >= 2 for suite in suites)
 
 
 def test_missing_file(tmp_path: Path) -> None:

@@ -232,7 +232,16 @@ def test_families_differ_in_one_number() -> None:
     found = families.families(params.recipes, list(params.recipes))
     of = {family.label: [name for _, name in family.of] for family in found}
     assert of["CRF"] == ["crf15_x4", "crf25_x4", "crf35_x4"]
-    assert of["scale"] == ["bi_x2", "bi_x2_5", "bi_x3", "bi_x3_5", "bi_x4", "bi_x8", "bi_x12"]
+    assert of["scale"] == [
+        "bi_x1_5",
+        "bi_x2",
+        "bi_x2_5",
+        "bi_x3",
+        "bi_x3_5",
+        "bi_x4",
+        "bi_x8",
+        "bi_x12",
+    ]
     assert {
         name: family for name, family in of.items() if name not in ("CRF", "scale", "window")
     } == {}

@@ -70,6 +70,7 @@ def test_shipped_recipe_is_remade_from_its_manifest(name: str) -> None:
     frames = moving(6, 98, 130)  # x4 leaves 24 x 32, and two rows and columns over
     scale = {
         "bi_x1_5": 1.5,
+        "video_x2": 2,
         "bi_x2": 2,
         "bi_x2_5": 2.5,
         "bi_x3": 3,

@@ -10,12 +10,12 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from models.backbones.lite import GAIN, LiteNetwork, SteadyPropagation, invert
+from models.backbones.lite import GAIN, LiteNetwork, SteadyPropagation
 from models.common.blocks import ConvResidualBlocks, concatenate, run_in_batches
 from models.common.interpolation import interleave
 from models.common.registry import register
 from models.common.resize import imresize
-from models.common.warp import flow_warp
+from models.common.warp import flow_warp, invert
 from models.common.weights import shipped
 from models.common.zero_init import zero_init
 

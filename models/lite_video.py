@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import torch
+
 from models.backbones.lite import LiteNetwork, SteadyPropagation
-from models.common.registry import register
+from models.common.registry import Network, create, register
 from models.common.weights import shipped
 
 WEIGHTS = shipped(
@@ -25,3 +27,15 @@ class LiteVideo(LiteNetwork):
     def pass_frames(self) -> int:
         """Fixed, so that the result does not depend on the machine's free memory."""
         return 60
+
+    def for_scale(self, scale: float) -> Network:
+        """Up to ×2, a copy whose last layer averages 2x2 pixels, and which searches flow one way."""
+        if scale > 2 or self.scale != 4 or self.options["flow"] != "dis":
+            return self
+        with torch.random.fork_rng(devices=[]):
+            halved = create(self.name, **self.options | {"scale": 2, "flow": "dis_one_way"})
+        state = self.state_dict()
+        for key in "last.weight", "last.bias":
+            state[key] = state[key].unflatten(0, (3, 2, 2, 2, 2)).mean((2, 4)).flatten(0, 2)
+        halved.load_state_dict(state)
+        return halved.eval()

@@ -14,7 +14,7 @@ from models.backbones import lite
 from models.backbones.online import State
 from models.backbones.rdg import RDG
 from models.common.registry import check_booleans, check_positive, register
-from models.common.warp import flow_warp
+from models.common.warp import flow_warp, invert
 from models.common.weights import shipped
 from models.common.zero_init import zero_init
 
@@ -72,9 +72,9 @@ class RDGLite(RDG):
         state = None
         with torch.no_grad():
             for before, t in zip([0, *path], path, strict=False):
-                flow = motion[:, t] if t > before else lite.invert(motion[:, before])
+                flow = motion[:, t] if t > before else invert(motion[:, before])
                 state = self._follow(clip[:, t], state, flow)[2]
-            motion[:, 0] = lite.invert(motion[:, 1])
+            motion[:, 0] = invert(motion[:, 1])
         return {"restored": self.unroll(clip, state, **buffers | {"motion": motion})[0]}
 
     def _follow(

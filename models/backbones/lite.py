@@ -33,7 +33,7 @@ from models.common.blocks import (
 from models.common.box import box_filter
 from models.common.registry import Network, check_positive
 from models.common.resize import imresize, weight_matrix
-from models.common.warp import flow_warp
+from models.common.warp import flow_warp, invert
 from models.native import phases
 from models.native.recycling import recycling
 
@@ -345,11 +345,6 @@ def warp_estimate(estimate: Tensor, flow: Tensor) -> Tensor:
         return phases.warp(estimate, flow)
     fine_flow = F.interpolate(flow.contiguous() * FINE, scale_factor=FINE, mode="bilinear")
     return pack(flow_warp(unpack(estimate), fine_flow, "border"))
-
-
-def invert(flow: Tensor) -> Tensor:
-    """The flow (N, 2, h, w) in the opposite direction, to first order."""
-    return -flow_warp(flow, -flow, "border")
 
 
 def pack(plane: Tensor) -> Tensor:

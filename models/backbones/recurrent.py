@@ -15,7 +15,7 @@ from models.common.registry import unknown_name
 from models.native.recycling import recycling
 from models.spynet import SPyNet
 
-FLOWS = ("own", "dis", "given")
+FLOWS = ("own", "dis", "dis_one_way", "given")
 """Source of the optical flow: the network's own SPyNet, dense inverse search, or a prior."""
 
 SMALL_BATCH = 2**17
@@ -41,7 +41,7 @@ class RecurrentFeatures(nn.Module):
 
     def add_flow(self, flow: str) -> None:
         """Set the source of the optical flow: "own" creates a SPyNet, "dis" a `DenseInverseSearch`,
-        "given" adds the prior `flow`.
+        "dis_one_way" one that searches in one direction, "given" adds the prior `flow`.
 
         Raises:
             ValueError: `flow` is none of them.
@@ -50,12 +50,12 @@ class RecurrentFeatures(nn.Module):
             raise ValueError(unknown_name(f"value of flow of {self.name}", str(flow), FLOWS))
         if flow == "own":
             self.spynet = SPyNet()
-        elif flow == "dis":
+        elif flow != "given":
             from models.common.dis import (
                 DenseInverseSearch,  # here, because importing OpenCV takes time
             )
 
-            self.dis = DenseInverseSearch()
+            self.dis = DenseInverseSearch(one_way=flow == "dis_one_way")
         else:
             self.priors = (*self.priors, "flow")
 

@@ -20,6 +20,7 @@ from torch.nn import functional as F
 from models.common.blocks import LUMA as LUMA  # released under this module's name
 from models.common.blocks import to_luma
 from models.common.resize import imresize
+from models.common.warp import invert
 from models.native import routine
 
 PRESETS = {
@@ -43,7 +44,14 @@ _thread_counts: list[int] = []
 class DenseInverseSearch(nn.Module):
     """Flow between LR frames, on the CPU and without gradients. Stands in for a SPyNet where there
     is no time to train one.
+
+    Args:
+        one_way: search only towards the previous frame, and invert that flow, in half the time.
     """
+
+    def __init__(self, one_way: bool = False) -> None:
+        super().__init__()
+        self.one_way = one_way
 
     def forward(self, clip: Tensor) -> tuple[Tensor, Tensor]:
         """Flow from every frame of a clip to the next one, and back from there.
@@ -63,7 +71,10 @@ class DenseInverseSearch(nn.Module):
             (0, max(0, PATCH - width), 0, max(0, PATCH - height)),
             mode="replicate",
         )
-        flows = [_search_pairs(_levels(imresize(frames, ENLARGE)), _sparse_flow) for frames in grey]
+        flows = [
+            _search_pairs(_levels(imresize(frames, ENLARGE)), _sparse_flow, self.one_way)
+            for frames in grey
+        ]
         to_next, to_previous = torch.stack(flows, dim=1)[..., :height, :width].to(clip)
         return to_next, to_previous
 
@@ -112,17 +123,17 @@ def _sparse_searcher() -> cv2.DISOpticalFlow:
 
 
 def _search_pairs(
-    frames: np.ndarray, flow: Callable[[np.ndarray, np.ndarray], np.ndarray]
+    frames: np.ndarray, flow: Callable[[np.ndarray, np.ndarray], np.ndarray], one_way: bool = False
 ) -> Tensor:
     """Forward and backward flow, (2, T-1, 2, h, w), of grey frames (T, H, W). The threads share the
     pairs.
     """
     earlier, later = [*frames[:-1]], [*frames[1:]]
+    pairs = (later, earlier) if one_way else (earlier + later, later + earlier)
     with _one_opencv_thread(), ThreadPoolExecutor(routine.threads()) as threads:
-        flows = [
-            torch.from_numpy(found).permute(2, 0, 1)
-            for found in threads.map(flow, earlier + later, later + earlier)
-        ]
+        flows = [torch.from_numpy(found).permute(2, 0, 1) for found in threads.map(flow, *pairs)]
+    if one_way:
+        flows = [invert(back[None])[0] for back in flows] + flows
     return torch.stack(flows).unflatten(0, (2, -1))
 
 

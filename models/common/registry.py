@@ -101,6 +101,10 @@ class Network(nn.Module):
         """Number of output frames for a clip of `frames` frames."""
         return self.time_scale * (frames - 1) + 1
 
+    def for_scale(self, scale: float) -> Network:
+        """The network to run if its frames are then resized to `scale`: itself, or a cheaper one."""
+        return self
+
     def check_length(self, clip: Tensor) -> None:
         """Check that a clip, (N, T, 3, H, W), has at least `min_frames` frames.
 

@@ -66,3 +66,8 @@ def by_gather(x: Tensor, columns: Tensor, rows: Tensor, padding: str) -> Tensor:
         index = (row * width + column).flatten(1)[:, None].expand_as(pixels)
         out = out + pixels.gather(2, index).view(x.shape) * (down * right)[:, None]
     return out
+
+
+def invert(flow: Tensor) -> Tensor:
+    """The flow (N, 2, h, w) in the opposite direction, to first order."""
+    return -flow_warp(flow, -flow, "border")

@@ -83,6 +83,7 @@ def restore(model: Model, options: FileOptions) -> None:
         f"{network.name}: {header.width}x{header.height}{rate}, {_delay(passes, header.fps)}",
         err=True,
     )
+    network = wanted.cheapest(network, (header.height, header.width))
     sizes = wanted.of(network, (header.height, header.width))
     for note in sizes.notes:
         typer.echo(f"{note}.", err=True)

@@ -193,6 +193,9 @@ class _Search:
         }
         # `vsr degrade` records the parameters that it drew for a clip in these files.
         records = {f"{name}.json" for name in (*entries.folders, *video_names)}
+        # G-buffers belong to the frame of their name.
+        if is_clip:
+            taken |= {PurePosixPath(name).stem + end for name in frames for end in (".exr", ".npz")}
         others = [
             name
             for name in (*entries.folders, *entries.files)

@@ -110,7 +110,7 @@ class ClusterRestorer(Restorer):
         own_networks = Path(folder).absolute() if folder else None
         for place, (clip, sizes) in enumerate(self._clips[start:], start):
             weights = self._weights
-            network = self._adapted(clip, self.divider.window(clip.count))
+            network = self.network_for(clip, sizes)
             if network is not model.network:
                 models.save(network, weights := weights.with_stem(f"adapted_{place}"))
             saved = _SavedModel(weights, own_networks, self.device, model.speed, model.prompt)

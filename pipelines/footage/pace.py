@@ -68,7 +68,7 @@ def frame_pixels(clip: Footage) -> int:
 
 def _trial(model: Model, clip: Footage, sizes: Sizes, pieces: Pieces, pixels: float) -> float:
     """The seconds per LR pixel, with overlaps, from a crop of about `pixels` in all its frames."""
-    network = model.network
+    network = model.network.for_scale(sizes.made[0] / clip.size[0])
     count = max(min(TRIAL_FRAMES, pieces.window or 1, clip.count), network.min_frames)
     side = max(MIN_SIDE, math.isqrt(int(pixels / count)) // 16 * 16)
     side = min(side, pieces.tile or side)

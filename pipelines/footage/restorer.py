@@ -8,6 +8,7 @@ from dataclasses import asdict
 
 import numpy as np
 
+from models import Network
 from pipelines.clips import transparency
 from pipelines.clips.media.finishing import Finish, tap
 from pipelines.footage import guidance
@@ -33,6 +34,7 @@ class Restorer:
         self.model = model
         self.device = model.device
         self._finish = Finish(network, options.strength, preserves=options.protocol is None)
+        self._as_published = options.protocol is not None
         self._wanted = Wanted(options.scale, options.size, options.height, options.width)
         self._guided = guidance.guiding(
             network, checkpoint, options.prior, model.device, options.masks
@@ -45,7 +47,15 @@ class Restorer:
 
     def sizes(self, clip: Clip, multiples: Size = (1, 1)) -> Sizes:
         """The sizes of the restored frames of a clip, see `Wanted.of`."""
-        return self._wanted.of(self.model.network, clip.size, multiples)
+        network = self.model.network
+        if not self._as_published:
+            network = self._wanted.cheapest(network, clip.size)
+        return self._wanted.of(network, clip.size, multiples)
+
+    def network_for(self, clip: Clip, sizes: Sizes) -> Network:
+        """The network that gives a clip the size `sizes.made`, adapted to it if that is asked for."""
+        network = self._adapted(clip, self.divider.window(clip.count))
+        return network.for_scale(sizes.made[0] / clip.size[0])
 
     def frames(
         self,
@@ -70,7 +80,7 @@ class Restorer:
         Raises:
             VSRError: see `restore` and `Divider.attempts`.
         """
-        network = self._adapted(clip, self.divider.window(clip.count))
+        network = self.network_for(clip, sizes)
 
         def layer(
             frames: Iterator[np.ndarray],

@@ -112,6 +112,11 @@ class Wanted:
                 )
         return Sizes(made, written, written if direct else None, tuple(notes))
 
+    def cheapest(self, network: Network, lr: Size) -> Network:
+        """The form of a network that suffices for this size, see `Network.for_scale`."""
+        size = self._exact() or self._scaled(lr, (1, 1))
+        return network.for_scale(max(size[0] / lr[0], size[1] / lr[1])) if size else network
+
     def _exact(self) -> Size | None:
         if self.size is None:
             return (self.height, self.width) if self.height and self.width else None

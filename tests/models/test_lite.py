@@ -149,3 +149,13 @@ def test_lucas_kanade_finds_a_known_shift():
     )
     found = lucas_kanade(current, previous, torch.zeros(1, 2, 32, 32))[0, :, 8:-8, 8:-8]
     assert torch.allclose(found, torch.tensor([0.3, -0.2])[:, None, None], atol=0.03)
+
+
+def test_the_default_restores_x2_directly_and_as_well(truth, capsys):
+    lr, model = api.degrade(truth, "bi_x2"), api.load("lite_video")
+    direct = api.restore(model, lr, api.Options(height=128))
+    assert "resized" not in capsys.readouterr().err
+    shrunk = api.restore(model, lr, api.Options(height=128, protocol="y"))
+    assert "resized" in capsys.readouterr().err
+    ours, theirs = (api.score(each, truth, ["psnr"])["psnr"] for each in (direct, shrunk))
+    assert ours > theirs - 0.2

@@ -159,8 +159,9 @@ def _named(text: str) -> Network:
     """Load the network that `text` names: a checkpoint, published weights, or an architecture."""
     import models
     from pipelines.footage.model import chosen, weights_file
+    from pipelines.weights.registry import published
 
-    if text in models.names() and not Path(text).is_file():
+    if text in models.names() and not Path(text).is_file() and not published(text):
         return chosen(text, None)
     return chosen(None, weights_file(text))
 

@@ -122,3 +122,9 @@ def test_the_texture_loss_prefers_shifted_stripes_to_blur():
     assert texture(1 - stripes, stripes) == pytest.approx(0, abs=1e-6)
     # Of six differences, three are 1 and one is 2; at half the resolution all are 0.
     assert texture(torch.full_like(stripes, 0.5), stripes) == pytest.approx(5 / 12, abs=0.002)
+
+
+@pytest.mark.slow
+def test_lite_fast_exports_by_its_name(vsr, tmp_path):
+    assert vsr("export-network", "lite_fast", "fast.onnx", "--lr", "17x24").code == 0
+    assert (tmp_path / "fast.onnx").stat().st_size > 4 * 70_000

@@ -87,6 +87,7 @@ class SDATCLite(GuidedSampler, DiffusionOnLite):
         ValueError: an option has an invalid value.
     """
 
+    sigma: Tensor
     predicts = "residual"
     trailing = True
     adjustable = ("steps", "guidance", "seed")
@@ -107,6 +108,8 @@ class SDATCLite(GuidedSampler, DiffusionOnLite):
         check_booleans(self.name, dcm=dcm)
         self.guidance, self.dcm = guidance, dcm
         self.schedule = noise.scaled_linear()
+        # A copy on the device, so that sampling does not wait for the host.
+        self.register_buffer("sigma", torch.tensor(self.schedule.sigma.tolist()), persistent=False)
         self.denoiser = Denoiser(width)
         self.decoder = Decoder()
 
@@ -118,7 +121,8 @@ class SDATCLite(GuidedSampler, DiffusionOnLite):
     def predict(self, noisy: Tensor, condition: Tensor, times: Tensor) -> Tensor:
         # The input is the best linear estimate of the residual, so the network need not learn to
         # ignore strong noise (after c_skip of Karras et al., NeurIPS 2022, Sec. 5).
-        alpha, sigma = self.schedule.at(times, noisy)
+        sigma = self.sigma[times].view(-1, 1, 1, 1)
+        alpha = (1 - sigma**2).sqrt()
         estimate = (noisy - alpha * condition) * alpha / (alpha**2 + (sigma / RESIDUAL) ** 2)
         return self.denoiser(estimate, condition, times)
 

@@ -35,11 +35,7 @@ class Schedule:
         broadcastable to it.
         """
         shape = (-1, *(1,) * (like.dim() - 1))
-        places = (
-            torch.zeros(len(times), dtype=torch.long, device="cpu")
-            if times.is_meta
-            else times.cpu()
-        )
+        places = times.cpu()
         return tuple(part[places].to(like).view(shape) for part in (self.alpha, self.sigma))  # type: ignore[return-value]
 
 

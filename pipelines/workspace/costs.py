@@ -91,7 +91,7 @@ def extras(loaded: Params) -> list[str]:
     """The sorted pip extras, such as `diffusion`, that the networks in these params need."""
     methods: list[params.MethodProfile] = [*loaded.baselines.values(), *loaded.experiments.values()]
     networks = [
-        *(each.method for each in methods),
+        *(each.method for each in methods if not each.method.endswith("_lite")),
         *(each.network for each in loaded.starts.values()),
     ]
     return sorted(

@@ -24,7 +24,7 @@ from tests.support.processes import context
 pytestmark = pytest.mark.slow
 
 Call = Callable[..., Any]
-DIFFUSION = ("sdatc", "sdatc_mini", "star_mini")
+DIFFUSION = ("sdatc", "sdatc_mini", "sdatc_lite", "star_mini", "star_lite")
 """Their steps take one more, to look up the noise levels that they have drawn."""
 
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
+import logging
 import os
 import re
 import shutil
@@ -365,6 +366,8 @@ def _attempts(client: JobSubmissionClient, key: str) -> dict[int, JobDetails]:
 @contextmanager
 def _packed(wanted: Submission) -> Iterator[Path]:
     """Yield a temporary folder with all files of the job."""
+    # With the shipped weights the package is large enough for Ray to advise leaving out the code.
+    logging.getLogger("ray._private.runtime_env.packaging").setLevel(logging.ERROR)
     with tempfile.TemporaryDirectory(prefix="vsr-submit-") as folder:
         package = Path(folder)
         _git(wanted.root, "bundle", "create", "--quiet", str(package / "commit.bundle"), "HEAD")

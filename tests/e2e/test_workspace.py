@@ -206,7 +206,7 @@ def test_init_overwrites_nothing_and_leaves_nothing(vsr, tmp_path, monkeypatch):
     assert "already has params.yaml, which a workspace would overwrite" in error(
         vsr("init", tmp_path)
     )
-    assert "did you mean 'seem'?" in error(vsr("init", tmp_path / "new", "--study", "seen"))
+    assert "did you mean 'seem'?" in error(vsr("init", tmp_path / "new", "--study", "seeem"))
     monkeypatch.setenv("PATH", "")
     assert "git is not installed" in error(vsr("init", tmp_path / "new/deep"))
     assert tree(tmp_path) == {"params.yaml"} and (tmp_path / "params.yaml").read_text() == "mine"

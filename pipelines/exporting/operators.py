@@ -193,7 +193,7 @@ def _length(x: onnx_ir.Value, axis: int) -> onnx_ir.Value:
 
 def type_as(x: onnx_ir.Value, like: onnx_ir.Value) -> onnx_ir.Value:
     """`Tensor.type_as` as a node. Torch omits a cast to the same type, and then fails on constants."""
-    return op.CastLike(x, like)
+    return op.Identity(op.CastLike(x, like))
 
 
 def _integer(number: Side) -> onnx_ir.Value:

@@ -51,11 +51,13 @@ def adapted(
         VSRError: the network cannot be adapted, the clip is too short or too small, its degradation
             is unknown, or the loss is not finite.
     """
-    student = copy.deepcopy(network).to(device).eval().requires_grad_(True)
     clip = to_tensor(list(frames))
-    degraded, target = pair(student, clip, adaptation, drawn)
-    if adaptation.kernel == "diagnosed" and kernel.diagnosed(clip, round(network.scale)) is None:
+    _check(network, clip)
+    reduction = _reduction(adaptation, clip, round(network.scale), drawn)
+    if reduction is None:
         return network
+    student = copy.deepcopy(network).to(device).eval().requires_grad_(True)
+    degraded, target = _reduced(network, clip, reduction)
     degraded = degraded.to(device)
     target = target.to(device)
     optimiser = OPTIMISERS[adaptation.optimiser](student.parameters(), lr=adaptation.rate)
@@ -97,6 +99,13 @@ def pair(
     Raises:
         VSRError: as `adapted`.
     """
+    _check(network, clip)
+    scale = round(network.scale)
+    return _reduced(network, clip, _reduction(adaptation, clip, scale, drawn) or _bicubic(scale))
+
+
+def _check(network: Network, clip: Tensor) -> None:
+    """Raises VSRError: the network cannot adapt, or the clip is too short or too small."""
     scale = network.scale
     min_frames = network.output_frames(network.min_frames)
     if scale != round(scale) or network.priors or network.window or network.any_scale:
@@ -116,9 +125,11 @@ def pair(
             f"give frames of at least {4 * scale:g}x{4 * scale:g}, or restore them without "
             "adaptation."
         )
-    downscaling = recipes.spatial_steps(
-        _reduction(adaptation, clip, round(scale), drawn), (height, width)
-    )
+
+
+def _reduced(network: Network, clip: Tensor, reduction: dict[str, Any]) -> tuple[Tensor, Tensor]:
+    """The result of `pair` for these parameters of the degradation."""
+    downscaling = recipes.spatial_steps(reduction, (clip.shape[-2], clip.shape[-1]))
     degraded = (recipes.apply(downscaling, 255 * clip.double()) / 255).float()[
         :: network.time_scale
     ]
@@ -128,10 +139,11 @@ def pair(
 
 def _reduction(
     adaptation: Adaptation, clip: Tensor, scale: int, drawn: Mapping[str, Any] | None
-) -> dict[str, Any]:
+) -> dict[str, Any] | None:
     """Return the parameters of the degradation that downscales the LR clip once more.
 
     Depending on `adaptation.kernel`, it is the clip's true degradation, bicubic, or an estimate.
+    It is None if `diagnosed` finds no blur.
     """
     if adaptation.kernel == "oracle":
         if drawn is None or "steps" not in drawn:
@@ -147,5 +159,8 @@ def _reduction(
         return dict(drawn)
     if adaptation.kernel == "estimated":
         return kernel.estimated(clip, scale)
-    blur = kernel.diagnosed(clip, scale) if adaptation.kernel == "diagnosed" else None
-    return blur or {"scale": [scale, scale], "steps": [{"op": "bicubic", "scale": [scale, scale]}]}
+    return kernel.diagnosed(clip, scale) if adaptation.kernel == "diagnosed" else _bicubic(scale)
+
+
+def _bicubic(scale: int) -> dict[str, Any]:
+    return {"scale": [scale, scale], "steps": [{"op": "bicubic", "scale": [scale, scale]}]}

@@ -14,10 +14,10 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from models.backbones.framewise import FeatureNetwork, feature_options
+from models.common.blocks import add_skip
 from models.common.pooling import adaptive_max_pool, energy
 from models.common.registry import Options, check_positive, register, unknown_name
 from models.common.weights import Published
-from models.native.fused import fused
 
 LEVELS = 4
 """Channel groups, each processed at its own scale."""
@@ -120,6 +120,13 @@ class Modulation(nn.Module):
 
     def forward(self, x: Tensor, skip: Tensor | None = None) -> Tensor:
         """(N, C, h, w) to the same shape, plus `skip`."""
+        fine, *coarse = self.levels(x)
+        upsampled = [F.interpolate(level, size=x.shape[-2:], mode="nearest") for level in coarse]
+        attention = F.gelu(self.aggr(torch.cat([fine, *upsampled], dim=1)))
+        return add_skip(attention * x, skip)
+
+    def levels(self, x: Tensor) -> list[Tensor]:
+        """Pool and convolve each channel group of (N, C, h, w); the first keeps its size."""
         height, width = x.shape[-2:]
         levels = []
         for level, (part, conv) in enumerate(zip(x.chunk(LEVELS, dim=1), self.mfr, strict=True)):
@@ -127,7 +134,7 @@ class Modulation(nn.Module):
                 side = self.finest << (level - 1)
                 part = adaptive_max_pool(part, (max(1, height // side), max(1, width // side)))
             levels.append(conv(part))
-        return fused(self.aggr, levels[0], coarse=levels[1:], gelu=True, gate=x, skip=skip)
+        return levels
 
 
 class ChannelMixer(nn.Module):
@@ -145,8 +152,7 @@ class ChannelMixer(nn.Module):
 
     def forward(self, x: Tensor, skip: Tensor | None = None) -> Tensor:
         """(N, C, h, w) to the same shape, plus `skip`."""
-        widen, _, narrow = self.ccm
-        return fused(narrow, fused(widen, x, gelu=True), skip=skip)
+        return add_skip(self.ccm(x), skip)
 
 
 class ChannelNorm(nn.Module):

@@ -11,12 +11,13 @@ from collections.abc import Mapping
 
 import torch
 from torch import Tensor, nn
+from torch.nn import functional as F
 
 from models.backbones.framewise import FeatureNetwork, feature_options
+from models.common.blocks import add_skip
 from models.common.pooling import adaptive_max_pool, variance
 from models.common.registry import Options, check_positive, register
 from models.common.weights import Published
-from models.native.fused import fused
 
 AREA = 8
 """Side of the max-pooling areas, in pixels."""
@@ -98,15 +99,15 @@ class Aggregation(nn.Module):
         """(N, C, h, w) to the same shape, plus `skip`. `normalise` first scales the pixels to unit
         length.
         """
-        height, width = x.shape[-2:]
-        local, context = fused(self.linear_0, x, normalise=normalise).chunk(2, dim=1)
+        local, context = self.linear_0(F.normalize(x) if normalise else x).chunk(2, dim=1)
+        weights = F.gelu(self.linear_1(self.statistics(context)))
+        return add_skip(self.linear_2(_modulate(context, weights) + self.lde(local)), skip)
+
+    def statistics(self, context: Tensor) -> Tensor:
+        """Mix local maxima with the frame's variance: (N, C, h, w) to (N, C, h / 8, w / 8)."""
+        height, width = context.shape[-2:]
         maxima = adaptive_max_pool(context, (max(1, height // AREA), max(1, width // AREA)))
-        weights = fused(
-            self.linear_1,
-            self.dw_conv(maxima) * self.alpha + variance(context) * self.belt,
-            gelu=True,
-        )
-        return fused(self.linear_2, self.lde(local, skip=context, skip_gate=weights), skip=skip)
+        return self.dw_conv(maxima) * self.alpha + variance(context) * self.belt
 
 
 class LocalDetail(nn.Module):
@@ -126,10 +127,9 @@ class LocalDetail(nn.Module):
         self, x: Tensor, skip: Tensor | None = None, skip_gate: Tensor | None = None
     ) -> Tensor:
         """(N, C, h, w) to the same shape, plus `skip` times the enlarged `skip_gate`."""
-        depthwise, mix = self.conv_0
-        return fused(
-            self.conv_1, fused(mix, depthwise(x), gelu=True), skip=skip, skip_gate=skip_gate
-        )
+        if skip is not None and skip_gate is not None:
+            skip = _modulate(skip, skip_gate)
+        return add_skip(self.conv_1(F.gelu(self.conv_0(x))), skip)
 
 
 class PartialMixer(nn.Module):
@@ -149,7 +149,11 @@ class PartialMixer(nn.Module):
         """(N, C, h, w) to the same shape, plus `skip`. `normalise` first scales the pixels to unit
         length.
         """
-        convolved, kept = fused(self.conv_0, x, normalise=normalise, gelu=True).split(
-            self.parts, dim=1
-        )
-        return fused(self.conv_2, fused(self.conv_1, convolved, gelu=True), kept, skip=skip)
+        wide = F.gelu(self.conv_0(F.normalize(x) if normalise else x))
+        part, rest = wide.split(self.parts, dim=1)
+        return add_skip(self.conv_2(torch.cat([F.gelu(self.conv_1(part)), rest], dim=1)), skip)
+
+
+def _modulate(x: Tensor, weights: Tensor) -> Tensor:
+    """Multiply (N, C, H, W) by coarser weights (N, C, h, w), upsampled by nearest neighbour."""
+    return x * F.interpolate(weights, size=x.shape[-2:], mode="nearest")

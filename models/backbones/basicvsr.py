@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 
+import torch
 from torch import Tensor, nn
 
 from models.backbones.recurrent import RecurrentFeatures
@@ -15,7 +16,6 @@ from models.common.blocks import ConvResidualBlocks, concatenate, count_blocks, 
 from models.common.registry import Options, check_positive
 from models.common.threads import run_both
 from models.common.warp import flow_warp
-from models.native.fused import fused
 
 Step = Callable[[str, int, Tensor], tuple[Tensor, Tensor]]
 """One propagation step, `step(direction, t, x)`, with the direction "backward" or "forward" and the
@@ -77,7 +77,7 @@ class BasicVSRFeatures(RecurrentFeatures):
         for t, features in enumerate(forward):
             if t in kept:
                 # Popping the backward features frees their memory in inference.
-                yield leaky_relu(fused(self.fusion, backward.pop(), features))
+                yield leaky_relu(self.fusion(torch.cat([backward.pop(), features], dim=1)))
 
     def _propagate(
         self, direction: str, order: Iterator[int], clip: Tensor, flows: Tensor, step: Step

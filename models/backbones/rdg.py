@@ -18,14 +18,12 @@ from torch.nn import functional as F
 
 from models.backbones.online import OnlineNetwork, State
 from models.common.base import add_base, optional_base_upsampler
+from models.common.blocks import add_skip
 from models.common.near_base import OwnInitialisation
 from models.common.pooling import energy
 from models.common.priors import check_prior
 from models.common.registry import Options, check_positive, unknown_name
 from models.common.warp import flow_warp
-from models.native import moving, pointwise
-from models.native.fused import fused, gated
-from models.native.routine import inferring
 
 MULTIPLE = 4
 """Frames are padded to multiples of this: the coarsest level has a quarter of the resolution."""
@@ -86,12 +84,6 @@ class ShiftConv(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         """(N, C, H, W) to (N, C, H, W)."""
-        if (
-            inferring(x, self.weight)
-            and x.stride(1) == 1
-            and x.shape[1] == len(self.order) <= pointwise.MAX_CHANNELS
-        ):
-            return pointwise.convolve([moving.shift(x, self.channels)], self.weight, self.bias)
         height, width = x.shape[-2:]
         padded = F.pad(x, [self.largest] * 4)
         period = len(self.channels)  # shifts repeat from channel to channel
@@ -121,8 +113,7 @@ class CCM(nn.Module):
         )
 
     def forward(self, x: Tensor, skip: Tensor | None = None) -> Tensor:
-        widen, _, narrow = self.fn
-        return fused(narrow, fused(widen, x, gelu=True), skip=skip)
+        return add_skip(self.fn(x), skip)
 
 
 class DFM(nn.Module):
@@ -153,8 +144,13 @@ class DFM(nn.Module):
 
     def forward(self, x: Tensor, skip: Tensor | None = None) -> Tensor:
         gate, context = self.proj_in(x).chunk(2, dim=1)
-        context = self.mlp_w(self.mlp_h(context)) if self.released else self.mlp(context)
-        return fused(self.proj_out, gated(fused(self.merge, x, context), gate), skip=skip)
+        merged = self.merge(torch.cat([x, self.shift(context)], dim=1))
+        # On a CPU, GELU is eight times as slow on a slice of the channels.
+        return add_skip(self.proj_out(merged * F.gelu(gate.clone() if gate.is_cpu else gate)), skip)
+
+    def shift(self, context: Tensor) -> Tensor:
+        """Apply the variant's shifted convolutions to (N, channels, H, W)."""
+        return self.mlp_w(self.mlp_h(context)) if self.released else self.mlp(context)
 
 
 class HFB(nn.Module):
@@ -174,7 +170,8 @@ class HFB(nn.Module):
     def forward(self, x: Tensor, guide: Tensor, skip: Tensor | None = None) -> Tensor:
         """Features (N, channels, H, W) and normals with albedo (N, 6, H, W) to (N, channels, H, W)."""
         features, details = self.conv_x(x), self.conv_g(guide)
-        return fused(self.proj_out, gated(features, details), gated(details, features), skip=skip)
+        gated = torch.cat([features * F.gelu(details), details * F.gelu(features)], dim=1)
+        return add_skip(self.proj_out(gated), skip)
 
 
 class CTR(nn.Module):
@@ -216,17 +213,21 @@ class CTR(nn.Module):
         """
         query, current = self.to_q(x).chunk(2, dim=1)
         key, value = self.to_kv(previous).chunk(2, dim=1)
+        attended = self.attend(self.attention(query, key), value)
+        return add_skip(self.proj_out(torch.cat([attended, current, depth], dim=1)), skip)
+
+    def attention(self, query: Tensor, key: Tensor) -> Tensor:
+        """The softmax of the cosine similarities between the channels of (N, C, H, W) and
+        (N, 2C, H, W), as (N, `HEADS`, C / `HEADS`, 2C / `HEADS`).
+        """
         parts = query, key, energy(query).clamp_min(1e-12), energy(key).clamp_min(1e-12)
         query, key, of_query, of_key = map(_heads, parts)
         scores = query @ key.mT / (of_query * of_key.mT)  # cheaper than to normalise every pixel
-        attention = torch.softmax(scores, dim=-1)
-        if inferring(value) and len(x) == 1 and value.shape[1] <= pointwise.MAX_CHANNELS:
-            # As a 1x1 convolution, the product keeps the channels-last layout.
-            weight = torch.block_diag(*attention[0])[..., None, None]
-            attended = pointwise.convolve([value], weight, None)
-        else:
-            attended = (attention @ _heads(value)).flatten(1, 2).unflatten(2, x.shape[-2:])
-        return fused(self.proj_out, attended, current, depth, skip=skip)
+        return torch.softmax(scores, dim=-1)
+
+    def attend(self, attention: Tensor, value: Tensor) -> Tensor:
+        """Mix the channels of (N, 2C, H, W) to (N, C, H, W) by the weights of `attention`."""
+        return (attention @ _heads(value)).flatten(1, 2).unflatten(2, value.shape[-2:])
 
 
 class EncodeLayer(nn.Module, OwnInitialisation):
@@ -446,6 +447,7 @@ def _depthwise(inputs: int, outputs: int) -> nn.Conv2d:
 
 def _resize_like(x: Tensor, like: Tensor) -> Tensor:
     """Resize (N, C, H, W) bilinearly to the size of `like`, (N, ..., h, w)."""
-    if inferring(x) and x.shape[-2:] == like.shape[-2:]:  # a graph of any size cannot ask that
+    recording = torch.compiler.is_compiling() or torch.jit.is_tracing()
+    if not recording and x.shape[-2:] == like.shape[-2:]:  # a graph of any size cannot ask that
         return x
     return F.interpolate(x, size=like.shape[-2:], mode="bilinear", align_corners=False)

@@ -202,6 +202,11 @@ def leaky_relu(x: Tensor) -> Tensor:
     return F.leaky_relu(x, LEAK, inplace=True)
 
 
+def add_skip(residual: Tensor, skip: Tensor | None) -> Tensor:
+    """Return `skip + residual`, or the residual alone if there is no skip connection."""
+    return residual if skip is None else skip + residual
+
+
 def concatenate(*parts: Tensor) -> Tensor:
     """Concatenate the channels of (N, C, H, W) tensors. On a CPU the result is channels-last, as
     convolutions need it; `torch.cat` would give up that layout if a single part, such as a frame,

@@ -9,6 +9,7 @@ from torch import Tensor, nn
 
 from models.common.blocks import LEAK, LeakyConv2d, ResidualBlockNoBN
 from models.native import channelwise, moving, pointwise
+from models.native.blocks import fused_version
 from models.native.gradients import Convolution, ResidualBlock
 from models.native.routine import channels_last, inferring, supported
 from models.native.winograd import ROWS, TILE
@@ -26,8 +27,8 @@ SHUFFLED = 32
 
 
 def use_native(network: nn.Module) -> None:
-    """Let the convolutions of a network use native code wherever they can, in place. Its parameters
-    stay as they are.
+    """Swap a network's layers and blocks for versions that use native code wherever they can, in
+    place. Its parameters stay as they are.
     """
     for module in network.modules():
         if type(module) is nn.Conv2d and _fits(module):
@@ -45,6 +46,8 @@ def use_native(network: nn.Module) -> None:
         elif type(module) is nn.PixelShuffle and module.upscale_factor <= moving.MAX_SCALE:
             module.__class__ = NativePixelShuffle
             _load_inference()
+        elif fused := fused_version(type(module)):
+            module.__class__ = fused
 
 
 def has_hooks(layer: nn.Module) -> bool:

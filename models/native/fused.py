@@ -19,9 +19,8 @@ def gated(x: Tensor, gate: Tensor) -> Tensor:
     """`x * F.gelu(gate)`, both (N, C, H, W)."""
     if inferring(x, gate) and x.dim() == 4 and x.shape == gate.shape and x.stride(1) == 1:
         return channelwise.gated(x, gate)
-    return x * F.gelu(
-        gate.clone() if gate.is_cpu else gate
-    )  # GELU is eight times as slow there on a slice of the channels
+    # On a CPU, GELU is eight times as slow on a slice of the channels.
+    return x * F.gelu(gate.clone() if gate.is_cpu else gate)
 
 
 def fused(
@@ -34,8 +33,9 @@ def fused(
     skip: Tensor | None = None,
     skip_gate: Tensor | None = None,
 ) -> Tensor:
-    """`conv(cat(parts + coarse)) * gate + skip *
-    skip_gate`. Native code needs a layer prepared by `use_native`, and no gradients.
+    """Compute `conv(cat(parts + coarse)) * gate + skip * skip_gate`.
+
+    Native code needs a layer prepared by `use_native`, and no gradients.
 
     Args:
         conv: a convolution to K channels that keeps the size.

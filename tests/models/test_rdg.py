@@ -18,6 +18,7 @@ import models
 from models import Network
 from models.backbones.rdg import CHANNELS, ShiftConv
 from models.common.warp import flow_warp
+from models.native.convolution import use_native
 from pipelines.clips import gbuffers
 from pipelines.priors import kinds
 from pipelines.restoring.cost import cost
@@ -193,7 +194,8 @@ def test_shifts_are_a_deformable_convolution_of_constant_offsets(
         x, layer.offset.expand(2, -1, 9, 11).contiguous(), layer.weight, layer.bias
     )  # type: ignore[operator]
     assert torch.allclose(layer(x), expected, atol=1e-6)
-    with torch.no_grad():  # in native code
+    use_native(layer)
+    with torch.no_grad():
         assert torch.allclose(
             layer(x.contiguous(memory_format=torch.channels_last)), expected, atol=1e-6
         )

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from pipelines.params import Choice, Profile, Step
-from pipelines.runtime.dependencies.imports import follow
+from pipelines.runtime.dependencies.imports import file_of, follow
 
 PARALLAX = "pipelines.clips.parallax"
 DEGRADATIONS = "pipelines.degradations"
@@ -106,6 +106,9 @@ def of_modules(modules: Iterable[str], code: Path) -> dict[str, Path]:
 def of_network(name: str, code: Path, own: Path | None = None) -> dict[str, Path]:
     """The source files of a network by module name. `own` is the folder of the user's networks."""
     files = follow(f"models.{name}", code, own=own) | follow("models.checkpoints", code)
+    for module in list(files):  # `use_native` imports fused blocks by name
+        if file_of(fused := f"models.native.blocks.{module.rpartition('.')[2]}", code):
+            files |= follow(fused, code)
     return dict(sorted(files.items()))
 
 

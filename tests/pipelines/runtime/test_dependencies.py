@@ -345,6 +345,11 @@ def test_a_new_step_is_one_file_and_changes_no_other_fingerprint(code):
 
 
 @pytest.mark.slow
+def test_fused_blocks_affect_only_their_network(code: Path) -> None:
+    assert affected(code, "models/native/blocks/safmn.py") == {"networks/safmn"}
+
+
+@pytest.mark.slow
 def test_the_networks_of_a_workspace_have_fingerprints(code: Path) -> None:
     (code / "networks").mkdir()
     assert affected(code, "networks/part.py") == {"networks/part"}

@@ -116,7 +116,8 @@ FILES = {"recipes": Path("recipes/degradations.yaml"), "methods": Path("recipes/
 
 ROOT = checkout.workspace_here() or checkout.SHIPPED
 """The workspace in which this process started, else the folder with the shipped params.yaml. Stages
-run here."""
+run here, and paths of weights in params.yaml are relative to it; a Ray worker gets its driver's.
+Other code takes the workspace as an argument, or from `workspace`."""
 
 
 class Params(Strict):

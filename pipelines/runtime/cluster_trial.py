@@ -77,7 +77,7 @@ def try_cluster() -> Iterator[Check]:
                 check = _node_check(node, call, expected)
                 healthy &= check.ok
                 yield check
-            if healthy and (address := dvc_remote.trial_address(params.ROOT)):
+            if healthy and (address := dvc_remote.trial_address(params.find().parent)):
                 yield _remote_check(nodes, address)
             yield (
                 _training(on_gpus)

@@ -6,9 +6,8 @@ import json
 import os
 import shlex
 import shutil
-import signal
-import subprocess
 import sys
+from contextlib import redirect_stdout
 from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
@@ -23,8 +22,10 @@ from pipelines.footage.side_by_side import Sample
 from pipelines.report.analysis import footage
 from pipelines.report.render import player
 from pipelines.report.render.player import Preview
-from pipelines.support import atomic, settings
+from pipelines.runtime.dvc.repro import repro
+from pipelines.support import atomic, checkout, settings
 from pipelines.support.errors import VSRError
+from pipelines.support.patching import with_items
 from pipelines.training.saved_network import WEIGHTS
 from pipelines.tuning import candidates, isolated, machine, workspace
 from pipelines.tuning.ranking import Ranking, rank
@@ -146,24 +147,17 @@ def _begin(
 
 
 def _repro(root: Path, defaults: dict[str, str], targets: list[str]) -> None:
-    """Run the outdated stages that the targets need, or all, in a child process.
+    """Run the outdated stages that the targets need, or all, with their output on standard error.
 
     `defaults` are environment variables that apply unless the user has set them.
     """
-    command = [sys.executable, "-P", "-m", "pipelines.tuning", *targets]
-    environment = defaults | dict(os.environ)
+    environment = {name: os.environ.get(name, value) for name, value in defaults.items()}
     if folders := settings.WEIGHTS.get():  # relative paths would mean others in the workspace
         environment[settings.WEIGHTS.name] = os.pathsep.join(map(os.path.abspath, folders))
-    with subprocess.Popen(
-        command, cwd=root, env=environment, stdout=sys.stderr.fileno(), start_new_session=True
-    ) as process:
-        try:
-            process.wait()
-        except BaseException:
-            process.send_signal(signal.SIGTERM)
-            process.wait()
-            raise
-    if process.returncode:
+    checkout.use_networks(root.resolve() / checkout.NETWORKS)
+    with with_items(os.environ, environment), redirect_stdout(sys.stderr):
+        succeeded = repro(root.resolve(), min(4, machine.cores()), targets)
+    if not succeeded:
         raise VSRError(
             f"a stage in {root} failed: correct the error above, and run the same command again "
             f"to resume."

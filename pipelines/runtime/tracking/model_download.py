@@ -45,7 +45,7 @@ def weights_of(text: str) -> Path:
             raise VSRError(f"{text} was not logged by vsr: choose a version of the model `vsr`.")
         sha256 = model.tags[SHA256]
         if EXTERNAL in model.tags:
-            if _holds(path := params.ROOT / model.tags[PATH], sha256):
+            if _holds(path := params.find().parent / model.tags[PATH], sha256):
                 return path
             raise VSRError(
                 f"MLflow has only a reference to the weights of {text}: run "
@@ -61,7 +61,7 @@ def weights_of(text: str) -> Path:
 
 def _store(text: str) -> str:
     """The URI of the MLflow store, which must exist and answer."""
-    known = os.environ.get("MLFLOW_TRACKING_URI") or (params.ROOT / "mlflow.db").is_file()
+    known = os.environ.get("MLFLOW_TRACKING_URI") or (params.find().parent / "mlflow.db").is_file()
     if not known or ((file := sqlite_file(uri())) and not file.is_file()):
         raise VSRError(f"{text} is a model in MLflow: set MLFLOW_TRACKING_URI to its server.")
     preflight()

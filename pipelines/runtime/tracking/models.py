@@ -91,7 +91,7 @@ def upload(run: Run, model_id: str) -> bool:
             return model is not None
         if not model.params:
             _link_training(client, client.get_run(run.id), model_id)
-        weights = params.ROOT / model.tags[PATH]
+        weights = params.find().parent / model.tags[PATH]
         if weights.is_file() and weights.stat().st_size > MAX_BYTES:
             print(
                 f"MLflow only refers to {model.tags[PATH]}, which exceeds {MAX_BYTES / 1e6:g} MB."

@@ -60,7 +60,7 @@ def dataset_inputs(inputs: Sequence[tuple[str, str, str]]) -> list[DatasetInput]
                 f"MLflow accepts {_MAX_DIGEST}."
             )
         contexts.setdefault((name, digest), []).append(context)
-    root = experiments.original(params.ROOT)
+    root = experiments.original(params.find().parent)
     return [
         DatasetInput(
             Dataset(

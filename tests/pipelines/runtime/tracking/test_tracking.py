@@ -20,7 +20,6 @@ import pytest
 from mlflow import MlflowClient
 
 import vsr
-from pipelines import params
 from pipelines.runtime import tracking
 from pipelines.runtime.tracking import Run, models
 from pipelines.support.errors import VSRError
@@ -190,7 +189,9 @@ def test_an_alias_marks_the_newest_version_of_a_training(store: str) -> None:
 def test_a_model_loads_with_its_params_and_scores(
     store: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(params, "ROOT", tmp_path)
+    for name in ("params.yaml", "dvc.yaml"):
+        (tmp_path / name).touch()
+    monkeypatch.chdir(tmp_path)  # a workspace that is entered after the import, as in a notebook
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     run, client, file = start(), MlflowClient(store), "m/model.safetensors"
     record = saved_network.write(tmp_path / "m", vsr.create("bicubic", scale=3), {})

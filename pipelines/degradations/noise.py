@@ -15,9 +15,8 @@ import torch
 from torch import Tensor
 
 from pipelines.degradations import philox
+from pipelines.support.colour import LUMA
 
-# Luma weights of red, green and blue, ITU-R BT.601.
-LUMA = 0.299, 0.587, 0.114
 # The lookup table of `_poisson_table` has one cell per 2^23 random words, 512 per level. That fits
 # a CPU cache, and only the tails of a distribution have more than one threshold in a cell.
 CELL_BITS = 23

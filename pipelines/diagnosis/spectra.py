@@ -13,6 +13,8 @@ from collections.abc import Iterable
 
 import numpy as np
 
+from pipelines.support.colour import LUMA
+
 SIDE, STEP = 16, 8
 """Side of a patch, and distance between patches, in pixels."""
 
@@ -32,7 +34,7 @@ WINDOW2 = np.outer(WINDOW, WINDOW) / np.sqrt((np.outer(WINDOW, WINDOW) ** 2).sum
 
 def luma(frame: np.ndarray) -> np.ndarray:
     """Convert an (H, W, 3) RGB frame to BT.601 luma, (H, W) float32 in 8-bit levels."""
-    return frame.astype(np.float32) @ np.array([0.299, 0.587, 0.114], np.float32)
+    return frame.astype(np.float32) @ np.array(LUMA, np.float32)
 
 
 def patches(luma: np.ndarray) -> np.ndarray:

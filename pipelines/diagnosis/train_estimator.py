@@ -22,10 +22,10 @@ from torch import Tensor, nn
 from pipelines.clips import parallax, video
 from pipelines.clips.levels import quantise
 from pipelines.degradations import filtering, noise
-from pipelines.degradations.noise import LUMA
 from pipelines.diagnosis import estimator, spectra
 from pipelines.diagnosis.estimator import FILE, QUIET
 from pipelines.params import Parallax
+from pipelines.support.colour import LUMA
 
 SEED = 16
 SAMPLES = 7000

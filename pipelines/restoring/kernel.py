@@ -19,9 +19,9 @@ from torch import Tensor
 
 from models.common.blocks import to_luma
 from pipelines.degradations import filtering
-from pipelines.degradations.noise import LUMA
 from pipelines.diagnosis import estimator, spectra
 from pipelines.diagnosis.estimate import Estimate
+from pipelines.support.colour import LUMA
 
 BAND = (0.04, 0.4)
 """The range of frequencies to fit, in cycles per LR pixel.

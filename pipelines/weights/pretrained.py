@@ -2,7 +2,8 @@
 
 A name has the form `owner/name[/subfolder]@revision`. It is looked up as `owner/name` in the
 folders of `VSR_WEIGHTS`, and otherwise downloaded to the cache file by file, so that neither unused
-parts nor pickled copies are fetched.
+parts nor pickled copies are fetched. The files have gigabytes, and huggingface_hub 2.4 restarts the
+download of an interrupted process, so they go through `downloads.fetch`, which resumes.
 """
 
 from __future__ import annotations

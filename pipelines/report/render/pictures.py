@@ -20,6 +20,7 @@ from pipelines.report.analysis.samples import read
 from pipelines.report.analysis.tables import Pair
 from pipelines.report.analysis.titles import title
 from pipelines.results import Cell
+from pipelines.support.colour import LUMA
 
 Picture = NDArray[np.uint8]
 """`(H, W, 3)` RGB."""
@@ -264,7 +265,7 @@ def overlay(frame: Picture, doubt: Picture) -> Picture:
 
     `doubt` is (H, W, 3) in 8-bit levels; a pixel is fully red from `COVERED` on.
     """
-    grey = (frame.astype(np.float64) @ np.array([0.299, 0.587, 0.114]))[..., None]
+    grey = (frame.astype(np.float64) @ np.array(LUMA))[..., None]
     share = np.minimum(doubt[..., :1] / COVERED, 1)
     return np.rint((1 - share) * grey + share * np.array([220.0, 0, 0])).astype(np.uint8)
 

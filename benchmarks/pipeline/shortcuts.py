@@ -30,9 +30,12 @@ from pipelines.runtime.shortcuts.rendezvous import LoopbackConfig
 
 # Ray's dashboard asks the metadata services of clouds. A closed port keeps that on this machine.
 _OFFLINE = {"http_proxy": "http://127.0.0.1:9", "no_proxy": "127.0.0.1,localhost,::1"}
-_RUN_KEY = (
-    "import pathlib; from pipelines.runtime.dvc import lineage; "
-    "lineage.stage('degrade@parallax-bi_x4', pathlib.Path.cwd())"
+_READING = {
+    "run key": "lineage.verify(lineage.stage('degrade@parallax-bi_x4', ROOT))",
+    "plan": "graph = stage_graph.StageGraph(ROOT); graph.changed(graph.needs)",
+}
+_IMPORTS = (
+    "from pipelines.params import ROOT; from pipelines.runtime.dvc import lineage, stage_graph"
 )
 
 
@@ -42,7 +45,8 @@ def main() -> None:
     python = partial(_run, sys.executable)
     stage = "repro", "--single-item", "--force", "code"
     _compare("dvc_command", lambda on: python("-m", repro.DVC if on else "dvc", *stage))
-    _compare("dvc_read_cache", lambda on: python("-c", _RUN_KEY, shortcuts=on))
+    for name, program in _READING.items():
+        _compare(f"dvc_read_cache, {name}", partial(_read, program))
     _compare("local_ray", _cluster)
     with connect():
         pythons = sys.executable, str(fork_server.forked_python())
@@ -52,7 +56,7 @@ def main() -> None:
 
 def _compare(patch: str, use: Callable[[bool], None]) -> None:
     plain, patched = best({"off": partial(use, False), "on": partial(use, True)}, 3).values()
-    print(f"{patch:<16}{plain:6.2f} s without, {patched:6.2f} s with", flush=True)
+    print(f"{patch:<24}{plain:6.2f} s without, {patched:6.2f} s with", flush=True)
 
 
 def _run(*command: str, shortcuts: bool = True) -> None:
@@ -60,6 +64,10 @@ def _run(*command: str, shortcuts: bool = True) -> None:
     subprocess.run(
         command, cwd=params.workspace(), env=environment, stdout=subprocess.DEVNULL, check=True
     )
+
+
+def _read(program: str, patched: bool) -> None:
+    _run(sys.executable, "-c", f"{_IMPORTS}; {program}", shortcuts=patched)
 
 
 def _cluster(patched: bool) -> None:

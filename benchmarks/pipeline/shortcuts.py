@@ -45,6 +45,7 @@ def main() -> None:
     python = partial(_run, sys.executable)
     stage = "repro", "--single-item", "--force", "code"
     _compare("dvc_command", lambda on: python("-m", repro.DVC if on else "dvc", *stage))
+    _compare("dvc_read_cache, DVC", lambda on: python("-m", repro.DVC, *stage, shortcuts=on))
     for name, program in _READING.items():
         _compare(f"dvc_read_cache, {name}", partial(_read, program))
     _compare("local_ray", _cluster)

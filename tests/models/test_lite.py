@@ -115,6 +115,7 @@ def gains(name, truth):
     return 10 * torch.log10(plain / ours)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "least"), [("lite_video", 1), ("dap_lite", 0.5)])
 def test_a_long_pan_by_whole_pixels_stays_above_bicubic(name, least):
     photo = np.dstack([data.camera()] * 3)

@@ -154,8 +154,10 @@ TWINS = {
 
 
 def case(name: str, *more: object):
-    """The parameters of a test of a network."""
-    return pytest.param(name, *more, marks=[pytest.mark.long] * (name in TWINS))
+    """The parameters of a test of a network. In `make test`, Lite stands for its variants."""
+    variant = name.endswith("_lite") or name.startswith("lite_")
+    marks = [pytest.mark.long] * (name in TWINS) + [pytest.mark.slow] * variant
+    return pytest.param(name, *more, marks=marks)
 
 
 def each(names: Iterable[str]) -> pytest.MarkDecorator:

@@ -3,14 +3,7 @@
 Three correct behaviour: `dvc_experiments` makes `--set-param` work with YAML aliases, and `loopback`
 and `rendezvous` keep local ports on 127.0.0.1, on any version. The others save time and change no
 result; `VSR_SHORTCUTS=0` switches them off.
-
-| module | saves |
-|---|---|
-| `dvc_command` | parsing and writing all of dvc.lock for every stage of `vsr repro` |
-| `dvc_read_cache` | parsing params repeatedly, and waiting for DVC's lock to read a stage |
-| `fork_server`, `fork_client` | importing libraries in every worker and stage |
-| `local_ray` | the dashboard, monitors and metrics agent of a local cluster |
-| `ray_train` | two idle processes of every training |
+benchmarks/README.md has the work that each avoids, and the time that it saves.
 """
 
 from __future__ import annotations

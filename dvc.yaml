@@ -50,17 +50,10 @@ stages:
   # Nothing depends on this stage, so a single stage needs only its own weights. `dvc repro` runs it early because it stands here.
 
   check:
-    desc: weights that cannot be had and networks that cannot be created, named before any training starts
+    desc: missing weights, networks that cannot be created and the controls of claims, checked before any training starts
     cmd: python -m stages.preflight.check
-    params:
-      - baselines
-      - corpora
-      - experiments
-      - flows
-      - masks
-      - priors
-      - starts
-      - tests.corpora
+    params: # the whole file, because DVC cannot depend on a key that may be absent, as `claims` is
+      - params.yaml:
     deps:
       - recipes/methods.yaml
 
@@ -407,15 +400,7 @@ stages:
     desc: the comparison of all results as a web page, Markdown and CSV
     cmd: python -m stages.report
     params:
-      - baselines
-      - experiments
-      - flows
-      - joins
-      - masks
-      - priors
-      - starts
-      - suites
-      - tests
+      - params.yaml:
     deps: # as params, both files would be copied into dvc.lock, which every command of DVC reads
       - recipes/degradations.yaml
       - recipes/methods.yaml

@@ -103,3 +103,5 @@ suites:                           # the tables of the report
     corpora: [parallax]
     degradations: [rendered]
     metrics: [psnr, ssim]
+
+claims: {}                        # experiments with and without a part, for the report to judge

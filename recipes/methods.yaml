@@ -325,10 +325,38 @@ basicvsr_plusplus_metasr: &any_scale_plusplus
   small:
     options: {channels: 16, blocks: 1, outer_blocks: 1, groups: 2, hidden: 32, base: bicubic, flow: dis}
     training: *small_any_scale
+  claims:                       # the study claims_dcgu: the published depth at a quarter of the width
+    options: &claims_head {channels: 16, groups: 2, hidden: 32, base: bicubic, flow: dis}
+    training: &claims_any_scale
+      initial: near_base
+      iterations: 2700
+      batch: 2
+      crop: 24
+      clip_length: 5
+      rate: 2.0e-3
+      final_rate: 1.0e-5
+      warmup: 50
+      optimiser: &muon {kind: muon, betas: [0.95, 0.99], decay: 0.05}
+      losses: *charbonnier
+      precision: float32
+      mirror: false
+      recompute: false
+      clip_gradients: 1.0
+      validate_every: 450
+      validate_on: {frames: 5, crop: 32}
+      seed: 0
+      ema: null
+      degradation: *one_to_four
 basicvsr_plusplus_liif: *any_scale_plusplus
 basicvsr_plusplus_lte: *any_scale_plusplus
 basicvsr_plusplus_dcgu:
   <<: *any_scale_plusplus
+  claims:                       # 3x3 neighbours, as Meta-SR and LTE have
+    options: &claims_dcgu {<<: *claims_head, neighbours: 9}
+    training: *claims_any_scale
+  claims_square:
+    options: {<<: *claims_dcgu, points: square, gate: false, gps: false, range_filter: none}
+    training: *claims_any_scale
   context_bicubic:              # DCGU, Table 4
     options: {context: bicubic}
     training: *published_any_scale_plusplus
@@ -387,6 +415,28 @@ safmn:                          # ICCV 2023; restores single frames, so it train
       batch: 5
       clip_length: 1
       rate: 2.0e-3
+  like_rdg:                     # with RDG's recipe, as the control for RDG-S
+    training: &rdg_training
+      initial: default
+      iterations: 300000
+      batch: 128
+      crop: 96
+      clip_length: 15
+      rate: 1.0e-3
+      final_rate: 1.0e-7
+      optimiser: *adam
+      losses:
+        - {kind: charbonnier, weight: 1, reduction: mean}
+        - {kind: fft, weight: 0.05}
+        - {kind: frame_difference, weight: 1, squared: true}
+      precision: float32
+      mirror: false
+      recompute: false
+      upright: true
+      clip_gradients: null
+      validate_every: 5000
+      seed: 0
+      ema: 0.999
 smfanet:                        # ECCV 2024
   published:
     training: {<<: *safmn, iterations: 1000000, final_rate: 1.0e-6}
@@ -449,27 +499,7 @@ dap_128:
 
 rdg: &rdg                       # CVPR 2025
   published:
-    training: &rdg_training
-      initial: default
-      iterations: 300000
-      batch: 128
-      crop: 96
-      clip_length: 15
-      rate: 1.0e-3
-      final_rate: 1.0e-7
-      optimiser: *adam
-      losses:
-        - {kind: charbonnier, weight: 1, reduction: mean}
-        - {kind: fft, weight: 0.05}
-        - {kind: frame_difference, weight: 1, squared: true}
-      precision: float32
-      mirror: false
-      recompute: false
-      upright: true
-      clip_gradients: null
-      validate_every: 5000
-      seed: 0
-      ema: 0.999
+    training: *rdg_training
   paper:                        # the paper's variant where it differs from the released network
     options: {variant: paper}
     training: *rdg_training
@@ -535,6 +565,9 @@ sdatc:                          # arXiv:2502.07381, which gives batch, patch, ra
   stam:                         # starts from the latents of `alone`
     options: {pretrained: [unet, vae], modules: [stam]}
     training: {<<: *sdatc_decoder, groups: [*rest, *stam]}
+  without_stam:                 # the control for `published`, from the same latents
+    options: {pretrained: [unet, vae], modules: [dcm, capm, cfw]}
+    training: {<<: *sdatc_decoder, groups: [*rest, *capm, {prefix: cfw., rate: 1, frozen: 0}]}
 sdatc_mini:                     # SDATC's modules with a denoiser and an autoencoder that are trained here
   small_denoiser:
     options: {stage: denoiser}
@@ -592,6 +625,22 @@ star_mini:                      # arXiv:2501.02976
   small_without:
     options: {liem: none, frequency: none}
     training: {<<: *small_star_training, losses: [{kind: own, weight: 1, of: residual}]}
+  claims:                       # the study claims_star
+    options: &claims_star {channels: [32, 32], head: 32, vae_channels: [8, 16, 32, 32], latents: 16, groups: 4, steps: 2}
+    training: &claims_star_training
+      <<: *claims_any_scale
+      initial: default
+      iterations: 800
+      crop: 32
+      clip_length: 4
+      groups: [{prefix: vae., rate: 0, frozen: 0}]
+      losses: [&star_residual {kind: own, weight: 1, of: residual}, {kind: own, weight: 1, of: frequency}]
+      validate_every: 400
+      validate_on: {frames: 4, crop: 48}
+      degradation: null
+  claims_without_frequency:
+    options: *claims_star
+    training: {<<: *claims_star_training, losses: [*star_residual]}
 
 # Degraded in the training step by `realworld_x4` and `realworld_image_x4`. Their steps are repeated here, because a training depends only on its own recipe.
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from argparse import Namespace
 
-from pipelines.report.analysis import answer
+from pipelines.report.analysis import answer, claims
 from pipelines.report.papers import verdicts
 from pipelines.report.render import page
 from pipelines.runtime import tracking
 from pipelines.runtime.dvc.lineage import verify_outputs
+from pipelines.runtime.tracking import claims as tracked_claims
 from pipelines.runtime.tracking import tracked
 from stages.common import ROOT, begin, end, main
 
@@ -20,6 +21,8 @@ def report(arguments: Namespace) -> None:
     cells = page.publish(loaded, ROOT)
     verify_outputs(stage)
     tracked.report(ROOT / "report", cells, loaded)
+    findings = claims.findings(loaded, cells)
+    tracked_claims.log(findings)
     answers = next(iter(answer.by_metric(loaded, cells)), [])
     paper_verdicts = verdicts.of_results(loaded, cells)
     sentences = (
@@ -27,6 +30,7 @@ def report(arguments: Namespace) -> None:
             answer.caveat(answers),
             answer.sentence(answers),
             verdicts.count(paper_verdicts) if paper_verdicts else "",
+            claims.count(findings),
             "`vsr report` prints the tables.",
         ]
         if answers

@@ -9,6 +9,7 @@ starts:
 
 experiments:
   safmn_game: {method: safmn, profile: published, corpus: game, degradation: rendered, prior: none, start: scratch}
+  safmn_like_rdg: {method: safmn, profile: like_rdg, corpus: game, degradation: rendered, prior: none, start: scratch}
   smfanet_game: {method: smfanet, profile: published, corpus: game, degradation: rendered, prior: none, start: scratch}
   rdg_game: {method: rdg, profile: published, corpus: game, degradation: rendered, prior: rendered, start: scratch}
   rdg_s_game: {method: rdg_s, profile: published, corpus: game, degradation: rendered, prior: rendered, start: scratch}
@@ -30,3 +31,7 @@ suites:
     corpora: [game]
     degradations: [rendered]
     metrics: [psnr, ssim]
+
+claims:
+  rdg_s_over_safmn: {title: RDG-S beats SAFMN, with: rdg_s_game, without: safmn_like_rdg,
+                     corpus: game, degradation: rendered, metric: psnr, published: {with: 29.37, without: 29.33, source: results}}

@@ -40,6 +40,7 @@ experiments:
   sdatc_capm_denoiser: {method: sdatc, profile: capm_denoiser, corpus: reds, degradation: bitrate_x4, prior: raft_large, start: stable_diffusion}
   sdatc_capm: {method: sdatc, profile: capm, corpus: reds, degradation: bitrate_x4, prior: raft_large, start: sdatc_capm_latents}
   sdatc_stam: {method: sdatc, profile: stam, corpus: reds, degradation: bitrate_x4, prior: raft_large, start: sdatc_alone_latents}
+  sdatc_without_stam: {method: sdatc, profile: without_stam, corpus: reds, degradation: bitrate_x4, prior: raft_large, start: sdatc_latents}
   realbasicvsr_first: {method: realbasicvsr, profile: without_gan, corpus: reds, degradation: in_step, prior: none, start: spynet_published}
   realbasicvsr_reds: {method: realbasicvsr, profile: published, corpus: reds, degradation: in_step, prior: none, start: realbasicvsr_first}
   realesrgan_first: {method: realesrgan, profile: without_gan, corpus: reds, degradation: in_step, prior: none, start: scratch}
@@ -74,3 +75,13 @@ suites:
     corpora: [reds]
     degradations: [crf15_x4, crf25_x4, crf35_x4]
     metrics: [psnr, ssim, lpips_alex, dists, fid, niqe, vmaf]
+
+claims:
+  sdatc_distortion_control: {title: SDATC's distortion control helps, with: sdatc_dcm, without: sdatc_alone,
+                             corpus: reds, degradation: crf25_x4, metric: dists, published: {with: 0.1005, without: 0.1551, source: Table IV}}
+  sdatc_prompts: {title: SDATC's prompts help, with: sdatc_capm_denoiser, without: sdatc_alone,
+                  corpus: reds, degradation: crf25_x4, metric: psnr, protocol: compressed, published: {with: 26.58, without: 26.26, source: Table V},
+                  note: "Only the denoiser has prompts, so that both sides train equally long"}
+  sdatc_temporal_attention: {title: SDATC's STAM helps, with: sdatc_reds, without: sdatc_without_stam,
+                             corpus: reds, degradation: crf25_x4, metric: vmaf, published: {with: 44.53, without: 35.70, source: Table VII},
+                             note: "Both sides have the other modules, which the published figures lack"}

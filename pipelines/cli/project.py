@@ -42,9 +42,9 @@ def repro(
         list[str] | None,
         typer.Argument(
             metavar="[NAME]...",
-            help="Methods to train, test and report, or stages; with everything that they depend "
-            "on. The whole pipeline by default. If params.yaml lacks one of them, the study that "
-            "defines it is added.",
+            help="Methods to train, test and report, claims to judge, or stages; with everything "
+            "that they depend on. The whole pipeline by default. If params.yaml lacks one of them, "
+            "the study that defines it is added.",
         ),
     ] = None,
     suite: Annotated[
@@ -89,6 +89,14 @@ def repro(
     suites = [params.entry("suite", loaded.suites, name) for name in suite or loaded.suites]
     if suite:
         targets = _of_suites(loaded, suite, targets or [])
+    claims = {name: loaded.suite_of(name) for name in targets or () if name in loaded.claims}
+    if claims:
+        suites += claims.values()
+        targets = [
+            method
+            for name in targets or ()
+            for method in (claims[name].methods if name in claims else [name])
+        ]
     ensure_repository(root)
     if not reproduce(
         root, jobs, targets or (), suites, dry=dry, pull=pull, skip_missing=skip_missing
@@ -119,7 +127,9 @@ def _of_suites(loaded: Params, suites: list[str], targets: list[str]) -> list[st
 def report(
     latex: Annotated[
         str | None,
-        typer.Option(metavar="SUITE", help="Only print the table of this suite, as LaTeX."),
+        typer.Option(
+            metavar="SUITE", help="Only print the table of this suite, or of `claims`, as LaTeX."
+        ),
     ] = None,
     tables: Annotated[
         bool, typer.Option("--tables", help="Only print the tables, and write nothing.")
@@ -144,9 +154,12 @@ def report(
 
 def _print_latex(loaded: Params, root: Path, suite: str) -> None:
     from pipelines import params, results
-    from pipelines.report.analysis import tables
+    from pipelines.report.analysis import claims, tables
     from pipelines.report.render import latex
+    from pipelines.report.render.claims import as_latex
 
+    if suite == "claims" and loaded.claims and suite not in loaded.suites:
+        return print(as_latex(claims.findings(loaded, results.load(root / "results"))), end="")
     params.entry("suite", loaded.suites, suite)
     table = tables.suite(loaded, suite, results.load(root / "results"))
     if not table.shown:
@@ -155,13 +168,16 @@ def _print_latex(loaded: Params, root: Path, suite: str) -> None:
 
 
 def _show_answers(loaded: Params, cells: list[Cell], root: Path) -> None:
-    """Print the verdicts on published figures, the best methods and the path of the report."""
+    """Print the verdicts on published figures and claims, the best methods and the report's path."""
     from rich.console import Console
 
-    from pipelines.report.render import formats
+    from pipelines.report.analysis.claims import findings
+    from pipelines.report.render import claims, formats
 
     formats.show_verdicts(loaded, cells, Console())
     formats.show_answers(loaded, cells, Console())
+    if loaded.claims:
+        Console().print(claims.terminal(findings(loaded, cells)))
     print(f"\nReport:  {os.path.relpath(root / 'report' / 'index.html')} (open it in a browser)")
 
 

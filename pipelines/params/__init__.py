@@ -15,6 +15,7 @@ from pydantic import ValidationError
 
 from pipelines.params import faults, references, yaml_files
 from pipelines.params.base import Name, Names, Split, Strict
+from pipelines.params.claims import Claim
 from pipelines.params.corpora import (
     GIVEN,
     RENDERED,
@@ -138,6 +139,7 @@ class Params(Strict):
     externals: dict[Name, External] = {}
     tests: Tests
     suites: dict[Name, Suite]
+    claims: dict[Name, Claim] = {}
 
     def priors_of(self, kinds: Container[str]) -> dict[str, Prior]:
         """Return the entries of `priors` that compute any of `kinds` (masks, flow, occlusion)."""
@@ -153,6 +155,21 @@ class Params(Strict):
     def tested(self) -> dict[str, Experiment | Baseline | External]:
         """All baselines, experiments and external methods by name."""
         return {**self.baselines, **self.experiments, **self.externals}
+
+    def suite_of(self, claim: str) -> Suite:
+        """Return the methods, test pairs and metric that a claim needs, as a suite.
+
+        A claim without a `corpus` is tested on all corpora that are scored by its metric.
+        """
+        entry = self.claims[claim]
+        scored = [name for name, test in self.tests.corpora.items() if entry.metric in test.metrics]
+        return Suite(
+            title=entry.title or claim,
+            methods=entry.experiments,
+            corpora=[entry.corpus] if entry.corpus else scored,
+            degradations=[entry.degradation],
+            metrics=[entry.metric],
+        )
 
     def stage(self, group: str, method: str, *keys: str) -> str:
         """Return the name of the DVC stage that restores, scores or measures a method.

@@ -6,6 +6,7 @@ from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
+from pipelines.params import controls
 from pipelines.params.corpora import GIVEN, RENDERED, Footage, Pairs, Parallax, Unpaired
 from pipelines.params.degradations import scale_range
 from pipelines.params.priors import FlowModel, FramesPrior, MaskModel
@@ -45,6 +46,10 @@ def check(params: Params) -> None:
     ):
         with _collected(errors):
             part(params, errors)
+    # Claims follow the initial checkpoints of their experiments, so those must be valid.
+    for key in () if errors else params.claims:
+        with _collected(errors):
+            _check_claim(params, key)
     if errors:
         raise VSRError("\nerror: ".join(dict.fromkeys(errors)))
 
@@ -327,3 +332,32 @@ def _check_externals(params: Params, errors: list[str]) -> None:
                         f"belong to: add `{word}` with one of {', '.join(tested)}, or write "
                         f"{{{word}}} in its path."
                     )
+
+
+def _check_claim(params: Params, key: str) -> None:
+    """Check that a claim's experiments are scored as it asks, and that its control is fair."""
+    claim, user = params.claims[key], f"claims.{key}"
+    if key in params.tested:
+        raise VSRError(f"params.yaml: {key!r} is both a claim and a method: rename one.")
+    for name in claim.experiments:
+        if name in params.tested and name not in params.experiments:
+            raise VSRError(
+                f"params.yaml: {user}: {name} is not trained here, so its data and steps are "
+                "unknown: name an experiment, or use `vsr compare`."
+            )
+        _known("experiment", name, params.experiments, user)
+    _known("tested degradation", claim.degradation, params.tests.degradations, user)
+    tests = params.tests.corpora
+    if claim.corpus:
+        _known("tested corpus", claim.corpus, tests, user)
+        tests = {claim.corpus: tests[claim.corpus]}
+    metrics = {metric for test in tests.values() for metric in test.metrics}
+    _known("metric of tests.corpora", claim.metric, metrics, user)
+    controls.check(params, key)
+    for corpus in params.suite_of(key).corpora if claim.protocol else ():
+        _known(
+            f"protocol of tests.corpora.{corpus}",
+            str(claim.protocol),
+            tests[corpus].protocols,
+            user,
+        )

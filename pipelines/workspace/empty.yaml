@@ -29,3 +29,5 @@ tests:                            # all experiments and baselines are tested on 
   degradations: []
 
 suites: {}                        # the tables of the report
+
+claims: {}                        # experiments with and without a part, for the report to judge

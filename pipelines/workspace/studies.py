@@ -41,6 +41,7 @@ _MAPS = (
     ),
     ("tests", "corpora"),
     ("suites",),
+    ("claims",),
 )
 _LISTS: tuple[tuple[str, ...], ...] = (("degradations",), ("tests", "degradations"))
 _OF_SUITES = ("methods", "corpora", "degradations")

@@ -9,6 +9,7 @@ from argparse import Namespace
 
 from pipelines import params
 from pipelines.datasets import locations
+from pipelines.params import controls
 from pipelines.runtime.dvc import readiness
 from stages.common import ROOT, main
 
@@ -16,9 +17,12 @@ from stages.common import ROOT, main
 def run(arguments: Namespace) -> None:
     """Check params.yaml, link the data sets that it names and download the weights it needs.
 
-    The stage has no output.
+    It prints the keys in which the sides of each claim differ. The stage has no output.
     """
     loaded = params.load()
+    for key, claim in loaded.claims.items():
+        lines = controls.differences(loaded, claim) or ["nothing"]
+        print(f"claim {key}: its sides differ in", *lines, sep="\n  ", flush=True)
     locations.link_all(ROOT, loaded)
     readiness.check(loaded, readiness.all_stages(loaded))
 

@@ -97,17 +97,19 @@ def difference(one: Scores, reference: Scores, metric: Heading) -> Difference | 
     It is None if the metric's direction is unknown, or if no common clip has a value, as for
     set-level metrics.
     """
-    ours, others = (
-        {
-            clip: clip_scores.metrics[metric.name]
-            for clip, clip_scores in scores.clips.items()
-            if metric.name in clip_scores.metrics
-        }
-        for scores in (one, reference)
-    )
+    ours, others = by_clip(one, metric.name), by_clip(reference, metric.name)
     if metric.higher is None or not ours.keys() & others.keys():
         return None
-    return paired(ours, others, metric.higher, 0.5 * 10**-metric.decimals)
+    return paired(ours, others, metric.higher, metric.resolution)
+
+
+def by_clip(scores: Scores, metric: str) -> dict[str, float]:
+    """The value of a metric on each clip that has one."""
+    return {
+        clip: clip_scores.metrics[metric]
+        for clip, clip_scores in scores.clips.items()
+        if metric in clip_scores.metrics
+    }
 
 
 COLUMNS = [

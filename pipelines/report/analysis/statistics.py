@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import statistics
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -68,20 +68,49 @@ def paired(
         higher_is_better: the direction of the metric.
         resolution: mean differences below this are displayed as zero and are never significant.
     """
-    differences = [one[clip] - other[clip] for clip in sorted(one.keys() & other.keys())]
-    mean = statistics.fmean(differences)
-    clips = len(differences)
-    if clips == 1:
+    return paired_over_seeds([one], [other], higher_is_better, resolution)
+
+
+def paired_over_seeds(
+    one: Sequence[Mapping[str, float]],
+    other: Sequence[Mapping[str, float]],
+    higher_is_better: bool = True,
+    resolution: float = 0.0,
+) -> Difference:
+    """Like `paired`, for methods that were trained repeatedly: the interval covers seeds and clips.
+
+    Seeds and clips are crossed random effects. The differences are averaged over the seeds for a t
+    interval over clips, and over the clips for a t interval over seeds. The two half widths are
+    added in quadrature, each with its own t quantile. With few seeds, this keeps the confidence
+    level where pooled degrees of freedom fall short of it. The variation that is specific to a seed
+    on a clip is in both terms, so the interval errs on the wide side. With one seed, the result is
+    that of `paired`.
+
+    Args:
+        one, other: for each seed, finite values by clip. The seeds are paired in order.
+        higher_is_better, resolution: see `paired`.
+    """
+    clips = sorted(set(one[0]).intersection(*one, *other))
+    by_seed = [
+        [ours[clip] - theirs[clip] for clip in clips]
+        for ours, theirs in zip(one, other, strict=True)
+    ]
+    of_clips = [statistics.fmean(seeds) for seeds in zip(*by_seed, strict=True)]
+    of_seeds = [statistics.fmean(differences) for differences in by_seed]
+    mean = statistics.fmean(of_clips)
+    if len(clips) == 1:
         return Difference(mean, None, None, 1, "not distinguishable")
-    half = (
-        float(stdtrit(clips - 1, (1 + LEVEL) / 2))
-        * statistics.stdev(differences)
-        / math.sqrt(clips)
-    )
+    half = math.hypot(_half_width(of_clips), _half_width(of_seeds) if len(of_seeds) > 1 else 0)
     verdict: Verdict = "better" if (mean > 0) == higher_is_better else "worse"
-    if clips < FEWEST or abs(mean) <= half or abs(mean) < resolution:
+    if len(clips) < FEWEST or abs(mean) <= half or abs(mean) < resolution:
         verdict = "not distinguishable"
-    return Difference(mean, mean - half, mean + half, clips, verdict)
+    return Difference(mean, mean - half, mean + half, len(clips), verdict)
+
+
+def _half_width(values: Sequence[float]) -> float:
+    """Half the width of Student's confidence interval for the mean of two or more values."""
+    quantile = float(stdtrit(len(values) - 1, (1 + LEVEL) / 2))
+    return quantile * statistics.stdev(values) / math.sqrt(len(values))
 
 
 def spread(values: Iterable[float]) -> Spread:

@@ -41,6 +41,16 @@ class Heading:
         return text[1:] if float(text) == 0 else text.replace("-", "−")
 
     @property
+    def title(self) -> str:
+        """The label with its unit: `PSNR (dB)`."""
+        return f"{self.label} ({self.unit})" if self.unit else self.label
+
+    @property
+    def resolution(self) -> float:
+        """The smallest difference that is not displayed as zero."""
+        return 0.5 * 10**-self.decimals
+
+    @property
     def arrow(self) -> str:
         """An arrow towards better values."""
         return {True: "↑", False: "↓", None: ""}[self.higher]

@@ -54,7 +54,7 @@ class Series:
 INK = "#0a0bff"
 
 
-def _mark_colour(index: int) -> str:
+def mark_colour(index: int) -> str:
     """A placeholder colour, replaced by `--c<index>` in the SVG."""
     return f"#0a0b{index:02x}"
 
@@ -141,7 +141,7 @@ def quality_against_cost(
                 (mark,) = axes.plot([x], [y], series.marker, markersize=9, clip_on=False)
             else:
                 mark = axes.axhline(y, linestyle=series.line, linewidth=1.2)
-            mark.set(color=_mark_colour(series.colour), gid=_of_method(series.method))
+            mark.set(color=mark_colour(series.colour), gid=_of_method(series.method))
         # Labels at 1, 2 and 5 overlap on a long axis.
         subs = (1, 2, 5) if max(costly) < 16 * min(costly) else (1,)
         axes.xaxis.set_major_locator(LogLocator(subs=subs, numticks=7))
@@ -150,7 +150,7 @@ def quality_against_cost(
         axes.margins(y=0.15)
         _label(axes, title, metric)
         _name_points(figure, axes, points)
-        return _svg(figure, name, f"{metric.label} against {title} on {pair.label}")
+        return svg(figure, name, f"{metric.label} against {title} on {pair.label}")
 
 
 def perception_against_distortion(
@@ -185,13 +185,13 @@ def perception_against_distortion(
         axes = figure.add_subplot()
         for x, y, series in points:
             (mark,) = axes.plot([x], [y], series.marker, markersize=9, clip_on=False)
-            mark.set(color=_mark_colour(series.colour), gid=_of_method(series.method))
+            mark.set(color=mark_colour(series.colour), gid=_of_method(series.method))
         axes.margins(x=0.15, y=0.15)
         axes.invert_xaxis()
         axes.xaxis.set_major_locator(MaxNLocator(6, steps=[1, 2, 5, 10]))
         _label(axes, perceived.label, distortion)
         _name_points(figure, axes, points)
-        return _svg(figure, name, f"{distortion.label} against {perceived.label} on {pair.label}")
+        return svg(figure, name, f"{distortion.label} against {perceived.label} on {pair.label}")
 
 
 def quality_over_frames(
@@ -225,7 +225,7 @@ def quality_over_frames(
         figure, axes = _lines(lines)
         axes.xaxis.set_major_locator(MaxNLocator(6, steps=[1, 2, 5, 10], integer=True))
         _label(axes, "frame", metric)
-        return _svg(
+        return svg(
             figure, name, f"{metric.label} of every frame of the clip {clip} on {pair.label}"
         )
 
@@ -271,7 +271,7 @@ def robustness(
         axes.xaxis.set_major_locator(FixedLocator(_apart([x for x, _ in family.of])))
         axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
         _label(axes, family.label, metric)
-        return _svg(figure, name, f"{metric.label} against {family.label} on {corpus}")
+        return svg(figure, name, f"{metric.label} against {family.label} on {corpus}")
 
 
 def _apart(values: Sequence[float]) -> list[float]:
@@ -302,7 +302,7 @@ def _lines(lines: Sequence[tuple[Sequence[float], Sequence[float], Series]]) -> 
     figure.subplots_adjust(right=0.96 - max(label_widths) / (72 * figure.get_figwidth()))
     axes = figure.add_subplot()
     for x, y, series in lines:
-        (line,) = axes.plot(x, y, series.line, color=_mark_colour(series.colour))
+        (line,) = axes.plot(x, y, series.line, color=mark_colour(series.colour))
         line.set(
             marker=series.marker,
             markersize=5,
@@ -317,7 +317,7 @@ def _lines(lines: Sequence[tuple[Sequence[float], Sequence[float], Series]]) -> 
             text = axes.text(
                 1.02, end, series.method, transform=axes.transAxes, va="center", size=SMALL
             )
-            text.set(color=_mark_colour(series.colour), gid=_of_method(series.method))
+            text.set(color=mark_colour(series.colour), gid=_of_method(series.method))
     return figure, axes
 
 
@@ -389,7 +389,7 @@ def _name_points(figure: Figure, axes: Axes, points: Sequence[tuple[float, float
                 va="center",
                 size=SMALL,
             )
-            text.set(color=_mark_colour(series.colour), gid=_of_method(series.method))
+            text.set(color=mark_colour(series.colour), gid=_of_method(series.method))
             break
 
 
@@ -410,13 +410,13 @@ def _short(value: float) -> str:
 
 def _label(axes: Axes, horizontal: str, metric: Heading) -> None:
     axes.set_xlabel(horizontal)
-    axes.set_ylabel(f"{metric.label} ({metric.unit})" if metric.unit else metric.label)
+    axes.set_ylabel(metric.title)
     axes.tick_params(which="both", length=0)
     axes.xaxis.set_minor_locator(NullLocator())
     axes.yaxis.set_major_locator(MaxNLocator(6, steps=[1, 2, 5, 10]))
 
 
-def _svg(figure: Figure, name: str, description: str) -> Markup:
+def svg(figure: Figure, name: str, description: str) -> Markup:
     """Render a figure as an SVG element that uses the page's colours. `name` prefixes its ids."""
     buffer = io.StringIO()
     figure.savefig(
@@ -432,6 +432,6 @@ def _svg(figure: Figure, name: str, description: str) -> Markup:
     text = re.sub(r'(href="#|url\(#)', rf"\g<1>{name}-", text)
     text = text.replace(INK, "currentColor")
     for index in range(COLOURS):
-        text = text.replace(_mark_colour(index), f"var(--c{index})")
+        text = text.replace(mark_colour(index), f"var(--c{index})")
     opening = Markup('<svg role="img" aria-label="{}" class="chart" ').format(description)
     return Markup(str(opening) + text.removeprefix("<svg ").strip())

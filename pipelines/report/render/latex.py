@@ -29,6 +29,8 @@ _SPECIAL = str.maketrans(
         "–": "--",
         "⁻": "$^-$",
         "³": "$^3$",
+        "↑": r"$\uparrow$",
+        "↓": r"$\downarrow$",
     }
 )
 _MARKS = {PARTIAL: r"$^\dagger$", LOSSY: r"$^\ddagger$", MISALIGNED: r"$^\ast$"}
@@ -53,37 +55,42 @@ def latex(table: Table) -> str:
     span = len(table.metrics)
     titles = [f"{table.pairs[index].label} ({table.pairs[index].protocol})" for index in pairs]
     lines = [
-        r"\toprule",
-        _row("", *(rf"\multicolumn{{{span}}}{{c}}{{{escape(title)}}}" for title in titles)),
+        row("", *(rf"\multicolumn{{{span}}}{{c}}{{{escape(title)}}}" for title in titles)),
         " ".join(
             rf"\cmidrule(lr){{{2 + span * place}-{1 + span * (place + 1)}}}"
             for place in range(len(pairs))
         ),
-        _row("Method", *[_heading(metric) for metric in table.metrics] * len(pairs)),
+        row("Method", *[_heading(metric) for metric in table.metrics] * len(pairs)),
         r"\midrule",
     ]
-    for row in table.shown:
+    for shown in table.shown:
         values = [
-            [_value(entry) for entry in row.places[index].entries] or ["--"] * span
+            [_value(entry) for entry in shown.places[index].entries] or ["--"] * span
             for index in pairs
         ]
         lines.append(
-            _row(
-                escape(row.name) + "".join(map(_MARKS.__getitem__, _caveats(row))),
+            row(
+                escape(shown.name) + "".join(map(_MARKS.__getitem__, _caveats(shown))),
                 *(text for texts in values for text in texts),
             )
         )
-    used = {caveat for row in table.shown for caveat in _caveats(row)}
+    used = {caveat for shown in table.shown for caveat in _caveats(shown)}
     legend = "".join(f" {mark}: {caveat}." for caveat, mark in _MARKS.items() if caveat in used)
+    caption = f"{escape(table.title.rstrip('.'))}.{legend}"
+    return floating(table.key, caption, "l" + "c" * span * len(pairs), lines)
+
+
+def floating(label: str, caption: str, alignment: str, lines: list[str]) -> str:
+    """Wrap the lines of a `tabular` in a `table` with the label `tab:<label>`. Nothing is escaped."""
     return "\n".join(
         [
             r"% needs \usepackage{booktabs}",
             r"\begin{table}",
             r"  \centering",
-            rf"  \caption{{{escape(table.title.rstrip('.'))}.{legend}}}",
-            rf"  \label{{tab:{table.key}}}",
-            rf"  \begin{{tabular}}{{l{'c' * span * len(pairs)}}}",
-            *(f"    {line}" for line in (*lines, r"\bottomrule")),
+            rf"  \caption{{{caption}}}",
+            rf"  \label{{tab:{label}}}",
+            rf"  \begin{{tabular}}{{{alignment}}}",
+            *(f"    {line}" for line in (r"\toprule", *lines, r"\bottomrule")),
             r"  \end{tabular}",
             r"\end{table}",
             "",
@@ -97,13 +104,13 @@ def _caveats(row: Row) -> list[str]:
     ]
 
 
-def _row(*cells: str) -> str:
+def row(*cells: str) -> str:
+    """Join already escaped cells into a row of a `tabular`."""
     return " & ".join(cells) + r" \\"
 
 
 def _heading(metric: Heading) -> str:
-    arrow = {True: r" $\uparrow$", False: r" $\downarrow$", None: ""}[metric.higher]
-    return escape(f"{metric.label} ({metric.unit})" if metric.unit else metric.label) + arrow
+    return escape(f"{metric.title} {metric.arrow}")
 
 
 def _value(entry: Entry) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from pipelines.report.analysis import facts, footage
-from pipelines.report.render import formats
+from pipelines.report.render import claims, formats
 
 
 def markdown(content: Mapping[str, Any]) -> str:
@@ -21,6 +21,12 @@ def markdown(content: Mapping[str, Any]) -> str:
         content["unrun"],
     )
     parts += [text(line) + "\n" for line in lead if line]
+    if content["claims"]:
+        parts += [
+            "## Claims\n",
+            f"{content['claim_count']} {content['claim_method']}\n",
+            claims.markdown(content["claims"]),
+        ]
     parts += [_footage(item) for item in content["footage"]]
     for suite in content["suites"]:
         if not suite.shown:

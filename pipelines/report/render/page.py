@@ -11,9 +11,19 @@ from typing import Any
 from markupsafe import Markup
 
 from pipelines.params import Params
-from pipelines.report.analysis import answer, facts, families, footage, overview, statistics, tables
+from pipelines.report.analysis import (
+    answer,
+    claims,
+    facts,
+    families,
+    footage,
+    overview,
+    statistics,
+    tables,
+)
 from pipelines.report.papers import verdicts
-from pipelines.report.render import charts, dvc_metrics, pictures, player, templates
+from pipelines.report.render import charts, dvc_metrics, forest, pictures, player, templates
+from pipelines.report.render import claims as claim_tables
 from pipelines.report.render.latex import latex
 from pipelines.report.render.markdown import markdown
 from pipelines.report.render.versions import versions
@@ -80,8 +90,8 @@ def write(
 ) -> None:
     """Write all files of the report into `out`, from the results that params.yaml names.
 
-    The files are index.html, report.md, results.csv, `latex/<suite>.tex` and those for DVC. Missing
-    and inapplicable results are shown as such; results that params.yaml no longer names are
+    The files are index.html, report.md, results.csv, `latex/<suite>.tex` and those for DVC. Claims
+    add claims.csv, claims.tex and claims.svg. Missing and inapplicable results are shown as such; results that params.yaml no longer names are
     ignored. The same inputs give the same bytes. The page begins with the `preview`, whose frames
     are the only other files that it refers to.
 
@@ -106,6 +116,11 @@ def write(
     for table in filter(lambda table: table.shown, content["suites"]):
         (out / "latex").mkdir(exist_ok=True)
         _write(out / "latex" / f"{table.key}.tex", latex(table))
+    if content["claims"]:
+        _write(out / "claims.csv", claim_tables.as_csv(content["claims"]))
+        _write(out / "claims.tex", claim_tables.as_latex(content["claims"]))
+    if content["forest"]:
+        _write(out / "claims.svg", forest.standalone(content["forest"]))
     dvc_metrics.write(cells, params, out / "dvc")
 
 
@@ -132,8 +147,14 @@ def _content(
     judged = verdicts.of_results(params, cells)
     costly = _cost_charts(tested, styles)
     costs = facts.costs(methods, cells)
+    findings = claims.findings(params, cells)
     return {
         "about": answer.QUESTION,
+        "claims": findings,
+        "claim_count": claims.count(findings),
+        "claim_columns": claims.COLUMNS,
+        "claim_method": claims.METHOD,
+        "forest": forest.plot(findings),
         "footage": footage.answers(params, cells),
         "clip_columns": footage.CLIP_COLUMNS,
         "distance": footage.DISTANCE,

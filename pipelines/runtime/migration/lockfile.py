@@ -64,9 +64,14 @@ def check_migrated(root: Path) -> None:
 
 
 def has_old_graph(root: Path) -> bool:
-    """Whether dvc.yaml predates recipe fingerprints, and so misses edits to degradation steps."""
-    text = (root / GRAPH).read_bytes() if (root / GRAPH).is_file() else b""
-    return b"data/code/stages/degrade.json" in text and b"data/code/recipes/" not in text
+    """Whether dvc.yaml is too old to see edits of degradation steps, or of the workspace's claims."""
+    graph, choices = (
+        file.read_bytes() if file.is_file() else b"" for file in (root / GRAPH, root / "params.yaml")
+    )
+    needed = [b"data/code/recipes/"]
+    if re.search(rb"^claims:", choices, re.MULTILINE):
+        needed.append(b"- params.yaml:")
+    return b"data/code/stages/degrade.json" in graph and not all(part in graph for part in needed)
 
 
 def write(root: Path, entries: Entries) -> None:

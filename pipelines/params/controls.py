@@ -1,0 +1,196 @@
+"""Finds the settings in which the two sides of a claim differ, and refuses an unfair control."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from pipelines.params.claims import Claim, Subject
+from pipelines.support.errors import VSRError
+
+if TYPE_CHECKING:
+    from pipelines.params import Params
+
+Settings = dict[str, Any]
+"""Values by dotted key, such as `options.channels` or `start.training.seed`."""
+
+_STEPS = "training.iterations"
+_SEED = "training.seed"
+_DATA = (
+    "corpus",
+    "degradation",
+    *(
+        f"training.{key}"
+        for key in ("degradation", "batch", "crop", "clip_length", "mirror", "upright")
+    ),
+)
+"""The keys that determine the samples of a training step."""
+
+_ANCESTORS = re.compile(r"^(start\.|first\.|second\.)*")
+_PRETRAINED = ("weights", "sha256")
+
+
+def settings(params: Params, name: str) -> Settings:
+    """Return all that params.yaml and the recipes say about how a network is made.
+
+    The keys of its initial checkpoint have the prefix `start.`. An experiment without a training
+    has the keys of its initial checkpoint, overridden by its own. Names of entries and profiles are
+    left out, since only their content matters.
+    """
+    if latents := params.latents.get(name):
+        return settings(params, latents.start)
+    if join := params.joins.get(name):
+        return _flat({side: settings(params, part) for side, part in join})
+    if start := params.starts.get(name):
+        return _flat(start.model_dump(mode="json"))
+    entry = params.experiments.get(name) or params.baselines.get(name)
+    if entry is None:
+        return {}
+    profile = params.methods[entry.method][entry.profile]
+    own = {"method": entry.method, "prior": entry.prior}
+    own |= profile.model_dump(mode="json", exclude={"training"})
+    if name in params.baselines:
+        return _flat(own | entry.model_dump(include={*_PRETRAINED}))
+    experiment = params.experiments[name]
+    # Adaptation happens when a network restores, so it is not inherited.
+    inherited = {
+        key: value
+        for key, value in settings(params, experiment.start).items()
+        if not key.startswith("adaptation.")
+    }
+    training = experiment.training(profile)
+    if training is None:
+        return inherited | _flat(own)
+    own |= experiment.model_dump(include={"corpus", "degradation"})
+    return _flat({**own, "training": training.model_dump(mode="json"), "start": inherited})
+
+
+def _flat(tree: Mapping[str, Any]) -> Settings:
+    """Flatten nested mappings to dotted keys, without the values that are None."""
+    flat: Settings = {}
+    for key, value in tree.items():
+        if isinstance(value, Mapping):
+            flat |= {f"{key}.{inner}": leaf for inner, leaf in _flat(value).items()}
+        elif value is not None:
+            flat[key] = value
+    return flat
+
+
+def steps(network: Settings) -> int:
+    """The training steps of a network, including those of its initial checkpoints."""
+    return _budget(network).total()
+
+
+def _budget(network: Settings) -> Counter[str]:
+    """The steps of a network by a description of their data. Pretrained weights have 0 steps."""
+    budget: Counter[str] = Counter()
+    for key, value in network.items():
+        own = _ANCESTORS.sub("", key)
+        if own == _STEPS:
+            prefix = key.removesuffix(own)
+            budget[json.dumps([network.get(prefix + name) for name in _DATA])] += value
+        elif own in _PRETRAINED:
+            budget[value] += 0
+    return budget
+
+
+def _seeds(network: Settings) -> Settings:
+    return {key: value for key, value in network.items() if _ANCESTORS.sub("", key) == _SEED}
+
+
+def _changed(one: Settings, other: Settings) -> list[str]:
+    """The keys with different values, except for seeds."""
+    seeds = _seeds(one | other)
+    return [key for key in one | other if one.get(key) != other.get(key) and key not in seeds]
+
+
+def by_seed(params: Params, side: Sequence[str]) -> list[str]:
+    """Sort the experiments of a side by their seeds, which pairs them with the other side's."""
+    return sorted(side, key=lambda name: list(_seeds(settings(params, name)).values()))
+
+
+def differences(params: Params, claim: Claim) -> list[str]:
+    """Describe each key in which the sides of a claim differ, as `key: with, instead of without`."""
+    one, other = (settings(params, side[0]) for side in (claim.with_, claim.without))
+    lines = [_described(key, one.get(key), other.get(key)) for key in _changed(one, other)]
+    return lines + list(_other_seeds(params, claim))
+
+
+def _described(key: str, one: object, other: object) -> str:
+    ours, theirs = (
+        "unset" if value is None else json.dumps(value).replace('"', "") for value in (one, other)
+    )
+    return f"{key}: {ours}, instead of {theirs}"
+
+
+def _other_seeds(params: Params, claim: Claim) -> Iterator[str]:
+    """Describe the seeds that differ, of the trainings that both sides have."""
+    one, other = (
+        [_seeds(settings(params, name)) for name in by_seed(params, side)]
+        for side in (claim.with_, claim.without)
+    )
+    for key in filter(other[0].__contains__, one[0]):
+        ours, theirs = ([seeds[key] for seeds in side] for side in (one, other))
+        if ours != theirs:
+            yield _described(key, ours, theirs)
+
+
+def check(params: Params, name: str) -> None:
+    """Check that a claim compares like with like. Its experiments must exist.
+
+    Raises:
+        VSRError: a side is not one recipe with several seeds, the sides have different numbers of
+            experiments, or they differ in data, steps or seeds that `subject` does not name.
+    """
+    claim, user = params.claims[name], f"params.yaml: claims.{name}"
+    for both in filter(claim.with_.__contains__, claim.without):
+        raise VSRError(f"{user}: {both} is on both sides: remove it from one.")
+    for side in (claim.with_, claim.without):
+        _check_repetitions(params, side, user)
+    if len(claim.with_) != len(claim.without):
+        raise VSRError(
+            f"{user}: `with` has {len(claim.with_)} and `without` has {len(claim.without)} seeds: "
+            "give both sides as many."
+        )
+    for subject, detail in _confounders(params, claim):
+        if subject not in claim.subject:
+            raise VSRError(
+                f"{user}: its sides differ in their {subject} ({detail}): give both the same, or "
+                f"add `{subject}` to the claim's `subject` if that difference is what it tests."
+            )
+
+
+def _check_repetitions(params: Params, side: Sequence[str], user: str) -> None:
+    networks = {name: settings(params, name) for name in side}
+    seen: dict[str, str] = {}
+    for name, network in networks.items():
+        if changed := _changed(networks[side[0]], network):
+            raise VSRError(
+                f"{user}: {side[0]} and {name} are on one side, but differ in {changed[0]}: list "
+                "only experiments that differ in their seed."
+            )
+        if (twin := seen.setdefault(json.dumps(_seeds(network)), name)) != name:
+            raise VSRError(
+                f"{user}: {twin} and {name} have the same seed: give one another `seed`."
+            )
+
+
+def _confounders(params: Params, claim: Claim) -> Iterator[tuple[Subject, str]]:
+    """Yield the differences in data, steps and seeds between the sides, each with a description."""
+    one, other = (settings(params, side[0]) for side in (claim.with_, claim.without))
+    ours, theirs = _budget(one), _budget(other)
+    same_data = ours.keys() == theirs.keys()
+    if not same_data:
+        keys = [
+            key for key in _changed(one, other) if _ANCESTORS.sub("", key) in _DATA + _PRETRAINED
+        ]
+        yield "data", _described(keys[0], one.get(keys[0]), other.get(keys[0]))
+    if ours.total() != theirs.total():
+        yield "steps", f"{ours.total():,} with the part, {theirs.total():,} without"
+    elif same_data and ours != theirs:
+        yield "steps", "their trainings divide the same total differently"
+    for detail in _other_seeds(params, claim):
+        yield "seeds", detail

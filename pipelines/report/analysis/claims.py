@@ -1,0 +1,242 @@
+"""Judges the claims of params.yaml by the results: the effect of a part over seeds and clips."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from statistics import fmean
+
+from pipelines.params import Claim, Params, controls
+from pipelines.report.analysis import overview, statistics, tables
+from pipelines.report.analysis.statistics import Difference
+from pipelines.results import Cell
+
+CONFIRMED, NOT_SIGNIFICANT, CONTRADICTED = "confirmed", "not significant", "contradicted"
+NO_RESULT = "no result"
+_VERDICTS = {"better": CONFIRMED, "not distinguishable": NOT_SIGNIFICANT, "worse": CONTRADICTED}
+
+COLUMNS = ("claim", "metric", "published", "measured", "95 % interval", "verdict")
+METHOD = (
+    "The effect is the score with the part minus the score without it. Its 95 % confidence "
+    "interval covers seeds and clips. A verdict holds for the size of network and training at "
+    "which it was reached."
+)
+
+ByClip = dict[str, float]
+"""Values by `corpus/clip`."""
+
+
+@dataclass(frozen=True)
+class Finding:
+    """The outcome of testing one claim.
+
+    Attributes:
+        key, claim: its entry in params.yaml.
+        metric: the display format of its metric.
+        corpora: the corpora whose clips were pooled.
+        differences: the settings in which its sides differ, one line each.
+        steps: the training steps of a network with the part.
+        parameters: the parameters of such a network; None if they were not counted.
+        means: the metric with and without the part, averaged over seeds and clips.
+        effect: the first of these minus the second, with its interval.
+        why: the reason why `means` and `effect` are None, if they are.
+    """
+
+    key: str
+    claim: Claim
+    metric: tables.Heading
+    corpora: tuple[str, ...]
+    differences: tuple[str, ...]
+    steps: int
+    parameters: int | None
+    means: tuple[float, float] | None
+    effect: Difference | None
+    why: str | None
+
+    @property
+    def title(self) -> str:
+        return self.claim.title or self.key
+
+    @property
+    def seeds(self) -> int:
+        return len(self.claim.with_)
+
+    @property
+    def verdict(self) -> str:
+        """`CONFIRMED`, `NOT_SIGNIFICANT`, `CONTRADICTED` or `NO_RESULT`."""
+        return _VERDICTS[self.effect.verdict] if self.effect else NO_RESULT
+
+    @property
+    def published(self) -> float | None:
+        """The effect in the paper; None if the claim gives no published figures."""
+        figures = self.claim.published
+        return figures.with_ - figures.without if figures else None
+
+    @property
+    def conditions(self) -> str:
+        """One or more sentences on the size and the test data of the verdict, and its caveats."""
+        if self.effect is None:
+            return f"No result: {self.why}."
+        size = [f"{self.parameters:,} parameters"] if self.parameters else []
+        size += [_counted(self.steps, "step"), _counted(self.seeds, "seed")]
+        sentences = [
+            f"{', '.join(size)}; {_counted(self.effect.clips, 'clip')} of "
+            f"{' and '.join(self.corpora)} under {self.claim.degradation}"
+        ]
+        if self.seeds == 1:
+            sentences.append("With one seed, the interval covers only the clips")
+        if self.effect.clips < statistics.FEWEST:
+            sentences.append(f"Significance takes at least {statistics.FEWEST} clips")
+        if self.claim.note:
+            sentences.append(self.claim.note.rstrip("."))
+        return ". ".join(sentences) + "."
+
+    def cells(self) -> tuple[str, ...]:
+        """The texts of a table row with the `COLUMNS`."""
+        effect, metric = self.effect, self.metric
+        low, high = (effect.low, effect.high) if effect else (None, None)
+        return (
+            self.title,
+            f"{metric.title} {metric.arrow}",
+            self._written(self.published),
+            self._written(effect.mean if effect else None),
+            "–" if low is None else f"{self._written(low)} to {self._written(high)}",
+            self.verdict,
+        )
+
+    def _written(self, value: float | None) -> str:
+        return "–" if value is None else self.metric.write_difference(value)
+
+
+def _counted(number: int, noun: str) -> str:
+    return f"{number:,} {noun}{'s' * (number != 1)}"
+
+
+class _Incomplete(Exception):
+    """A result that a claim needs is missing; the message says which."""
+
+
+def findings(params: Params, cells: Iterable[Cell]) -> list[Finding]:
+    """Judge every claim of params.yaml, in its order.
+
+    A claim gets a verdict only when all of its experiments have been scored on all of its corpora.
+    Corpora to which none of them applies are left out.
+    """
+    index = tables.find(cells)
+    return [_finding(params, key, index) for key in params.claims]
+
+
+def _finding(params: Params, key: str, index: Mapping[tuple[str, str, str], Cell]) -> Finding:
+    claim = params.claims[key]
+    metric = tables.heading(claim.metric)
+    candidates = params.suite_of(key).corpora
+    corpora = [
+        corpus
+        for corpus in candidates
+        if any(
+            (cell := index.get((name, corpus, claim.degradation))) is None or cell.applicable
+            for name in claim.experiments
+        )
+    ]
+    means, effect, why = None, None, None
+    try:
+        one, other = (
+            [
+                _by_clip(params, claim, name, corpora or candidates, index)
+                for name in controls.by_seed(params, side)
+            ]
+            for side in (claim.with_, claim.without)
+        )
+        if any(values.keys() != one[0].keys() for values in (*one, *other)):
+            raise _Incomplete(
+                f"its experiments were scored on different clips: run `vsr repro {key}`"
+            )
+        means = _mean(one), _mean(other)
+        effect = statistics.paired_over_seeds(one, other, bool(metric.higher), metric.resolution)
+    except _Incomplete as missing:
+        why = str(missing)
+    first = claim.with_[0]
+    costs = (cell.cost for cell in index.values() if cell.method == first and cell.cost)
+    return Finding(
+        key=key,
+        claim=claim,
+        metric=metric,
+        corpora=tuple(corpora),
+        differences=tuple(controls.differences(params, claim)),
+        steps=controls.steps(controls.settings(params, first)),
+        parameters=next((cost.parameters for cost in costs), None),
+        means=means,
+        effect=effect,
+        why=why,
+    )
+
+
+def _by_clip(
+    params: Params,
+    claim: Claim,
+    experiment: str,
+    corpora: Sequence[str],
+    index: Mapping[tuple[str, str, str], Cell],
+) -> ByClip:
+    """An experiment's value of the claim's metric on every clip of the corpora.
+
+    Raises:
+        _Incomplete: a corpus has no such values.
+    """
+    values: ByClip = {}
+    for corpus in corpora:
+        protocol = claim.protocol or params.tests.corpora[corpus].protocols[0]
+        cell = index.get((experiment, corpus, claim.degradation))
+        where = f"{experiment} on {corpus}"
+        missing = tables.why_missing(cell, protocol)
+        if cell is None or missing:
+            raise _Incomplete(f"{where} is {missing}")
+        scores = cell.protocols[protocol]
+        found = overview.by_clip(scores, claim.metric)
+        if not found:
+            reason = scores.skipped.get(claim.metric)
+            raise _Incomplete(
+                f"{where} has no {claim.metric} of single clips{f' ({reason})' if reason else ''}"
+            )
+        values |= {f"{corpus}/{clip}": value for clip, value in found.items()}
+    return values
+
+
+def _mean(seeds: Sequence[ByClip]) -> float:
+    return fmean(value for values in seeds for value in values.values())
+
+
+def count(found: Sequence[Finding]) -> str:
+    """A sentence such as `3 claims: 2 confirmed, 1 not significant.`; empty without claims."""
+    counts = Counter(finding.verdict for finding in found)
+    names = {verdict: verdict for verdict in _VERDICTS.values()} | {NO_RESULT: "without a result"}
+    parts = [f"{counts[verdict]} {name}" for verdict, name in names.items() if counts[verdict]]
+    return f"{_counted(len(found), 'claim')}: {', '.join(parts)}." if found else ""
+
+
+def record(finding: Finding) -> dict[str, str | float | None]:
+    """Flatten a finding to the fields of CSV and MLflow, with None for missing values."""
+    claim, effect = finding.claim, finding.effect
+    with_part, without = finding.means or (None, None)
+    return {
+        "claim": finding.key,
+        "title": finding.title,
+        "corpora": " ".join(finding.corpora),
+        "degradation": claim.degradation,
+        "metric": claim.metric,
+        "with": with_part,
+        "without": without,
+        "effect": effect.mean if effect else None,
+        "low": effect.low if effect else None,
+        "high": effect.high if effect else None,
+        "published": finding.published,
+        "source": claim.published.source if claim.published else None,
+        "verdict": finding.verdict,
+        "seeds": finding.seeds,
+        "clips": effect.clips if effect else None,
+        "parameters": finding.parameters,
+        "steps": finding.steps,
+        "differences": "; ".join(finding.differences),
+        "note": finding.why or claim.note,
+    }

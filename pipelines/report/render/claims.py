@@ -1,0 +1,78 @@
+"""The verdicts on claims as a table for the terminal, Markdown, LaTeX and CSV."""
+
+from __future__ import annotations
+
+import csv
+import io
+from collections.abc import Sequence
+
+from rich.console import Group
+from rich.table import Table
+from rich.text import Text
+
+from pipelines.report.analysis import claims
+from pipelines.report.analysis.claims import Finding
+from pipelines.report.render import formats, latex
+from pipelines.support.spreadsheets import as_text
+
+_STYLES = {claims.CONFIRMED: "green", claims.CONTRADICTED: "red"}
+
+
+def footnotes(found: Sequence[Finding]) -> dict[str, int]:
+    """Number the distinct `conditions` of the findings from 1."""
+    distinct = dict.fromkeys(finding.conditions for finding in found)
+    return {text: number for number, text in enumerate(distinct, 1)}
+
+
+def terminal(found: Sequence[Finding]) -> Group:
+    """Render the findings for a terminal, with their conditions as footnotes."""
+    notes = footnotes(found)
+    table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False)
+    for place, column in enumerate(claims.COLUMNS):
+        table.add_column(column, justify="right" if 2 <= place <= 4 else "left", no_wrap=place > 0)
+    for finding in found:
+        title, *values, verdict = finding.cells()
+        table.add_row(
+            Text(f"{title} [{notes[finding.conditions]}]"),
+            *map(Text, values),
+            Text(verdict, _STYLES.get(verdict, "dim")),
+        )
+    footer = (Text(f"[{number}] {text}", "dim") for text, number in notes.items())
+    return Group(Text(claims.count(found), "bold"), table, *footer)
+
+
+def markdown(found: Sequence[Finding]) -> str:
+    """Render the findings as a Markdown table, with their conditions as footnotes."""
+    notes = footnotes(found)
+    rows = []
+    for finding in found:
+        *cells, verdict = map(formats.escape, finding.cells())
+        rows.append([*cells, f"{verdict} <sup>{notes[finding.conditions]}</sup>"])
+    footer = [f"<sup>{number}</sup> {formats.escape(text)}<br>" for text, number in notes.items()]
+    return "\n".join([formats.grid(claims.COLUMNS, rows), *footer, ""])
+
+
+def as_latex(found: Sequence[Finding]) -> str:
+    """Render the findings as a LaTeX `table`, with their conditions in the caption."""
+    notes = footnotes(found)
+    rows = [
+        latex.row(
+            *map(latex.escape, finding.cells()[:-1]),
+            f"{finding.verdict}$^{{{notes[finding.conditions]}}}$",
+        )
+        for finding in found
+    ]
+    header = latex.row(*(latex.escape(column.capitalize()) for column in claims.COLUMNS))
+    legend = "".join(f" $^{{{number}}}$~{latex.escape(text)}" for text, number in notes.items())
+    caption = latex.escape(claims.METHOD) + legend
+    return latex.floating("claims", caption, "llrrrl", [header, r"\midrule", *rows])
+
+
+def as_csv(found: Sequence[Finding]) -> str:
+    """Return one or more findings as CSV text with a header, at full precision."""
+    records = [claims.record(finding) for finding in found]
+    text = io.StringIO()
+    writer = csv.DictWriter(text, list(records[0]), lineterminator="\n")
+    writer.writeheader()
+    writer.writerows({key: as_text(value) for key, value in row.items()} for row in records)
+    return text.getvalue()

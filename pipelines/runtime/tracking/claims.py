@@ -1,0 +1,63 @@
+"""Logs the verdicts on claims to MLflow: one run per claim and state of its results."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterable
+
+from pipelines.report.analysis import claims
+from pipelines.runtime import tracking
+
+CLAIMS = "vsr/claims"
+VIEW = "verdicts"
+
+_METRICS = ("published", "effect", "low", "high", "with", "without")
+_SHOWN = ("verdict", "metric", "seeds", "clips", "title")
+
+
+def log(found: Iterable[claims.Finding]) -> None:
+    """Log each finding that has a result, and save a view of the current ones.
+
+    Logging the same finding again changes nothing. The runs of earlier results stay, with the tag
+    `vsr.current` set to false.
+
+    Raises:
+        VSRError: MLflow does not answer, or rejects a run.
+    """
+    current = {}
+    for finding in (finding for finding in found if finding.effect):
+        record = {key: value for key, value in claims.record(finding).items() if value is not None}
+        description = [finding.conditions, *finding.differences]
+        run = tracking.Run.find_or_create(
+            name=finding.key,
+            run_key=hashlib.sha256(json.dumps(record).encode()).hexdigest()[:16],
+            params={key: value for key, value in record.items() if key not in _METRICS},
+            tags={
+                "vsr.claim": finding.key,
+                "vsr.verdict": finding.verdict,
+                "vsr.current": "true",
+                "mlflow.note.content": "\n".join(f"- {line}" for line in description),
+            },
+            inputs=[],
+            experiment=CLAIMS,
+        )
+        run.metrics(0, {key: float(record[key]) for key in _METRICS if key in record})
+        run.finish("FINISHED")
+        current[finding.key] = run
+    if not current:
+        return
+    where = "tags.`vsr.current` = 'true'"
+    for run, tags in tracking.find_runs(CLAIMS, where).items():
+        if current.get(tags["vsr.claim"], run) != run:
+            run.tag({"vsr.current": "false"})
+    tracking.save_view(
+        CLAIMS,
+        VIEW,
+        title="Measured and published effects",
+        where=where,
+        params=_SHOWN,
+        metrics=["effect", "low", "high"],
+        against="published",
+        images=[],
+    )

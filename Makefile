@@ -1,6 +1,5 @@
 # make demo      the embedded corpus, degraded, restored, compared: the seven systems, and two short trainings
 # make benchmark the seven systems and pretrained networks on Vid4, in a workspace of its own
-# make demo-all  likewise with all small studies, in a workspace of its own
 # make test      style, types and the quick tests, in five minutes
 # make test-slow the other tests, and a job on a local cluster
 # make test-long the long forms of tests

@@ -79,9 +79,7 @@ def add(
     from pipelines.workspace import creation, studies
 
     if show:
-        selected = [
-            params.entry("study", studies.shipped(), name) for name in names or studies.shipped()
-        ]
+        selected = [studies.named(name) for name in names or studies.listed()]
         for study in sorted(selected, key=lambda study: not study.embedded):
             print(f"{study.name}: {study.title}")
             _say_needs(_loaded(creation.params_of([study.name])))
@@ -121,7 +119,8 @@ def with_studies(root: Path, targets: Sequence[str], suites: Sequence[str] = ())
         return loaded
     offered = {suite for study in studies.shipped().values() for suite in study.tree["suites"]}
     if misspelt := [suite for suite in lacking if suite not in offered]:
-        raise unknown("suite", misspelt[0], {*loaded.suites, *offered})
+        listed = (suite for study in studies.listed().values() for suite in study.tree["suites"])
+        raise unknown("suite", misspelt[0], {*loaded.suites, *listed})
     needed_studies = studies.providing(names, lacking)
     for name in (*names, *lacking):
         defining_studies = [

@@ -24,6 +24,20 @@ STARTER = "starter"
 SYSTEMS = "systems"
 """The name under which the shipped params.yaml is offered as a study."""
 
+UNLISTED = {
+    "arbitrary_scale",
+    "compressed",
+    "fidelity",
+    "guided",
+    "online",
+    "realworld",
+    "rendering",
+    "robustness",
+    "small_systems",
+    "space_time",
+}
+"""Released studies whose networks are too small to show anything. They work, but are not offered."""
+
 _MAPS = (
     *(
         (name,)
@@ -97,6 +111,20 @@ def shipped() -> dict[str, Study]:
     }
 
 
+def listed() -> dict[str, Study]:
+    """The studies that listings and messages offer, keyed by name."""
+    return {name: study for name, study in shipped().items() if name not in UNLISTED}
+
+
+def named(name: str) -> Study:
+    """Return a shipped study, whether it is listed or not.
+
+    Raises:
+        VSRError: there is no such study; the message suggests a listed one.
+    """
+    return shipped().get(name) or params.entry("study", listed(), name)
+
+
 def providing(names: Iterable[str], suites: Iterable[str] = ()) -> list[str]:
     """Choose studies that together define the given entries and suites, and return their names.
 
@@ -128,7 +156,7 @@ def merge(text: str, names: Iterable[str]) -> Merged:
         VSRError: there is no such study, or `yaml_editor` cannot extend the text.
     """
     merged = Merged(text)
-    for study in [params.entry("study", shipped(), name) for name in names]:
+    for study in [named(name) for name in names]:
         tree = yaml.load(merged.text, yaml.CSafeLoader)
         for keys in _LISTS:
             _extend(merged, keys, _at(tree, keys), _at(study.tree, keys))

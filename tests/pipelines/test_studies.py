@@ -19,6 +19,7 @@ from tests.support.project import recall_analyses
 RELEASED = choices.shipped()
 PAPERS = {"dcgu", "seem", "ada_vsr", "sdatc", "dap", "rdg", "star"}
 PRETRAINED = {"benchmark", "published", "seven"}
+CLAIMS = {"claims_dcgu", "claims_star"}
 
 
 @pytest.fixture
@@ -37,6 +38,7 @@ def test_there_is_a_study_for_every_suite_and_paper():
         *RELEASED["suites"],
         *PAPERS,
         *PRETRAINED,
+        *CLAIMS,
         "lite",
         "shipped",
         "small_systems",
@@ -45,7 +47,7 @@ def test_there_is_a_study_for_every_suite_and_paper():
     }
     assert {
         name for name, study in studies.shipped().items() if not study.embedded
-    } == PAPERS | PRETRAINED
+    } == PAPERS | PRETRAINED | CLAIMS
 
 
 @pytest.mark.slow
@@ -68,6 +70,7 @@ def test_the_small_studies_are_the_released_params():
     merged = creation.params_of(RELEASED["suites"])
     tree = yaml.safe_load(merged.text)
     assert not merged.kept and tree.pop("version") == params.VERSION and tree.pop("externals") == {}
+    assert tree.pop("claims") == {}
     for each in (tree, RELEASED, tree["tests"], RELEASED["tests"]):
         each["degradations"].sort()
     assert tree == {key: value for key, value in RELEASED.items() if key not in params.FILES}
@@ -195,6 +198,13 @@ def test_the_list_says_needs_and_costs(vsr):
         and "reds in datasets/REDS" in shown
         and "sam_vit_h" in shown
     )
+
+
+def test_the_toy_studies_work_but_are_not_offered(vsr, root):
+    assert {*RELEASED["suites"], "small_systems"} == studies.UNLISTED
+    assert studies.listed().keys() == studies.shipped().keys() - studies.UNLISTED
+    assert studies.named("online").name == "online"
+    assert "online" not in error(vsr("add", "onlin")).partition("'onlin'")[2]
 
 
 @pytest.mark.parametrize(

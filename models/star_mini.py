@@ -25,6 +25,7 @@ from models.diffusion.star.sampler import HintedSampler
 from models.diffusion.star.video_unet import ControlledVideoUNet, UNetConfig
 
 PREDICTIONS = ("velocity", "residual")
+FREQUENCY_LOSSES = (*loss.FORMS, "decoded")
 
 
 @register("star_mini")
@@ -49,7 +50,8 @@ class STARMini(HintedSampler, Network):
             short training improves on the LR clip.
         liem: the local information enhancement module: "none", "released" or "paper".
         frequency: the dynamic frequency loss: "none", "released" (on decoded frames, without
-            gradients) or "paper" (on latents).
+            gradients), "paper" (the paper's formula, on latents) or "decoded" (the same on decoded
+            frames, as published; its gradient passes through the decoder).
         vae_channels, vae_layers, latents, base: of the autoencoder, see `Autoencoder`.
         groups: groups of the group normalisations.
         steps: sampling steps.
@@ -101,7 +103,7 @@ class STARMini(HintedSampler, Network):
         for option, value, forms in (
             ("predicts", predicts, PREDICTIONS),
             ("liem", liem, gates.FORMS),
-            ("frequency", frequency, loss.FORMS),
+            ("frequency", frequency, FREQUENCY_LOSSES),
         ):
             if value not in forms:
                 raise ValueError(
@@ -175,9 +177,9 @@ class STARMini(HintedSampler, Network):
         return self.denoise(latents, hint)[1]
 
     def compared(self, latents: Tensor) -> Tensor:
-        if self.frequency != "released":
+        if self.frequency == "paper":
             return latents
-        with torch.no_grad():
+        with torch.set_grad_enabled(torch.is_grad_enabled() and self.frequency == "decoded"):
             return self.vae.decode(latents.flatten(0, 1)).unflatten(0, latents.shape[:2])
 
     @property

@@ -626,20 +626,20 @@ star_mini:                      # arXiv:2501.02976
     options: {liem: none, frequency: none}
     training: {<<: *small_star_training, losses: [{kind: own, weight: 1, of: residual}]}
   claims:                       # the study claims_star
-    options: &claims_star {channels: [32, 32], head: 32, vae_channels: [8, 16, 32, 32], latents: 16, groups: 4, steps: 2}
+    options: &claims_star {channels: [32, 32], head: 32, vae_channels: [8, 16, 32, 32], latents: 16, groups: 4, steps: 2, frequency: decoded}
     training: &claims_star_training
       <<: *claims_any_scale
       initial: default
-      iterations: 800
+      iterations: 700
       crop: 32
       clip_length: 4
       groups: [{prefix: vae., rate: 0, frozen: 0}]
-      losses: [&star_residual {kind: own, weight: 1, of: residual}, {kind: own, weight: 1, of: frequency}]
-      validate_every: 400
+      losses: [&star_residual {kind: own, weight: 1, of: residual}, {kind: own, weight: 100, of: frequency}] # weighs about as much as the first
+      validate_every: 350
       validate_on: {frames: 4, crop: 48}
       degradation: null
   claims_without_frequency:
-    options: *claims_star
+    options: {<<: *claims_star, frequency: none}
     training: {<<: *claims_star_training, losses: [*star_residual]}
 
 # Degraded in the training step by `realworld_x4` and `realworld_image_x4`. Their steps are repeated here, because a training depends only on its own recipe.

@@ -279,6 +279,18 @@ def test_what_is_learnt_is_nothing_for_the_exact_denoiser() -> None:
     )
 
 
+@pytest.mark.slow
+def test_the_frequency_loss_on_decoded_frames_trains_the_denoiser() -> None:
+    network = tiny(frequency="decoded")
+    torch.manual_seed(1)
+    lr, truth = torch.rand(1, 2, 3, 8, 8).double(), torch.rand(1, 2, 3, 32, 32).double()
+    latents = network.vae.encode(truth[0])[0][None]
+    assert torch.equal(network.compared(latents)[0], network.vae.decode(latents[0]))
+    network.learn(lr, truth=truth)["frequency"].backward()
+    assert network.denoiser.out[-1].weight.grad.any()
+    assert not tiny(frequency="released").learn(lr, truth=truth)["frequency"].requires_grad
+
+
 def test_an_untrained_residual_leaves_the_lr_clip_as_it_is() -> None:
     torch.manual_seed(0)
     network = models.create("star_mini", **TINY["star_mini"]).eval()

@@ -173,6 +173,27 @@ def test_weights_that_cannot_be_had_are_named_first(workspace, tmp_path):
     )
 
 
+def test_a_claim_is_checked_and_judged(workspace):
+    path = workspace.root / "params.yaml"
+    again = "mine_again: {method: mine, profile: small, corpus: own, degradation: bi_x4, prior: none, start: scratch, seed: 1}"
+    text = yaml_editor.with_entry(PARAMS, ["experiments"], again)
+    text += (
+        "claims:\n  luck: {with: mine_again, without: mine_bi, degradation: bi_x4, metric: psnr}\n"
+    )
+    try:
+        path.write_text(text)
+        assert "differ in their seeds" in workspace.run("dvc", "repro", status=255)
+        path.write_text(text.replace("metric: psnr}", "metric: psnr, subject: seeds}"))
+        assert "1 claim: 1 not significant." in workspace.run("vsr", "repro", "luck")
+        path.write_text(text.replace("metric: psnr}", "metric: psnr, subject: seeds, note: Mine}"))
+        output = workspace.run("dvc", "repro")
+    finally:
+        path.write_text(PARAMS)
+    assert stages_run(output) == {"code", "check", "report"}
+    assert "claim luck: its sides differ in\n  training.seed: [1], instead of [0]" in output
+    assert (workspace.root / "report/claims.csv").read_text().endswith(",Mine\n")
+
+
 def test_a_job_has_the_code_and_the_networks(workspace, tmp_path):
     workspace.run("dvc", "remote", "add", "--local", "--default", "store", str(tmp_path / "remote"))
     wanted = submit.submission(workspace.root, ["adopt"], 1, {})

@@ -1,0 +1,144 @@
+"""Keeps the scores of the studies `claims_*`, and draws the manual's table and forest plot from them.
+
+The scores of each finished workspace that is given go to `studies/results/<study>.csv`. The table
+and the plot are then rewritten from all of these files.
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pandas as pd
+
+from pipelines import params, results
+from pipelines.params import Params, controls
+from pipelines.report.analysis import claims, overview, tables
+from pipelines.report.render import forest
+from pipelines.report.render.claims import markdown
+from pipelines.support import checkout
+from pipelines.support.errors import VSRError
+from pipelines.support.exits import translate_errors
+from pipelines.workspace import creation, studies, yaml_editor
+
+RESULTS = checkout.SHIPPED / "studies" / "results"
+PAGE, PLOT = checkout.SHIPPED / "docs" / "systems.md", checkout.SHIPPED / "docs" / "claims.svg"
+TABLE = re.compile(r"(?<=<!-- claims -->\n).*?(?=<!-- /claims -->)", re.DOTALL)
+"""The part of `PAGE` that is generated."""
+
+PAPERS = ("dcgu", "dap", "ada_vsr", "rdg", "seem", "sdatc", "star")
+"""The order of the studies in the manual."""
+
+_COLUMNS = ["method", "corpus", "degradation", "protocol", "metric", "clip", "value"]
+
+
+def _shipped(study: str) -> Params:
+    text = creation.params_of([study]).text
+    return yaml_editor.check(checkout.SHIPPED, {Path("params.yaml"): text})
+
+
+def keep(workspace: Path) -> Path:
+    """Write the scores of a workspace's clips and its parameter counts; return the file.
+
+    Raises:
+        VSRError: the workspace is not that of a shipped study `claims_*`, trained other networks
+            than the study does, or has a claim without a result.
+    """
+    loaded = params.load(workspace / "params.yaml")
+    names = [name for name in loaded.suites if name in studies.shipped()]
+    if len(names) != 1 or not names[0].startswith("claims_"):
+        raise VSRError(f"{workspace} is not the workspace of one study claims_*: give another.")
+    study = _shipped(names[0])
+    if loaded.claims != study.claims or any(
+        controls.settings(loaded, name) != controls.settings(study, name) for name in study.tested
+    ):
+        raise VSRError(f"{workspace} differs from the study {names[0]}: undo the edits.")
+    cells = results.load(workspace / "results")
+    for finding in claims.findings(loaded, cells):
+        if finding.why:
+            raise VSRError(f"{workspace}: {finding.why}: run `dvc repro` there.")
+    rows = overview.long(loaded, tables.tested_pairs(loaded), list(loaded.tested), cells)
+    counts = rows[rows.metric == "parameters"].drop_duplicates("method")
+    of_clips = rows[rows["clip"].fillna("") != ""]
+    RESULTS.mkdir(exist_ok=True)
+    file = RESULTS / f"{names[0]}.csv"
+    pd.concat([counts, of_clips])[_COLUMNS].to_csv(file, index=False, float_format="%.8g")
+    return file
+
+
+def findings(file: Path) -> list[claims.Finding]:
+    """Judge the claims of a study by its file of scores, on all corpora that the file has."""
+    study = _shipped(file.stem)
+    rows = pd.read_csv(file, dtype={"clip": str})
+    parameters = rows[rows.metric == "parameters"].set_index("method").value
+    scores: dict[tuple[str, str, str], Any] = defaultdict(
+        lambda: defaultdict(lambda: defaultdict(dict))
+    )
+    tests = dict(study.tests.corpora)
+    for method, corpus, degradation, protocol, metric, clip, value in rows.dropna().to_numpy():
+        scores[method, corpus, degradation][protocol][clip][metric] = value
+        if corpus not in tests:  # a further corpus, tested like the study's own
+            tests[corpus] = next(iter(tests.values())).model_copy(update={"protocols": [protocol]})
+    tested = study.model_copy(update={"tests": study.tests.model_copy(update={"corpora": tests})})
+    cells = [_cell(*key, protocols) for key, protocols in scores.items()]
+    return [
+        replace(finding, parameters=int(parameters[finding.claim.with_[0]]))
+        for finding in claims.findings(tested, cells)
+    ]
+
+
+def _cell(
+    method: str, corpus: str, degradation: str, protocols: dict[str, dict[str, dict[str, float]]]
+) -> results.Cell:
+    """A result with only what a claim reads: the metrics by protocol and clip."""
+    return results.Cell(
+        method=method,
+        network=method,
+        corpus=corpus,
+        degradation=degradation,
+        split="test",
+        applicable=True,
+        folder=RESULTS,
+        lead_protocol=next(iter(protocols)),
+        protocols={
+            protocol: results.Scores(
+                metrics={},
+                frames=0,
+                clips={
+                    clip: results.ClipScores(metrics=metrics, frames=0)
+                    for clip, metrics in clips.items()
+                },
+            )
+            for protocol, clips in protocols.items()
+        },
+    )
+
+
+def kept() -> list[claims.Finding]:
+    """The findings of all studies whose scores are kept."""
+    files = (RESULTS / f"claims_{paper}.csv" for paper in PAPERS)
+    return [finding for file in files if file.is_file() for finding in findings(file)]
+
+
+def main(workspaces: Sequence[Path]) -> None:
+    """Keep the scores of the workspaces, and rewrite the manual's table and plot."""
+    for workspace in workspaces:
+        print(f"Wrote {keep(workspace)}.")
+    found = kept()
+    page = PAGE.read_text(encoding="utf-8")
+    PAGE.write_text(TABLE.sub(lambda _: markdown(found), page), encoding="utf-8")
+    if plot := forest.plot(found):
+        PLOT.write_text(forest.standalone(plot), encoding="utf-8")
+    print(claims.count(found))
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("workspaces", type=Path, nargs="*", metavar="WORKSPACE")
+    with translate_errors():
+        main(parser.parse_args().workspaces)

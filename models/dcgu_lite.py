@@ -1,7 +1,7 @@
 """Dynamic context-guided upsampling on Lite, for any scale, with trained weights.
 
 Source: Huang et al., "Arbitrary-Scale Video Super-Resolution Guided by Dynamic Context", AAAI 2024.
-`docs/lite.md` lists the differences from the paper.
+`docs/systems.md` lists the differences from the paper.
 """
 
 from __future__ import annotations

@@ -166,13 +166,13 @@ def _names() -> dict[str, set[str]]:
     """The names that commands and examples may use, by kind, with those that the pages tell the
     reader to make.
     """
-    shipped = studies.shipped().values()
+    shipped = studies.listed().values()
     examples = [yaml.safe_load(block) for page in MANUAL for block in _blocks(page, "yaml")]
     trees = [*(study.tree for study in shipped), *examples]
     tested = {
         name
         for tree in trees
-        for key in ("experiments", "baselines", "externals")
+        for key in ("experiments", "baselines", "externals", "claims")
         for name in tree.get(key) or ()
     }
     networks = {*models.names(), "nearest"}

@@ -63,6 +63,12 @@ Inputs = tuple[Iterator[np.ndarray], Mapping[str, Iterator[np.ndarray]]]
 Guiding = Callable[[Clip], Inputs]
 Adapting = Callable[[Clip, int], Network]
 
+_INEFFECTIVE_PRIORS = {
+    "seem_lite.safetensors": "The masks of seem_lite give no measurable gain, and SAM takes about "
+    "2 s per frame on a CPU core: to save that time, give --weights lite_clean."
+}
+"""What the user is told before a prior is computed for these weights, see docs/systems.md."""
+
 
 def guiding(
     network: Network, weights: Path | None, name: str | None, device: str, masks: str | None = None
@@ -95,10 +101,13 @@ def guiding(
         if name is not None:
             raise VSRError(f"{network.name} uses no prior: omit --prior.")
         return lambda clip: (clip.frames(), {})
+    published = _published(network, weights)
+    if published and published.file in _INEFFECTIVE_PRIORS:
+        say(_INEFFECTIVE_PRIORS[published.file])
     if name is None and masks is None:
         if "motion" in network.priors:
             return partial(_with_gbuffers, network)
-        if (published := _published(network, weights)) and published.prior:
+        if published and published.prior:
             return _computing(
                 network, TypeAdapter(computed.Model).validate_python(published.prior), device
             )

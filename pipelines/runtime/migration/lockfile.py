@@ -66,7 +66,8 @@ def check_migrated(root: Path) -> None:
 def has_old_graph(root: Path) -> bool:
     """Whether dvc.yaml is too old to see edits of degradation steps, or of the workspace's claims."""
     graph, choices = (
-        file.read_bytes() if file.is_file() else b"" for file in (root / GRAPH, root / "params.yaml")
+        file.read_bytes() if file.is_file() else b""
+        for file in (root / GRAPH, root / "params.yaml")
     )
     needed = [b"data/code/recipes/"]
     if re.search(rb"^claims:", choices, re.MULTILINE):

@@ -10,6 +10,7 @@ from PIL import Image
 from skimage import data
 
 import models
+from benchmarks.quality import knockouts
 from pipelines import api
 from pipelines.clips import parallax
 from pipelines.clips.video.process import find_binary
@@ -99,9 +100,14 @@ def test_rdg_reads_the_buffers_beside_the_frames(vsr, tmp_path):
     assert not (tmp_path / "b").exists()
 
 
-def test_seem_gets_the_prior_that_it_was_trained_with(monkeypatch):
+def test_seem_says_that_its_masks_do_not_help_and_gets_those_of_its_training(monkeypatch, capsys):
     made = []
-    monkeypatch.setattr("pipelines.priors.computed.worker", lambda model, _: made.append(model))
+
+    def worker(model, device):
+        assert "give no measurable gain" in capsys.readouterr().err
+        made.append(model)
+
+    monkeypatch.setattr("pipelines.priors.computed.worker", worker)
     model = api.load("seem_lite")
     guidance.guiding(model.network, model.checkpoint, None, "cpu")
     trained = studies.shipped()["shipped"].tree["priors"]["sam_lite"]
@@ -115,6 +121,14 @@ def test_an_untrained_denoiser_keeps_the_frames_of_lite(name):
     clip = torch.rand(1, 14, 3, 9, 11, generator=torch.Generator().manual_seed(0))
     with torch.no_grad():
         assert torch.allclose(network(clip), lite(clip), atol=1e-5)
+
+
+@pytest.mark.slow
+def test_lucas_kanade_does_the_work_in_dap_lite_as_the_manual_says():
+    parts = {"shipped": knockouts.shipped, **knockouts.PARTS["dap_lite", "bi_x4"]}
+    scores = knockouts.scores(knockouts.degraded_cases("dap_lite", "bi_x4", [pan()]), parts, ["psnr"])
+    whole, without_dap, without_lucas_kanade = (clips["0"] for clips in scores.values())
+    assert 0 < abs(whole - without_dap) < 0.1 and whole - without_lucas_kanade > 0.5
 
 
 def test_the_texture_loss_prefers_shifted_stripes_to_blur():

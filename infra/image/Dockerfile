@@ -19,8 +19,11 @@ RUN useradd --create-home --uid 1000 ray && mkdir /shared && chown ray /shared
 USER ray
 WORKDIR /home/ray
 # NVIDIA_VISIBLE_DEVICES is left to the cluster: on Kubernetes, `all` would give a pod the GPUs of other pods.
+# Ray reports even that usage statistics are off, so that report goes to a closed local port.
 ENV RAY_AUTH_MODE=token \
     NVIDIA_DRIVER_CAPABILITIES=compute,utility \
     RAY_DISABLE_DOCKER_CPU_WARNING=1 \
     MLFLOW_DISABLE_TELEMETRY=true \
+    RAY_USAGE_STATS_ENABLED=0 \
+    RAY_USAGE_STATS_REPORT_URL=http://127.0.0.1:9 \
     VSR_JOBS=/shared/vsr-jobs

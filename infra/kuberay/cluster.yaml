@@ -19,6 +19,7 @@ spec:
     rayStartParams:
       dashboard-host: 0.0.0.0 # within the pod, for the operator and port-forward; requires the token
       num-cpus: "4"
+      disable-usage-stats: "true"
     template:
       spec:
         nodeSelector: {vsr/capacity: on-demand}

@@ -25,6 +25,7 @@ RAY_AUTH_TOKEN=$(python -c 'import secrets; print(secrets.token_hex(32))')
 free_port() { python -c 'import socket; free = socket.socket(); free.bind(("127.0.0.1", 0)); print(free.getsockname()[1])'; }
 port=$(free_port)
 export RAY_AUTH_MODE=token RAY_AUTH_TOKEN
+export RAY_USAGE_STATS_REPORT_URL=http://127.0.0.1:9 # Ray reports even that usage statistics are off
 address=$(hostname):$port
 node=(--block --disable-usage-stats --num-cpus="$SLURM_CPUS_PER_TASK" --object-store-memory=$((2 << 30)))
 node+=(--min-worker-port=0 --max-worker-port=0 --dashboard-agent-listen-port=0)

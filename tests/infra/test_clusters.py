@@ -284,3 +284,17 @@ def test_no_secret_is_in_a_file_of_infra() -> None:
                 r"(AKIA[0-9A-Z]{16}|SECRET_ACCESS_KEY=[A-Za-z0-9/+]{8,}|PRIVATE KEY)",
                 path.read_text(),
             ), path
+
+
+def test_no_cluster_sends_usage_statistics(aws: dict[str, Any]) -> None:
+    dockerfile, job, manual = (
+        (INFRA / name).read_text()
+        for name in ("image/Dockerfile", "slurm/repro.sbatch", "README.md")
+    )
+    assert "RAY_USAGE_STATS_ENABLED=0" in dockerfile
+    for text in (dockerfile, job, manual):
+        assert "RAY_USAGE_STATS_REPORT_URL=http://127.0.0.1:9" in text
+    for text in (job, manual, aws["head_start_ray_commands"][-1]):
+        assert "--disable-usage-stats" in text
+    head = documents("cluster.yaml")["RayCluster"]["spec"]["headGroupSpec"]
+    assert head["rayStartParams"]["disable-usage-stats"] == "true"

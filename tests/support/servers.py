@@ -45,9 +45,11 @@ def wait_for_mlflow(process: subprocess.Popen, address: str, log: Path) -> None:
 
 
 @contextmanager
-def mlflow_server(folder: Path, port: int) -> Iterator[tuple[str, subprocess.Popen]]:
+def mlflow_server(
+    folder: Path, port: int, artifacts: str | None = None
+) -> Iterator[tuple[str, subprocess.Popen]]:
     """A server that keeps its runs in a folder, where another one finds them: its address and
-    process.
+    process. `artifacts` is another place for those.
     """
     backend = f"sqlite:///{folder / 'server.db'}"
     command = [
@@ -70,7 +72,7 @@ def mlflow_server(folder: Path, port: int) -> Iterator[tuple[str, subprocess.Pop
                 "--backend-store-uri",
                 backend,
                 "--artifacts-destination",
-                str(folder / "artifacts"),
+                artifacts or str(folder / "artifacts"),
             ],
             cwd=folder,
             env={

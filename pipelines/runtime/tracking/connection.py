@@ -8,6 +8,7 @@ import re
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
+from http.client import responses
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -27,12 +28,30 @@ os.environ.setdefault("MLFLOW_HTTP_REQUEST_BACKOFF_FACTOR", "1")
 os.environ.setdefault("MLFLOW_HTTP_REQUEST_TIMEOUT", "30")
 os.environ.setdefault("MLFLOW_DISABLE_TELEMETRY", "true")
 os.environ.setdefault("MLFLOW_ENABLE_ARTIFACTS_PROGRESS_BAR", "false")
+# By default, a client downloads from the server's bucket directly, which it may not reach.
+os.environ.setdefault("MLFLOW_ENABLE_PROXY_MULTIPART_DOWNLOAD", "false")
 # For `vsr ui`: the server would start eight processes for server-side jobs, which vsr never uses.
 os.environ.setdefault("MLFLOW_SERVER_ENABLE_JOB_EXECUTION", "false")
 
 _PREFLIGHT_SECONDS = "5"
 _EXPERIMENT_TAGS = {"mlflow.experimentKind": "custom_model_development"}
 """Makes MLflow open an experiment on its runs and charts, not on the pages for language models."""
+
+_HTTP_STATUS = re.compile(r"error code (\d{3}) |too many (\d{3}) error|^(\d{3}) \w+ Error")
+"""Finds the status in the messages of MLflow, urllib3 and requests; their exceptions lack it."""
+
+_LOGIN = "set MLFLOW_TRACKING_USERNAME and MLFLOW_TRACKING_PASSWORD, or MLFLOW_TRACKING_TOKEN"
+_HTTP_ADVICE = {
+    401: _LOGIN,
+    403: f"add this host name to the server's --allowed-hosts, or {_LOGIN}",
+    404: "check the path in MLFLOW_TRACKING_URI",
+    413: "raise the proxy's limit on uploads (nginx: client_max_body_size)",
+    502: "start the MLflow server behind the proxy",
+}
+
+
+class UploadTooLarge(VSRError):
+    """The server or its proxy refuses a request for its size, so repeating it would not help."""
 
 
 def uri() -> str:
@@ -160,6 +179,8 @@ def translate_errors(store: str) -> Iterator[None]:
         yield
     except (MlflowException, RequestException, SQLAlchemyError, OSError) as error:
         reason = redact(" ".join(str(error).split()))
+        if status := _HTTP_STATUS.search(reason):
+            raise _http_error(store, int(status[status.lastindex or 0])) from error
         unreachable = "Max retries exceeded" in reason or isinstance(error, RequestException)
         if unreachable and sqlite_file(store) is None:
             raise VSRError(
@@ -168,6 +189,24 @@ def translate_errors(store: str) -> Iterator[None]:
                 "then run the command again; finished work is kept."
             ) from error
         raise VSRError(f"MLflow at {redact(store)} reports an error: {reason[:300]}") from error
+
+
+def _http_error(store: str, status: int) -> VSRError:
+    kind = UploadTooLarge if status == 413 else VSRError
+    return kind(
+        f"MLflow at {redact(store)} answers with HTTP {status} ({responses.get(status, 'unknown')}): "
+        f"{_HTTP_ADVICE.get(status, 'see the logs of the server and of its proxy')}; finished work "
+        "is kept."
+    )
+
+
+@contextmanager
+def unless_too_large(what: str) -> Iterator[None]:
+    """Turn `UploadTooLarge` into a warning that names the upload, since no result depends on it."""
+    try:
+        yield
+    except UploadTooLarge as error:
+        print(f"warning: {what} was not uploaded. {error}", flush=True)
 
 
 def sqlite_file(store: str) -> Path | None:

@@ -78,7 +78,10 @@ def _model_id(store: str, match: re.Match[str]) -> str:
     if number == "latest":
         number = max((int(version.version) for version in registered.latest_versions), default=1)
     source = _URI.fullmatch(client.get_model_version(name, str(number)).source or "")
-    return source["id"] or "" if source else ""
+    if source is None:
+        return ""
+    # A promoted version (`copy_model_version`) refers to the version that it was copied from.
+    return source["id"] or (_model_id(store, source) if source["version"] else "")
 
 
 def _download(location: str, store: str, folder: Path) -> None:

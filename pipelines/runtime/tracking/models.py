@@ -5,16 +5,22 @@ from __future__ import annotations
 import os
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pipelines import params
 from pipelines.runtime.tracking import model_files
-from pipelines.runtime.tracking.connection import connect, exclusive, translate_errors
+from pipelines.runtime.tracking.connection import (
+    connect,
+    exclusive,
+    translate_errors,
+    unless_too_large,
+)
 from pipelines.runtime.tracking.encoding import redact
 from pipelines.runtime.tracking.runs import Run, log_texts
 from pipelines.support import digests
+from pipelines.support.errors import VSRError
 from pipelines.support.patching import with_items
 from pipelines.training.saved_network import RECORD
 
@@ -36,7 +42,8 @@ def register_model(
 ) -> None:
     """Log a trained network as an output of its run. A registered one gets its files by `upload`.
 
-    Does nothing if the run already has a model with that SHA-256.
+    Does nothing if the run already has a model with that SHA-256. A failure leaves no model behind.
+    If the server refuses the files as too large, a warning is printed instead of an error.
 
     Args:
         run: the training's run.
@@ -52,27 +59,44 @@ def register_model(
     from mlflow.entities import LoggedModelStatus
 
     tags = {PATH: redact(path), SHA256: sha256}
-    with translate_errors(run.uri), exclusive(run.uri):
+    with unless_too_large(f"the model {name}"), translate_errors(run.uri), exclusive(run.uri):
         client = connect(run.uri)
         stored_run = client.get_run(run.id)
         if stored_run.data.tags.get(SHA256) == sha256:
             return
-        model = client.create_logged_model(
-            stored_run.info.experiment_id, name, run.id, tags={**tags, EXTERNAL: "true"}
-        )
-        _link_training(client, stored_run, model.model_id)
-        client.finalize_logged_model(model.model_id, LoggedModelStatus.READY)
+        model_id = _unfinished_model(client, stored_run, name, tags)
+        try:
+            if registered:
+                _upload(client, run, model_id)
+        except VSRError:
+            with suppress(VSRError), translate_errors(run.uri):  # else the next call reuses it
+                client.delete_logged_model(model_id)
+            raise
+        _link_training(client, stored_run, model_id)
+        client.finalize_logged_model(model_id, LoggedModelStatus.READY)
         if registered:
-            upload(run, model.model_id)
             _create_registered_model(client, registered)
-            source = f"models:/{model.model_id}"
+            source = f"models:/{model_id}"
             version_tags = {**tags, "vsr.model.name": name}
             with as_default_store(run.uri):
                 client.create_model_version(
-                    registered, source, run.id, tags=version_tags, model_id=model.model_id
+                    registered, source, run.id, tags=version_tags, model_id=model_id
                 )
         # These tags mark the steps above as done, so they come last.
-        log_texts(client, run.id, {}, {**tags, ID: model.model_id})
+        log_texts(client, run.id, {}, {**tags, ID: model_id})
+
+
+def _unfinished_model(
+    client: MlflowClient, run: entities.Run, name: str, tags: dict[str, str]
+) -> str:
+    """The id of the model that an interrupted `register_model` has left, or else of a new one."""
+    experiment, run_id = run.info.experiment_id, run.info.run_id
+    for model in client.search_logged_models([experiment], f"source_run_id = '{run_id}'"):
+        if tags.items() <= model.tags.items():
+            return model.model_id
+    return client.create_logged_model(
+        experiment, name, run_id, tags={**tags, EXTERNAL: "true"}
+    ).model_id
 
 
 def upload(run: Run, model_id: str) -> bool:
@@ -84,25 +108,31 @@ def upload(run: Run, model_id: str) -> bool:
     Raises:
         VSRError: MLflow does not answer or reports an error.
     """
-    with translate_errors(run.uri), as_default_store(run.uri):
+    with translate_errors(run.uri):
         client = connect(run.uri)
         model = _logged_model(client, model_id)
-        if model is None or EXTERNAL not in model.tags:
-            return model is not None
-        if not model.params:
-            _link_training(client, client.get_run(run.id), model_id)
-        weights = params.find().parent / model.tags[PATH]
-        if weights.is_file() and weights.stat().st_size > MAX_BYTES:
-            print(
-                f"MLflow only refers to {model.tags[PATH]}, which exceeds {MAX_BYTES / 1e6:g} MB."
-            )
-        elif weights.is_file() and digests.sha256(weights) == model.tags[SHA256]:
+        if model is not None and EXTERNAL in model.tags:
+            if not model.params:
+                _link_training(client, client.get_run(run.id), model_id)
+            with unless_too_large(f"the model {model.name}"):
+                _upload(client, run, model_id)
+    return model is not None
+
+
+def _upload(client: MlflowClient, run: Run, model_id: str) -> None:
+    with translate_errors(run.uri), as_default_store(run.uri):
+        tags = client.get_logged_model(model_id).tags
+        weights = params.find().parent / tags[PATH]
+        if EXTERNAL not in tags or not weights.is_file():
+            return
+        if weights.stat().st_size > MAX_BYTES:
+            print(f"MLflow only refers to {tags[PATH]}, which exceeds {MAX_BYTES / 1e6:g} MB.")
+        elif digests.sha256(weights) == tags[SHA256]:
             with tempfile.TemporaryDirectory() as folder:
                 model_files.write(Path(folder), run.id, model_id)
                 for file in (weights, weights.with_name(RECORD), *Path(folder).iterdir()):
                     client.log_model_artifact(model_id, str(file))
             client.delete_logged_model_tag(model_id, EXTERNAL)
-    return True
 
 
 def link_evaluation(run: Run, model_id: str, dataset: str) -> None:
@@ -176,6 +206,18 @@ def set_alias(registered: str, alias: str, run: Run) -> bool:
         if newest is not None:
             client.set_registered_model_alias(registered, alias, str(newest))
     return newest is not None
+
+
+def delete_alias(store: str, registered: str, alias: str) -> None:
+    """Remove an alias of a registered model, if both exist.
+
+    Raises:
+        VSRError: MLflow does not answer or reports an error.
+    """
+    with translate_errors(store):
+        client = connect(store)
+        if client.search_registered_models(f"name = '{registered}'"):
+            client.delete_registered_model_alias(registered, alias)
 
 
 @contextmanager

@@ -17,6 +17,7 @@ from pipelines.runtime.tracking.connection import (
     exclusive,
     experiment_id,
     translate_errors,
+    unless_too_large,
     uri,
 )
 from pipelines.runtime.tracking.encoding import finite, image_key, redact, valid_key
@@ -154,17 +155,20 @@ class Run:
                     for path in paths
                 ):
                     continue
-                client.log_image(
-                    self.id, np.ascontiguousarray(image), key=name, step=step, synchronous=True
-                )
+                with unless_too_large(f"the image {name}"), translate_errors(self.uri):
+                    client.log_image(
+                        self.id, np.ascontiguousarray(image), key=name, step=step, synchronous=True
+                    )
 
     def artifact(self, path: Path) -> None:
         """Upload a file or folder as an artifact under its own name, replacing an earlier one.
 
+        If the server refuses it as too large, a warning is printed.
+
         Raises:
             VSRError: MLflow does not answer or reports an error.
         """
-        with self._connect() as client:
+        with unless_too_large(path.name), self._connect() as client:
             if path.is_dir():
                 client.log_artifacts(self.id, str(path), artifact_path=path.name)
             else:

@@ -2,7 +2,7 @@
 
 | experiment | a run is | its metrics |
 |---|---|---|
-| `vsr/methods` | the training of a network | curves by step |
+| `vsr/methods` | the training of a network, or a baseline that is a suite's best | curves by step |
 | `vsr/evaluations` | a method on a test pair | the same few for all methods, forming a table |
 | `vsr/measurements` | a method on the frame size of a corpus | time, memory and operations |
 | `vsr/reports` | a state of all results | none; the report is its artifact |
@@ -25,6 +25,7 @@ from pipelines.runtime.dvc import experiments
 from pipelines.runtime.dvc.lineage import Stage
 from pipelines.runtime.tracking import models
 from pipelines.support.spreadsheets import as_text
+from pipelines.training import saved_network
 from pipelines.training.saved_network import Record
 
 if TYPE_CHECKING:  # importing pandas takes a second
@@ -37,7 +38,7 @@ REPORTS = "vsr/reports"
 MODEL = "vsr"
 """The name of the registered model.
 
-Each trained network is a version of it, and a suite's best one has the alias `best-<suite>`.
+Each trained network is a version of it. So is a suite's best method, with the alias `best-<suite>`.
 """
 
 MAX_METRICS = 40
@@ -209,6 +210,11 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
     }
     judged = _verdicts(run, cells, params)
     networks = {cell.method: str(cell.run_key) for cell in cells}
+    # The networks of DVC's temporary copy are not at the path that an alias would point to.
+    temporary = experiments.original(workspace()) != workspace()
+    leaders = {key: best(suite, cells) for key, suite in params.suites.items()}
+    if not temporary:
+        _register_missing(networks, set(filter(None, leaders.values())), params)
     trainings: dict[str, tracking.Run] = {}
     model_ids: dict[str, str] = {}
     for experiment, tag in ((METHODS, tracking.RUN_KEY), (EVALUATIONS, "vsr.network")):
@@ -239,18 +245,43 @@ def report(folder: Path, cells: list[Cell], params: Params) -> None:
             if cost and tags.get("vsr.measured") != digest:  # for charts of quality against cost
                 other.update(cost)
                 other.tag({"vsr.measured": digest})
-    # The networks of DVC's temporary copy are not at the path that an alias would point to.
-    temporary = experiments.original(workspace()) != workspace()
     for key, suite in params.suites.items():
         _view(key, suite, cells, params)
-        if not temporary and (leader := best(suite, cells, params)):
-            training = trainings.get(networks[leader])
-            if not (training and tracking.set_alias(MODEL, f"best-{key}", training)):
-                print(
-                    f"MLflow has no model of {leader}, the best of {key}: "
-                    "it was trained with another MLflow server."
-                )
+        if not temporary and (leader := leaders[key]):
+            alias, its_run = f"best-{key}", trainings.get(networks[leader])
+            if not (its_run and tracking.set_alias(MODEL, alias, its_run)):
+                models.delete_alias(run.uri, MODEL, alias)  # it would name a worse network
+                print(f"MLflow has no model of {leader}, the best of {key}, so no alias {alias}.")
     run.finish("FINISHED")
+
+
+def _register_missing(networks: Mapping[str, str], leaders: set[str], params: Params) -> None:
+    """Register the workspace's networks that MLflow should have as models, but lacks.
+
+    These are the best of each suite, which need not have been trained here, and trainings whose
+    upload was refused.
+
+    Args:
+        networks: the run key of each method that has results.
+        leaders: the best method of each suite.
+        params: params.yaml.
+    """
+    runs = {
+        tags.get(tracking.RUN_KEY): (run, tags) for run, tags in tracking.find_runs(METHODS).items()
+    }
+    for name, run_key in networks.items():
+        run, tags = runs.get(run_key, (None, {}))
+        weights = Path("data", "trained", name, saved_network.WEIGHTS)
+        wanted = models.ID not in tags and (run or name in leaders)
+        if not wanted or not (workspace() / weights).is_file():
+            continue
+        record = saved_network.read(workspace() / weights.parent)
+        if record["run_key"] != run_key:
+            continue
+        if run is None:
+            run = training(record, {}, params)
+            run.finish("FINISHED")
+        tracking.register_model(run, name, weights.as_posix(), record["sha256"], registered=MODEL)
 
 
 def _verdicts(
@@ -287,10 +318,10 @@ def of_suite(key: str) -> str:
     return f"tags.`vsr.suite` LIKE '%|{key}|%'"
 
 
-def best(suite: Suite, cells: list[Cell], params: Params) -> str | None:
-    """The name of a suite's best trained experiment, or None if no experiment qualifies.
+def best(suite: Suite, cells: list[Cell]) -> str | None:
+    """The name of a suite's best method, or None if none qualifies.
 
-    Experiments are ranked by the suite's first metric under each corpus's lead protocol, averaged
+    Methods are ranked by the suite's first metric under each corpus's lead protocol, averaged
     over the suite's (corpus, degradation) pairs. Only those with a value on every pair qualify, and
     the first wins a tie.
     """
@@ -308,24 +339,12 @@ def best(suite: Suite, cells: list[Cell], params: Params) -> str | None:
             if cell.method == method and cell.applicable and cell.lead_protocol
         }
         of_pairs = [value for pair in sorted(pairs) if (value := values.get(pair)) is not None]
-        if _is_trained(method, params) and pairs and len(of_pairs) == len(pairs):
+        if pairs and len(of_pairs) == len(pairs):
             means[method] = sum(of_pairs) / len(of_pairs)
     if not means:
         return None
     return max(
         means, key=lambda method: means[method] if metric.higher_is_better else -means[method]
-    )
-
-
-def _is_trained(method: str, params: Params) -> bool:
-    """Whether a method is an experiment with a training schedule.
-
-    Baselines and experiments that use their initial checkpoint unchanged are not.
-    """
-    experiment = params.experiments.get(method)
-    return (
-        experiment is not None
-        and params.methods[experiment.method][experiment.profile].training is not None
     )
 
 

@@ -123,6 +123,7 @@ def view_addresses() -> dict[str, str]:
     with translate_errors(store):
         return {
             name: f"#/experiments/{experiment.experiment_id}/runs?viewStateShareKey={name}"
+            "&workflowType=machine_learning"  # MLflow's default pages are for language models
             for experiment in connect(store).search_experiments()
             for name in (key.removeprefix(_TAG) for key in experiment.tags if key.startswith(_TAG))
         }

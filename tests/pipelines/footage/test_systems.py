@@ -126,7 +126,9 @@ def test_an_untrained_denoiser_keeps_the_frames_of_lite(name):
 @pytest.mark.slow
 def test_lucas_kanade_does_the_work_in_dap_lite_as_the_manual_says():
     parts = {"shipped": knockouts.shipped, **knockouts.PARTS["dap_lite", "bi_x4"]}
-    scores = knockouts.scores(knockouts.degraded_cases("dap_lite", "bi_x4", [pan()]), parts, ["psnr"])
+    scores = knockouts.scores(
+        knockouts.degraded_cases("dap_lite", "bi_x4", [pan()]), parts, ["psnr"]
+    )
     whole, without_dap, without_lucas_kanade = (clips["0"] for clips in scores.values())
     assert 0 < abs(whole - without_dap) < 0.1 and whole - without_lucas_kanade > 0.5
 

@@ -12,6 +12,7 @@ import pytest
 from mlflow import MlflowClient
 from mlflow.entities import Run
 
+import vsr
 from pipelines import metrics
 from pipelines import results as results_
 from pipelines.clips.images import read_picture
@@ -19,6 +20,8 @@ from pipelines.params import Params
 from pipelines.results import Cell, Cost, Result, Scores, Timing, load
 from pipelines.runtime import tracking
 from pipelines.runtime.tracking import tracked
+from pipelines.support.digests import sha256
+from pipelines.training import saved_network
 from tests.support import fabricated
 from tests.support.stage_stubs import DIGEST, stage
 
@@ -378,9 +381,7 @@ def test_the_report_leaves_runs_of_other_networks_alone(
     assert str(client.get_model_version_by_alias(tracked.MODEL, "best-first_look").version) == "1"
 
 
-def test_the_best_experiment_has_results_on_every_pair(
-    tmp_path: Path, client: MlflowClient
-) -> None:
+def test_the_best_method_has_results_on_every_pair(tmp_path: Path, client: MlflowClient) -> None:
     params = fabricated.params()
     cells = load(fabricated.results(tmp_path / "results"))
     suite = params.suites["first_look"]
@@ -399,43 +400,44 @@ def test_the_best_experiment_has_results_on_every_pair(
         for method in fabricated.METHODS
         for degradation in fabricated.DEGRADATIONS
     ]
-    values = dict(zip(pairs, [40.0, 40.0, 30.0, 20.0, 24.0, 25.0], strict=True))
+    values = dict(zip(pairs, [20.0, 20.0, 30.0, 20.0, 24.0, 25.0], strict=True))
+    assert tracked.best(suite, scored(values)) == "basicvsr_bi"  # 25 against 24.5
     assert (
-        tracked.best(suite, scored(values), params) == "basicvsr_bi"
-    )  # 25 against 24.5; bicubic is no experiment
-    assert (
-        tracked.best(suite, scored({**values, ("basicvsr_bi", "bi_x4"): 28.0}), params)
-        == "basicvsr_crf25"
+        tracked.best(suite, scored({**values, ("basicvsr_bi", "bi_x4"): 28.0})) == "basicvsr_crf25"
     )
     assert (
-        tracked.best(suite, scored({**values, ("basicvsr_bi", "bi_x4"): 29.0}), params)
-        == "basicvsr_bi"
+        tracked.best(suite, scored({**values, ("basicvsr_bi", "bi_x4"): 29.0})) == "basicvsr_bi"
     )  # a tie
     lower = suite.model_copy(update={"metrics": ["lpips_alex"]})
-    assert tracked.best(lower, scored(values, "lpips_alex"), params) == "basicvsr_crf25"
+    assert tracked.best(lower, scored(values, "lpips_alex")) == "bicubic"
     missing = [
         cell
         for cell in scored(values)
         if (cell.method, cell.degradation) != ("basicvsr_bi", "crf25_x4")
     ]
-    assert tracked.best(suite, missing, params) == "basicvsr_crf25"
-    assert tracked.best(suite, [], params) is None
-    # An experiment that reuses the network of another does not count.
-    other = params.experiments["basicvsr_crf25"].model_copy(
-        update={"method": "cascade", "profile": "small_basicvsr"}
-    )
-    taken = params.model_copy(
-        update={"experiments": {**params.experiments, "basicvsr_crf25": other}}
-    )
-    values["basicvsr_bi", "bi_x4"] = 28.0
-    assert tracked.best(suite, scored(values), params) == "basicvsr_crf25"
-    assert tracked.best(suite, scored(values), taken) == "basicvsr_bi"
+    assert tracked.best(suite, missing) == "basicvsr_crf25"
+    assert tracked.best(suite, []) is None
+    values["bicubic", "bi_x4"] = 40.0
+    assert tracked.best(suite, scored(values)) == "bicubic"
 
 
-def test_a_best_network_trained_elsewhere_is_reported(
-    client: MlflowClient, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+@pytest.mark.slow
+def test_a_best_baseline_is_registered_and_an_alias_never_names_a_worse_network(
+    client: MlflowClient, tmp_path: Path, capsys, monkeypatch
 ) -> None:
+    for name in ("params.yaml", "dvc.yaml"):
+        (tmp_path / name).touch()
     (tmp_path / "report").mkdir()
-    cells = load(fabricated.results(tmp_path / "results"))
-    tracked.report(tmp_path / "report", cells, fabricated.params())
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    params, cells = fabricated.params(), load(fabricated.results(tmp_path / "results"))
+    saved = saved_network.write(
+        tmp_path / "data/trained/bicubic", vsr.create("bicubic"), record("bicubic")
+    )
+    for _ in range(2):
+        tracked.report(tmp_path / "report", [c for c in cells if c.method == "bicubic"], params)
+    assert sha256(vsr.load("models:/vsr@best-first_look").checkpoint) == saved["sha256"]
+    assert len(client.search_model_versions()) == 1
+    tracked.report(tmp_path / "report", [c for c in cells if c.method != "bicubic"], params)
     assert "MLflow has no model of basicvsr_" in capsys.readouterr().out
+    assert client.get_registered_model("vsr").aliases == {}

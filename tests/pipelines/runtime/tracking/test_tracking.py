@@ -205,7 +205,9 @@ def test_a_model_loads_with_its_params_and_scores(
     expected = vsr.restore(tmp_path / file, clip)
     shutil.rmtree(tmp_path / "m")
     assert np.array_equal(mlflow.pyfunc.load_model("models:/vsr@best").predict(clip), expected)
-    for name in ("vsr@best", "vsr/latest", output.model_id):
+    client.copy_model_version("models:/vsr@best", "staging")
+    client.copy_model_version("models:/staging/1", "production")
+    for name in ("vsr@best", "vsr/latest", "production/1", output.model_id):
         assert np.array_equal(vsr.restore(f"models:/{name}", clip), expected)
 
     evaluation = start("scored")
@@ -254,7 +256,7 @@ def test_a_view_is_saved_once(store: str) -> None:
     first = save("one")
     experiment = MlflowClient(store).get_experiment_by_name("vsr/methods").experiment_id
     assert tracking.view_addresses() == {
-        "suite": f"#/experiments/{experiment}/runs?viewStateShareKey=suite"
+        "suite": f"#/experiments/{experiment}/runs?viewStateShareKey=suite&workflowType=machine_learning"
     }
     assert save("one") == first
     assert save("other") != first

@@ -13,6 +13,7 @@ from itertools import groupby
 import numpy as np
 import OpenEXR
 
+from pipelines.clips.exr_colour import to_rec709
 from pipelines.support.errors import VSRError
 
 MAX_BYTES = 2**31
@@ -21,8 +22,12 @@ MAX_BYTES = 2**31
 _FAULTS = (RuntimeError, ValueError, TypeError, OSError, MemoryError, KeyError)
 """Exceptions that OpenEXR raises on damaged files; KeyError for a part it cannot decode."""
 
-_COLOUR_LAYERS = {"", "combined"}
-"""Lower-case names of layers that hold the image: none (plain EXR) or Blender's `Combined`."""
+_COLOUR_LAYERS = {"combined", "composite", "image", "rgba", "rgb", "beauty", "c", "finalimage"}
+"""Lower-case names that renderers give the layer of the image."""
+
+_COMPONENTS = (("R", "G", "B", "A"), ("r", "g", "b", "a"), ("red", "green", "blue", "alpha"))
+
+_LOSSY = ("DWAA", "DWAB", "B44", "B44A", "PXR24")
 
 
 @dataclass(frozen=True)
@@ -30,12 +35,17 @@ class Header:
     """The channel names and pixel windows of an EXR file.
 
     `channels` has the full names from all parts. `data` bounds the stored pixels of the first part
-    and `display` its frame, both as inclusive (left, top, right, bottom).
+    and `display` its frame, both as inclusive (left, top, right, bottom). `interop_id` and
+    `chromaticities` are the tags of its colour space, and `lossy` is whether any part is compressed
+    with loss.
     """
 
     channels: tuple[str, ...]
     data: tuple[int, int, int, int]
     display: tuple[int, int, int, int]
+    interop_id: str | None = None
+    chromaticities: tuple[float, ...] | None = None
+    lossy: bool = False
 
     @property
     def size(self) -> tuple[int, int]:
@@ -67,7 +77,18 @@ def read_header(data: bytes, name: str) -> Header:
             len(header["channels"]) * _pixels(stored)
             for header, (stored, _) in zip(headers, windows, strict=True)
         )
-        parsed = Header(tuple(channel.name for channel in channels), *windows[0])
+        names = _full_names(
+            [(str(header.get("name")), [c.name for c in header["channels"]]) for header in headers]
+        )
+        ids = (str(header.get("colorInteropID", "")) for header in headers)
+        stated = (header["chromaticities"] for header in headers if "chromaticities" in header)
+        parsed = Header(
+            tuple(names),
+            *windows[0],
+            next((name for name in ids if name not in ("", "data", "unknown")), None),
+            next((tuple(map(float, np.reshape(values, 8))) for values in stated), None),
+            any(header["compression"].name.partition("_")[0] in _LOSSY for header in headers),
+        )
     except (*_FAULTS, IndexError) as error:
         raise damaged(name) from error
     if deep:
@@ -87,45 +108,49 @@ def read_channels(data: bytes, name: str) -> dict[str, np.ndarray]:
     """
     try:
         file = OpenEXR.File(io.BytesIO(data), separate_channels=True, num_threads=0)
-        return {
-            channel.name: channel.pixels
-            for part in file.parts
-            for channel in part.channels.values()
-        }
+        names = _full_names([(part.name(), list(part.channels)) for part in file.parts])
+        planes = [channel.pixels for part in file.parts for channel in part.channels.values()]
+        return dict(zip(names, planes, strict=True))
     except _FAULTS as error:
         raise damaged(name) from error
+
+
+def _full_names(parts: Sequence[tuple[str, Sequence[str]]]) -> list[str]:
+    """The channels of all (part name, channels); the part's name tells apart those that repeat."""
+    names: list[str] = []
+    for part, channels in parts:
+        prefix = f"{part}." if set(channels) & set(names) else ""
+        names += [prefix + channel for channel in channels]
+    return names
 
 
 def read_frame(data: bytes, name: str) -> np.ndarray:
     """Decode the image in an EXR file as it looks on an sRGB display.
 
-    EXR holds linear light, with premultiplied alpha. The frame has the transfer curve of sRGB
-    (IEC 61966-2-1) and straight alpha; light beyond 0 to 1 is clipped. Pixels outside the stored
-    window are black and transparent.
+    EXR holds linear light, with premultiplied alpha. The frame has the primaries and the transfer
+    curve of sRGB (IEC 61966-2-1) and straight alpha; light beyond 0 to 1 is clipped. Pixels outside
+    the stored window are black and transparent.
 
     Returns:
         (H, W, 3) RGB or (H, W, 4) RGBA, float32 in [0, 1].
 
     Raises:
-        VSRError: the file is damaged, has no image or several, or contains NaN.
+        VSRError: the file is damaged, has no image or several, contains NaN, or is in an unknown
+            colour space.
     """
     header = read_header(data, name)
-    layer = _colour_layer(header.channels, name)
+    image = _image_channels(header.channels, name)
     pixels = read_channels(data, name)
-    components = "RGBA" if f"{layer}A" in pixels else "RGB"
-    if any(f"{layer}{component}" not in pixels for component in components):
+    if any(channel not in pixels for channel in image):
         raise damaged(name)
-    stored = np.stack([pixels[f"{layer}{component}"] for component in components], -1).astype(
-        np.float32
-    )
+    stored = np.stack([pixels[channel] for channel in image], -1).astype(np.float32)
     if np.isnan(stored).any():
         raise VSRError(f"{name} has pixels that are NaN: render the frame again, or replace them.")
     linear = _placed(stored, header)
-    if components == "RGBA":
+    if len(image) == 4:
         alpha = np.clip(linear[..., 3:], 0, 1)
         linear = np.concatenate([linear[..., :3] / np.where(alpha > 0, alpha, 1), alpha], -1)
-    linear = np.clip(linear, 0, 1)
-    colour = linear[..., :3]
+    colour = to_rec709(linear[..., :3], header.interop_id, header.chromaticities, name).clip(0, 1)
     curved = np.where(colour <= 0.0031308, 12.92 * colour, 1.055 * colour ** (1 / 2.4) - 0.055)
     return np.concatenate([curved, linear[..., 3:]], -1, dtype=np.float32)
 
@@ -156,25 +181,31 @@ def too_large(name: str) -> VSRError:
     )
 
 
-def _colour_layer(channels: Sequence[str], name: str) -> str:
-    """The name prefix of the image's R, G and B channels: `ViewLayer.Combined.` or empty."""
-    layers = [
-        channel[:-1]
-        for channel in channels
-        if channel.rpartition(".")[2] == "R"
-        and channel[:-2].rpartition(".")[2].lower() in _COLOUR_LAYERS
-        and {f"{channel[:-1]}G", f"{channel[:-1]}B"} <= set(channels)
-    ]
+def _image_channels(channels: Sequence[str], name: str) -> list[str]:
+    """The names of the image's red, green and blue channels, and of its alpha if it has one.
+
+    Channels without a layer come first, then a compositor's result, which is what the renderer
+    shows, and then a layer with the name of an image.
+    """
+    found: dict[str, list[str]] = {}
+    for prefix in dict.fromkeys(channel[: channel.rfind(".") + 1] for channel in channels):
+        for components in _COMPONENTS:
+            names = [prefix + component for component in components]
+            if set(names[:3]) <= set(channels):
+                found[prefix] = names if names[3] in channels else names[:3]
+    named = [prefix for prefix in found if prefix.lower().split(".")[-2:][0] in _COLOUR_LAYERS]
+    composites = [prefix for prefix in named if prefix.lower().startswith("composite.")]
+    layers = [""] if "" in found else composites or named
     if not layers:
         raise VSRError(
             f"{name} has no channels R, G and B, only {summary(channels)}: export the image too."
         )
-    if len(layers) > 1 and "" not in layers:
+    if len(layers) > 1:
         raise VSRError(
             f"{name} has several images, {layers[0]}R/G/B and {layers[1]}R/G/B: "
             "export one layer alone."
         )
-    return "" if "" in layers else layers[0]
+    return found[layers[0]]
 
 
 def _placed(stored: np.ndarray, header: Header) -> np.ndarray:

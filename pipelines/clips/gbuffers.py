@@ -63,6 +63,13 @@ The components of a unit vector that is stored as float16 may exceed 1 by this m
 """
 
 
+_LOSSY_ERROR = 0.25
+"""How far lossy compression may take normals and albedo out of their range.
+
+It still tells them from values in another unit.
+"""
+
+
 def read(data: bytes, name: str) -> dict[str, np.ndarray]:
     """Decode a G-buffer file into store columns, named as in the `parallax` corpus.
 
@@ -103,20 +110,26 @@ def read(data: bytes, name: str) -> dict[str, np.ndarray]:
 
 
 def _read_exr(data: bytes, name: str) -> dict[str, np.ndarray]:
-    """Read the depth, normals, motion and albedo of an EXR file, without converting them."""
-    layers = _layers(exr.read_header(data, name).channels, name)
+    """Read the depth, normals, motion and albedo of an EXR file, less the overshoot of lossy ones."""
+    header = exr.read_header(data, name)
+    layers = _layers(header.channels, name)
     pixels = exr.read_channels(data, name)
     try:
         planes = {
             buffer: [pixels[layer + component] for component in _COMPONENTS[buffer]]
             for buffer, layer in layers.items()
         }
-        return {
+        buffers = {
             buffer: np.stack(parts, 2) if len(parts) > 1 else parts[0]
             for buffer, parts in planes.items()
         }
     except (KeyError, ValueError) as error:  # a part that cannot be decoded is missing
         raise exr.damaged(name) from error
+    for buffer, least in ("normals", -1), ("albedo", 0):
+        clipped = np.clip(buffers[buffer].astype(np.float32), least, 1)
+        if header.lossy and np.allclose(buffers[buffer], clipped, rtol=0, atol=_LOSSY_ERROR):
+            buffers[buffer] = clipped
+    return buffers
 
 
 def _layers(channels: Sequence[str], name: str) -> dict[str, str]:

@@ -216,6 +216,19 @@ def test_every_lossless_compression(compression: str) -> None:
         np.testing.assert_array_equal(array, frame[column], err_msg=column)
 
 
+@pytest.mark.parametrize("compression", ["DWAA", "DWAB", "B44", "PXR24"])
+def test_lossy_compression_may_overshoot(compression: str) -> None:
+    sharp = np.random.default_rng(0).integers(0, 2, (32, 32, 3)).astype(np.float16)
+    buffers = {"depth": sharp[..., 0], "normals": sharp, "motion": sharp[..., :2], "albedo": sharp}
+    lossy = {"compression": getattr(OpenEXR, f"{compression}_COMPRESSION")}
+    read = gbuffers.read(exr(to_channels(buffers, BLENDER), **lossy), "a.exr")
+    assert np.abs(read["albedo"] / 255 - sharp).mean() < 0.02 and read["normals"].max() == 1
+    with pytest.raises(VSRError, match="albedo ranges"):
+        gbuffers.read(
+            exr(to_channels(buffers | {"albedo": 255 * sharp}, BLENDER), **lossy), "a.exr"
+        )
+
+
 def test_same_bytes_same_arrays_whatever_the_case_of_the_suffix() -> None:
     content = exr(to_channels(small(), BLENDER))
     one, other = gbuffers.read(content, "A.EXR"), gbuffers.read(content, "a.exr")

@@ -278,7 +278,7 @@ def _check_no_externals(tree: dict[str, Any]) -> None:
 
 def _faults(error: ValidationError, path: Path) -> str:
     """Format a validation error as one line per invalid entry, prefixed with its file name."""
-    schema = Params.model_json_schema()
+    schema, errors = Params.model_json_schema(), error.errors()
     lines = []
     for fault in faults.of_entries(error):
         section = str(fault["loc"][0]) if fault["loc"] else ""
@@ -292,7 +292,7 @@ def _faults(error: ValidationError, path: Path) -> str:
             if fault["type"] == "string_type"
             else None
         )
-        sentence = faults.sentence(fault, schema)
+        sentence = faults.sentence(fault, schema, errors)
         if unquoted:
             sentence = (
                 f"{unquoted[0]} in line {unquoted[1]} is not read as text: put it in quotes, "

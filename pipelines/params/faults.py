@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import difflib
+from collections.abc import Sequence
 from typing import Any
 
 from pydantic import ValidationError
@@ -49,12 +50,13 @@ def _rank(fault: ErrorDetails) -> int:
     return order.index(fault["type"]) if fault["type"] in order else len(order)
 
 
-def sentence(fault: ErrorDetails, schema: Schema) -> str:
+def sentence(fault: ErrorDetails, schema: Schema, others: Sequence[ErrorDetails] = ()) -> str:
     """Turn one pydantic validation error into a sentence that names the key in params.yaml.
 
     Args:
         fault: from `of_entries` or `most_important`.
         schema: the JSON schema of the whole file, to look up valid keys.
+        others: all errors of the file, so that keys which one mapping lacks are named together.
     """
     keys, _ = _follow(schema, fault["loc"])
     where = ".".join(keys)
@@ -82,6 +84,16 @@ def sentence(fault: ErrorDetails, schema: Schema) -> str:
             "add it."
         )
     if fault["type"] == "missing":
+        missing = [
+            repr(other["loc"][-1])
+            for other in others
+            if other["type"] == "missing" and other["loc"][:-1] == fault["loc"][:-1]
+        ]
+        if len(missing) > 1:
+            of = f" of {'.'.join(keys[:-1])!r}" if keys[:-1] else ""
+            return (
+                f"the keys {', '.join(missing[:-1])} and {missing[-1]}{of} are missing: add them."
+            )
         return f"the key {where!r} is missing: add it."
     message = fault["msg"].removeprefix("Value error, ")
     return f"{where!r} is {fault['input']!r}: {message[0].lower()}{message[1:]}."

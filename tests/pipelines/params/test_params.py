@@ -109,11 +109,11 @@ def test_schedules_of_the_authors() -> None:
 
 def test_published_recipes_are_in_single_precision() -> None:
     """Schedules as in the papers, with Adam(0.9, 0.99). STAR's has half precision and AdamW, and
-    our own network has no paper.
+    our own network and the short recipes of the claims have no paper.
     """
     for method, profiles in params.load(SHIPPED).methods.items():
         for profile, entry in profiles.items():
-            ours = "lite" in method or profile == "small_muon"
+            ours = "lite" in method or profile == "small_muon" or profile.startswith("claims")
             if entry.training is not None and method != "star" and not ours:
                 adam = entry.training.optimiser
                 assert (entry.training.precision, adam.kind, adam.betas, adam.decay) == (
@@ -200,6 +200,11 @@ def test_networks_of_vimeo90k_are_those_of_the_papers(
             "crf25_x4.1: unknown op 'x265': did you mean 'x264'?",
         ),
         ("{op: x264, crf: 25", "{crf: 25", "the key 'crf25_x4.1.op' is missing"),
+        (
+            "\nseem_basicvsr:\n",
+            "\nseem_basicvsr:\n  first: {training: {iterations: 9, batch: 4, crop: 24, clip_length: 5}}\n",
+            "'mirror' and 'recompute' of 'seem_basicvsr.first.training' are missing: add them.",
+        ),
         ("crf: 25", "crf: 77", "'crf25_x4.1.crf' is 77"),
         ("scale: 4}]", "scale: 0}]", "'bi_x4.0.scale' is 0"),
         (

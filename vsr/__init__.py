@@ -26,8 +26,8 @@ __all__ = [
 ]
 
 if TYPE_CHECKING:
-    import models as models
     from pipelines.api import *  # noqa: F403
+    from vsr import models as models
 
     __version__: str
 else:

@@ -1,5 +1,6 @@
 """`import vsr` in a project that has packages named like ours, and what importing leaves alone."""
 
+import importlib
 import json
 import os
 import shutil
@@ -39,6 +40,8 @@ restored = vsr.restore(vsr.load("lite_clean", device="cpu"), lr)
 np.save("restored.npy", restored)
 assert (vsr.restore(vsr.load(method="mine", device="cpu"), lr) == 255 - lr).all()
 assert isinstance(vsr.create("bicubic"), vsr.models.Network)
+from vsr.models import Network
+assert Network is vsr.models.Network
 
 import {modules}
 theirs = {{name: module.OWNER for name, module in sys.modules.items() if name.partition(".")[0] in {own}}}
@@ -138,7 +141,7 @@ def test_where_the_names_are_free_it_is_the_released_api():
 
     assert vsr.__all__ == api.__all__
     assert [name for name in api.__all__ if getattr(vsr, name) is not getattr(api, name)] == []
-    assert vsr.models is models
+    assert vsr.models is models is importlib.import_module("vsr.models")
     with pytest.raises(AttributeError, match="module 'vsr' has no attribute 'restor'"):
         vsr.restor  # noqa: B018
 

@@ -85,7 +85,7 @@ def restore(model: Model, options: FileOptions) -> None:
     )
     network = wanted.cheapest(network, (header.height, header.width))
     sizes = wanted.of(network, (header.height, header.width))
-    for note in sizes.notes:
+    for note in *sizes.notes, *_notes(header, options.matrix):
         typer.echo(f"{note}.", err=True)
     announce(model, [(passes.window, (header.height, header.width))], Pieces(window=None))
     arriving, sources = tap(source.frames())
@@ -98,6 +98,7 @@ def restore(model: Model, options: FileOptions) -> None:
             size=sizes.asked,
             speed=model.speed,
             restarts=(window, overlap) if restarts(network) else None,
+            by_scene=options.cuts == "auto",
         )
     )
     try:
@@ -140,6 +141,21 @@ def restore_file(model: Model, source: Path, options: FileOptions) -> None:
         say(f"{note}.")
     announce(model, [(clip.count, clip.size)], restorer.divider.asked)
     _write(model, restorer.frames(clip, sizes, Cuts(), say), header, matrix)
+
+
+def _notes(header: Header, matrix: str | None) -> list[str]:
+    """What the user is told about how a stream is read."""
+    notes = []
+    if header.interlaced:
+        notes.append(
+            "the stream is interlaced, and both fields are read as one image: let ffmpeg "
+            "deinterlace it first, with `-vf bwdif=mode=send_frame`"
+        )
+    if matrix is None and header.height >= 720 and header.chroma.subsampling:
+        notes.append(
+            "the stream is read as BT.601, but most footage of its size is BT.709: give --matrix"
+        )
+    return notes
 
 
 def _check_pipe(stream: TextIO | None, name: str) -> None:

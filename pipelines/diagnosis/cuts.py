@@ -19,6 +19,10 @@ CELLS = 16
 """Grid cells per side."""
 MIN_CHANGE = 12.0
 """Minimum mean difference between the cells of two scenes, in 8-bit levels."""
+FULL_CONTRAST = 40.0
+"""The contrast below which `MIN_CHANGE` shrinks in proportion, see `_contrast`."""
+NOISE = 1.0
+"""The least that `MIN_CHANGE` becomes. Rounding to 8 bits changes cells by a third of that."""
 MIN_RATIO = 3.0
 """Minimum ratio of a cut's difference to the median difference between the frames around it."""
 CONTEXT = 3
@@ -79,6 +83,18 @@ class Cuts:
                 self.found.append(index)
             yield waiting.popleft()
 
+    def watch_live(self, frames: Iterable[np.ndarray]) -> Iterator[np.ndarray]:
+        """Like `watch`, without reading ahead.
+
+        Later frames cannot show whether a change lasts, so only one to an unlike image counts.
+        """
+        near: deque[np.ndarray] = deque(maxlen=_REACH + 2)
+        for index, frame in enumerate(frames):
+            near.append(signature(frame))
+            if index and not _alike(near[-2], near[-1]) and _begins_scene([*near], len(near) - 1):
+                self.found.append(index)
+            yield frame
+
     def find_before(self, frames: Callable[[], Iterable[np.ndarray]], end: int) -> None:
         """Add the cuts up to frame `end` to `found`; `frames()` reads the clip from its start."""
         if end:
@@ -101,11 +117,17 @@ def _begins_scene(cells: Sequence[np.ndarray], index: int) -> bool:
         return median([max(change(t - 1, t) for t in run) for run in runs if run] or [0])
 
     difference = change(index - 1, index)
-    if difference <= MIN_CHANGE:
+    contrast = max(_contrast(cells[index - 1]), _contrast(cells[index]))
+    if difference <= max(NOISE, MIN_CHANGE * min(1, contrast / FULL_CONTRAST)):
         return False
     held = usual(1) < MAX_REPEAT_CHANGE and _alike(cells[index - 1], cells[index])
     lasting = min(change(index - 1, index + 1), change(index - 2, index))
     return lasting > difference / 2 and difference > MIN_RATIO * usual(MAX_HOLD if held else 1)
+
+
+def _contrast(cells: np.ndarray) -> float:
+    """The mean distance of a signature's cells from their mean colour, in 8-bit levels."""
+    return float(np.abs(cells - cells.mean((0, 1))).mean())
 
 
 def _alike(one: np.ndarray, other: np.ndarray) -> bool:

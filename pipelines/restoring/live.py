@@ -20,8 +20,10 @@ from pipelines.restoring.restore import (
     prepared,
     restore_passes,
     steps,
+    uses_other_frames,
     windows,
 )
+from pipelines.restoring.scenes import Cuts, restore_scenes
 from pipelines.restoring.speed import PLAIN, Speed
 from pipelines.restoring.tiles import Size
 from pipelines.support.errors import VSRError
@@ -76,6 +78,7 @@ def live(
     size: Size | None = None,
     speed: Speed = PLAIN,
     restarts: tuple[int, int] | None = None,
+    by_scene: bool = False,
 ) -> Iterator[np.ndarray]:
     """Super-resolve a stream.
 
@@ -90,6 +93,7 @@ def live(
         size: (H, W) of the restored frames, for networks that restore at any scale.
         speed: precision and compilation.
         restarts: for an online network that is to start anew, the period and warm-up of `steps`.
+        by_scene: restore each scene separately, see `Cuts.watch_live`.
 
     Yields:
         The restored frames, (s*h, s*w, 3) RGB of the same type: one per LR frame, or
@@ -99,11 +103,20 @@ def live(
         VSRError: as `restore`.
     """
     check_inputs(network, {}, size)
-    inputs = checked(frames, {})
-    yield from restore_passes(
-        prepared(network, device, speed, mirrored=False, tiled=False),
-        steps(inputs, *restarts)
-        if restarts
-        else windows(inputs, passes.window, passes.overlap, at_once=True),
-        size,
-    )
+
+    def scene(network: Network, frames: Iterable[np.ndarray], **_: object) -> Iterator[np.ndarray]:
+        inputs = checked(frames, {})
+        return restore_passes(
+            prepared(network, device, speed, mirrored=False, tiled=False),
+            steps(inputs, *restarts)
+            if restarts
+            else windows(inputs, passes.window, passes.overlap, at_once=True),
+            size,
+        )
+
+    if by_scene and uses_other_frames(network):
+        cuts = Cuts()
+        watched = cuts.watch_live(frames)
+        yield from restore_scenes(network, watched, cuts.found, priors={}, restorer=scene)
+    else:
+        yield from scene(network, frames)

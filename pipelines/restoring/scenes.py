@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, count, cycle, islice, repeat
 from typing import Any
 
@@ -31,6 +31,7 @@ def restore_scenes(
     *,
     priors: Mapping[str, Iterable[np.ndarray]],
     begin: int = 0,
+    restorer: Callable[..., Iterator[np.ndarray]] | None = None,
     **how: Any,
 ) -> Iterator[np.ndarray]:
     """Restore a clip scene by scene.
@@ -43,6 +44,7 @@ def restore_scenes(
         network, frames, priors, begin, how: see `restore`.
         starts: the first frame of every scene but the first. It may grow while the frames are read,
             as `Cuts.found` does.
+        restorer: restores a scene instead of `restore`, with the same arguments.
     """
     time_scale = network.time_scale
     min_frames = network.min_frames
@@ -71,7 +73,7 @@ def restore_scenes(
         offset = max(0, begin - time_scale * starts[number - 1]) if number else begin
         # The last frame of a scene may have to be repeated, so it is not skipped.
         skipped = offset if time_scale == 1 else max(0, offset - time_scale)
-        restored = restore(network, scene, priors=scene_priors, begin=skipped, **how)
+        restored = (restorer or restore)(network, scene, priors=scene_priors, begin=skipped, **how)
         if extended:
             restored = islice(restored, max(0, network.output_frames(len(head)) - skipped))
         yield from islice(_hold_last(restored, time_scale - 1, clip), offset - skipped, None)

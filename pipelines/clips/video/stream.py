@@ -76,8 +76,11 @@ class Header:
     tags: tuple[str, ...]
 
     def resized(self, height: int, width: int) -> Header:
-        """This header for frames of another size."""
-        return Header(width, height, self.tags)
+        """This header for frames of another size, whose lines are no fields if their number changes."""
+        mixed = self.interlaced and height != self.height
+        return Header(
+            width, height, tuple("Ip" if mixed and tag[0] == "I" else tag for tag in self.tags)
+        )
 
     def faster(self, times: int) -> Header:
         """This header for `times` the frame rate."""
@@ -104,6 +107,11 @@ class Header:
         return (
             Fraction(int(rate[1]), int(rate[2])) if rate and int(rate[1]) and int(rate[2]) else None
         )
+
+    @property
+    def interlaced(self) -> bool:
+        """Whether all frames or some consist of two fields."""
+        return self._tag("I", "p") in ("t", "b", "m")
 
     @property
     def full_range(self) -> bool:
@@ -185,7 +193,7 @@ class Stream:
         with contextlib.closing(
             Converter(self._to_rgb(), int(np.prod(shape)) * dtype.itemsize, f"reading {self._name}")
         ) as to_rgb:
-            header = self.header.line()
+            header = self.header.line().replace(b" Im", b" Ip")  # ffmpeg refuses mixed streams
             count = 0
             while data := self._next(count):
                 yield np.frombuffer(to_rgb(header, b"FRAME\n", data), dtype).reshape(shape)
@@ -282,7 +290,7 @@ def write(
     Args:
         frames: (H, W, 3) RGB of one size; uint8, or uint16 if `like` has more than 8 bits.
         target: the file to write.
-        like: the header of the source, whose rate, aspect, fields, chroma and range are kept.
+        like: the header of the source, whose rate, aspect, chroma and range are kept.
         name: the target's name, for error messages.
         matrix: the colour matrix to write.
 

@@ -31,6 +31,7 @@ from pipelines.clips.video.stream import CHROMA
 from pipelines.restoring.live import live, lookahead
 from pipelines.restoring.restore import restore, windows
 from pipelines.support.errors import VSRError
+from tests.pipelines.restoring.test_scenes import scene
 from tests.support.front_door import VSR, Done, error, resized
 from tests.support.networks.tiny_networks import RESTORING, small
 
@@ -345,6 +346,28 @@ def test_a_file_becomes_the_stream_that_a_pipe_gives(
     assert written.partition(b"\n")[2] == expected.partition(b"\n")[2]
 
 
+@pytest.mark.parametrize("weights", ["ada_lite", "dap_lite", "lite_video"])
+def test_a_stream_has_the_cuts_of_a_file(piped: Piped, tmp_path: Path, weights: str) -> None:
+    header = video.raw_header("16x16:yuv444p@24")
+    frames = [frame[:32:2, :32:2] for frame in (*scene(1, 5), *scene(2, 1), *scene(3, 4))]
+    with (file := tmp_path / "in.y4m").open("wb") as target:
+        video.write_stream(frames, target, header, "it")
+
+    def restored(source: object, *options: str) -> bytes:
+        _, written = piped(file.read_bytes(), source, "-", "--weights", weights, *options)
+        return written.partition(b"\n")[2]
+
+    assert restored("-") == restored(file) != restored("-", "--cuts", "off")
+
+
+@pytest.mark.parametrize(("tag", "told"), [("It", True), ("Ib", True), ("Im", True), ("Ip", False)])
+def test_enlarged_lines_are_no_fields(piped: Piped, tag: str, told: bool) -> None:
+    given_ = stream(1, f"W16 H12 F24:1 {tag} C420jpeg")
+    done, written = piped(given_, "-", "-", "--method", "bicubic")
+    assert ("is interlaced" in done.err) == told
+    assert written.startswith(b"YUV4MPEG2 W64 H48 F24:1 Ip C420jpeg\nFRAME")
+
+
 def test_frames_without_a_header(piped: Piped) -> None:
     words = ("-", "-", "--method", "bicubic", "--scale", 2)
     marked = piped(stream(2), *words)[1]
@@ -463,8 +486,8 @@ def test_complete_frames_of_a_damaged_stream_are_restored(
         ),
         (
             stream(1),
-            "- - --cuts off --no-sound",
-            "--no-sound and --cuts cannot be applied to a stream",
+            "- - --tile 8 --no-sound",
+            "--tile and --no-sound cannot be applied to a stream",
         ),
         (stream(1), "- out.mp4", "use - for both SRC and DST"),
         (stream(1), "in.mp4 -", "does not exist"),

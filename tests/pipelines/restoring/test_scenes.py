@@ -13,7 +13,7 @@ from torch import Tensor
 from models import Network, create
 from models.backbones.online import OnlineNetwork, State
 from pipelines.restoring.restore import restore, uses_other_frames
-from pipelines.restoring.scenes import cuts, restore_scenes
+from pipelines.restoring.scenes import Cuts, cuts, restore_scenes
 from tests.support.front_door import moving
 
 
@@ -52,6 +52,17 @@ def test_held_frames_are_no_cuts(holds: tuple[int, ...]) -> None:
     shot = held(scene(1, 20)[::2])
     assert cuts(shot) == []
     assert cuts(held(scene(1, 10)) + held(scene(2, 10))) == [len(shot)]
+
+
+@pytest.mark.parametrize(("gain", "offset"), [(1, 0), (0.3, 0), (0.08, 0), (0.08, 200)])
+def test_cuts_at_any_contrast_in_files_and_streams(gain: float, offset: int) -> None:
+    film = gain * np.array([*scene(1, 9), *scene(2, 6), *[scene(3, 1)[0]] * 9]) + offset
+    noise = np.random.default_rng(0).normal(0, 1.5, film.shape)
+    frames = list((film + noise).clip(0, 255).round().astype(np.uint8))
+    live = Cuts()
+    for index, _ in enumerate(live.watch_live(frames)):
+        assert live.found == [cut for cut in (9, 15) if cut <= index]
+    assert cuts(frames) == [9, 15]
 
 
 def test_quick_slides_are_cuts() -> None:

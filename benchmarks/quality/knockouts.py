@@ -65,7 +65,8 @@ Variant = Callable[[Case], np.ndarray]
 def shipped(case: Case) -> np.ndarray:
     """Restore with the whole system, which includes Ada-VSR's adaptation."""
     model = api.load(case.weights, device="cpu")
-    adapt = guidance.adapting(model.network, model.checkpoint, None, "cpu")
+    steps = 20 if case.weights == "ada_lite" else None
+    adapt = guidance.adapting(model.network, model.checkpoint, steps, "cpu")
     return case.restored(adapt(guidance.InMemory(list(case.lr)), len(case.lr)))
 
 

@@ -6,7 +6,7 @@ The schema of params.yaml is slow to import, so it is imported only where it is 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -63,6 +63,9 @@ Inputs = tuple[Iterator[np.ndarray], Mapping[str, Iterator[np.ndarray]]]
 Guiding = Callable[[Clip], Inputs]
 Adapting = Callable[[Clip, int], Network]
 
+_CHECKED_PAIRS = 7
+"""The pairs of frames, spread over a clip, that its motion vectors are checked on."""
+
 _INEFFECTIVE_PRIORS = {
     "seem_lite.safetensors": "The masks of seem_lite give no measurable gain, and SAM takes about "
     "2 s per frame on a CPU core: to save that time, give --weights lite_clean."
@@ -106,7 +109,7 @@ def guiding(
         say(_INEFFECTIVE_PRIORS[published.file])
     if name is None and masks is None:
         if "motion" in network.priors:
-            return partial(_with_gbuffers, network)
+            return partial(_with_gbuffers, network, set())
         if published and published.prior:
             return _computing(
                 network, TypeAdapter(computed.Model).validate_python(published.prior), device
@@ -147,8 +150,11 @@ def _computing(
     return lambda clip: computed.with_priors(worker, network.priors, clip.frames(), clip.size)
 
 
-def _with_gbuffers(network: Network, clip: Clip) -> Inputs:
-    """The frames of a rendered clip, and its priors from the G-buffer file beside each frame."""
+def _with_gbuffers(network: Network, checked: set[Path], clip: Clip) -> Inputs:
+    """The frames of a rendered clip, and its priors from the G-buffer file beside each frame.
+
+    Reports motion vectors that do not fit, unless the clip is among the `checked`, and adds it.
+    """
     from pipelines.clips.corpora import own
     from pipelines.priors import computed
 
@@ -160,8 +166,23 @@ def _with_gbuffers(network: Network, clip: Clip) -> Inputs:
     folder = Folder(clip.files[0].parent)
     frames = Frames(folder, tuple(file.name for file in clip.files))
     rendered = own.with_buffers(frames, folder.entries().files, "or choose other weights")
+    if clip.path not in checked:
+        checked.add(clip.path)
+        _check_motion(clip, rendered)
     buffers = (rendered.read_buffers(file, clip.size) for file in rendered.buffers)
     return clip.frames(), computed.by_kind(buffers, network.priors)
+
+
+def _check_motion(clip: Footage, rendered: Frames) -> None:
+    from pipelines.diagnosis.motion_vectors import misfit
+
+    pairs = []
+    for t in range(1, clip.count, -(-clip.count // _CHECKED_PAIRS)):
+        before, frame = replace(clip, files=clip.files[t - 1 : t + 1]).frames()
+        buffers = rendered.read_buffers(rendered.buffers[t], clip.size)
+        pairs.append((before, frame, buffers["flow_backward"]))
+    if fault := misfit(pairs):
+        say(f"{clip.path.name}: {fault}.")
 
 
 DEFAULT = {"steps": 5, "rate": 1e-4, "optimiser": "adam", "kernel": "diagnosed"}
@@ -172,7 +193,8 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
     """Return a function `(clip, max_frames)` that gives the network adapted to that clip.
 
     It adapts on at most `max_frames` frames. If neither the training record nor `steps` asks for
-    adaptation, it gives the network unchanged.
+    adaptation, or the clip does not allow it, it gives the network unchanged. Shipped weights
+    never ask for it, because a soft scene can pass for a blurred one.
 
     Args:
         network: the restoring network.
@@ -186,7 +208,8 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
 
     record = _record(weights)
     settings = saved_network.adaptation(record) if record else None
-    if settings is None and (published := _published(network, weights)) and published.adaptation:
+    published = _published(network, weights) if steps and settings is None else None
+    if published and published.adaptation:
         settings = params.Adaptation.model_validate(published.adaptation)
     if steps is not None and steps > 0:
         settings = params.Adaptation.model_validate(
@@ -201,11 +224,16 @@ def adapting(network: Network, weights: Path | None, steps: int | None, device: 
         device = "cpu"
 
     def adapted_to(clip: Clip, most: int) -> Network:
-        from pipelines.restoring.adaptation import adaptation_range, adapted
+        from pipelines.restoring.adaptation import Unadaptable, adaptation_range, adapted
 
         span = adaptation_range(clip.count, most)
         frames = list(islice(clip.frames(), span.start, span.stop))
-        if (student := adapted(network, frames, settings, device)) is network:
+        try:
+            student = adapted(network, frames, settings, device)
+        except Unadaptable as error:
+            say(f"Restoring with the weights as they are, because {error.reason}.")
+            return network
+        if student is network:
             say("No blur was found to adapt to: restoring with the weights as they are.")
         elif settings.kernel == "diagnosed":
             say("Adapted to the clip's blur. If its softness is intended, give --adapt 0.")

@@ -27,6 +27,14 @@ from pipelines.support.errors import VSRError
 OPTIMISERS = {"adam": torch.optim.Adam, "sgd": torch.optim.SGD}
 
 
+class Unadaptable(VSRError):
+    """This clip cannot be adapted to, for `reason`, although the network could restore it."""
+
+    @property
+    def reason(self) -> str:
+        return str(self).partition(": ")[0]
+
+
 def adapted(
     network: Network,
     frames: Sequence[np.ndarray],
@@ -48,8 +56,8 @@ def adapted(
         The copy, on the device; or the network itself if the kernel `diagnosed` finds no blur.
 
     Raises:
-        VSRError: the network cannot be adapted, the clip is too short or too small, its degradation
-            is unknown, or the loss is not finite.
+        Unadaptable: the clip is too short or too small, or the loss is not finite.
+        VSRError: the network cannot be adapted, or the clip's degradation is unknown.
     """
     clip = to_tensor(list(frames))
     _check(network, clip)
@@ -66,7 +74,7 @@ def adapted(
             optimiser.zero_grad()
             loss = F.l1_loss(student(degraded), target)
             if not torch.isfinite(loss):
-                raise VSRError(
+                raise Unadaptable(
                     f"internal learning diverged at step {step}: lower the `rate` of the "
                     f"`adaptation` from {adaptation.rate:g}."
                 )
@@ -114,13 +122,13 @@ def _check(network: Network, clip: Tensor) -> None:
             "restores whole clips without priors."
         )
     if len(clip) < min_frames:
-        raise VSRError(
+        raise Unadaptable(
             f"the clip has {len(clip)} frames and {network.name} needs at least {min_frames} to "
             "adapt: give a longer clip, or restore it without adaptation."
         )
     height, width = clip.shape[-2:]
     if min(height, width) < 4 * scale:
-        raise VSRError(
+        raise Unadaptable(
             f"the clip's frames are {width}x{height}, and adaptation downscales them by {scale:g}: "
             f"give frames of at least {4 * scale:g}x{4 * scale:g}, or restore them without "
             "adaptation."

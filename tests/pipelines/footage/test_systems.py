@@ -56,18 +56,31 @@ def test_gain_over_bicubic(name, recipe, scale, least):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "steps"), [("ada_lite", None), ("lite_clean", 20)])
-def test_adapting_to_blur_and_to_nothing_else(name, steps):
+@pytest.mark.parametrize("name", ["ada_lite", "lite_clean"])
+def test_adapting_to_blur_and_to_nothing_else(name):
     truth, model = pan(384), api.load(name)
 
     def both(recipe):
         lr = api.degrade(truth, recipe)
-        return [api.restore(model, lr, api.Options(adapt=count)) for count in (steps, 0)]
+        return [api.restore(model, lr, api.Options(adapt=count)) for count in (20, None)]
 
     assert np.array_equal(*both("bi_x4_t2"))
     adapted, fixed = both("iso24_x4_t2")
     kept = truth[:: 2 // model.network.time_scale]
     assert psnr(adapted, kept) > psnr(fixed, kept) + 0.6
+
+
+def test_shipped_weights_adapt_only_on_request():
+    model, blurred = api.load("ada_lite"), api.degrade(pan(), "iso24_x4_t2")
+    fixed = api.restore(model, blurred, api.Options(adapt=0))
+    assert np.array_equal(api.restore(model, blurred), fixed)
+
+
+def test_a_clip_too_small_to_adapt_to_is_restored(capsys):
+    model, tiny = api.load("ada_lite"), np.asarray(pan())[:3, :12, :12]
+    restored = api.restore(model, tiny, api.Options(adapt=2))
+    assert "as they are, because the clip's frames are 12x12" in capsys.readouterr().err
+    assert np.array_equal(restored, api.restore(model, tiny))
 
 
 def test_ada_doubles_the_frame_rate_under_the_same_audio(vsr):

@@ -1,0 +1,56 @@
+"""Motion vectors in other conventions, made from the exact ones of a pan."""
+
+import numpy as np
+import pytest
+from PIL import Image
+from skimage import data
+
+from pipelines.diagnosis.motion_vectors import misfit
+
+FRAMES = [
+    np.array(
+        Image.fromarray(data.camera()[60 + 5 * t : 252 + 5 * t, 100 + 3 * t : 356 + 3 * t])
+        .convert("RGB")
+        .resize((64, 48), Image.BICUBIC)
+    )
+    for t in range(5)
+]
+FLOW = np.tile(np.float32([0.75, 1.25]), (48, 64, 1))
+
+
+def pairs(flow):
+    return [(FRAMES[t - 1], FRAMES[t], flow.astype(np.float32)) for t in range(1, 5)]
+
+
+@pytest.mark.parametrize(
+    ("factors", "said"),
+    [
+        ((1, -1), "have y down: multiply X by 1 and Y by -1"),
+        ((-1, -1), "point forward in time: multiply X by -1 and Y by -1"),
+        ((1 / 64, 1 / 48), "are fractions of the frame: multiply X by 64 and Y by 48"),
+        ((-1 / 32, -1 / 24), "forward in time and are in normalised device coordinates"),
+        ((4, 4), "four times as large: multiply X by 0.25"),
+        ((0, 0), "are zero although the frames move"),
+        ((9, 0), "do not fit the frames"),
+    ],
+)
+def test_another_convention_is_named_with_its_remedy(factors, said):
+    assert said in misfit(pairs(FLOW * factors))
+
+
+def test_vectors_that_fit_are_not_reported_despite_a_cut_or_noise():
+    assert misfit([*pairs(FLOW), (FRAMES[0], 255 - FRAMES[1], FLOW)]) is None
+    noise = np.random.default_rng(0).normal(0, 12, (2, 48, 64, 3))
+    before, frame = (FRAMES[0] + noise).clip(0, 255).astype(np.uint8)
+    assert misfit([(before, frame, 0 * FLOW)]) is misfit([]) is None
+
+
+def test_restore_reports_them_once(vsr, tmp_path):
+    (source := tmp_path / "in").mkdir()
+    for t, frame in enumerate(FRAMES):
+        Image.fromarray(frame).save(source / f"{t}.png")
+        buffers = {"depth": FLOW[..., 0], "normals": 0 * frame, "motion": FLOW, "albedo": frame}
+        np.savez(source / f"{t}.npz", **buffers)
+    done = vsr("restore", source, tmp_path / "out", "--weights", "rdg_lite")
+    assert done.code == 0 and done.err.count("in: its motion vectors") == 1
+    assert "have y down" in done.err

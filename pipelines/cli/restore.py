@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -36,6 +37,7 @@ OF_STREAMS |= {
     "prompt",
     "denoise",
     "strength",
+    "cuts",
 }
 """The parameters of `restore` that apply to streams."""
 
@@ -148,8 +150,8 @@ def restore(
         typer.Option(
             min=0,
             metavar="STEPS",
-            help="Adapt the network to every clip for this many steps; by default as in its "
-            "training.",
+            help="Adapt the network to every clip for this many steps; by default only if "
+            "its profile has an adaptation, and never with shipped weights.",
         ),
     ] = None,
     protocol: Annotated[
@@ -390,22 +392,29 @@ def restore(
 
     if source != live.STREAM and (cluster or weights is None and method is None):
         check_exists(source)  # before Ray starts or the default is announced
-    speed = {"fast": fast, "compiled": compile_network, "channels_last": channels_last}
-    model = load(
-        weights,
-        method=method,
-        device=device,
-        precision=precision,
-        prompt=prompt,
-        denoise=denoise,
-        **speed,
-    )
+    loaded = partial(load, weights, method=method, prompt=prompt, denoise=denoise)
     if cluster:
+        from pipelines.footage.cluster import with_speed
         from pipelines.runtime.ray import ordered
 
+        # This machine's own device computes only priors and adaptation.
+        model = loaded(device=None if device == "cuda" else device)
         with ordered.workers(on_cpu=device == "cpu") as workers:
+            if device == "cuda" != workers.device:
+                raise VSRError(
+                    "the Ray cluster has no GPU: leave --device out, or set VSR_GPUS to wait for "
+                    "nodes that have one."
+                )
+            model = with_speed(model, workers, compile_network, precision, fast, channels_last)
             restore_files(model, source, destination, options, workers)
         return
+    model = loaded(
+        device=device,
+        precision=precision,
+        fast=fast,
+        compiled=compile_network,
+        channels_last=channels_last,
+    )
     if model.device == "cpu":
         limit_memory()
     if source == live.STREAM:

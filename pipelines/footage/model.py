@@ -70,7 +70,9 @@ def load(
             precision.
     """
     device = devices.choose(device)
-    speed = _speed(compiled, precision, fast, channels_last, device)
+    speed, notes = choose_speed(compiled, precision, fast, channels_last, device)
+    for note in notes:
+        say(note)
     if denoise is not None and not 0 <= denoise <= 1:
         raise VSRError(
             f"--denoise is {denoise:g}: give a number from 0, which keeps the most noise, to 1."
@@ -149,18 +151,28 @@ def chosen(method: str | None, weights: Path | None) -> Network:
     return network
 
 
-def _speed(
+def choose_speed(
     compiled: bool, precision: str | None, fast: bool, channels_last: bool, device: str
-) -> Speed:
-    """Build a `Speed` from the options. Prints what --fast chose, and warns of slow bfloat16."""
+) -> tuple[Speed, list[str]]:
+    """Build a `Speed` from the options of `load`, for a device of this machine.
+
+    Returns:
+        The speed, and sentences for the user: what --fast chose, and whether bfloat16 is slow.
+
+    Raises:
+        VSRError: the options contradict each other, or the device lacks the precision.
+    """
+    notes = []
     if fast:
         if precision is not None:
             raise VSRError("--fast chooses the precision: leave out either --fast or --precision.")
         precision, reason = fastest_precision(device)
-        say(f"--fast: restoring in {precision}, as {reason}.")
+        notes.append(f"--fast: restoring in {precision}, as {reason}.")
     precision = "float32" if precision is None else precision
     speed = Speed(compiled, precision, channels_last)  # type: ignore[arg-type]  # Speed checks it
     check_precision(speed.precision, device)
     if is_emulated(speed, device):
-        say("This device has no instructions for bfloat16: restore faster without --precision.")
-    return speed
+        notes.append(
+            "This device has no instructions for bfloat16: restore faster without --precision."
+        )
+    return speed, notes

@@ -69,15 +69,35 @@ def restarts(network: Network) -> bool:
     return carries_state(network, tiled=False) and network.pass_frames is not None
 
 
+class Memory:
+    """The memory of a device of this machine."""
+
+    def __init__(self, device: str) -> None:
+        self._device = device
+
+    def free(self) -> int:
+        """Free bytes on the CUDA device, or else in main memory, which Apple's GPU shares."""
+        return torch.cuda.mem_get_info()[0] if self._device == "cuda" else free_memory()
+
+    def pixels(self, network: Network, frames: int, scale: float) -> float:
+        """The LR pixels per frame that a pass of so many frames can have, by a trial on small ones."""
+        from pipelines.restoring.measure import memory_per_pixel
+
+        free = self.free()
+        return 1.5 * free / max(1, memory_per_pixel(network, frames, scale, self._device))
+
+
 class Divider:
     """Chooses the window length and tile size, unless the options set them.
+
+    `memory` is that of the device which restores, by default the model's.
 
     Attributes:
         asked: the pieces that the options and defaults give, regardless of memory.
         used: the pieces last used for each LR frame size.
     """
 
-    def __init__(self, model: Model, options: Options) -> None:
+    def __init__(self, model: Model, options: Options, memory: Memory | None = None) -> None:
         if options.protocol is None:
             window, overlap = default_passes(model.network, options.window, options.overlap)
             self.asked = Pieces(
@@ -97,7 +117,7 @@ class Divider:
                 options.tile_overlap,
             )
         self.used: dict[Size, Pieces] = {}
-        self._device = model.device
+        self._memory = memory or Memory(model.device)
         # A compiled network keeps its window, because another length would recompile it.
         self._lengthens = (
             model.network.skips
@@ -164,7 +184,7 @@ class Divider:
         pixels = math.prod(size)
         # The restored RGB frames are held twice, in float32.
         per_frame = FRAME_BYTES * pixels + 24 * math.prod(sizes.made)
-        return min(LONGEST, int((self._free() / 2 - PASS_BYTES * pixels) / per_frame))
+        return min(LONGEST, int((self._memory.free() / 2 - PASS_BYTES * pixels) / per_frame))
 
     def _tile(self, network: Network, clip: Clip, sizes: Sizes, window: int) -> int | None:
         """Estimate the tile size that fits into memory; None if whole frames should be tried.
@@ -172,22 +192,14 @@ class Divider:
         The estimate comes from a trial on small frames: running out of memory on the real ones
         could take an hour.
         """
-        from pipelines.restoring.measure import TRIAL, memory_per_pixel
+        from pipelines.restoring.measure import TRIAL
 
         height, width = clip.size
         # The trial costs at most 1 % of a pass, unless the network pads small frames or has to
         # load frozen parts.
         if height * width < 100 * TRIAL**2 or network.frozen:
             return None
-        free = self._free()
-        needed = memory_per_pixel(
-            network, min(window, clip.count), sizes.made[0] / height, self._device
-        )
-        pixels = 1.5 * free / max(1, needed)
+        pixels = self._memory.pixels(network, min(window, clip.count), sizes.made[0] / height)
         if height * width <= pixels:
             return None
         return next((side for side in TILES if side**2 <= pixels), TILES[-1])
-
-    def _free(self) -> int:
-        """Free bytes on the CUDA device, or else in main memory, which Apple's GPU shares."""
-        return torch.cuda.mem_get_info()[0] if self._device == "cuda" else free_memory()

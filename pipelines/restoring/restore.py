@@ -32,6 +32,7 @@ import torch
 from torch import Tensor
 
 from models import Network
+from models.backbones.framewise import FramewiseNetwork
 from models.backbones.online import OnlineNetwork, State
 from models.backbones.shared_flow import SharedFlow
 from pipelines.clips.levels import to_frame, to_tensor
@@ -123,7 +124,8 @@ def restore(
 
 def carries_state(network: Network, tiled: bool) -> bool:
     """Whether a pass needs the state that the previous pass has left."""
-    return isinstance(network, OnlineNetwork) and not tiled
+    online = isinstance(network, OnlineNetwork) and not isinstance(network, FramewiseNetwork)
+    return online and not tiled
 
 
 def prepared(
@@ -195,7 +197,7 @@ def restore_passes(
             )
         count = len(run.outputs(inputs, first, last))
         skipped = min(max(begin - done, 0), count)
-        if skipped < count or isinstance(run, OnlineRunner):
+        if skipped < count or carries_state(run.network, tile is not None):
             names = [f"restored frame {done + index}" for index in range(count)]
             restored: Iterator[np.ndarray]
             if tile is None:
@@ -470,7 +472,7 @@ def _tiled(
 
 def uses_other_frames(network: Network) -> bool:
     """Whether a restored frame depends on frames other than its own."""
-    return network.lookahead != 0 or isinstance(network, OnlineNetwork)
+    return network.lookahead != 0 or carries_state(network, tiled=False)
 
 
 def can_mirror(network: Network) -> bool:

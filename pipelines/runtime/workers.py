@@ -8,11 +8,12 @@ from __future__ import annotations
 import os
 import sys
 import traceback
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from functools import cache
-from typing import Protocol, TypeVar
+from typing import Generic, Protocol, TypeVar
 
 from pipelines.runtime.resources import cores, parallel_stages
 from pipelines.support.cpu import importing_torch, prepare_process
@@ -26,6 +27,24 @@ Received = TypeVar("Received", contravariant=True)
 
 Worker = Callable[[Job], Iterator[Result]]
 """A function that processes one clip's job and yields results as they become ready."""
+
+
+@dataclass(frozen=True)
+class SizedTask(Generic[Result]):
+    """Work for `ray.ordered.Workers.chain` that states what it needs.
+
+    Attributes:
+        run: yields the results. It is picklable, and may return a state for the next task.
+        nbytes: the size of all its results.
+        continues: whether `run` takes the state that the task before it returned.
+    """
+
+    run: Callable[..., Generator[Result, None, object]]
+    nbytes: int = 0
+    continues: bool = False
+
+    def __call__(self, *state: object) -> Generator[Result, None, object]:
+        return self.run(*state)
 
 
 class Sink(Protocol[Received]):

@@ -99,6 +99,10 @@ NODE_CACHE = Setting(
     "the size of the file cache on a node in GB, above 0",
     lambda text: 1 <= float(text) * 1e9 < math.inf,
 )
+# The most restored frames that wait in TMPDIR under `vsr restore --cluster`.
+SPOOL = Setting(
+    "VSR_SPOOL", 8.0, float, "a size in GB, above 0", lambda text: 1 <= float(text) * 1e9 < math.inf
+)
 # Whether to patch DVC and Ray for speed.
 SHORTCUTS = Setting(
     "VSR_SHORTCUTS",

@@ -48,7 +48,7 @@ def connect() -> Iterator[None]:
     A local cluster listens on 127.0.0.1 and has `VSR_WORKERS` cores.
 
     Raises:
-        VSRError: the cluster at `RAY_ADDRESS` does not answer, a local one does not start,
+        VSRError: the cluster at `RAY_ADDRESS` cannot be joined, a local one does not start,
             `VSR_WORKERS` is not a number, or the cluster fails during the block.
     """
     address = os.environ.get("RAY_ADDRESS")
@@ -200,13 +200,24 @@ def _not_joined(address: str, error: Exception) -> VSRError:
 
 
 def preflight() -> None:
-    """Check that a server listens at `RAY_ADDRESS`, if set. Ray would retry for minutes and exit.
+    """Check that this machine can join the cluster at `RAY_ADDRESS`, if set.
+
+    Ray would retry for minutes and then exit, or name another cause.
 
     Raises:
-        VSRError: no server answers there.
+        VSRError: no server answers there, or this machine is not one of the cluster's nodes.
     """
     address = os.environ.get("RAY_ADDRESS", "")
-    host, _, port = address.removeprefix("ray://").rpartition(":")
+    remedy = (
+        "log in to a node and run the command there with RAY_ADDRESS=auto, or send a pipeline with "
+        "`vsr submit`."
+    )
+    if "://" in address:
+        raise VSRError(
+            f"RAY_ADDRESS is {address}, but this command must run on a node of the cluster, not "
+            f"through Ray Client or the dashboard: {remedy}"
+        )
+    host, _, port = address.rpartition(":")
     if not port.isdigit():  # `auto` and `local` have no port
         return
     try:
@@ -216,6 +227,30 @@ def preflight() -> None:
             f"no Ray cluster answers at RAY_ADDRESS={address} ({error}): start it, or unset "
             "RAY_ADDRESS to run on this machine."
         ) from error
+    if address != settings.OWN_CLUSTER.get() and not _has_node_here(port):
+        raise VSRError(
+            f"this machine is not a node of the Ray cluster at RAY_ADDRESS={address}: {remedy}"
+        )
+
+
+def _has_node_here(port: str) -> bool:
+    """Whether a raylet of this machine has its head at this port.
+
+    Ray finds a driver's node among the processes too. The host may have several names.
+    """
+    return any(
+        argument.startswith("--gcs-address=") and argument.endswith(f":{port}")
+        for process in psutil.process_iter(["name"])
+        if process.info["name"] == "raylet"
+        for argument in _arguments(process)
+    )
+
+
+def _arguments(process: psutil.Process) -> list[str]:
+    try:
+        return process.cmdline()
+    except psutil.Error:  # it has ended, or is hidden from this user and so from Ray too
+        return []
 
 
 def gpu_share() -> float:

@@ -139,6 +139,18 @@ def device_here() -> str:
     return "cpu"
 
 
+def cores_beside_gpu() -> int:
+    """This worker's share of its node's cores, in proportion to its GPUs; 0 without a GPU.
+
+    The worker reserves only one of them, so that it never waits for cores beside an idle GPU.
+    """
+    context = ray.get_runtime_context()
+    if not (share := context.get_assigned_resources().get("GPU")):
+        return 0
+    (node,) = (node for node in ray.nodes() if node["NodeID"] == context.get_node_id())
+    return int(node["Resources"]["CPU"] * share / node["Resources"]["GPU"])
+
+
 def _none_here() -> VSRError:
     if fault := cuda.fault():
         return VSRError(f"VSR_GPUS is {wanted()}, but the GPU cannot be used, because {fault}.")

@@ -1,26 +1,32 @@
 """Runs a long sequence of tasks on the pool, and yields their results in order.
 
 Tasks are taken from their iterable only as workers need them. Results wait for their turn in
-temporary files, so the driver's memory depends on neither their size nor their number.
+temporary files, so the driver's memory depends on neither their size nor their number. Tasks that
+state the size of their results keep those files within `Workers.max_bytes`.
 """
 
 from __future__ import annotations
 
 import operator
 import pickle
+import shutil
 import sys
 import tempfile
+from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from queue import SimpleQueue
 from threading import Event
 from typing import IO, TypeVar
 
+from pipelines.restoring.restore import TooLarge
 from pipelines.runtime.ray.cluster import connect, gpu_share
 from pipelines.runtime.ray.pool import Pool, pool_size
+from pipelines.runtime.workers import SizedTask
+from pipelines.support import settings
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
 
@@ -48,12 +54,25 @@ def workers(on_cpu: bool = False) -> Iterator[Workers]:
         yield Workers(pool_size(2**20, gpus), gpus)
 
 
+def _spool_bytes() -> int:
+    """`VSR_SPOOL` in bytes, but at most half of the free space for temporary files."""
+    return min(round(settings.SPOOL.get() * 1e9), _free_disk() // 2)
+
+
+def _free_disk() -> int:
+    return shutil.disk_usage(tempfile.gettempdir()).free
+
+
 @dataclass(frozen=True)
 class Workers:
-    """Up to `count` workers of the connected cluster, each with one core and `gpus` of a GPU."""
+    """Up to `count` workers of the connected cluster, each with one core or `gpus` of a GPU.
+
+    `max_bytes` limits the results that wait, unless those of a single task are larger.
+    """
 
     count: int
     gpus: float
+    max_bytes: int = field(default_factory=_spool_bytes)
 
     @property
     def device(self) -> str:
@@ -64,82 +83,148 @@ class Workers:
         """Yield all results of one picklable task after the other. Closing it ends the workers.
 
         Another thread reads `tasks` and keeps the workers busy while the caller handles results.
+        A task may be a `SizedTask`.
 
         Raises:
-            VSRError: a task failed, or `tasks` raised it; after all earlier results.
+            TooLarge: a task ran out of memory; after all earlier results.
+            VSRError: a task failed or its results exceed the free disk space, or `tasks` raised it;
+                after all earlier results.
         """
-        finished: SimpleQueue[IO[bytes] | None] = SimpleQueue()
+        spool = _Spool()
         stop = Event()
         with ThreadPoolExecutor(1, thread_name_prefix="tasks") as thread:
-            scheduling = thread.submit(self._schedule, iter(tasks), finished, stop)
-            scheduling.add_done_callback(lambda _: finished.put(None))
+            scheduling = thread.submit(self._schedule, iter(tasks), spool, stop)
+            scheduling.add_done_callback(lambda _: spool.finished.put(None))
             try:
-                while file := finished.get():
+                while file := spool.finished.get():
                     with file:
                         end = file.tell()
                         file.seek(0)
                         while file.tell() < end:
                             yield pickle.load(file)
+                    spool.reserved.popleft()
                 scheduling.result()
             finally:
                 stop.set()
 
-    def _schedule(
-        self, tasks: Iterator[Task[Result]], finished: SimpleQueue[IO[bytes] | None], stop: Event
-    ) -> None:
-        """Put the file of each task's results into `finished`, in order, until `stop` is set."""
-        jobs: dict[str, Task[bytes]] = {}
-        spool = _Spool(jobs)
-        pool: Pool[Task[bytes], bytes] = Pool(
+    def _schedule(self, tasks: Iterator[Task[Result]], spool: _Spool, stop: Event) -> None:
+        """Put the file of each task's results into `spool.finished`, in order, until `stop`."""
+        jobs = spool.jobs
+        pool: Pool[Task[bytes | _State], bytes | _State] = Pool(
             jobs, lambda: operator.call, spool, _Notes("", 0), self.count, self.gpus, 1, {}, None
         )
         pool.expects_more = True
         begun = delivered = 0
+        task: SizedTask[Result] | None = None
         fault: VSRError | None = None
         try:
             while (pool.expects_more or delivered < begun) and not stop.is_set():
-                has_room = begun - delivered + finished.qsize() < _AHEAD * self.count
-                if takes := pool.expects_more and has_room and len(jobs) <= self.count:
-                    try:
-                        jobs[str(begun)] = partial(_pickled, next(tasks))
-                        pool.waiting.append(str(begun))
-                        begun += 1
-                    except StopIteration:
-                        pool.expects_more = False
-                    except VSRError as error:
-                        pool.expects_more = False
-                        fault = error
+                has_room = len(spool.reserved) < _AHEAD * self.count and len(jobs) <= self.count
+                takes = False
+                try:
+                    if pool.expects_more and has_room:
+                        task = task or _sized(next(tasks))
+                        waits = task.continues and str(begun - 1) in jobs
+                        if takes := not waits and self._fits(task.nbytes, spool):
+                            state = spool.states.pop(str(begun - 1), None)
+                            spool.reserved.append(task.nbytes)
+                            jobs[str(begun)] = partial(_pickled, task, state)
+                            pool.waiting.append(str(begun))
+                            begun += 1
+                            task = None
+                except StopIteration:
+                    pool.expects_more = False
+                except VSRError as error:
+                    pool.expects_more = False
+                    fault = error
                 pool.step(0 if takes else _POLL_SECONDS)
                 while delivered < begun and str(delivered) not in jobs:
-                    finished.put(spool.files.pop(str(delivered)))
+                    spool.finished.put(spool.files.pop(str(delivered)))
                     delivered += 1
                 if str(delivered) in pool.failures:
-                    raise VSRError(pool.failures[str(delivered)])
+                    too_large = isinstance(pool.causes.get(str(delivered)), TooLarge | MemoryError)
+                    raise (TooLarge if too_large else VSRError)(pool.failures[str(delivered)])
         finally:
             pool.close()
         if fault:
             raise fault
 
+    def _fits(self, nbytes: int, spool: _Spool) -> bool:
+        """Whether there is room for so many more bytes of results.
 
-def _pickled(task: Task[Result]) -> Iterator[bytes]:
-    """Run a task; yield its pickled results in at least one chunk."""
+        Raises:
+            VSRError: the disk cannot hold them even alone.
+        """
+        # A copy, because the caller's thread removes entries.
+        if reserved := spool.reserved.copy():
+            return sum(reserved) + nbytes <= self.max_bytes
+        if nbytes > (free := _free_disk()):
+            raise VSRError(
+                f"{tempfile.gettempdir()} has {free / 1e9:.2g} GB free, and one part of the "
+                f"workers' results takes {nbytes / 1e9:.2g} GB: free some space, or set "
+                "TMPDIR."
+            )
+        if nbytes * self.count > self.max_bytes and not spool.announced:
+            spool.announced = True
+            _Notes("", 0).note(
+                f"the {self.max_bytes / 1e9:.2g} GB that may wait in {tempfile.gettempdir()} keep "
+                f"{max(1, self.max_bytes // nbytes)} of {self.count} workers busy: raise "
+                "VSR_SPOOL, with twice as much free in TMPDIR"
+            )
+        return True
+
+
+def _sized(task: Task[Result]) -> SizedTask[Result]:
+    return task if isinstance(task, SizedTask) else SizedTask(partial(_generator, task))
+
+
+def _generator(task: Task[Result]) -> Generator[Result, None, None]:
+    yield from task()
+
+
+@dataclass(frozen=True)
+class _State:
+    """The state that a task returned. The driver passes it on unread."""
+
+    pickled: bytes
+
+
+def _pickled(task: SizedTask[Result], state: _State | None) -> Iterator[bytes | _State]:
+    """Run a task; yield its pickled results in at least one chunk, then its state, if any."""
+    results = task(pickle.loads(state.pickled)) if state and task.continues else task()
     chunk: list[bytes] = []
-    for result in task():
-        chunk.append(pickle.dumps(result, pickle.HIGHEST_PROTOCOL))
-        if sum(map(len, chunk)) >= _CHUNK_BYTES:
-            yield b"".join(chunk)
-            chunk.clear()
-    yield b"".join(chunk)
+    try:
+        while True:
+            chunk.append(pickle.dumps(next(results), pickle.HIGHEST_PROTOCOL))
+            if sum(map(len, chunk)) >= _CHUNK_BYTES:
+                yield b"".join(chunk)
+                chunk.clear()
+    except StopIteration as end:
+        yield b"".join(chunk)
+        if end.value is not None:
+            yield _State(pickle.dumps(end.value, pickle.HIGHEST_PROTOCOL))
 
 
 class _Spool:
-    """A `Sink` that writes each task's chunks to a file, and removes finished tasks from `jobs`."""
+    """A `Sink` that writes each task's chunks to a file, and removes finished tasks from `jobs`.
 
-    def __init__(self, jobs: dict[str, Task[bytes]]) -> None:
-        self._jobs = jobs
+    Attributes:
+        finished: the files whose turn has come, then None.
+        reserved: the bytes of every task that has begun and whose file the caller has not closed.
+    """
+
+    def __init__(self) -> None:
+        self.jobs: dict[str, Task[bytes | _State]] = {}
         self.files: dict[str, IO[bytes]] = {}
+        self.states: dict[str, _State] = {}
+        self.finished: SimpleQueue[IO[bytes] | None] = SimpleQueue()
+        self.reserved: deque[int] = deque()
+        self.announced = False
 
-    def receive(self, clip: str, value: bytes) -> int:
+    def receive(self, clip: str, value: bytes | _State) -> int:
+        if isinstance(value, _State):
+            self.states[clip] = value
+            return 0
         try:
             if clip not in self.files:
                 self.files[clip] = tempfile.TemporaryFile()  # noqa: SIM115  its reader closes it
@@ -152,7 +237,7 @@ class _Spool:
         return 0
 
     def done(self, clip: str) -> None:
-        del self._jobs[clip]
+        del self.jobs[clip]
 
     def drop(self, clip: str) -> None:
         self.files.pop(clip, None)

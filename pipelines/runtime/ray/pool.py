@@ -27,7 +27,7 @@ from ray.actor import ActorHandle, ActorMethod
 from ray.exceptions import ActorDiedError, OutOfMemoryError, RayError, RayTaskError
 
 from pipelines.runtime.ray.driver import Driver
-from pipelines.runtime.ray.gpus import device_here, wanted
+from pipelines.runtime.ray.gpus import cores_beside_gpu, device_here, wanted
 from pipelines.runtime.resources import parallel_stages
 from pipelines.runtime.workers import ClipCount, Job, Result, Sink, Worker, failed, reason
 from pipelines.support.atomic import write
@@ -128,7 +128,7 @@ class _Actor(Generic[Job, Result]):
         torch.set_num_threads(1)
         cv2.setNumThreads(1)
         torch.backends.cudnn.allow_tf32 = False  # see `cuda.without_tf32`
-        if cores > 1:
+        if (cores := max(cores, cores_beside_gpu())) > 1:
             from models.native import routine
 
             routine.add_threads(cores - 1)  # native code gives the same bits on any thread count
@@ -260,7 +260,8 @@ class Pool(Generic[Job, Result]):
 
     A clip is assigned to an actor only once the actor runs, so no clip waits for an actor that has
     no core yet. While `expects_more` is set, the caller may add to `jobs` and `waiting`, and actors
-    without a clip stay alive.
+    without a clip stay alive. `failures` has the reason for each failed clip, and `causes` the
+    exception, if its worker raised one or ran out of memory.
     """
 
     def __init__(
@@ -279,6 +280,7 @@ class Pool(Generic[Job, Result]):
         self.starting: dict[ObjectRef[bool], _Handle] = {}
         self.running: dict[ObjectRef[Result] | ObjectRefGenerator, _Attempt] = {}
         self.failures: dict[str, str] = {}
+        self.causes: dict[str, BaseException] = {}
         self.expects_more = False
         self._idle: list[tuple[_Handle, bool]] = []
         self._jobs, self._factory, self._sink, self._progress = jobs, factory, sink, progress
@@ -356,6 +358,7 @@ class Pool(Generic[Job, Result]):
         except RayError as error:
             self._drop(attempt)
             if _raised_by_worker(error):
+                self.causes[clip] = cast("RayTaskError", error).cause
                 self.failures[clip] = _reason(error)
                 self._assign(attempt.actor, attempt.writes)
             else:
@@ -449,6 +452,7 @@ class Pool(Generic[Job, Result]):
                 "enough memory?"
             )
         elif self._memory_kills[clip] == _MAX_ATTEMPTS:
+            self.causes[clip] = MemoryError()
             self.failures[clip] = _out_of_memory(str(out_of_memory))
         else:
             self.waiting.append(clip)

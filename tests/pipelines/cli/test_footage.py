@@ -341,7 +341,7 @@ def test_impossible_destinations(vsr: Vsr, tmp_path: Path) -> None:
 
 def test_options_that_would_have_no_effect(vsr: Vsr, tmp_path: Path) -> None:
     clip, frames = film(tmp_path / "in.mp4", 3), put(tmp_path / "frames", moving(2))
-    assert "--fps is for videos" in error(
+    assert "a video keeps its own" in error(
         vsr("restore", clip, tmp_path / "out.mp4", "--method", "bicubic", "--fps", 18)
     )
     assert "--fps is for videos" in error(

@@ -1,24 +1,31 @@
 """`vsr restore --cluster` writes what one machine writes."""
 
 import pickle
+import socket
 import subprocess
 import sys
 import time
+from contextlib import nullcontext
 from functools import partial
 
 import numpy as np
 import pytest
+import torch
 
 import models
+from models.lite_fast import LiteFast
 from pipelines import api
 from pipelines.clips import video
 from pipelines.clips.video import remux
+from pipelines.footage import cluster as on_workers
 from pipelines.footage import parts
 from pipelines.footage.pieces import Pieces
 from pipelines.footage.restore_command import restore_files
+from pipelines.restoring import measure
 from pipelines.restoring.scenes import restore_scenes
 from pipelines.restoring.sizes import Wanted
 from pipelines.restoring.speed import PLAIN
+from pipelines.runtime.workers import SizedTask
 from tests.pipelines.restoring.test_scenes import Memory, Middle, Running
 from tests.support.front_door import moving, put
 
@@ -29,6 +36,7 @@ OPTIONS = api.FileOptions(window=6, overlap=1, scale=2, alpha=True)
 @pytest.fixture(autouse=True)
 def short_parts(monkeypatch):
     monkeypatch.setattr(parts, "FRAMES", 4)
+    monkeypatch.setattr(on_workers, "FRAMES", 4)
     monkeypatch.setattr(remux, "PART", 8)
 
 
@@ -49,6 +57,21 @@ class InProcess:
             if self.tasks == self.failing:
                 raise api.VSRError("lost")
             yield from pickle.loads(pickle.dumps(task))()
+
+
+class Relaying(InProcess):
+    """Workers that hand states over, as `ordered.Workers` does."""
+
+    max_bytes = 1
+
+    def chain(self, tasks):
+        state = None
+        for task in tasks:
+            self.tasks += 1
+            task, state = pickle.loads(pickle.dumps((task, state)))
+            if self.tasks == self.failing:
+                raise api.VSRError("lost")
+            state = yield from task(state) if getattr(task, "continues", False) else task()
 
 
 def contents(folder):
@@ -82,6 +105,77 @@ def test_a_state_that_cannot_be_cut_limits_a_scene(monkeypatch):
     assert len(list(parts.divide(network, inputs, [], Pieces(5, restarts=True), range(20)))) == 4
     with pytest.raises(api.VSRError, match="leave --cluster out"):
         list(parts.divide(network, inputs, [], Pieces(5), range(20)))
+
+
+@pytest.mark.parametrize("name", ["lite_fast", "safmn", "realesr_general", "bicubic"])
+def test_a_network_without_state_is_split_anywhere(name, monkeypatch):
+    monkeypatch.setattr(parts, "MAX_BYTES", 1)
+    inputs = [((frame, {}),) for frame in moving(20, 4, 8)]
+    divided = parts.divide(models.create(name), inputs, [], Pieces(30), range(20))
+    assert [(len(part.kept), part.continues) for part in divided] == [(4, False)] * 5
+
+
+def test_a_state_is_handed_through_a_shot_of_any_length(tmp_path, monkeypatch):
+    monkeypatch.setattr(parts, "MAX_BYTES", 5 * 16 * 16 * 3 * 2)
+    model, source = api.load("dap_lite"), tmp_path / "in.mp4"
+    clip = moving(18, 16, 16)
+    video.encode([*(frame // 8 for frame in clip[:6]), *clip], source, 25)
+    report = restore_files(model, source, tmp_path / "one.mp4", OPTIONS)
+    assert [entry["cuts"] for entry in report.values()] == [[6]]
+    with pytest.raises(api.VSRError, match="lost"):
+        restore_files(model, source, tmp_path / "out.mp4", OPTIONS, Relaying(failing=6))
+    restore_files(model, source, tmp_path / "out.mp4", OPTIONS, workers := Relaying())
+    assert workers.tasks == 5  # the first shot is not restored again
+    assert (tmp_path / "out.mp4").read_bytes() == (tmp_path / "one.mp4").read_bytes()
+
+
+class SmallGpu(InProcess):
+    """A worker with a simulated GPU, which holds frames of 128x128 and claims room for `side`."""
+
+    device = "cuda"
+
+    def __init__(self, side):
+        super().__init__()
+        self.side, self.precisions = side, set()
+
+    def chain(self, tasks):
+        prepared, restore = parts.prepared, LiteFast.restore
+
+        def on_cpu(network, device, speed, *how):
+            self.precisions.add((device, speed.precision))
+            return prepared(network, "cpu", PLAIN, *how)
+
+        def limited(network, frames):
+            if frames[0, 0].numel() > 128**2:
+                raise torch.OutOfMemoryError
+            return restore(network, frames)
+
+        for task in tasks:
+            with pytest.MonkeyPatch.context() as patch:
+                patch.setattr(torch.cuda, "is_bf16_supported", lambda **_: True)
+                patch.setattr(torch.cuda, "mem_get_info", lambda: (self.side**2, 0))
+                patch.setattr(measure, "memory_per_pixel", lambda *_: 1.5)
+                patch.setattr(parts, "prepared", on_cpu)
+                patch.setattr(LiteFast, "restore", limited)
+                results = list(pickle.loads(pickle.dumps(task))())
+            yield from results
+
+
+@pytest.mark.parametrize(
+    ("side", "said"), [(130, "restoring tiles of 128"), (300, "continuing in tiles of 128")]
+)
+def test_a_head_without_a_gpu_lets_the_worker_decide(vsr, tmp_path, monkeypatch, side, said):
+    monkeypatch.setattr(measure, "TRIAL", 16)
+    workers = SmallGpu(side)
+    monkeypatch.setattr("pipelines.runtime.ray.ordered.workers", lambda **_: nullcontext(workers))
+    for name in "ab":
+        put(tmp_path / "in" / name, moving(1, 132, 200))
+    command = "restore", tmp_path / "in", "--weights", "lite_fast", "--scale", 1
+    done = vsr(*command, tmp_path / "all", "--cluster", "--fast", "--device", "cuda")
+    assert done.code == 0 and "restoring in bfloat16, as this GPU" in done.err
+    assert done.err.count(said) == 1 and workers.precisions == {("cuda", "bfloat16")}
+    assert vsr(*command, tmp_path / "one", "--tile", 128).code == 0
+    assert contents(tmp_path / "all") == contents(tmp_path / "one")
 
 
 def test_the_clips_of_a_folder_share_the_workers_and_fail_alone(tmp_path):
@@ -167,3 +261,74 @@ def test_results_and_errors_come_in_order_and_tasks_are_taken_late(cluster):
             assert next(results) == number and len(taken) <= number + 8
         with pytest.raises(api.VSRError, match=message):
             next(results)
+
+
+@pytest.mark.slow
+def test_waiting_results_are_limited_in_bytes_and_states_are_handed_over(cluster, monkeypatch):
+    from pipelines.restoring.restore import TooLarge
+    from pipelines.runtime.ray import ordered
+
+    def count(state=0):
+        yield state
+        return state + 1
+
+    def exhaust():
+        yield np.empty(2**60, np.uint8)
+
+    most = 0
+    receive = ordered._Spool.receive
+
+    def watched(spool, clip, value):
+        nonlocal most
+        most = max(most, len(spool.files) + spool.finished.qsize())
+        return receive(spool, clip, value)
+
+    monkeypatch.setattr(ordered._Spool, "receive", watched)
+    tasks = [SizedTask(count, 100, continues=number % 3 > 0) for number in range(9)]
+    results = ordered.Workers(2, 0, max_bytes=200).chain([*tasks, exhaust])
+    for number in range(9):
+        assert next(results) == number % 3
+        time.sleep(0.3)
+    with pytest.raises(TooLarge):
+        next(results)
+    assert most <= 2
+    with pytest.raises(api.VSRError, match="GB free, and one part .* set TMPDIR"):
+        next(ordered.Workers(2, 0).chain([SizedTask(count, 2**60)]))
+
+
+@pytest.mark.parametrize("scheme", ["", "ray://", "http://"])
+def test_a_machine_outside_the_cluster_is_told_at_once(scheme, monkeypatch):
+    from pipelines.runtime.ray.cluster import preflight
+
+    with socket.create_server(("127.0.0.1", 0)) as head:
+        monkeypatch.setenv("RAY_ADDRESS", f"{scheme}127.0.0.1:{head.getsockname()[1]}")
+        with pytest.raises(api.VSRError, match="a node of the.*: log in to a node.*vsr submit"):
+            preflight()
+
+
+def threads_on_a_node_with_gpus():
+    """Print the threads of a worker on a node of eight cores that declares two GPUs."""
+    import ray
+
+    from benchmarks.support.nodes import one_core_nodes
+    from pipelines.runtime.ray import pool
+    from pipelines.runtime.ray.cluster import connect
+    from pipelines.runtime.ray.driver import Driver
+
+    def threads(driver):
+        from models.native import routine
+
+        pool._Actor(None, None, driver, 1)
+        return routine.threads()
+
+    with one_core_nodes(1) as nodes:
+        nodes.add_node(num_cpus=8, num_gpus=2, object_store_memory=2**27)
+        with connect():
+            print(ray.get(ray.remote(num_gpus=1)(threads).remote(Driver.this())))
+
+
+@pytest.mark.slow
+def test_a_gpu_worker_has_its_share_of_the_cores():
+    program = f"from {__name__} import threads_on_a_node_with_gpus as run; run()"
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
+    assert done.stdout.split()[-1:] == ["4"], done.stderr

@@ -127,17 +127,19 @@ class ClusterRestorer(Restorer):
         self._next_clip = None
 
         def layer(read: Callable[[], Iterator[np.ndarray]], alpha: bool) -> Iterator[np.ndarray]:
-            restored = islice(self._results, network.output_frames(clip.count) - first)
-            sources = islice(read(), first // network.time_scale, None)
-            return self._finish.frames(restored, sources, first, alpha)
+            begin = self._begin(first)
+            restored = islice(self._results, network.output_frames(clip.count) - begin)
+            sources = islice(read(), begin // network.time_scale, None)
+            return self._finish.frames(restored, sources, begin, alpha)
 
         while True:
             with suppress(TooLarge, MemoryError):
                 # The layers take turns, both in the results and in `join_alpha`.
                 colours = layer(clip.frames, False)
-                for frame in (
+                frames = (
                     transparency.join_alpha(colours, layer(alphas, True)) if alphas else colours
-                ):
+                )
+                for frame in islice(frames, first - self._begin(first), None):
                     first += 1
                     yield frame
                 break
@@ -156,7 +158,7 @@ class ClusterRestorer(Restorer):
             self._pieces[place] = next(self._attempts[place])
 
     def _start(self, place: int, first: int) -> None:
-        results = self._workers.chain(self._tasks(place, first))
+        results = self._workers.chain(self._tasks(place, self._begin(first)))
         self._results = self._running.enter_context(closing(results))
 
     def _saved(self, network: Network) -> _SavedModel:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import asdict
+from itertools import islice
 
 import numpy as np
 
@@ -57,6 +58,10 @@ class Restorer:
         network = self._adapted(clip, self.divider.window(clip.count))
         return network.for_scale(sizes.made[0] / clip.size[0])
 
+    def _begin(self, first: int) -> int:
+        """The frame to restore from: an interpolated one is finished by the frame before it."""
+        return first - first % self.model.network.time_scale
+
     def frames(
         self,
         clip: Clip,
@@ -88,19 +93,21 @@ class Restorer:
             pieces: Pieces,
             alpha: bool = False,
         ) -> Iterator[np.ndarray]:
-            frames, sources = tap(frames, first // network.time_scale)
+            begin = self._begin(first)
+            frames, sources = tap(frames, begin // network.time_scale)
             restored = scenes.restore_scenes(
                 network,
                 frames,
                 cuts.found,
                 priors=priors,
-                begin=first,
+                begin=begin,
                 size=sizes.asked,
                 device=self.model.device,
                 speed=self.model.speed,
                 **asdict(pieces),
             )
-            return self._finish.frames(sizes.resized(restored), sources, first, alpha)
+            finished = self._finish.frames(sizes.resized(restored), sources, begin, alpha)
+            return islice(finished, first - begin, None)
 
         for pieces in self.divider.attempts(network, clip, sizes, note):
             with suppress(TooLarge, MemoryError):

@@ -1,7 +1,7 @@
 """Finishes restored frames by their source: keeps what needs no restoring, and applies --strength.
 
-Networks shift white and black by a few levels and tint grey images. Frames here are (H, W, 3) RGB,
-uint8 or uint16 at full scale.
+Networks shift white and black by a few levels, tint grey images, and tear a still subtitle along the
+motion behind it. Frames here are (H, W, 3) RGB, uint8 or uint16 at full scale.
 """
 
 from __future__ import annotations
@@ -23,6 +23,12 @@ from pipelines.support.errors import VSRError
 _NEIGHBOURS = np.ones((5, 5), np.uint8)
 """The LR pixels that must be equal for the middle one to be flat: all that bicubic would read."""
 
+_STILL_SIGMA, _STILL_NOISE, _STILL_RATIOS = 1.5, 4.0, (1.5, 2.0)
+"""For `keep_still`: the neighbourhood in LR pixels, the 8-bit levels that noise may change, and the
+ratios from which a place begins to count as still and fully does. They were chosen on a drawn
+subtitle and twelve real clips outside Vid4, whose new frames lose 0.03 dB on average.
+"""
+
 
 @dataclass(frozen=True)
 class Finish:
@@ -31,7 +37,7 @@ class Finish:
     Attributes:
         network: the network that made the frames.
         strength: its share in a blend with the bicubic resize; None for no blend.
-        preserves: whether to apply `preserve`.
+        preserves: whether to apply `keep_still` and `preserve`.
 
     Raises:
         VSRError: the network interpolates frames, and is to be blended.
@@ -58,7 +64,8 @@ class Finish:
         """Yield the finished frames.
 
         Args:
-            restored: the frames of a clip from index `first` on.
+            restored: the frames of a clip from index `first` on, which should not be an
+                interpolated one: `keep_still` needs the frame before it.
             sources: its LR frames from index `first // time_scale` on. Each is taken only after a
                 frame that was restored from it, so they may come from `tap`.
             alpha: whether the frames are grey images of an alpha channel.
@@ -66,10 +73,15 @@ class Finish:
         time_scale = self.network.time_scale
         latest: deque[np.ndarray] = deque(maxlen=2)
         taken = first // time_scale
+        before: np.ndarray | None = None
         for index, frame in enumerate(restored, first):
             while (taken - 1) * time_scale < index:
                 latest.append(next(sources))
                 taken += 1
+            if not index % time_scale:
+                before = frame
+            elif self.preserves and before is not None:
+                frame = keep_still(frame, before, latest)
             if self.preserves:
                 frame = preserve(frame, latest if index % time_scale else [latest[-1]], alpha)
             if self.strength is not None and self.strength < 1:
@@ -95,6 +107,30 @@ def tap(
             yield frame
 
     return leading(), (waiting.popleft() for _ in count())
+
+
+def keep_still(frame: np.ndarray, before: np.ndarray, sources: Sequence[np.ndarray]) -> np.ndarray:
+    """Return an interpolated frame that shows the one `before` it where nothing has moved.
+
+    What moves changes less up to an interpolated frame than up to the next source. So where the
+    frame has changed far more than its two LR `sources` differ, the network has moved something
+    that stands still.
+    """
+    level = np.iinfo(frame.dtype).max / 255
+    size = sources[0].shape[1::-1]
+
+    def change(one: np.ndarray, other: np.ndarray) -> np.ndarray:
+        first, second = (cv2.resize(x, size, interpolation=cv2.INTER_AREA) for x in (one, other))
+        levels = cv2.absdiff(first, second).mean(2, dtype=np.float32) / level
+        return cv2.GaussianBlur(levels, (0, 0), _STILL_SIGMA)
+
+    ratio = change(frame, before) / (change(sources[0], sources[-1]) + _STILL_NOISE)
+    share = np.interp(ratio, _STILL_RATIOS, (0, 1)).astype(np.float32)
+    if not share.any():
+        return frame
+    share = cv2.resize(share, frame.shape[1::-1])[..., None]
+    blend: np.ndarray = frame + share * (before.astype(np.float32) - frame)
+    return blend.round().astype(frame.dtype)
 
 
 def preserve(frame: np.ndarray, sources: Sequence[np.ndarray], alpha: bool = False) -> np.ndarray:

@@ -1,24 +1,30 @@
 """The shipped weights of each system do their job, outside any workspace."""
 
 import subprocess
+from contextlib import nullcontext
 
 import av
 import numpy as np
 import pytest
 import torch
-from PIL import Image
+from PIL import Image, ImageDraw, ImageFont
 from skimage import data
 
 import models
 from benchmarks.quality import knockouts
 from pipelines import api
 from pipelines.clips import parallax
+from pipelines.clips.media import open_source
 from pipelines.clips.video.process import find_binary
 from pipelines.footage import guidance
+from pipelines.footage.cluster import ClusterRestorer
+from pipelines.footage.restorer import Restorer
 from pipelines.params import Parallax, Rendered
+from pipelines.restoring.scenes import Cuts
 from pipelines.training.losses import texture
 from pipelines.workspace import studies
-from tests.support.front_door import error
+from tests.pipelines.footage.test_cluster import InProcess
+from tests.support.front_door import error, put
 
 
 @pytest.fixture(autouse=True)
@@ -81,6 +87,38 @@ def test_a_clip_too_small_to_adapt_to_is_restored(capsys):
     restored = api.restore(model, tiny, api.Options(adapt=2))
     assert "as they are, because the clip's frames are 12x12" in capsys.readouterr().err
     assert np.array_equal(restored, api.restore(model, tiny))
+
+
+def logo_over_a_pan():
+    """The LR frames, and the mask of the logo in the HR frames."""
+    photo = np.array(Image.fromarray(data.astronaut()).resize((1024, 1024)))
+    truth = np.stack([photo[300:492, 200 + 12 * t : 584 + 12 * t] for t in range(5)])
+    drawn = Image.new("RGBA", (384, 192))
+    style = {"font": ImageFont.load_default(40), "stroke_width": 3, "stroke_fill": "black"}
+    ImageDraw.Draw(drawn).text((90, 90), "Channel", "white", **style)
+    colours, logo = np.array(drawn)[..., :3], np.array(drawn)[..., 3] > 127
+    truth[:, logo] = colours[logo]
+    return api.degrade(truth, "bi_x4_t2"), logo
+
+
+def test_a_logo_stays_still_in_interpolated_frames():
+    (lr, logo), model = logo_over_a_pan(), api.load("ada_lite")
+    ours, torn = (
+        np.abs(np.diff(api.restore(model, lr, options)[:, logo].astype(int), axis=0))[::2].mean()
+        for options in (api.Options(), api.Options(protocol="vid4"))
+    )
+    assert ours < torn / 3
+
+
+@pytest.mark.parametrize("remote", [False, True])
+def test_resuming_at_an_interpolated_frame_gives_the_same_frames(remote, tmp_path):
+    (clip,) = open_source(put(tmp_path / "in", logo_over_a_pan()[0])).values()
+    model, options = api.load("ada_lite"), api.Options()
+    work = ClusterRestorer(model, options, InProcess()) if remote else Restorer(model, options)
+    sizes = work.sizes(clip)
+    with work.expecting([(clip, sizes)]) if remote else nullcontext():
+        whole, rest = (list(work.frames(clip, sizes, Cuts(), print, first)) for first in (0, 3))
+    assert np.array_equal(rest, whole[3:])
 
 
 def test_ada_doubles_the_frame_rate_under_the_same_audio(vsr):

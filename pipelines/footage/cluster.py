@@ -120,14 +120,14 @@ class ClusterRestorer(Restorer):
         """See `Restorer.frames`."""
         network = self.model.network
         place = self._places[id(clip)]
+        begin = self._finish.begin(clip.frames, first)
         if first or place != self._next_clip:
             self._running.close()
             self._plan(place, note)
-            self._start(place, first)
+            self._start(place, begin)
         self._next_clip = None
 
         def layer(read: Callable[[], Iterator[np.ndarray]], alpha: bool) -> Iterator[np.ndarray]:
-            begin = self._begin(first)
             restored = islice(self._results, network.output_frames(clip.count) - begin)
             sources = islice(read(), begin // network.time_scale, None)
             return self._finish.frames(restored, sources, begin, alpha)
@@ -139,14 +139,14 @@ class ClusterRestorer(Restorer):
                 frames = (
                     transparency.join_alpha(colours, layer(alphas, True)) if alphas else colours
                 )
-                for frame in islice(frames, first - self._begin(first), None):
+                for frame in islice(frames, first - begin, None):
                     first += 1
                     yield frame
                 break
             self._running.close()
             self._pieces[place] = next(self._attempts[place])
             self._plan(place + 1, note)
-            self._start(place, first)
+            self._start(place, begin := self._finish.begin(clip.frames, first))
         cuts.found[:] = self._cuts[place].found
         self._next_clip = place + 1
 
@@ -158,7 +158,7 @@ class ClusterRestorer(Restorer):
             self._pieces[place] = next(self._attempts[place])
 
     def _start(self, place: int, first: int) -> None:
-        results = self._workers.chain(self._tasks(place, self._begin(first)))
+        results = self._workers.chain(self._tasks(place, first))
         self._results = self._running.enter_context(closing(results))
 
     def _saved(self, network: Network) -> _SavedModel:

@@ -58,10 +58,6 @@ class Restorer:
         network = self._adapted(clip, self.divider.window(clip.count))
         return network.for_scale(sizes.made[0] / clip.size[0])
 
-    def _begin(self, first: int) -> int:
-        """The frame to restore from: an interpolated one is finished by the frame before it."""
-        return first - first % self.model.network.time_scale
-
     def frames(
         self,
         clip: Clip,
@@ -93,7 +89,6 @@ class Restorer:
             pieces: Pieces,
             alpha: bool = False,
         ) -> Iterator[np.ndarray]:
-            begin = self._begin(first)
             frames, sources = tap(frames, begin // network.time_scale)
             restored = scenes.restore_scenes(
                 network,
@@ -111,6 +106,7 @@ class Restorer:
 
         for pieces in self.divider.attempts(network, clip, sizes, note):
             with suppress(TooLarge, MemoryError):
+                begin = self._finish.begin(clip.frames, first)
                 frames, priors = self._guided(clip)
                 if self._by_scene:
                     # Find the cuts before `first`, so that finished scenes are skipped.

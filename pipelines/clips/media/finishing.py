@@ -1,16 +1,18 @@
 """Finishes restored frames by their source: keeps what needs no restoring, and applies --strength.
 
-Networks shift white and black by a few levels, tint grey images, and tear a still subtitle along the
-motion behind it. Frames here are (H, W, 3) RGB, uint8 or uint16 at full scale.
+Networks shift white and black by a few levels, tint grey images, change a frozen picture where passes
+meet, and tear a still subtitle along the motion behind it.
+
+Frames here are (H, W, 3) RGB, uint8 or uint16 at full scale.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import reduce
-from itertools import count
+from itertools import count, islice, pairwise
 
 import cv2
 import numpy as np
@@ -37,7 +39,8 @@ class Finish:
     Attributes:
         network: the network that made the frames.
         strength: its share in a blend with the bicubic resize; None for no blend.
-        preserves: whether to apply `keep_still` and `preserve`.
+        preserves: whether to apply `keep_still` and `preserve`, and to repeat a frame as long as
+            its source repeats exactly.
 
     Raises:
         VSRError: the network interpolates frames, and is to be blended.
@@ -54,6 +57,18 @@ class Finish:
                 "with: leave --strength out."
             )
 
+    def begin(self, sources: Callable[[], Iterable[np.ndarray]], first: int) -> int:
+        """The index to restore from, so that frames from `first` on equal those of a whole run.
+
+        An interpolated or repeated frame is made of earlier ones. `sources()` reads the LR frames
+        from the clip's start.
+        """
+        time_scale = self.network.time_scale
+        if not first or not self.preserves:
+            return first
+        pairs = enumerate(pairwise(islice(sources(), first // time_scale + 1)), 1)
+        return time_scale * max((t for t, pair in pairs if not np.array_equal(*pair)), default=0)
+
     def frames(
         self,
         restored: Iterable[np.ndarray],
@@ -64,8 +79,7 @@ class Finish:
         """Yield the finished frames.
 
         Args:
-            restored: the frames of a clip from index `first` on, which should not be an
-                interpolated one: `keep_still` needs the frame before it.
+            restored: the frames of a clip from index `first` on, which should come from `begin`.
             sources: its LR frames from index `first // time_scale` on. Each is taken only after a
                 frame that was restored from it, so they may come from `tap`.
             alpha: whether the frames are grey images of an alpha channel.
@@ -74,10 +88,15 @@ class Finish:
         latest: deque[np.ndarray] = deque(maxlen=2)
         taken = first // time_scale
         before: np.ndarray | None = None
+        finished: np.ndarray | None = None
         for index, frame in enumerate(restored, first):
             while (taken - 1) * time_scale < index:
                 latest.append(next(sources))
                 taken += 1
+            frozen = len(latest) == 2 and not alpha and np.array_equal(latest[0], latest[1])
+            if self.preserves and frozen and finished is not None:
+                yield finished
+                continue
             if not index % time_scale:
                 before = frame
             elif self.preserves and before is not None:
@@ -88,7 +107,7 @@ class Finish:
                 plain = imresize_to(to_tensor(latest[-1]), frame.shape[:2]).clamp_(0, 1)
                 blend = plain.lerp_(to_tensor(frame), self.strength)
                 frame = to_frame(blend, frame.dtype == np.uint16)
-            yield frame
+            yield (finished := frame)
 
 
 def tap(

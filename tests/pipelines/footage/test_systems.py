@@ -110,15 +110,24 @@ def test_a_logo_stays_still_in_interpolated_frames():
     assert ours < torn / 3
 
 
+@pytest.mark.parametrize("name", ["lite_video", "dap_lite", "ada_lite"])
+def test_a_freeze_frame_stays_still_where_passes_meet(name):
+    lr = api.degrade(pan(), "bi_x4")[[0, 1, 2, *[3] * 9]]
+    restored = api.restore(model := api.load(name), lr, api.Options(window=5, overlap=1))
+    frozen = restored[3 * model.network.time_scale :]
+    assert (frozen == frozen[0]).all() and (frozen[0] != restored[0]).any()
+
+
 @pytest.mark.parametrize("remote", [False, True])
-def test_resuming_at_an_interpolated_frame_gives_the_same_frames(remote, tmp_path):
-    (clip,) = open_source(put(tmp_path / "in", logo_over_a_pan()[0])).values()
+def test_resuming_at_an_interpolated_or_frozen_frame_gives_the_same_frames(remote, tmp_path):
+    (clip,) = open_source(put(tmp_path / "in", logo_over_a_pan()[0][[0, 1, 1, 1, 2]])).values()
     model, options = api.load("ada_lite"), api.Options()
     work = ClusterRestorer(model, options, InProcess()) if remote else Restorer(model, options)
     sizes = work.sizes(clip)
     with work.expecting([(clip, sizes)]) if remote else nullcontext():
-        whole, rest = (list(work.frames(clip, sizes, Cuts(), print, first)) for first in (0, 3))
-    assert np.array_equal(rest, whole[3:])
+        whole = list(work.frames(clip, sizes, Cuts(), print))
+        for first in 1, 6, 7:
+            assert np.array_equal([*work.frames(clip, sizes, Cuts(), print, first)], whole[first:])
 
 
 def test_ada_doubles_the_frame_rate_under_the_same_audio(vsr):

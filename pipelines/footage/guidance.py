@@ -174,7 +174,7 @@ def _with_gbuffers(network: Network, checked: set[Path], clip: Clip) -> Inputs:
 
 
 def _check_motion(clip: Footage, rendered: Frames) -> None:
-    from pipelines.diagnosis.motion_vectors import misfit
+    from pipelines.priors.motion_vectors import misfit
 
     pairs = []
     for t in range(1, clip.count, -(-clip.count // _CHECKED_PAIRS)):

@@ -13,7 +13,7 @@ from itertools import groupby
 import numpy as np
 import OpenEXR
 
-from pipelines.clips.exr_colour import to_rec709
+from pipelines.clips.exr.colour import to_rec709
 from pipelines.support.errors import VSRError
 
 MAX_BYTES = 2**31

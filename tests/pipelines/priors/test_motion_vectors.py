@@ -5,7 +5,7 @@ import pytest
 from PIL import Image
 from skimage import data
 
-from pipelines.diagnosis.motion_vectors import misfit
+from pipelines.priors.motion_vectors import misfit
 
 FRAMES = [
     np.array(

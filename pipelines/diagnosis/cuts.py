@@ -118,7 +118,9 @@ def _begins_scene(cells: Sequence[np.ndarray], index: int) -> bool:
 
     difference = change(index - 1, index)
     contrast = max(_contrast(cells[index - 1]), _contrast(cells[index]))
-    if difference <= max(NOISE, MIN_CHANGE * min(1, contrast / FULL_CONTRAST)):
+    # Two frames alone do not show how much noise and motion change, so they get no lower limit.
+    share = min(1, contrast / FULL_CONTRAST) if len(cells) > 2 else 1
+    if difference <= max(NOISE, share * MIN_CHANGE):
         return False
     held = usual(1) < MAX_REPEAT_CHANGE and _alike(cells[index - 1], cells[index])
     lasting = min(change(index - 1, index + 1), change(index - 2, index))

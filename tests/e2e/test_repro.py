@@ -399,7 +399,9 @@ def test_a_new_degradation_line_runs_only_its_stages(project: Project) -> None:
     project.change(
         lambda params: params["degradations"].append("realworld_x4")
     )  # everything is random in it
-    assert stages_run(project.run("dvc", "repro")) == {"degrade@parallax-realworld_x4"}
+    readers_of_all_params = {"check", "report"}
+    run = stages_run(project.run("dvc", "repro"))
+    assert run == {"degrade@parallax-realworld_x4", *readers_of_all_params}
     assert (
         Store(project.root / "data/lr/parallax/realworld_x4").split("test")[0].attributes.width
         == 24

@@ -147,8 +147,8 @@ def keep_still(frame: np.ndarray, before: np.ndarray, sources: Sequence[np.ndarr
     share = np.interp(ratio, _STILL_RATIOS, (0, 1)).astype(np.float32)
     if not share.any():
         return frame
-    share = cv2.resize(share, frame.shape[1::-1])[..., None]
-    blend: np.ndarray = frame + share * (before.astype(np.float32) - frame)
+    weights = cv2.resize(share, frame.shape[1::-1])[..., None]
+    blend: np.ndarray = frame + weights * (before.astype(np.float32) - frame)
     return blend.round().astype(frame.dtype)
 
 

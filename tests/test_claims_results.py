@@ -1,0 +1,39 @@
+"""The manual's verdicts are those of the scores in `studies/results/`."""
+
+import pandas as pd
+import pytest
+
+from benchmarks.quality import claims
+from pipelines.report.render import forest
+from pipelines.report.render.claims import markdown
+from pipelines.support import checkout
+
+FILES = sorted(claims.RESULTS.glob("*.csv"))
+SYSTEMS = ("DCGU", "DAP", "Ada-VSR", "RDG", "SEEM", "SDATC", "STAR")
+
+
+def test_the_table_and_the_plot_are_drawn_from_the_scores():
+    found = claims.kept()
+    assert found and all(finding.effect and finding.seeds == 3 for finding in found)
+    assert claims.TABLE.search(claims.PAGE.read_text())[0] == markdown(found)
+    assert claims.PLOT.read_text() == forest.standalone(forest.plot(found))
+
+
+@pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
+def test_an_effect_is_the_difference_of_the_mean_scores(file):
+    rows = pd.read_csv(file)
+    for finding in claims.findings(file):
+        claim = finding.claim
+        tested = rows[(rows.metric == claim.metric) & (rows.degradation == claim.degradation)]
+        tested = tested[tested.corpus.isin(finding.corpora)]
+        sides = [tested[tested.method.isin(side)].value for side in (claim.with_, claim.without)]
+        assert finding.effect.mean == pytest.approx(sides[0].mean() - sides[1].mean())
+
+
+@pytest.mark.parametrize(("paper", "system"), list(zip(claims.PAPERS, SYSTEMS, strict=True)))
+def test_the_readme_has_each_verdict(paper, system):
+    lines = (checkout.SHIPPED / "README.md").read_text().splitlines()
+    (row,) = (line for line in lines if line.startswith(f"| {system} |"))
+    file = claims.RESULTS / f"claims_{paper}.csv"
+    verdicts = {each.verdict for each in claims.findings(file)} if file in FILES else {"none yet"}
+    assert all(verdict in row.split("|")[-2] for verdict in verdicts)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import sys
 import traceback
-from collections.abc import Callable, Generator, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -34,16 +34,16 @@ class SizedTask(Generic[Result]):
     """Work for `ray.ordered.Workers.chain` that states what it needs.
 
     Attributes:
-        run: yields the results. It is picklable, and may return a state for the next task.
+        run: yields the results. It is picklable. A generator may return a state for the next task.
         nbytes: the size of all its results.
         continues: whether `run` takes the state that the task before it returned.
     """
 
-    run: Callable[..., Generator[Result, None, object]]
+    run: Callable[..., Iterator[Result]]
     nbytes: int = 0
     continues: bool = False
 
-    def __call__(self, *state: object) -> Generator[Result, None, object]:
+    def __call__(self, *state: object) -> Iterator[Result]:
         return self.run(*state)
 
 

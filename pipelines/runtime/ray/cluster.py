@@ -240,17 +240,10 @@ def _has_node_here(port: str) -> bool:
     """
     return any(
         argument.startswith("--gcs-address=") and argument.endswith(f":{port}")
-        for process in psutil.process_iter(["name"])
+        for process in psutil.process_iter(["name", "cmdline"])
         if process.info["name"] == "raylet"
-        for argument in _arguments(process)
+        for argument in process.info["cmdline"] or ()
     )
-
-
-def _arguments(process: psutil.Process) -> list[str]:
-    try:
-        return process.cmdline()
-    except psutil.Error:  # it has ended, or is hidden from this user and so from Ray too
-        return []
 
 
 def gpu_share() -> float:

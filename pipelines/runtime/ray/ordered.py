@@ -175,11 +175,7 @@ class Workers:
 
 
 def _sized(task: Task[Result]) -> SizedTask[Result]:
-    return task if isinstance(task, SizedTask) else SizedTask(partial(_generator, task))
-
-
-def _generator(task: Task[Result]) -> Generator[Result, None, None]:
-    yield from task()
+    return task if isinstance(task, SizedTask) else SizedTask(task)
 
 
 @dataclass(frozen=True)

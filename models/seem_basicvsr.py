@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
+import torch
 from torch import Tensor
 
 from models import seem
@@ -40,6 +41,7 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
             or "bicubic".
         flow: "own" to estimate flow with an internal SPyNet, "dis" with dense inverse search, or
             "given" to take it as a prior.
+        zeroed: whether the masks are replaced by zeros, as a control that keeps SEEM's layers.
 
     Raises:
         ValueError: an option has an invalid value.
@@ -56,13 +58,15 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
         upsample_channels: int = 64,
         base: str = "bilinear",
         flow: str = "own",
+        zeroed: bool = False,
     ) -> None:
         super().__init__(channels, blocks, flow)
         if branches not in BRANCHES:
             raise ValueError(
                 unknown_name(f"value of branches of {self.name}", str(branches), BRANCHES)
             )
-        check_booleans(self.name, propagate_enhanced=propagate_enhanced)
+        check_booleans(self.name, propagate_enhanced=propagate_enhanced, zeroed=zeroed)
+        self.zeroed = zeroed
         self.propagate_enhanced = propagate_enhanced
         self.directions = BRANCHES[branches]
         self.seem = seem.modules(
@@ -97,6 +101,8 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
             ValueError: the masks are missing or do not match the clip; or see `flows`.
         """
         masks = check_prior(self.name, "masks", clip, masks, MASK_CHANNELS)
+        if self.zeroed:
+            masks = torch.zeros_like(masks)
         representation = run_in_batches(
             self.seem["fr"], clip.flatten(0, 1), masks.flatten(0, 1)
         ).unflatten(0, clip.shape[:2])

@@ -27,6 +27,13 @@ iso24_x4_t2_mean: [*mean, *iso24]
 crf15_x4: [{op: bicubic, scale: 4}, {op: x264, crf: 15, preset: medium}]
 crf25_x4: [{op: bicubic, scale: 4}, {op: x264, crf: 25, preset: medium}]
 crf35_x4: [{op: bicubic, scale: 4}, {op: x264, crf: 35, preset: medium}]
+crf_mixed_x4:                   # one of these three for each clip
+  - {op: bicubic, scale: 4}
+  - op: choice
+    of:
+      - {share: 0.333333, steps: [{op: x264, crf: 15, preset: medium}]}
+      - {share: 0.333333, steps: [{op: x264, crf: 25, preset: medium}]}
+      - {share: 0.333334, steps: [{op: x264, crf: 35, preset: medium}]}
 bitrate_x4:                     # bits per frame, because fps is 1
   - {op: bicubic, scale: 4}
   - {op: x264, bit_rate: {low: 10000, high: 100000}, preset: medium, fps: 1}

@@ -151,6 +151,30 @@ basicvsr:                       # CVPR 2021
   small_muon:
     options: *small_basicvsr
     training: {<<: *small_recurrent, iterations: 500, optimiser: {kind: muon, betas: [0.95, 0.99], decay: 0.05}}
+  claims_first:                 # the study claims_seem: the backbone that all sides start from
+    options: &claims_basicvsr {channels: 24, blocks: 5, upsample_channels: 8, base: bicubic, flow: dis}
+    training: &claims
+      initial: near_base
+      iterations: 4000
+      batch: 2
+      crop: 32
+      clip_length: 6
+      rate: 2.0e-3
+      final_rate: 1.0e-5
+      warmup: 50
+      optimiser: &muon {kind: muon, betas: [0.95, 0.99], decay: 0.05}
+      losses: *charbonnier
+      precision: float32
+      mirror: false
+      recompute: false
+      clip_gradients: 1.0
+      validate_every: 500
+      validate_on: {frames: 6, crop: 48}
+      seed: 0
+      ema: null
+  claims:                       # and the control for SEEM, trained for as many further steps
+    options: *claims_basicvsr
+    training: &claims_seem {<<: *claims, iterations: 4000, rate: 1.0e-3}
   small_spynet:                 # with a flow network that was trained for minutes
     options: {<<: *small_basicvsr, flow: own}
     training: {<<: *small_recurrent, groups: [{prefix: spynet., rate: 0, frozen: 0}]}
@@ -277,6 +301,12 @@ seem_basicvsr:
   small_seem_only:
     options: *small_basicvsr
     training: {<<: *small_recurrent_tuned, groups: *seem_only}
+  claims:                       # the study claims_seem; nothing is frozen
+    options: *claims_basicvsr
+    training: *claims_seem
+  claims_zeroed:
+    options: {<<: *claims_basicvsr, zeroed: true}
+    training: *claims_seem
 
 basicvsr_metasr: &any_scale     # one network for all scales, starting from BasicVSR trained at x4. The recipes are ours, because DCGU's paper has none
   published:
@@ -328,24 +358,12 @@ basicvsr_plusplus_metasr: &any_scale_plusplus
   claims:                       # the study claims_dcgu: the published depth at a quarter of the width
     options: &claims_head {channels: 16, groups: 2, hidden: 32, base: bicubic, flow: dis}
     training: &claims_any_scale
-      initial: near_base
+      <<: *claims
       iterations: 2700
-      batch: 2
       crop: 24
       clip_length: 5
-      rate: 2.0e-3
-      final_rate: 1.0e-5
-      warmup: 50
-      optimiser: &muon {kind: muon, betas: [0.95, 0.99], decay: 0.05}
-      losses: *charbonnier
-      precision: float32
-      mirror: false
-      recompute: false
-      clip_gradients: 1.0
       validate_every: 450
       validate_on: {frames: 5, crop: 32}
-      seed: 0
-      ema: null
       degradation: *one_to_four
 basicvsr_plusplus_liif: *any_scale_plusplus
 basicvsr_plusplus_lte: *any_scale_plusplus
@@ -437,6 +455,14 @@ safmn:                          # ICCV 2023; restores single frames, so it train
       validate_every: 5000
       seed: 0
       ema: 0.999
+  claims:                       # the study claims_rdg: the published size, with the recipe of RDG-S
+    options: {base: bicubic}
+    training: &claims_rdg
+      <<: *claims
+      iterations: 3000
+      clip_length: 5
+      upright: true
+      losses: [{kind: charbonnier, weight: 1, reduction: mean}, {kind: fft, weight: 0.05}, {kind: frame_difference, weight: 1, squared: true}]
 smfanet:                        # ECCV 2024
   published:
     training: {<<: *safmn, iterations: 1000000, final_rate: 1.0e-6}
@@ -491,6 +517,23 @@ dap_64:                         # WACV 2023; the authors published no code, so s
   small_features:               # twice the hidden state, as DAP-128 has of DAP-64
     options: {<<: *small_dap, channels: 32}
     training: *small_dap_training
+  claims:                       # the study claims_dap: the published depth at half the width, with a narrow encoder
+    options: &claims_dap {channels: 32, encoder_channels: 16, levels: 3, base: bicubic, aided: true}
+    training: &claims_dap_training
+      <<: *claims
+      iterations: 4400
+      batch: 3
+      clip_length: 8
+      rate: 3.0e-3
+      losses: [{kind: charbonnier, weight: 1, reduction: mean}, {kind: own, weight: 1, of: warping}]
+      validate_every: 550
+      validate_on: {frames: 8, crop: 48}
+  claims_offsets:
+    options: {<<: *claims_dap, attention: false}
+    training: *claims_dap_training
+  claims_none:
+    options: {<<: *claims_dap, offsets: false, pyramid: false, attention: false}
+    training: *claims_dap_training
 dap_128:
   published:
     training: *dap
@@ -515,6 +558,12 @@ rdg_s:
   small:
     options: {channels: 8, base: bicubic}
     training: *small_rdg
+  claims:                       # the study claims_rdg: the published size, with the paper's warping
+    options: &claims_rdg_s {variant: paper, base: bicubic}
+    training: *claims_rdg
+  claims_motion:
+    options: {<<: *claims_rdg_s, surfaces: false}
+    training: *claims_rdg
 
 sdatc:                          # arXiv:2502.07381, which gives batch, patch, rate and 50 steps
   denoiser:                     # starts from Stable Diffusion 2.1
@@ -610,6 +659,36 @@ sdatc_mini:                     # SDATC's modules with a denoiser and an autoenc
     training:
       <<: *small_sdatc_decoder
       groups: [{prefix: "", rate: 0, frozen: 0}, {prefix: vae_prompts., rate: 1, frozen: 0}, {prefix: stam., rate: 1, frozen: 0}]
+  claims_denoiser:              # the study claims_sdatc
+    options: &claims_denoiser {stage: denoiser, dcm_blocks: 2, channels: [32, 32], control_multiples: [1, 1], attention: [false, false],
+                               vae_channels: [8, 16, 32], latents: 8, groups: 4, steps: 2}
+    training: &claims_sdatc
+      <<: *claims
+      initial: default
+      iterations: 1200
+      batch: 6
+      crop: 24
+      clip_length: 1
+      groups: [{prefix: vae., rate: 0, frozen: 0}]
+      losses: [{kind: own, weight: 1, of: residual}, {kind: l1, weight: 1, of: cleaned}]
+      validate_every: 400
+      validate_on: {frames: 2, crop: 48}
+  claims_without_prompts:
+    options: {<<: *claims_denoiser, modules: [dcm]}
+    training: *claims_sdatc
+  claims:                       # starts from `claims_denoiser`. Without CFW, which is not SDATC's own
+    options: {<<: *claims_denoiser, stage: decoder, modules: [dcm, capm, stam]}
+    training: &claims_decoder
+      <<: *claims_sdatc
+      iterations: 800
+      batch: 1
+      clip_length: 5
+      groups: [*rest, *capm, *stam]
+      losses: [{kind: l1, weight: 1}, {kind: frame_difference, weight: 0.5}]
+      validate_on: {frames: 5, crop: 32}
+  claims_without_stam:
+    options: {<<: *claims_denoiser, stage: decoder, modules: [dcm, capm]}
+    training: {<<: *claims_decoder, groups: [*rest, *capm]}
 star_mini:                      # arXiv:2501.02976
   small: &small_star
     training: &small_star_training
@@ -628,16 +707,14 @@ star_mini:                      # arXiv:2501.02976
   claims:                       # the study claims_star
     options: &claims_star {channels: [32, 32], head: 32, vae_channels: [8, 16, 32, 32], latents: 16, groups: 4, steps: 2, frequency: decoded}
     training: &claims_star_training
-      <<: *claims_any_scale
+      <<: *claims
       initial: default
       iterations: 700
-      crop: 32
       clip_length: 4
       groups: [{prefix: vae., rate: 0, frozen: 0}]
       losses: [&star_residual {kind: own, weight: 1, of: residual}, {kind: own, weight: 100, of: frequency}] # weighs about as much as the first
       validate_every: 350
       validate_on: {frames: 4, crop: 48}
-      degradation: null
   claims_without_frequency:
     options: {<<: *claims_star, frequency: none}
     training: {<<: *claims_star_training, losses: [*star_residual]}
@@ -963,6 +1040,32 @@ ada_vsr:                        # starts from an `ada_ssr`; `tsr` trains only th
   small_internal:               # not trained: adapts its start to every clip
     options: *small_ada
     adaptation: {steps: 5, rate: 1.0e-4, optimiser: adam, kernel: estimated}
+  claims_first:                 # the study claims_ada_vsr: stage 1, of both networks together
+    options: &claims_ada {tsr_channels: 16, tsr_blocks: 2, channels: 16, blocks: 6}
+    training: &claims_ada_first
+      <<: *claims
+      iterations: 6400
+      clip_length: 4
+      losses: *ada_losses
+      validate_on: {frames: 4, crop: 48}
+      degradation: [*every_second, {op: bicubic, scale: 4}]
+  claims_supervised:
+    options: *claims_ada
+    training: &claims_ada_blurs
+      <<: *claims_ada_first
+      iterations: 2600
+      batch: 1
+      crop: 48
+      rate: 1.0e-3
+      degradation: [*every_second, {op: anisotropic, sigma_x: {low: 0.2, high: 5}, sigma_y: {low: 0.2, high: 5}, theta: {low: -3.141593, high: 3.141593}, size: 21, scale: 4}]
+  claims_meta:
+    options: *claims_ada
+    training: {<<: *claims_ada_blurs, meta: {steps: 10, rate: 0.01, order: 1}}
+  claims_1_update:              # not trained: they adapt their start by the inner loop of `claims_meta`
+    options: *claims_ada
+    adaptation: &inner_loop {steps: 1, rate: 0.01, optimiser: sgd, kernel: oracle, between: true}
+  claims_3_updates: {options: *claims_ada, adaptation: {<<: *inner_loop, steps: 3}}
+  claims_10_updates: {options: *claims_ada, adaptation: {<<: *inner_loop, steps: 10}}
 zooming_slowmo:                 # CVPR 2020: clips of seven frames, of which the network gets four
   published:
     training: &zooming_slowmo

@@ -9,6 +9,8 @@ four samples, five blocks and one head. Initial sample positions, padding and ba
 
 from __future__ import annotations
 
+from typing import cast
+
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
@@ -162,7 +164,7 @@ class IMDB(nn.Module, OwnInitialisation):
         return x + self.c5(torch.cat([*distilled, self.c4(rest)], dim=1))
 
 
-class DAP(OnlineNetwork):
+class DAP(OnlineNetwork, OwnInitialisation):
     """×4 online super-resolution.
 
     The recurrent state consists of the previous frame's feature pyramid, which is thus computed
@@ -183,12 +185,16 @@ class DAP(OnlineNetwork):
             predicts them.
         attention: whether samples are weighted by attention. Otherwise there is one sample.
         base: how the LR frames are upsampled before the residual is added: "bilinear" or "bicubic".
+        aided: whether the offsets get two aids for a short training, which the paper does not have:
+            `learn` returns the loss `warping`, and `initial: near_base` sets the first layer of
+            each offset predictor to a cost volume.
 
     Raises:
         ValueError: an option has an invalid value, or `pyramid` is set without `offsets`.
     """
 
     scale = 4
+    keeps_layers = False
     initial_offsets: Tensor
 
     def __init__(
@@ -202,6 +208,7 @@ class DAP(OnlineNetwork):
         pyramid: bool = True,
         attention: bool = True,
         base: str = "bilinear",
+        aided: bool = False,
     ) -> None:
         super().__init__()
         check_positive(
@@ -212,7 +219,9 @@ class DAP(OnlineNetwork):
             samples=samples,
             blocks=blocks,
         )
-        check_booleans(self.name, offsets=offsets, pyramid=pyramid, attention=attention)
+        check_booleans(
+            self.name, offsets=offsets, pyramid=pyramid, attention=attention, aided=aided
+        )
         if channels % 4:
             raise ValueError(
                 f"option 'channels' of {self.name} is {channels}: give a multiple of 4."
@@ -226,6 +235,7 @@ class DAP(OnlineNetwork):
                 f"option 'pyramid' of {self.name} needs 'offsets': set 'offsets' to true or 'pyramid' to false."
             )
         self.channels = channels
+        self.aided = aided
         self.enc = Encoder(encoder_channels, levels)
         samples = samples if attention else 1
         initial_offsets = torch.tensor(INITIAL_OFFSETS[:samples]).float().view(1, 2 * samples, 1, 1)
@@ -249,6 +259,22 @@ class DAP(OnlineNetwork):
     def last(self) -> nn.Module:
         """The output layer."""
         return self.head_img
+
+    def initialise_near_base(self) -> None:
+        """With `aided`, let the offset predictors see how the two frames differ at four shifts.
+
+        From random weights, the offsets stay at zero for hundreds of steps: motion shows only in
+        the small difference of two feature maps, which both mostly encode brightness.
+        """
+        if not self.aided:
+            return
+        edges = self.enc.first.weight
+        edges.sub_(edges.mean((2, 3), keepdim=True)).mul_(2)
+        for attention in (*self.attn, self.fuse):
+            nn.init.dirac_(cast(DeformableAttention, attention).v.weight)
+        nn.init.dirac_(self.head_h.weight)
+        for predictor in self.off:
+            _cost_volume(cast(nn.Conv2d, cast(nn.Sequential, predictor)[0]).weight)
 
     def step(self, frame: Tensor, state: State | None) -> tuple[Tensor, State]:
         """See `OnlineNetwork`."""
@@ -274,17 +300,20 @@ class DAP(OnlineNetwork):
         current = self.enc(frames)
         previous = [torch.cat([level[:count], level[:-count]]) for level in current]
         hidden, features = frames.new_zeros(count, self.channels, *frames.shape[-2:]), []
-        batches = frames, current[0], previous[0], self.predict_offsets(current, previous)
+        levels = self._pyramid_offsets(current, previous)
+        batches = frames, current[0], previous[0], levels[0] + self.initial_offsets
         for frame, now, before, offsets in zip(
             *(batch.split(count) for batch in batches), strict=True
         ):
             features.append(self._reconstruct(frame, now, before, offsets, hidden))
             hidden = self.head_h(features[-1])
-        return {
-            "restored": self._upsample(torch.cat(features), frames)
-            .unflatten(0, (-1, count))
-            .transpose(0, 1)
-        }
+        restored = self._upsample(torch.cat(features), frames).unflatten(0, (-1, count))
+        outputs = {"restored": restored.transpose(0, 1)}
+        if self.aided:
+            earlier = torch.cat([frames[:count], frames[:-count]])
+            errors = [warping_error(frames, earlier, offsets) for offsets in levels]
+            outputs["warping"] = torch.stack(errors).mean()
+        return outputs
 
     def _reconstruct(
         self, frame: Tensor, current: Tensor, previous: Tensor, offsets: Tensor, hidden: Tensor
@@ -301,19 +330,53 @@ class DAP(OnlineNetwork):
         Args:
             current, previous: feature pyramids of both frames.
         """
-        offsets: Tensor | None = None
+        if not self.off:
+            return self.initial_offsets.expand(len(current[0]), -1, *current[0].shape[-2:])
+        return self._pyramid_offsets(current, previous)[0] + self.initial_offsets
+
+    def _pyramid_offsets(self, current: list[Tensor], previous: list[Tensor]) -> list[Tensor]:
+        """The predicted offsets of each level, finest first, without the initial offsets."""
+        levels: list[Tensor] = []
         for level in reversed(range(len(self.off))):
             reference, aligned = current[level], previous[level]
+            offsets = 2 * upsample_x2_like(levels[0], reference) if levels else None
             if offsets is not None:
-                offsets = 2 * upsample_x2_like(offsets, reference)
                 aligned = self.attn[level](
                     reference, aligned, aligned, offsets + self.initial_offsets
                 )
             change = self.off[level](torch.cat([reference, aligned], dim=1))
-            offsets = change if offsets is None else offsets + change
-        if offsets is None:
-            return self.initial_offsets.expand(len(current[0]), -1, *current[0].shape[-2:])
-        return offsets + self.initial_offsets
+            levels.insert(0, change if offsets is None else offsets + change)
+        size = current[0].shape[-2:]
+        return levels or [torch.zeros_like(self.initial_offsets).expand(len(current[0]), -1, *size)]
+
+
+def warping_error(frames: Tensor, earlier: Tensor, offsets: Tensor) -> Tensor:
+    """The mean absolute difference of frames from the earlier ones, warped by the mean offset of
+    the samples. The samples are thus free to spread.
+
+    Args:
+        frames, earlier: (N, 3, H, W); they are downscaled to the size of the offsets.
+        offsets: (N, 2 * samples, h, w), (right, down) in pixels of that size.
+    """
+    size = (offsets.shape[-2], offsets.shape[-1])
+    target, source = (F.adaptive_avg_pool2d(each, size) for each in (frames, earlier))
+    return F.l1_loss(flow_warp(source, offsets.unflatten(1, (-1, 2)).mean(1), "border"), target)
+
+
+def _cost_volume(weight: Tensor) -> None:
+    """Set a kernel (C, 2C, 3, 3) over two concatenated feature maps to their differences.
+
+    Each group of eight outputs mixes the channels at random, and subtracts the second map, shifted
+    in four directions, from the first. Both signs are there, since a rectifier follows.
+    """
+    channels = len(weight)
+    mixtures = 2 * torch.randn(-(-channels // 8), channels) / channels**0.5
+    weight.zero_()
+    for output in range(channels):
+        right, down = INITIAL_OFFSETS[1 + output % 4]
+        mixture = mixtures[output // 8] * (1 if output % 8 < 4 else -1)
+        weight[output, :channels, 1, 1] = mixture
+        weight[output, channels:, 1 + down, 1 + right] = -mixture
 
 
 def upsample_x2_like(x: Tensor, like: Tensor) -> Tensor:

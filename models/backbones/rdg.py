@@ -22,7 +22,7 @@ from models.common.blocks import add_skip
 from models.common.near_base import OwnInitialisation
 from models.common.pooling import energy
 from models.common.priors import check_prior
-from models.common.registry import Options, check_positive, unknown_name
+from models.common.registry import Options, check_booleans, check_positive, unknown_name
 from models.common.warp import flow_warp
 
 MULTIPLE = 4
@@ -301,6 +301,8 @@ class RDG(OnlineNetwork):
         variant: "release" or "paper".
         base: "none" as published, or how the LR frames are upsampled before the output is added:
             "bilinear" or "bicubic".
+        surfaces: whether it sees depth, normals and albedo. If not, they are replaced by zeros, as
+            a control that keeps the layers and the motion vectors.
 
     Raises:
         ValueError: an option has an invalid value.
@@ -309,9 +311,16 @@ class RDG(OnlineNetwork):
     priors = tuple(CHANNELS)
     scale = 4
 
-    def __init__(self, channels: int = 36, variant: str = "release", base: str = "none") -> None:
+    def __init__(
+        self,
+        channels: int = 36,
+        variant: str = "release",
+        base: str = "none",
+        surfaces: bool = True,
+    ) -> None:
         super().__init__()
         check_positive(self.name, channels=channels)
+        check_booleans(self.name, surfaces=surfaces)
         if channels % HEADS:
             raise ValueError(
                 f"option 'channels' of {self.name} is {channels}: give a multiple of {HEADS}."
@@ -320,6 +329,7 @@ class RDG(OnlineNetwork):
             raise ValueError(unknown_name(f"variant of {self.name}", str(variant), VARIANTS))
         one, two, three = channels, 2 * channels, 3 * channels
         self.variant = variant
+        self.surfaces = surfaces
         self.upsample_base = optional_base_upsampler(self.name, base)
         self.first_conv = nn.Conv2d(3, one, 3, padding=1)
         self.encoders = nn.ModuleList(
@@ -394,6 +404,8 @@ class RDG(OnlineNetwork):
             F.pad(part, (0, -width % MULTIPLE, 0, -height % MULTIPLE)) for part in buffers
         )
         guide = torch.cat([normals, albedo], dim=1)
+        if not self.surfaces:
+            guide, depth = torch.zeros_like(guide), torch.zeros_like(depth)
         *hidden, previous_motion = state or (None, None, None, motion)
         flow = motion if self.variant == "paper" else previous_motion
         assert flow is not None

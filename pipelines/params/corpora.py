@@ -24,10 +24,13 @@ PROMPTED = ("star",)  # for programs written against 0.3; networks now subclass 
 class Rendered(Strict):
     """Settings for LR frames and G-buffers that are rendered directly, not derived from HR.
 
-    `scale` is the HR size divided by the LR size.
+    `scale` is the HR size divided by the LR size. `noise` imitates a path tracer with few samples:
+    the light of each LR pixel is multiplied by Gaussian noise around 1, and the buffers stay clean.
+    Its standard deviation is drawn for each clip, between 0 and `noise`.
     """
 
     scale: Annotated[float, Field(ge=1)]
+    noise: Annotated[float, Field(ge=0, le=1)] | None = optional()
 
 
 class Described(Strict):

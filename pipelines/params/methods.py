@@ -74,13 +74,15 @@ class Adaptation(Strict):
     result, for `steps` of `optimiser` at learning rate `rate`. `kernel` is the blur of the
     downsampling: the true one of the clip (`oracle`), the one that `vsr diagnose` finds
     (`diagnosed`), one `estimated` by a fit to its spectrum, or `bicubic`. With `diagnosed`, a clip
-    without blur is not adapted to.
+    without blur is not adapted to. With `between`, a network that interpolates frames also learns
+    to restore the dropped frames of the downsampled clip, as in the inner loop of `meta` (Eq. 3).
     """
 
     steps: PositiveInt
     rate: PositiveFloat
     optimiser: Literal["adam", "sgd"]
     kernel: Literal["oracle", "diagnosed", "estimated", "bicubic"]
+    between: bool | None = optional()
 
 
 class ValidationCrop(Strict):

@@ -65,14 +65,18 @@ def adapted(
     if reduction is None:
         return network
     student = copy.deepcopy(network).to(device).eval().requires_grad_(True)
-    degraded, target = _reduced(network, clip, reduction)
-    degraded = degraded.to(device)
-    target = target.to(device)
+    small, target = (frames.to(device) for frames in _reduced(network, clip, reduction))
+    degraded = small[:, :: network.time_scale]
     optimiser = OPTIMISERS[adaptation.optimiser](student.parameters(), lr=adaptation.rate)
     with torch.enable_grad(), without_tf32():
         for step in range(adaptation.steps):
             optimiser.zero_grad()
-            loss = F.l1_loss(student(degraded), target)
+            outputs = (
+                student.learn(degraded) if adaptation.between else {"restored": student(degraded)}
+            )
+            loss = F.l1_loss(outputs["restored"], target)
+            if "between" in outputs:
+                loss = loss + F.l1_loss(outputs["between"], small)
             if not torch.isfinite(loss):
                 raise Unadaptable(
                     f"internal learning diverged at step {step}: lower the `rate` of the "
@@ -109,7 +113,9 @@ def pair(
     """
     _check(network, clip)
     scale = round(network.scale)
-    return _reduced(network, clip, _reduction(adaptation, clip, scale, drawn) or _bicubic(scale))
+    reduction = _reduction(adaptation, clip, scale, drawn) or _bicubic(scale)
+    small, target = _reduced(network, clip, reduction)
+    return small[:, :: network.time_scale], target
 
 
 def _check(network: Network, clip: Tensor) -> None:
@@ -136,13 +142,15 @@ def _check(network: Network, clip: Tensor) -> None:
 
 
 def _reduced(network: Network, clip: Tensor, reduction: dict[str, Any]) -> tuple[Tensor, Tensor]:
-    """The result of `pair` for these parameters of the degradation."""
+    """The clip downscaled by these parameters, and the part of the clip that it shows.
+
+    Both are (1, T, 3, ...), and end with a frame that remains when frames are dropped.
+    """
     downscaling = recipes.spatial_steps(reduction, (clip.shape[-2], clip.shape[-1]))
-    degraded = (recipes.apply(downscaling, 255 * clip.double()) / 255).float()[
-        :: network.time_scale
-    ]
+    small = (recipes.apply(downscaling, 255 * clip.double()) / 255).float()
+    frames = network.output_frames(len(small[:: network.time_scale]))
     height, width = downscaling["crop"]
-    return degraded[None], clip[None, : network.output_frames(len(degraded)), :, :height, :width]
+    return small[None, :frames], clip[None, :frames, :, :height, :width]
 
 
 def _reduction(

@@ -96,7 +96,18 @@ def rendered(spec: Parallax, name: str) -> Iterator[dict[str, np.ndarray]]:
             f"{spec.width}x{spec.height} at scale {spec.rendered.scale:g} leaves no pixel: "
             "lower `rendered.scale`."
         )
-    return _frames(spec, lr_scene)
+    frames = _frames(spec, lr_scene)
+    if not spec.rendered.noise:
+        return frames
+    rng = np.random.default_rng([spec.seed, zlib.crc32(name.encode()), 1])
+    sigma = rng.uniform(0, spec.rendered.noise)
+    return (frame | {"rgb": _noisy(frame["rgb"], sigma, rng)} for frame in frames)
+
+
+def _noisy(rgb: np.ndarray, sigma: float, rng: np.random.Generator) -> np.ndarray:
+    """Multiply each pixel of (H, W, 3) uint8 by a factor of mean 1 and deviation `sigma`."""
+    light = 1 + sigma * rng.standard_normal((*rgb.shape[:2], 1))
+    return np.clip(np.rint(rgb * light), 0, 255).astype(np.uint8)
 
 
 def covered(spec: Parallax) -> tuple[int, int]:

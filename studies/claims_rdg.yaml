@@ -1,0 +1,39 @@
+# RDG's claims, on RDG-S and SAFMN at their published sizes; for two cores
+
+corpora:                          # `collage` and Vid4 have no G-buffers
+  path_traced: {kind: parallax, source: data/code/parallax.json, seed: 12, height: 192, width: 256, frames: 10,
+                rendered: {scale: 4, noise: 0.1}, clips: {train: 150, validation: 12, test: 18}}
+
+experiments:
+  rdg_full_1: {method: rdg_s, profile: claims, corpus: path_traced, degradation: rendered, prior: rendered, start: scratch, seed: 1}
+  rdg_full_2: {method: rdg_s, profile: claims, corpus: path_traced, degradation: rendered, prior: rendered, start: scratch, seed: 2}
+  rdg_full_3: {method: rdg_s, profile: claims, corpus: path_traced, degradation: rendered, prior: rendered, start: scratch, seed: 3}
+  rdg_motion_1: {method: rdg_s, profile: claims_motion, corpus: path_traced, degradation: rendered, prior: rendered, start: scratch, seed: 1}
+  rdg_motion_2: {method: rdg_s, profile: claims_motion, corpus: path_traced, degradation: rendered, prior: rendered, start: scratch, seed: 2}
+  rdg_motion_3: {method: rdg_s, profile: claims_motion, corpus: path_traced, degradation: rendered, prior: rendered, start: scratch, seed: 3}
+  rdg_safmn_1: {method: safmn, profile: claims, corpus: path_traced, degradation: rendered, prior: none, start: scratch, seed: 1}
+  rdg_safmn_2: {method: safmn, profile: claims, corpus: path_traced, degradation: rendered, prior: none, start: scratch, seed: 2}
+  rdg_safmn_3: {method: safmn, profile: claims, corpus: path_traced, degradation: rendered, prior: none, start: scratch, seed: 3}
+
+baselines:
+  bicubic: {method: bicubic, profile: published, prior: none}
+
+tests:
+  corpora:
+    path_traced: {split: test, passes: {window: 100, overlap: 10}, protocols: [rendering], metrics: [psnr, ssim]}
+  degradations: [rendered]
+
+suites:
+  claims_rdg:
+    title: RDG-S with and without its buffers, first seeds
+    methods: [bicubic, rdg_safmn_1, rdg_motion_1, rdg_full_1]
+    corpora: [path_traced]
+    degradations: [rendered]
+    metrics: [psnr, ssim]
+
+claims:                           # each is judged on the clips of all tested corpora
+  rdg_buffers: {title: "RDG's depth, normals and albedo help", with: [rdg_full_1, rdg_full_2, rdg_full_3],
+                without: [rdg_motion_1, rdg_motion_2, rdg_motion_3], degradation: rendered, metric: psnr}
+  rdg_over_safmn: {title: RDG-S beats SAFMN, with: [rdg_full_1, rdg_full_2, rdg_full_3],
+                   without: [rdg_safmn_1, rdg_safmn_2, rdg_safmn_3], degradation: rendered, metric: psnr,
+                   published: {with: 29.37, without: 29.33, source: results}}

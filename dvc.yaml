@@ -3,6 +3,10 @@
 vars:
   - externals: {} # params.yaml need not have these keys
   - latents: {}
+  - masks: {}
+  - flows: {}
+  - starts: {}
+  - joins: {}
 
 metrics: # for `dvc metrics show` and `dvc metrics diff`, one row per method
   - report/dvc/metrics

@@ -6,6 +6,9 @@ Source: Gupta et al., "Ada-VSR: Adaptive Video Super-Resolution with Meta-Learni
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from itertools import starmap
+
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
@@ -77,6 +80,17 @@ class AdaLite(LiteNetwork):
 
     def learn(self, clip: Tensor, *, flow: Tensor | None = None) -> dict[str, Tensor]:  # type: ignore[override]
         """See `Network`. Also returns `between`, all frames at LR resolution, (N, 2T - 1, 3, h, w)."""
+        between, inputs = self._interpolated(clip, flow)
+        return {"restored": self.upsample_frames(self.upsample, inputs, True), "between": between}
+
+    def stream(self, clip: Tensor, *, flow: Tensor | None = None) -> Iterator[Tensor]:  # type: ignore[override]
+        """See `RecurrentNetwork.stream`."""
+        return starmap(self.upsample, self._interpolated(clip, flow)[1])
+
+    def _interpolated(
+        self, clip: Tensor, flow: Tensor | None
+    ) -> tuple[Tensor, Iterator[tuple[Tensor, ...]]]:
+        """The LR clip at twice the frame rate, and the result of `propagate` for it."""
         self.check_length(clip)
         onward, back = (each.flatten(0, 1) / 2 for each in self.flows(clip, flow))
         to_after, to_before = -invert(onward), -invert(back)
@@ -91,8 +105,8 @@ class AdaLite(LiteNetwork):
         def marked(blocks: nn.Module, t: int, features: Tensor) -> Tensor:
             return blocks(features + GAIN * self.interpolated[:, None, None] if t % 2 else features)
 
-        inputs = self.propagate(between, to_next, to_previous, range(between.shape[1]), marked)
-        return {"restored": self.upsample_frames(self.upsample, inputs, True), "between": between}
+        frames = range(between.shape[1])
+        return between, self.propagate(between, to_next, to_previous, frames, marked)
 
 
 def _warp(frame: Tensor, flow: Tensor) -> Tensor:

@@ -118,6 +118,8 @@ class BasicVSR(BasicVSRFeatures, RecurrentNetwork):
         # Upsampling: pixel shuffle, added to the interpolated frame (common/blocks.py).
         return self.restore(features, clip, kept)
 
+    stream = RecurrentNetwork.stream
+
     @staticmethod
     def options_of(state: Mapping[str, Tensor]) -> Options | None:
         # RealBasicVSR has the same parameters and a cleaning module.

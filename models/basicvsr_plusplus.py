@@ -6,7 +6,7 @@ Alignment", CVPR 2022, Sec. 3. Parameter names match the published checkpoints.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from torch import Tensor, nn
 from torch.nn import functional as F
@@ -122,6 +122,21 @@ class BasicVSRPlusPlus(BasicVSRPlusPlusFeatures, RecurrentNetwork):
     ) -> Tensor:
         if self.scale != 1:
             return super().forward(clip, flow=flow, kept=kept)
+        restored = self.restore(*self._same_size(clip, flow, kept))
+        return restored[..., : clip.shape[-2], : clip.shape[-1]]
+
+    def stream(
+        self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
+    ) -> Iterator[Tensor]:
+        if self.scale != 1:
+            return super().stream(clip, flow=flow, kept=kept)
+        frames = self._upsampled(*self._same_size(clip, flow, kept))
+        return (frame[..., : clip.shape[-2], : clip.shape[-1]] for frame in frames)
+
+    def _same_size(
+        self, clip: Tensor, flow: Tensor | None, kept: range | None
+    ) -> tuple[Iterator[Tensor], Tensor, range]:
+        """The arguments of `restore` at the scale 1, where flow is that of downscaled frames."""
         kept = kept or range(clip.shape[1])
         padded = _padded(clip)
         small = F.interpolate(
@@ -133,8 +148,7 @@ class BasicVSRPlusPlus(BasicVSRPlusPlusFeatures, RecurrentNetwork):
                 F.avg_pool2d(given.flatten(0, 1), REDUCTION).unflatten(0, clip.shape[:2])
                 / REDUCTION
             )
-        restored = self.restore(self.features(padded, *self.flows(small, flow), kept), padded, kept)
-        return restored[..., : clip.shape[-2], : clip.shape[-1]]
+        return self.features(padded, *self.flows(small, flow), kept), padded, kept
 
     @staticmethod
     def options_of(state: Mapping[str, Tensor]) -> Options | None:

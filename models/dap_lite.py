@@ -7,6 +7,7 @@ Source: Fuoli et al., "Fast Online Video Super-Resolution with Deformable Attent
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cache
 
 import torch
 from torch import Tensor, nn
@@ -100,25 +101,28 @@ class DAPLite(OnlineNetwork):
         count, frames = len(clip), clip.transpose(0, 1).flatten(0, 1)
         prepared, pyramid = lite.prepare(clip), self.encode(frames)
 
+        @cache
         def samples(shift: int) -> list[tuple[Tensor, Tensor]]:
             """For each frame t, the offsets and attention into the frame t - `shift`."""
             offsets, attention = self.attend(pyramid, [x.roll(shift * count, 0) for x in pyramid])
             return list(zip(offsets.split(count), attention.split(count), strict=True))
 
-        rehearsed = lite.rehearsal(len(prepared)) if self.training else []
-        into = {1: samples(1)}
-        if rehearsed:
-            with torch.no_grad():
-                into[-1] = samples(-1)
-        path, outputs = [*rehearsed, *range(len(prepared))], []
-        for index, t in enumerate(path):
-            with torch.set_grad_enabled(torch.is_grad_enabled() and index >= len(rehearsed)):
-                if index == 0:
-                    *output, hidden = self.backward_trunk.correct(prepared[t], None)
-                else:
-                    *output, hidden = self.fuse(prepared[t], hidden, *into[t - path[index - 1]][t])
+        def advance(
+            state: lite.Carried | None, before: int, t: int
+        ) -> tuple[Tensor, Tensor, lite.Carried]:
+            if state is None:
+                return self.backward_trunk.correct(prepared[t], None)
+            return self.fuse(prepared[t], state, *samples(t - before)[t])
+
+        samples(1)  # now, with gradients, which the rehearsal does not have
+        state = None
+        if self.training:
+            state = lite.rehearse(len(prepared), lambda *where: advance(*where)[2])
+        outputs = []
+        for t in range(len(prepared)):
+            *output, state = advance(state, t - 1 if t else 1, t)
             outputs.append(output)
-        features, detail = map(torch.cat, zip(*outputs[len(rehearsed) :], strict=True))
+        features, detail = map(torch.cat, zip(*outputs, strict=True))
         restored = lite.compose(frames, F.pixel_shuffle(self.head(features), 4), detail)
         return {"restored": restored.unflatten(0, (-1, count)).transpose(0, 1)}
 

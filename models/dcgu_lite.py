@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from functools import partial
+from itertools import starmap
 
 import torch
 from torch import Tensor, nn
@@ -96,32 +98,48 @@ class DCGULite(LiteNetwork):
         kept: range | None = None,
     ) -> Tensor:
         """See `AnyScaleNetwork.forward`."""
+        if self.head is not None:
+            return torch.stack(list(self.stream(clip, size, flow=flow, kept=kept)), dim=1)
+        size = output_size(self, clip, size)
+        inputs = self._scaled(clip, self.flows(clip, flow), size, kept or range(clip.shape[1]))
+        return self.upsample_frames(partial(self._base, size), inputs, batched=True)
+
+    def stream(
+        self,
+        clip: Tensor,
+        size: Size | None = None,
+        *,
+        flow: Tensor | None = None,
+        kept: range | None = None,
+    ) -> Iterator[Tensor]:
+        """See `RecurrentNetwork.stream`."""
         size = output_size(self, clip, size)
         kept = kept or range(clip.shape[1])
-        to_next, to_previous = self.flows(clip, flow)
-        shift = GAIN * math.log2(4 * clip.shape[-1] / size[1]) * self.by_scale[:, None, None]
-
-        def scaled(blocks: nn.Module, t: int, x: Tensor) -> Tensor:
-            return blocks(x + shift)
-
-        def base(*inputs: Tensor) -> Tensor:
-            return resample(self.upsample(*inputs), size)
-
+        flows = self.flows(clip, flow)
         if self.head is None:
-            inputs = self.propagate(clip, to_next, to_previous, kept, scaled)
-            return self.upsample_frames(base, inputs, batched=True)
-        inputs = self.propagate(clip, to_next, to_previous, range(kept.stop), scaled)
+            return starmap(partial(self._base, size), self._scaled(clip, flows, size, kept))
+        inputs = self._scaled(clip, flows, size, range(kept.stop))
         bases = []
 
         def features() -> Iterator[Tensor]:
             for frame, *state in inputs:
-                bases.append(base(frame, *state))
+                bases.append(self._base(size, frame, *state))
                 error = frame - imresize_to(bases[-1], (frame.shape[-2], frame.shape[-1]))
                 yield self.narrow(concatenate(*state, GAIN**2 * error))
 
-        residuals = self.head.frames(self.counted(features()), to_previous, size)
+        residuals = self.head.frames(self.counted(features()), flows[1], size)
         frames = (bases.pop() + residual / GAIN for residual in residuals)
-        return torch.stack([frame for t, frame in enumerate(frames) if t in kept], dim=1)
+        return (frame for t, frame in enumerate(frames) if t in kept)
+
+    def _scaled(
+        self, clip: Tensor, flows: tuple[Tensor, Tensor], size: Size, kept: range
+    ) -> Iterator[tuple[Tensor, ...]]:
+        """`propagate`, with trunks that are told the scale."""
+        shift = GAIN * math.log2(4 * clip.shape[-1] / size[1]) * self.by_scale[:, None, None]
+        return self.propagate(clip, *flows, kept, lambda blocks, _, x: blocks(x + shift))
+
+    def _base(self, size: Size, *inputs: Tensor) -> Tensor:
+        return resample(self.upsample(*inputs), size)
 
 
 def resample(frames: Tensor, size: Size) -> Tensor:

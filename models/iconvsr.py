@@ -150,13 +150,20 @@ class IconVSR(RecurrentNetwork):
             ValueError: the clip is too short, or its frames are too small to be padded to multiples
                 of 4; or see `flows`.
         """
+        padded, flow = self._padded(clip, flow)
+        return _cropped(super().forward(padded, flow=flow, kept=kept), clip)
+
+    def stream(
+        self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
+    ) -> Iterator[Tensor]:
+        padded, flow = self._padded(clip, flow)
+        return (_cropped(frame, clip) for frame in super().stream(padded, flow=flow, kept=kept))
+
+    def _padded(self, clip: Tensor, flow: Tensor | None) -> tuple[Tensor, Tensor | None]:
         self.check_length(clip)
-        height, width = clip.shape[-2:]
         if "flow" in self.priors:
             flow = pad_flow(check_prior(self.name, "flow", clip, flow, FLOW_CHANNELS), MULTIPLE)
-        return super().forward(pad_to_multiple(clip, MULTIPLE), flow=flow, kept=kept)[
-            ..., : 4 * height, : 4 * width
-        ]
+        return pad_to_multiple(clip, MULTIPLE), flow
 
     def features(
         self, clip: Tensor, to_next: Tensor, to_previous: Tensor, kept: range
@@ -201,3 +208,8 @@ class IconVSR(RecurrentNetwork):
             map(self.edvr, windows[:half]), map(self.edvr, windows[half:]), clip.device
         )
         return dict(zip(keyframes, [*first, *second], strict=True))
+
+
+def _cropped(restored: Tensor, clip: Tensor) -> Tensor:
+    """Restored frames without the padding of their LR clip."""
+    return restored[..., : 4 * clip.shape[-2], : 4 * clip.shape[-1]]

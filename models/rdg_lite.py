@@ -6,6 +6,8 @@ G-buffer Guidance", CVPR 2025. `docs/systems.md` lists the differences from the 
 
 from __future__ import annotations
 
+from typing import cast
+
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
@@ -14,7 +16,6 @@ from models.backbones import lite
 from models.backbones.online import State
 from models.backbones.rdg import RDG
 from models.common.registry import check_booleans, check_positive, register
-from models.common.warp import flow_warp, invert
 from models.common.weights import shipped
 from models.common.zero_init import zero_init
 
@@ -58,29 +59,17 @@ class RDGLite(RDG):
         """See `OnlineNetwork`. The buffers are those of `forward`."""
         if self.zeroed:
             buffers = {name: torch.zeros_like(buffer) for name, buffer in buffers.items()}
-        features, detail, hidden = self._follow(frame, state, buffers["motion"])
+        inputs = lite.Inputs(lite.Frame.of(frame), buffers["motion"])
+        carried = (state[0], state[1]) if state else None
+        _, features, detail, hidden = self.backward_trunk.step(inputs, carried)
         guided, decoded = super().step(features, state[2:] if state else None, **buffers)
         residual = F.pixel_shuffle(self.head(features), 4) + guided
         return lite.compose(frame, residual, detail), (*hidden, *decoded)
 
     def learn(self, clip: Tensor, **buffers: Tensor) -> dict[str, Tensor]:
         """See `Network`. In training, the trunk has a `rehearsal`."""
-        path = lite.rehearsal(clip.shape[1]) if self.training else []
-        if not path:
-            return super().learn(clip, **buffers)
         motion = buffers["motion"] * (not self.zeroed)
-        state = None
-        with torch.no_grad():
-            for before, t in zip([0, *path], path, strict=False):
-                flow = motion[:, t] if t > before else invert(motion[:, before])
-                state = self._follow(clip[:, t], state, flow)[2]
-            motion[:, 0] = invert(motion[:, 1])
+        frames = map(lite.Frame.of, clip.unbind(1))
+        inputs, state = self.backward_trunk.rehearsed(map(lite.Inputs, frames, motion.unbind(1)))
+        motion = torch.stack([cast(Tensor, each.flow) for each in inputs], dim=1)
         return {"restored": self.unroll(clip, state, **buffers | {"motion": motion})[0]}
-
-    def _follow(
-        self, frame: Tensor, state: State | None, motion: Tensor
-    ) -> tuple[Tensor, Tensor, lite.Carried]:
-        aligned = (
-            (lite.warp_estimate(state[0], motion), flow_warp(state[1], motion)) if state else None
-        )
-        return self.backward_trunk.follow(lite.Frame.of(frame), aligned)

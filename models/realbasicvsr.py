@@ -6,7 +6,7 @@ Source: Chan et al., "Investigating Tradeoffs in Real-World Video Super-Resoluti
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import torch
@@ -92,6 +92,11 @@ class RealBasicVSR(BasicVSR):
         self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
     ) -> Tensor:
         return super().forward(self.clean(clip), flow=flow, kept=kept)
+
+    def stream(
+        self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
+    ) -> Iterator[Tensor]:
+        return super().stream(self.clean(clip), flow=flow, kept=kept)
 
     def learn(self, clip: Tensor, **given: Any) -> dict[str, Tensor]:
         """See `Network`. Also returns `cleaned`, the cleaned frames (N, T, 3, h, w)."""

@@ -5,7 +5,7 @@ Source: Lu et al., "Can SAM Boost Video Super-Resolution?", arXiv:2305.06524, Se
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from functools import partial
 
 import torch
@@ -100,6 +100,23 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
         Raises:
             ValueError: the masks are missing or do not match the clip; or see `flows`.
         """
+        return self.restore(*self._guided(clip, masks, flow, kept))
+
+    def stream(
+        self,
+        clip: Tensor,
+        masks: Tensor | None = None,
+        *,
+        flow: Tensor | None = None,
+        kept: range | None = None,
+    ) -> Iterator[Tensor]:
+        """See `RecurrentNetwork.stream`."""
+        return self._upsampled(*self._guided(clip, masks, flow, kept))
+
+    def _guided(
+        self, clip: Tensor, masks: Tensor | None, flow: Tensor | None, kept: range | None
+    ) -> tuple[Iterator[Tensor], Tensor, range]:
+        """The arguments of `restore`, with features that SEEM has refined."""
         masks = check_prior(self.name, "masks", clip, masks, MASK_CHANNELS)
         if self.zeroed:
             masks = torch.zeros_like(masks)
@@ -110,7 +127,7 @@ class SEEMBasicVSR(BasicVSRFeatures, RecurrentNetwork):
         features = self.propagate(
             clip, *self.flows(clip, flow), kept, partial(self.guided_step, representation)
         )
-        return self.restore(features, clip, kept)
+        return features, clip, kept
 
     def guided_step(
         self, representation: Tensor, direction: str, t: int, inputs: Tensor

@@ -6,6 +6,10 @@ Source: Lu et al., "Can SAM Boost Video Super-Resolution?", arXiv:2305.06524, Se
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from functools import partial
+from itertools import starmap
+
 import torch
 from torch import Tensor, nn
 
@@ -69,14 +73,31 @@ class SEEMLite(LiteNetwork):
         kept: range | None = None,
     ) -> Tensor:
         """See `SEEMBasicVSR.forward`."""
+        return self.upsample_frames(self.upsample, self._guided(clip, masks, flow, kept), True)
+
+    def stream(
+        self,
+        clip: Tensor,
+        masks: Tensor | None = None,
+        *,
+        flow: Tensor | None = None,
+        kept: range | None = None,
+    ) -> Iterator[Tensor]:
+        """See `RecurrentNetwork.stream`."""
+        return starmap(self.upsample, self._guided(clip, masks, flow, kept))
+
+    def _guided(
+        self, clip: Tensor, masks: Tensor | None, flow: Tensor | None, kept: range | None
+    ) -> Iterator[tuple[Tensor, ...]]:
+        """`propagate`, with SEEM around the residual blocks."""
         masks = check_prior(self.name, "masks", clip, masks, MASK_CHANNELS)
         masks = torch.zeros_like(masks) if self.zeroed else masks
         representations = list(map(self.seem["fr"], clip.unbind(1), masks.unbind(1)))
 
-        def guided(blocks: nn.Module, t: int, x: Tensor) -> Tensor:
-            direction = "forward" if blocks is self.forward_trunk.body else "backward"
+        def refine(direction: str, blocks: nn.Module, t: int, x: Tensor) -> Tensor:
             x = blocks(x + self.seem[f"{direction}_pre"](x, representations[t]))
             return x + self.seem[f"{direction}_post"](x, representations[t])
 
-        inputs = self.propagate(clip, *self.flows(clip, flow), kept or range(clip.shape[1]), guided)
-        return self.upsample_frames(self.upsample, inputs, batched=True)
+        refiners = partial(refine, "backward"), partial(refine, "forward")
+        kept = kept or range(clip.shape[1])
+        return self.propagate(clip, *self.flows(clip, flow), kept, *refiners)

@@ -20,8 +20,8 @@ from pipelines.degradations import recipes
 from pipelines.evaluation.score import ClipScore, score_clip, summarise
 from pipelines.footage import degrade_command, restore_command, score_command
 from pipelines.footage import model as loading
-from pipelines.footage.cost_estimate import announce
 from pipelines.footage.degrade_command import steps_of
+from pipelines.footage.estimate import announce
 from pipelines.footage.folders import say
 from pipelines.footage.guidance import InMemory
 from pipelines.footage.journal import Comparison

@@ -194,7 +194,7 @@ class Timing(Record):
     """
 
     seconds_per_frame: FiniteFloat
-    """Median time of the network alone.
+    """Median time of the network, with its adaptation and the computation of its priors.
 
     `seconds_p95` and `seconds_p99` are percentiles of the same times (None if too few calls were
     timed), and `seconds_max` is the longest.
@@ -226,6 +226,10 @@ class Timing(Record):
 
     None if this was not checked: on a GPU, and by earlier releases.
     """
+    prior_seconds: FiniteFloat | None = None
+    """The part of each time that computes priors; None without any, and before release 0.6."""
+    without_priors: bool = False
+    """Whether the times lack priors that the method needs, because their weights were missing."""
 
     @property
     def place(self) -> str:
@@ -239,7 +243,7 @@ class Timing(Record):
         busy = ", while other work ran" if self.frames is None or self.disturbed else ""
         return (
             f"{self.hardware or self.device}, {threads}, {self.precision}, "
-            f"passes of {self.window}{busy}"
+            f"passes of {self.window}{busy}{', without priors' * self.without_priors}"
         )
 
 

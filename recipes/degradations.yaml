@@ -27,6 +27,11 @@ iso24_x4_t2_mean: [*mean, *iso24]
 crf15_x4: [{op: bicubic, scale: 4}, {op: x264, crf: 15, preset: medium}]
 crf25_x4: [{op: bicubic, scale: 4}, {op: x264, crf: 25, preset: medium}]
 crf35_x4: [{op: bicubic, scale: 4}, {op: x264, crf: 35, preset: medium}]
+# Other codecs, each about as strong as x264 at CRF 25.
+hevc_x4: [{op: bicubic, scale: 4}, {op: x265, crf: 27, preset: medium}]
+vp9_x4: [{op: bicubic, scale: 4}, {op: vp9, crf: 41, preset: 4}]
+av1_x4: [{op: bicubic, scale: 4}, {op: av1, crf: 40, preset: 6}]
+mpeg2_x4: [{op: bicubic, scale: 4}, {op: mpeg2, crf: 6}]
 crf_mixed_x4:                   # one of these three for each clip
   - {op: bicubic, scale: 4}
   - op: choice

@@ -219,6 +219,46 @@ lite_video:                     # Lite for edited video of any length
     training: {<<: *steady, iterations: 1800, rate: 7.0e-4}
   realworld:                    # the cleaning network of star_lite
     training: {<<: *steady, iterations: 700, seed: 6}
+lite_video_v2:                  # the study of that name trains its weights, from those of lite_video
+  shipped:
+    training:
+      <<: *steady
+      iterations: 18000
+      batch: 2
+      crop: 40
+      rate: 1.0e-3
+      warmup: 200
+      ema: 0.998
+      validate_every: 750
+      validate_on: {frames: 8, crop: 44}
+      seed: 7
+      degradation:
+        - op: choice
+          of:
+            - {share: 0.85, steps: []}
+            - {share: 0.15, steps: [{op: blur, shares: {iso: 0.7, aniso: 0.3}, smallest: 17, largest: 17, sigma: {low: 0.2, high: 3}, theta: {low: -3.141593, high: 3.141593}}]}
+        - {op: bicubic, scale: {low: 1.75, high: 4.25}}
+        - op: choice
+          of:
+            - {share: 0.28, steps: []}
+            - share: 0.5
+              steps:
+                - &any_codec
+                  op: choice
+                  of:
+                    - {share: 0.4, steps: [{op: x264, crf: {low: 17, high: 37}, preset: medium}]}
+                    - {share: 0.17, steps: [{op: x265, crf: {low: 19, high: 38}, preset: medium}]}
+                    - {share: 0.11, steps: [{op: vp9, crf: {low: 24, high: 60}, preset: 4}]}
+                    - {share: 0.11, steps: [{op: av1, crf: {low: 24, high: 60}, preset: 6}]}
+                    - {share: 0.14, steps: [{op: mpeg2, crf: {low: 2, high: 12}}]}
+                    - {share: 0.03, steps: [{op: mpeg4, bit_rate: {low: 1500, high: 6000}, fps: 1}]}
+                    - {share: 0.04, steps: [{op: jpeg, quality: {low: 30, high: 95}}]}
+            - {share: 0.12, steps: [&sensor {op: gaussian_noise, sigma: {low: 1, high: 12}, grey: 0.5}, *any_codec]}
+            - {share: 0.05, steps: [*sensor, {op: mpeg2, crf: {low: 2, high: 10}}]}
+            - {share: 0.04, steps: [*sensor]}
+            - {share: 0.01, steps: [{op: poisson_noise, scale: {low: 0.05, high: 1}, grey: 0.4}]}
+  fine_tuned:
+    training: *lite_tuned
 lite_fast:
   shipped:
     training: {<<: *steady, iterations: 9000, batch: 12, crop: 48, clip_length: 1, rate: 2.5e-3, validate_every: 3000}

@@ -27,8 +27,10 @@ def run(arguments: Namespace) -> None:
     stage, loaded = begin(params.load().stage("measure", name, corpus))
     test = params.entry("tested corpus", loaded.tests.corpora, corpus)
     record = saved_network.read(data("trained", name))
+    entry = loaded.experiments.get(name) or loaded.baselines[name]
+    prior = loaded.priors.get(entry.prior) if record["priors"] else None
     counted, timing = on_gpu(
-        partial(measured, data("trained", name), record, data("hr", corpus), test)
+        partial(measured, data("trained", name), record, data("hr", corpus), test, prior)
     )
     verify(stage)
     results.write_measured(ROOT / "results" / name / corpus / MEASURED, counted, timing)
@@ -44,7 +46,11 @@ def run(arguments: Namespace) -> None:
 
 
 def measured(
-    trained: Path, record: saved_network.Record, hr: Path, test: params.Test
+    trained: Path,
+    record: saved_network.Record,
+    hr: Path,
+    test: params.Test,
+    prior: params.MaskModel | params.FlowModel | None = None,
 ) -> tuple[Cost, Timing]:
     """Count a network's operations and time it, on LR frames of a corpus's size.
 
@@ -55,6 +61,7 @@ def measured(
         record: the network's saved record.
         hr: the store of the corpus.
         test: the clips and passes to measure with.
+        prior: the model that computes the network's priors, whose time counts too.
     """
     import torch
 
@@ -62,7 +69,8 @@ def measured(
 
     from pipelines import networks
     from pipelines.restoring.cost import cost
-    from pipelines.restoring.measure import FRAMES, measure, of_corpus
+    from pipelines.restoring.measure import FRAMES, measure, of_corpus, with_priors
+    from pipelines.weights import Missing
 
     store = Store(hr)
     first_clip = store.split(test.split)[0]
@@ -77,6 +85,11 @@ def measured(
     weights = trained / saved_network.WEIGHTS
     timing = measure(weights, clip, test.passes, device, saved_network.adaptation(record))
     network = networks.load(weights)
+    try:
+        timing = with_priors(timing, prior, clip, network.time_scale) if prior else timing
+    except Missing as error:  # the priors themselves may have come from a remote
+        print(f"The time lacks that of the priors: {error}")
+        timing = timing.model_copy(update={"without_priors": True})
     counted = Cost.model_validate(
         {**cost(network, *clip.lr, size=clip.size if network.any_scale else None), "lr": clip.lr}
     )

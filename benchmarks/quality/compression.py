@@ -14,6 +14,7 @@ import tempfile
 from collections import defaultdict
 from fractions import Fraction
 from pathlib import Path
+from typing import cast
 
 import cv2
 import numpy as np
@@ -22,6 +23,8 @@ from pipelines.clips import media, video
 from pipelines.clips.video import quantisers
 from pipelines.clips.video.frames import raw_input
 from pipelines.clips.video.process import feed
+from pipelines.degradations.base import step_class
+from pipelines.degradations.steps.codec import ConstantQuality, compress
 from pipelines.diagnosis import compression, traces
 from pipelines.diagnosis.spectra import luma
 
@@ -35,6 +38,8 @@ ENCODERS = {
     "mpeg2video -q:v": (3, 9, 28),
     "mpeg4 -q:v": (3, 9, 28),
 }
+STEPS = {"x265": (20, 30, 42), "vp9": (20, 42, 62), "av1": (20, 42, 62), "mpeg2": (3, 9, 28)}
+"""The values of `crf` at which the steps of recipes are measured, with their `usual` settings."""
 Clip = list[np.ndarray]
 
 
@@ -107,6 +112,15 @@ def main(folder: Path) -> None:
                 )
             if stream.codec != "h264":
                 points[stream.codec].append((name, compression.level(stream), crf))
+        for op, qualities in STEPS.items():
+            step = cast(type[ConstantQuality], step_class(op))
+            for quality in qualities:
+                entry = {"op": op, "crf": quality, "fps": RATE, **step.usual}
+                with compress(entry, clip) as (decoded, record):
+                    crf = float(np.interp(psnr(list(decoded), clip), curve, X264[::-1]))
+                bits = 8 * cast(int, record["bytes"]) / (len(clip) * HEIGHT * WIDTH)
+                points[f"{step.codec} by crf"].append((name, step.level(quality), crf))
+                points[f"{step.codec} by bits"].append((name, np.log2(bits), crf))
         for quality in (20, 50, 75, 90):
             files = [
                 cv2.imencode(".jpg", frame[..., ::-1], [cv2.IMWRITE_JPEG_QUALITY, quality])[1]

@@ -100,6 +100,17 @@ class AnyScaleNetwork(RecurrentFeatures, Network):
         Raises:
             ValueError: the size is smaller than that of the clip; or see `flows`.
         """
+        return torch.stack(list(self.stream(clip, size, flow=flow, kept=kept)), dim=1)
+
+    def stream(
+        self,
+        clip: Tensor,
+        size: Size | None = None,
+        *,
+        flow: Tensor | None = None,
+        kept: range | None = None,
+    ) -> Iterator[Tensor]:
+        """See `RecurrentNetwork.stream`."""
         size = output_size(self, clip, size)
         to_next, to_previous = self.flows(clip, flow)
         kept = kept or range(clip.shape[1])
@@ -109,13 +120,8 @@ class AnyScaleNetwork(RecurrentFeatures, Network):
             to_previous,
             size,
         )
-        return torch.stack(
-            [
-                self.upsample_base(clip[:, t], size) + x
-                for t, x in enumerate(residuals)
-                if t in kept
-            ],
-            dim=1,
+        return (
+            self.upsample_base(clip[:, t], size) + x for t, x in enumerate(residuals) if t in kept
         )
 
 

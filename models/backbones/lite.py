@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import starmap
 from typing import NamedTuple
 
 import torch
@@ -82,6 +83,29 @@ class Frame(NamedTuple):
         return Frame(2 * rgb - 1, luma, pack(imresize(luma.float(), FINE)))
 
 
+class Inputs(NamedTuple):
+    """What one direction takes for one step."""
+
+    frame: Frame
+    flow: Tensor | None
+    """(N, 2, h, w), which aligns the state of the previous step; None without such a step."""
+    context: tuple[Tensor, ...] = ()
+    """The results of the other direction, (N, C, h, w) each."""
+    body: Callable[[Tensor], Tensor] | None = None
+    """Replaces the residual blocks."""
+
+
+class Step(NamedTuple):
+    """What one direction makes of one frame."""
+
+    frame: Frame
+    features: Tensor
+    """(N, channels, h, w)."""
+    detail: Tensor
+    """(N, `PHASES`, h, w): what the estimate has beyond bicubic upscaling, times `GAIN`."""
+    state: Carried
+
+
 class Propagation(nn.Module):
     """One direction of `Lite`.
 
@@ -106,6 +130,27 @@ class Propagation(nn.Module):
                 torch.einsum("ya,xb->abyx", taps, taps).reshape(1, PHASES, 3, 3) / taps.sum() ** 2
             )
 
+    def run(self, inputs: Iterable[Inputs], state: Carried | None = None) -> Iterator[Step]:
+        """Propagate a state through frames, which come in the order of this direction."""
+        for age, each in enumerate(inputs):
+            step = self.step(each, state, age)
+            yield step
+            state = step.state
+
+    def step(self, inputs: Inputs, state: Carried | None, age: int = 0) -> Step:
+        """Align the state with a frame, and correct it. `age` counts the steps before."""
+        frame, flow, context, body = inputs
+        if state is None or flow is None:
+            return Step(frame, *self.correct(frame, None, context, body))
+        estimate, memory = align(state, flow)
+        carried, error = self.compare(frame, estimate, self.coverage(frame.luma))
+        carried, memory = self.damp((carried, memory), flow, age)
+        return Step(frame, *self.correct(frame, (error, carried, memory), context, body))
+
+    def rehearsed(self, inputs: Iterable[Inputs]) -> tuple[Iterable[Inputs], Carried | None]:
+        """The arguments of `run` for a clip; in training they may begin with a rehearsed state."""
+        return inputs, None
+
     def forward(
         self,
         frames: Sequence[Frame],
@@ -114,55 +159,11 @@ class Propagation(nn.Module):
         context: Callable[[], tuple[Tensor, ...]],
         refine: Refine | None = None,
     ) -> Iterator[tuple[Tensor, Tensor]]:
-        """Propagate through the frames `order` of a clip.
-
-        Args:
-            frames: all T frames of the clip.
-            flows: (N, T-1, 2, h, w); entry t aligns the frames t and t+1 in this direction.
-            context: returns the next frame's features from the other direction, (N, C, h, w) each.
-            refine: replaces the residual blocks.
-
-        Yields:
-            For each frame its features (N, channels, h, w), and the detail (N, `PHASES`, h, w) that
-            the estimate has beyond bicubic upscaling, times `GAIN`.
-        """
-        coverage = self.coverage(frames[0].luma)
-
-        def advance(
-            state: Carried | None, before: int, t: int, inputs: tuple[Tensor, ...]
-        ) -> tuple[Tensor, Tensor, Carried]:
-            compared = None
-            if state is not None:
-                flow = flows[:, min(t, before)]
-                if t - before != order.step:  # a rehearsal, on its way back
-                    flow = invert(flow)
-                carried, error = self.compare(frames[t], warp_estimate(state[0], flow), coverage)
-                kept = self.damp((carried, flow_warp(state[1], flow)), flow, order.index(t))
-                compared = error, *kept
-            return self.correct(
-                frames[t], compared, inputs, partial(refine, self.body, t) if refine else None
-            )
-
-        state, before = None, order.start
-        contexts: Iterable[tuple[Tensor, ...]] = (context() for _ in order)
-        if self.steady and self.training and self.first.weight.requires_grad:
-            contexts = list(contexts)
-            with torch.no_grad():
-                for index in rehearsal(len(order)):
-                    state = advance(state, before, order[index], contexts[index])[2]
-                    before = order[index]
-        held: tuple[Tensor, ...] = ()
-        for t, inputs in zip(order, contexts, strict=True):
-            features, detail, state = advance(state, before, t, inputs)
-            if held and self.steady and not self.training:
-                change = box_filter((frames[t].luma - frames[before].luma).abs(), WINDOW)
-                features, detail, memory = (
-                    torch.lerp(new, old.to(new.dtype), (change == 0).to(new.dtype))
-                    for new, old in zip((features, detail, state[1]), held, strict=True)
-                )
-                state = frames[t].base + detail, memory
-            before, held = t, (features, detail, state[1])
-            yield features, detail
+        """`run` with the arguments of release 0.4; yields the features and the detail."""
+        inputs = (
+            each._replace(context=context()) for each in _inputs(self, frames, flows, order, refine)
+        )
+        return ((step.features, step.detail) for step in self.run(*self.rehearsed(inputs)))
 
     def coverage(self, like: Tensor) -> Tensor:
         """The share (1, 1, h, w) of the downscaling kernel inside frames (..., h, w). Its taps
@@ -232,12 +233,66 @@ class SteadyPropagation(Propagation):
     def damp(self, state: Carried, flow: Tensor, age: int) -> Carried:
         return state
 
+    def run(self, inputs: Iterable[Inputs], state: Carried | None = None) -> Iterator[Step]:
+        return super().run(inputs, state) if self.training else self._run_holding(inputs, state)
+
+    def _run_holding(self, inputs: Iterable[Inputs], state: Carried | None) -> Iterator[Step]:
+        previous = None
+        for each in inputs:
+            step = self.step(each, state)
+            previous = step if previous is None else _held(step, previous)
+            yield previous
+            state = previous.state
+
+    def rehearsed(self, inputs: Iterable[Inputs]) -> tuple[Iterable[Inputs], Carried | None]:
+        if not self.training or not self.first.weight.requires_grad:
+            return inputs, None
+        clip = list(inputs)
+
+        def coming(before: int, t: int) -> Inputs:
+            """The inputs of frame t, with a flow that also aligns the frame after it."""
+            flow = clip[max(t, before)].flow
+            return clip[t]._replace(flow=invert(flow) if t < before and flow is not None else flow)
+
+        state = rehearse(
+            len(clip), lambda state, before, t: self.step(coming(before, t), state).state
+        )
+        return (clip, None) if state is None else ([coming(1, 0), *clip[1:]], state)
+
     def follow(self, frame: Frame, aligned: Carried | None) -> tuple[Tensor, Tensor, Carried]:
         """`correct`, for an online network that has aligned the state itself."""
         if aligned is None:
             return self.correct(frame, None)
         carried, error = self.compare(frame, aligned[0], self.coverage(frame.luma))
         return self.correct(frame, (error, carried, aligned[1]))
+
+
+def _held(step: Step, previous: Step) -> Step:
+    """A step, with the results of the one before wherever its frame repeats that one's."""
+    frame = step.frame
+    repeats = box_filter((frame.luma - previous.frame.luma).abs(), WINDOW) == 0
+
+    def choose(new: Tensor, old: Tensor) -> Tensor:
+        return torch.lerp(new, old.to(new.dtype), repeats.to(new.dtype))
+
+    detail = choose(step.detail, previous.detail)
+    state = frame.base + detail, choose(step.state[1], previous.state[1])
+    return Step(frame, choose(step.features, previous.features), detail, state)
+
+
+@torch.no_grad()
+def rehearse(frames: int, advance: Callable[[Carried | None, int, int], Carried]) -> Carried | None:
+    """Run a recurrence over a `rehearsal`; return its state at frame 1, or None without one.
+
+    `advance(state, before, t)` takes the state from the frame `before` to its neighbour t. The
+    first call has no state.
+    """
+    state = None
+    before = 0
+    for t in rehearsal(frames):
+        state = advance(state, before, t)
+        before = t
+    return state
 
 
 def rehearsal(frames: int) -> list[int]:
@@ -290,9 +345,15 @@ class LiteNetwork(RecurrentFeatures, Network):
         """(N, T, 3, h, w) to (N, T, 3, sh, sw); the keywords are those of
         `RecurrentNetwork.forward`.
         """
-        kept = kept or range(clip.shape[1])
-        inputs = self.propagate(clip, *self.flows(clip, flow), kept)
+        inputs = self.propagate(clip, *self.flows(clip, flow), kept or range(clip.shape[1]))
         return self.upsample_frames(self.upsample, inputs, batched=True)
+
+    def stream(
+        self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
+    ) -> Iterator[Tensor]:
+        """See `RecurrentNetwork.stream`."""
+        inputs = self.propagate(clip, *self.flows(clip, flow), kept or range(clip.shape[1]))
+        return starmap(self.upsample, inputs)
 
     def propagate(
         self,
@@ -301,15 +362,25 @@ class LiteNetwork(RecurrentFeatures, Network):
         to_previous: Tensor,
         kept: range,
         refine: Refine | None = None,
+        refine_forward: Refine | None = None,
     ) -> Iterator[tuple[Tensor, ...]]:
-        """Run both directions over a clip; yield the arguments of `upsample` for the frames `kept`."""
-        frames = prepare(clip)
-        order = range(len(frames))
+        """Run both directions over a clip; yield the arguments of `upsample` for the frames `kept`.
+
+        `refine` replaces the residual blocks, unless `refine_forward` does in that direction.
+        """
+        frames, order = prepare(clip), range(clip.shape[1])
+        trunk = self.backward_trunk
+        inputs = _inputs(trunk, frames, to_next, order[::-1], refine)
         with recycling():
-            backward = list(self.backward_trunk(frames, to_next, order[::-1], tuple, refine))
+            backward = [
+                (step.features, step.detail) for step in trunk.run(*trunk.rehearsed(inputs))
+            ]
+        trunk = self.forward_trunk
+        inputs = _inputs(trunk, frames, to_previous, order[: kept.stop], refine_forward or refine)
         # Popping the backward features frees their memory in inference.
-        forward = self.forward_trunk(frames, to_previous, order[: kept.stop], backward.pop, refine)
-        return ((clip[:, t], *state) for t, state in enumerate(forward) if t in kept)
+        inputs = (each._replace(context=backward.pop()) for each in inputs)
+        steps = enumerate(trunk.run(*trunk.rehearsed(inputs)))
+        return ((clip[:, t], step.features, step.detail) for t, step in steps if t in kept)
 
     def upsample(self, frame: Tensor, features: Tensor, detail: Tensor) -> Tensor:
         """The restored frame (N, 3, sh, sw), from the LR frame and the results of the forward
@@ -317,6 +388,15 @@ class LiteNetwork(RecurrentFeatures, Network):
         """
         residual = self.shuffle(self.last(features).contiguous())
         return compose(frame, residual, detail, int(self.scale))
+
+
+def _inputs(
+    trunk: Propagation, frames: Sequence[Frame], flows: Tensor, order: range, refine: Refine | None
+) -> Iterator[Inputs]:
+    """The inputs of the frames `order`. Entry t of `flows` aligns the frames t and t+1."""
+    for t in order:
+        flow = None if t == order.start else flows[:, min(t, t - order.step)]
+        yield Inputs(frames[t], flow, body=refine and partial(refine, trunk.body, t))
 
 
 def compose(frame: Tensor, residual: Tensor, detail: Tensor, scale: int = FINE) -> Tensor:
@@ -337,6 +417,11 @@ def prepare(clip: Tensor) -> list[Frame]:
         batches = Frame.of(part.flatten(0, 1))
         frames += map(Frame, *(batch.unflatten(0, part.shape[:2]).unbind() for batch in batches))
     return frames
+
+
+def align(state: Carried, flow: Tensor) -> Carried:
+    """Warp the estimate and the memory along flow (N, 2, h, w)."""
+    return warp_estimate(state[0], flow), flow_warp(state[1], flow)
 
 
 def warp_estimate(estimate: Tensor, flow: Tensor) -> Tensor:

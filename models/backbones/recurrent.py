@@ -162,6 +162,19 @@ class RecurrentNetwork(RecurrentFeatures, SubPixelNetwork):
         kept = kept or range(clip.shape[1])
         return self.restore(self.features(clip, *self.flows(clip, flow), kept), clip, kept)
 
+    def stream(
+        self, clip: Tensor, *, flow: Tensor | None = None, kept: range | None = None
+    ) -> Iterator[Tensor]:
+        """Yield the frames of `forward`, (N, 3, sH, sW) each, as they are made.
+
+        Restoring uses it instead of `forward`, unless a subclass overrides only that.
+        """
+        kept = kept or range(clip.shape[1])
+        return self._upsampled(self.features(clip, *self.flows(clip, flow), kept), clip, kept)
+
+    def _upsampled(self, features: Iterator[Tensor], clip: Tensor, kept: range) -> Iterator[Tensor]:
+        return (self.upsample(x, clip[:, t]) for t, x in zip(kept, features, strict=True))
+
     def restore(self, features: Iterator[Tensor], clip: Tensor, kept: range) -> Tensor:
         """Upsample the features of the frames `kept` and add them to these frames, upsampled."""
         inputs = ((x, clip[:, t]) for t, x in zip(kept, features, strict=True))

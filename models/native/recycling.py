@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from threading import local
+from typing import Any
 
 import numpy as np
 import torch
@@ -36,9 +37,11 @@ class _Block:
 
 
 @contextmanager
-def recycling() -> Iterator[None]:
+def recycling(blocks: list[Any] | None = None) -> Iterator[None]:
     """Keep the memory of large features until the block ends, for a loop that makes the same ones
     for frame after frame. It only has an effect in inference mode.
+
+    A loop that is suspended between its frames passes the same list `blocks` each time.
     """
     if (
         torch.compiler.is_compiling()
@@ -47,7 +50,7 @@ def recycling() -> Iterator[None]:
     ):
         yield
         return
-    _of_thread.blocks = []
+    _of_thread.blocks = [] if blocks is None else blocks
     try:
         yield
     finally:

@@ -9,9 +9,13 @@ from __future__ import annotations
 import io
 import sys
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from pipelines.support.exits import translate_errors
 from pipelines.support.system import require_posix
+
+if TYPE_CHECKING:
+    import typer
 
 _POSIX_ONLY = {"add", "clean", "doctor", "init", "jobs", "migrate", "repro", "submit", "tune", "ui"}
 """The commands that run stages, or prepare and lock workspaces for them."""
@@ -36,6 +40,11 @@ def _run() -> None:
         checkout.check()
     if root := checkout.workspace_here():
         checkout.use_networks(root / checkout.NETWORKS)
+    application()(prog_name="vsr")
+
+
+def application() -> typer.Typer:
+    """Build the command with all its subcommands."""
     import typer  # imported here, so that `translate_errors` handles Ctrl-C during the import
 
     from pipelines.cli.cluster import jobs, submit
@@ -70,4 +79,4 @@ def _run() -> None:
         for command in commands:
             layout = command_class(PANELS if command is restore else {})
             app.command(cls=layout, help=description(command), rich_help_panel=heading)(command)
-    app(prog_name="vsr")
+    return app

@@ -56,7 +56,7 @@ def restore(model: Model, options: FileOptions) -> None:
     """
     from pipelines.clips import video
     from pipelines.clips.media.finishing import Finish, tap
-    from pipelines.footage.cost_estimate import announce
+    from pipelines.footage.estimate import announce
     from pipelines.footage.pieces import Pieces, default_passes, restarts
     from pipelines.restoring.live import live, lookahead
     from pipelines.restoring.restore import TooLarge
@@ -120,7 +120,7 @@ def restore_file(model: Model, source: Path, options: FileOptions) -> None:
         SystemExit: the reader of standard output has closed the pipe.
     """
     from pipelines.clips.media.piping import stream_format
-    from pipelines.footage.cost_estimate import announce
+    from pipelines.footage.estimate import announce
     from pipelines.footage.folders import say
     from pipelines.footage.inputs import open_lr
     from pipelines.footage.restore_command import parse_fps

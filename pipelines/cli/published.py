@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import textwrap
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Annotated, TypedDict
 
@@ -62,24 +63,33 @@ def fetch(
 
 def weights(
     names: Annotated[
-        list[str] | None, typer.Argument(metavar="[NAME]...", help="Only these; all by default.")
+        list[str] | None,
+        typer.Argument(
+            metavar="[NAME]...", help="Weights to describe, or networks for all their weights."
+        ),
     ] = None,
     download: Annotated[
         bool, typer.Option("--download", help="Download the named ones if they are missing.")
     ] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+    every: Annotated[
+        bool, typer.Option("--all", help="Describe all, also those of priors and metrics.")
+    ] = False,
 ) -> None:
-    """List the pretrained weights.
+    """List the pretrained weights, and what each is for.
 
-    Each is shown with its licence, size, options and published figures, and whether it is on this
-    machine.
+    Named ones are shown with their licence, size, options and published figures, whether they are
+    on this machine, and for our own the command that trains them.
     """
     from pipelines import weights as registered
     from pipelines.weights.registry import network_weights
 
     if download and not names:
         raise VSRError("--download needs the names of weights: run `vsr weights` to see them.")
-    for name in names or ():
+    if not (names or as_json or every):
+        return print(*_overview(), sep="\n")
+    names = [each for name in names or () for each in _of_network(name, download)]
+    for name in names:
         (registered.resolve if download else registered.find)(name)
     rows = {name: _facts(name) for name in names or (*network_weights(), *registered.REGISTRY)}
     if as_json:
@@ -92,11 +102,42 @@ def weights(
     )
 
 
+def _of_network(name: str, download: bool) -> list[str]:
+    """The weights of the network of this name; or the name itself, if it is that of weights."""
+    import models
+    from models.common import registry
+    from pipelines import weights as registered
+
+    if download or registered.published(name) or name not in models.names():
+        return [name]
+    return list(registry.weights(name)) or [name]
+
+
+def _overview() -> Iterator[str]:
+    """The lines of a table with our own weights, and one row for each network of others."""
+    from models.common import registry
+    from pipelines.weights import catalogue, default
+
+    ours = {
+        name: catalogue.SHIPPED[name].purpose + " (the default)" * (name == default.DEFAULT)
+        for name in catalogue.newest(catalogue.SHIPPED)
+    }
+    theirs = {}
+    for network, purpose in catalogue.PURPOSES.items():
+        first, *others = registry.weights(network)
+        theirs[f"{network}_… ({len(others) + 1})" if others else first] = purpose
+    width = max(map(len, ours | theirs))
+    for heading, rows in ("In the package", ours), ("Downloaded on first use", theirs):
+        yield f"{heading:{width + 4}}for"
+        yield from (f"  {name:{width}}  {purpose}" for name, purpose in rows.items())
+    yield "\n`vsr weights NAME` has the details of weights or of a network, and --all those of all."
+
+
 class _Facts(TypedDict):
     """The description of one set of pretrained weights that `vsr weights` prints.
 
     `published` has the paper's figures by test pair and metric, and `fault` says what is wrong with
-    the local file, if anything.
+    the local file, if anything. `trained_by` is the command that trains our own weights.
     """
 
     network: str | None
@@ -109,6 +150,8 @@ class _Facts(TypedDict):
     published: dict[str, dict[str, str]]
     path: str | None
     fault: str | None
+    purpose: str | None
+    trained_by: str | None
 
 
 def _facts(name: str) -> _Facts:
@@ -118,8 +161,9 @@ def _facts(name: str) -> _Facts:
     from pipelines import weights as registered
     from pipelines.report.papers.figures import of_weights
     from pipelines.support.digests import files_below
+    from pipelines.weights import catalogue
 
-    entry = registered.find(name)
+    entry, ours = registered.find(name), catalogue.SHIPPED.get(name)
     parameters = None
     try:
         path, fault = registered.local(name), None
@@ -146,6 +190,8 @@ def _facts(name: str) -> _Facts:
         "published": of_weights(name),
         "path": str(path) if path else None,
         "fault": fault,
+        "purpose": ours.purpose if ours else catalogue.PURPOSES.get(entry.network or ""),
+        "trained_by": ours.command if ours else None,
     }
 
 
@@ -165,10 +211,12 @@ def _lines(facts: _Facts) -> list[str]:
         for pair, values in facts["published"].items()
     ]
     lines = [
+        *([f"for {facts['purpose']}"] if facts["purpose"] else []),
         ", ".join(filter(None, about)),
         *(textwrap.wrap(f"published: {', '.join(figures)}", 98) if figures else []),
     ]
     lines += [f"options: {json.dumps(facts['options'])}"] if facts["options"] else []
+    lines += [f"to train them: {facts['trained_by']}"] if facts["trained_by"] else []
     lines.append(
         facts["fault"] or (f"in {facts['path']}" if facts["path"] else "not on this machine")
     )

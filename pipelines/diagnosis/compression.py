@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple, cast
 
 import numpy as np
 
 from pipelines import params
 from pipelines.clips.video.quantisers import Stream
-from pipelines.degradations.base import implementation
+from pipelines.degradations.base import implementation, step_class
+from pipelines.degradations.steps.codec import ConstantQuality
 from pipelines.degradations.steps.jpeg import jpeg_level as jpeg_level
 from pipelines.diagnosis.estimate import Estimate
 
@@ -51,9 +52,20 @@ SCALES = {
     "jpeg": Scale(4.4, -0.3, 4.0),
     "h264 by bits": Scale(-5.98, 11.2, 6.1),
     "mpeg4 by bits": Scale(-4.683, 20.1, 5.2),
+    "hevc by bits": Scale(-5.13, 11.8, 6.2),
+    "vp9 by bits": Scale(-4.945, 11.9, 5.3),
+    "av1 by bits": Scale(-5.3, 9.3, 5.3),
+    "mpeg2video by bits": Scale(-5.365, 19.3, 4.8),
+    "hevc by crf": Scale(1.0, -1.6, 2.0),
+    "vp9 by crf": Scale(0.502, 4.5, 1.6),
+    "av1 by crf": Scale(0.522, 4.3, 2.9),
+    "mpeg2video by crf": Scale(6.063, 8.9, 3.7),
 }
-"""The conversions to a CRF, by codec. They take `level`; `jpeg` takes `jpeg_level`, and those
-`by bits` the binary logarithm of the bits per pixel."""
+"""The conversions to a CRF, by codec. They take `level`; `jpeg` takes `jpeg_level`, those
+`by bits` the binary logarithm of the bits per pixel, and those `by crf` the `level` of a step."""
+
+_STEPS = {"hevc": "x265", "vp9": "vp9", "av1": "av1", "mpeg2video": "mpeg2"}
+"""The steps with a constant quality by ffmpeg's name of their codec, except for x264."""
 
 WITH_GRID = Estimate(34, 20, 50)
 """The CRF of frames that show a grid of blocks."""
@@ -87,6 +99,19 @@ def of_stream(stream: Stream) -> Estimate | None:
     """The CRF of a stream of another codec than H.264; None if its quantisers are unknown."""
     scale = SCALES.get(_SAME_QUANTISERS.get(stream.codec, stream.codec))
     return scale(level(stream)) if scale and stream.coded else None
+
+
+def step_like(codec: str | None, crf: float) -> dict[str, Any]:
+    """The step of a recipe that compresses by this codec, as strongly as x264 at this CRF.
+
+    `codec` is ffmpeg's name. Where no step has it with a constant quality, the step is x264.
+    """
+    codec = _SAME_QUANTISERS.get(codec or "", codec or "")
+    op = _STEPS.get(codec, "x264")
+    step = cast(type[ConstantQuality], step_class(op))
+    slope, offset, _ = SCALES.get(f"{codec} by crf", Scale(1, 0, 0))
+    own = min(step.crfs, key=lambda own: abs(slope * step.level(own) + offset - crf))
+    return {"op": op, "crf": own, **step.usual}
 
 
 def of_jpeg(quality: float) -> Estimate:

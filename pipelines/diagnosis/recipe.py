@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import math
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +16,7 @@ import yaml
 
 from pipelines import params
 from pipelines.degradations.draw import scale_of, time_scale_of
+from pipelines.diagnosis import compression
 from pipelines.diagnosis.candidates import Candidates
 from pipelines.diagnosis.diagnose import Diagnosis
 from pipelines.diagnosis.estimate import Estimate
@@ -81,12 +82,9 @@ def steps(found: Sequence[Diagnosis], scale: int) -> tuple[list[dict[str, Any]],
     qualities = [value.value for diagnosis in found if (value := diagnosis.estimate("jpeg"))]
     if qualities:
         recipe.append({"op": "jpeg", "quality": _range(qualities)})
-    factors = sorted(
-        {round(value.value) for diagnosis in found if (value := diagnosis.estimate("crf"))}
+    encodings = _encodings(
+        (diagnosis, value.value) for diagnosis in found if (value := diagnosis.estimate("crf"))
     )
-    encodings = [
-        {"op": "x264", "crf": min(max(factor, 0), 51), "preset": "medium"} for factor in factors
-    ]
     recipe += [_one_of(encodings)] if encodings else []
     heavily_compressed = [
         diagnosis.name
@@ -167,21 +165,19 @@ def over_intervals(one: Diagnosis, scale: int) -> tuple[list[dict[str, Any]], li
             {"op": "jpeg", "quality": _range([max(1, quality.low), min(100, quality.high)])}
         )
     if factor:
-        factors = sorted(
-            {min(max(round(value), 0), 51) for value in (factor.low, factor.value, factor.high)}
-        )
-        recipe.append(
-            _one_of(
-                [
-                    {"op": "x264", "crf": crf, "preset": "medium", "fps": one.facts["fps"] or 25}
-                    for crf in factors
-                ]
-            )
-        )
+        encodings = _encodings((one, crf) for crf in (factor.low, factor.value, factor.high))
+        recipe.append(_one_of([step | {"fps": one.facts["fps"] or 25} for step in encodings]))
     caveats = (
         [] if across and along else ["the blur is unknown, so the recipe downscales HR by bicubic"]
     )
     return recipe, caveats + _unreproduced([one])
+
+
+def _encodings(strengths: Iterable[tuple[Diagnosis, float]]) -> list[dict[str, Any]]:
+    """Return the distinct steps that compress by each clip's own codec, at a CRF of x264."""
+    found = (compression.step_like(diagnosis.facts["codec"], crf) for diagnosis, crf in strengths)
+    distinct = {(step["op"], step["crf"]): step for step in found}
+    return [distinct[key] for key in sorted(distinct)]
 
 
 def _one_of(options: list[dict[str, Any]]) -> dict[str, Any]:

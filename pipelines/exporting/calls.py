@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
 import torch
 from torch import Tensor, nn
 
 from models import Network
+from models.backbones.chunked import ChunkedNetwork
 from models.backbones.online import OnlineNetwork
 from pipelines.priors import kinds
 
@@ -22,7 +23,8 @@ class Call:
 
     `frames` is the number of frames per call, or None if a call takes a single frame (1, 3, h, w).
     For networks with a `state`, the last inputs are the state and the last outputs the next state.
-    `first` is then the call for the first frame of a clip, without a state.
+    `first` is then the call for the first frame of a clip, without a state. Each call advances by
+    `stride` frames.
     """
 
     module: nn.Module
@@ -31,17 +33,18 @@ class Call:
     frames: int | None
     state: tuple[Tensor, ...] = ()
     first: Call | None = None
+    stride: int = 1
 
     def arguments(
         self, clip: Tensor, priors: Sequence[Tensor], t: int, state: Sequence[Tensor]
     ) -> tuple[Tensor, ...]:
         """Return this call's inputs for frame `t` of a clip (1, T, 3, h, w).
 
-        They include the priors (1, T, C, h, w) and the state. A call that takes clips gets all
-        frames, whatever `t` is.
+        They include the priors (1, T, C, h, w) and the state. A call that takes clips gets its
+        frames from `t` on.
         """
         if self.frames is not None:
-            return clip, *priors
+            return *(each[:, t : t + self.frames] for each in (clip, *priors)), *state
         return clip[:, t], *(prior[:, t] for prior in priors), *state
 
 
@@ -77,9 +80,22 @@ class Step(nn.Module):
         return restored, *state
 
 
+class Chunk(nn.Module):
+    """Wraps one chunk of a chunked network, with its state as positional inputs."""
+
+    def __init__(self, network: ChunkedNetwork, size: Size | None) -> None:
+        super().__init__()
+        self.network = network
+        self.size = size
+
+    def forward(self, clip: Tensor, *state: Tensor) -> tuple[Tensor, ...]:
+        results = list(self.network.advance(clip, self.network.chunk, state or None, self.size))
+        return torch.stack([frame for frame, _ in results], dim=1), *results[-1][1]
+
+
 @torch.no_grad()
 def call(network: Network, frames: int, lr: Size, size: Size | None) -> Call:
-    """Wrap a network as the `Call` to export: one step if it is online, else a whole clip.
+    """Wrap a network as the `Call` to export: one step or chunk if it has a state, else a whole clip.
 
     Args:
         network: in evaluation mode.
@@ -87,17 +103,20 @@ def call(network: Network, frames: int, lr: Size, size: Size | None) -> Call:
         lr: (h, w) of the LR frames.
         size: (H, W) of the restored frames, for networks that restore at any scale.
     """
-    if not isinstance(network, OnlineNetwork):
+    if isinstance(network, ChunkedNetwork):
+        length = network.chunk + network.ahead
+        first = Call(Chunk(network, size), ("clip",), (), length, stride=network.chunk)
+    elif isinstance(network, OnlineNetwork):
+        first = Call(Step(network), ("frame", *network.priors), (), None)
+    else:
         length = network.window or (1 if network.causal else frames)
         return Call(Clip(network, size), ("clip", *network.priors), ("restored",), length)
-    step = Step(network)
-    inputs = ("frame", *network.priors)
-    clip, priors = random_clip(network, 1, lr)
-    _, *state = step(clip[:, 0], *(prior[:, 0] for prior in priors))
+    _, *state = first.module(*first.arguments(*random_clip(network, first.frames or 1, lr), 0, ()))
     names = [f"state_{index}" for index in range(len(state))]
-    outputs = ("restored", *(f"next_{name}" for name in names))
-    first = Call(step, inputs, outputs, None)
-    return Call(step, (*inputs, *names), outputs, None, tuple(state), first) if state else first
+    first = replace(first, outputs=("restored", *(f"next_{name}" for name in names)))
+    if not state:
+        return first
+    return replace(first, inputs=(*first.inputs, *names), state=tuple(state), first=first)
 
 
 def random_clip(
@@ -105,10 +124,13 @@ def random_clip(
 ) -> tuple[Tensor, list[Tensor]]:
     """Return random inputs for a network: a clip (1, T, 3, h, w) in [0, 1], and its priors.
 
-    The priors are (1, T, C, h, w), one for each kind that the network takes.
+    The priors are (1, T, C, h, w), one for each kind that the network takes. A chunked network gets
+    a pan over one random frame: between unrelated ones, its search for flow amplifies any rounding.
     """
     generator = torch.Generator().manual_seed(seed)
     clip = torch.rand(1, frames, 3, *lr, generator=generator)
+    if isinstance(network, ChunkedNetwork):
+        clip = torch.stack([clip[:, 0].roll(t, -1) for t in range(frames)], dim=1)
     priors = [
         torch.rand(1, frames, kinds.get(name).channels, *lr, generator=generator)
         for name in network.priors

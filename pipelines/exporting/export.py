@@ -292,7 +292,7 @@ def _compare(
     sessions: dict[tuple[str, Path], engines.Session] = {}
     for height, width in (lr, other_size(lr)) if free_size else (lr,):
         for name, make_clip in (("random", random_clip), ("embedded corpus", rendered_clip)):
-            clip, priors = make_clip(network, main.frames or STEPS, (height, width))
+            clip, priors = make_clip(network, _length(main), (height, width))
             expected, torch_ms = _run(by_torch, main, clip, priors)
             for engine in engines.installed() if free_size else [engines.ONNX_RUNTIME]:
                 actual, onnx_ms = _run(partial(by_engine, engine), main, clip, priors)
@@ -312,6 +312,13 @@ def _compare(
                 yield Comparison(name, largest, psnr, torch_ms, onnx_ms, engine, (height, width))
 
 
+def _length(main: Call) -> int:
+    """The frames to compare on: `STEPS` single ones, a whole clip, or three chunks."""
+    if main.frames is None:
+        return STEPS
+    return main.frames + (2 * main.stride if main.state else 0)
+
+
 @torch.no_grad()
 def _run(
     step: Callable[..., list[Tensor]], main: Call, clip: Tensor, priors: Sequence[Tensor]
@@ -322,7 +329,8 @@ def _run(
     """
     restored, times = [], []
     state: Sequence[Tensor] = ()
-    for t in [0, 0] if main.frames else range(clip.shape[1]):
+    starts = range(0, clip.shape[1] - (main.frames or 1) + 1, main.stride)
+    for t in starts if len(starts) > 1 else [0, 0]:
         call = main.first if main.first and t == 0 else main
         start_time = time.perf_counter()
         frame, *state = step(call, *call.arguments(clip, priors, t, state))

@@ -6,6 +6,7 @@ Where a network's state runs through a whole scene, each part hands it over to t
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_right
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -154,7 +155,7 @@ def _grouped(
     count = 0
     for inputs, first, last in passes:
         needs_state = carries_state(network, tiled) and not first
-        if count == longest if needs_state else count >= FRAMES:
+        if count >= ((longest or math.inf) if needs_state else FRAMES):
             yield group, count, needs_state
             group = []
             count = 0

@@ -12,14 +12,13 @@ from pipelines.clips import media
 from pipelines.clips.media import Footage, Writing
 from pipelines.clips.media.destination import lost_metadata
 from pipelines.footage.cluster import ClusterRestorer, Workers
-from pipelines.footage.cost_estimate import announce
+from pipelines.footage.estimate import announce, forecast
 from pipelines.footage.folders import each_clip, say
 from pipelines.footage.inputs import open_lr
 from pipelines.footage.journal import Comparison, Journal, file_stamp
 from pipelines.footage.model import Model
 from pipelines.footage.options import FileOptions
 from pipelines.footage.outputs import write_restored
-from pipelines.footage.pace import forecast
 from pipelines.footage.restorer import Restorer
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress

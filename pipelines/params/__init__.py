@@ -11,9 +11,9 @@ from collections.abc import Container
 from pathlib import Path
 from typing import Any, TypeVar
 
-from pydantic import ValidationError
+from pydantic import ValidationError, field_validator
 
-from pipelines.params import faults, references, yaml_files
+from pipelines.params import faults, inheritance, references, yaml_files
 from pipelines.params.base import Name, Names, Split, Strict
 from pipelines.params.claims import Claim
 from pipelines.params.corpora import (
@@ -125,21 +125,42 @@ class Params(Strict):
     """The validated content of params.yaml and of the recipe files next to it (`FILES`)."""
 
     corpora: dict[Name, Corpus]
+    """Named sets of HR clips."""
     recipes: dict[Name, Recipe]
+    """The content of `recipes/degradations.yaml`: lists of steps from HR to LR."""
     degradations: Names
-    priors: dict[Name, Prior]
-    masks: dict[Name, FramesPrior]
-    flows: dict[Name, FramesPrior]
+    """The recipes that are applied to every corpus."""
+    priors: dict[Name, Prior] = {}
+    """Models that compute masks or flow."""
+    masks: dict[Name, FramesPrior] = {}
+    """The frames to compute masks of. A method that needs masks is tested only on these."""
+    flows: dict[Name, FramesPrior] = {}
+    """The frames to compute flow of."""
     methods: dict[Name, dict[Name, Profile]]
-    starts: dict[Name, Start]
-    joins: dict[Name, Join]
+    """The content of `recipes/methods.yaml`: the profiles of each network."""
+    starts: dict[Name, Start] = {}
+    """Initial checkpoints of parts: flow networks, autoencoders and pretrained pipelines."""
+    joins: dict[Name, Join] = {}
+    """Pairs of networks that form one initial checkpoint."""
     latents: dict[Name, Latents] = {}
+    """Trained denoisers with the latents of their training clips."""
     experiments: dict[Name, Experiment]
+    """Methods that are trained here."""
     baselines: dict[Name, Baseline]
+    """Methods without a training: in closed form, or with pretrained weights."""
     externals: dict[Name, External] = {}
+    """Other tools, by their results or their command."""
     tests: Tests
-    suites: dict[Name, Suite]
+    """What all methods are tested on, and how."""
+    suites: dict[Name, Suite] = {}
+    """The tables of the report."""
     claims: dict[Name, Claim] = {}
+    """Experiments with and without a part, for the report to judge."""
+
+    @field_validator("methods", mode="before")
+    @classmethod
+    def _inherit(cls, methods: Any) -> Any:
+        return inheritance.completed(methods) if isinstance(methods, dict) else methods
 
     def priors_of(self, kinds: Container[str]) -> dict[str, Prior]:
         """Return the entries of `priors` that compute any of `kinds` (masks, flow, occlusion)."""

@@ -81,7 +81,9 @@ class Footage(Described):
     `source` is a folder of video files (`videos`), of folders of PNG frames (`frames`), or of such
     folders with a G-buffer next to every frame, as EXR or NPZ (`gbuffers`).
 
-    `splits` maps names of clips to splits; all others are in `split`. `fps` is the frame rate of
+    `splits` maps names of clips to splits. `hold_out` moves so many further clips into other splits,
+    evenly spaced in the order of their names, as in `{validation: 2, test: 4}`. All others are in
+    `split`. `fps` is the frame rate of
     PNG frames, 25 by default; videos have their own. `normals` is the coordinate system of the
     normals in G-buffers: `world`, the default, as Blender writes them, or `camera` (x right, y
     down, z forward). Only normals in camera coordinates can follow a flipped crop. `exclude` names
@@ -92,6 +94,7 @@ class Footage(Described):
     source: str
     split: Split
     splits: dict[str, Split] = {}
+    hold_out: dict[Split, PositiveInt] | None = optional()
     fps: PositiveFloat | None = None
     normals: Literal["world", "camera"] | None = None
     exclude: list[str] = []

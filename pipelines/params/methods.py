@@ -29,12 +29,15 @@ class Schedule(Learning):
     """
 
     iterations: PositiveInt
+    """The number of training steps."""
     batch: PositiveInt
     crop: PositiveInt
     clip_length: PositiveInt
     precision: Precision
     validate_every: PositiveInt
+    """The steps between validations. Each writes a checkpoint that `--weights` can load."""
     seed: Seed
+    """The seed of the initial weights, the crops and their degradations."""
 
     @model_validator(mode="after")
     def _check_own_periods(self) -> Schedule:
@@ -98,9 +101,12 @@ class ValidationCrop(Strict):
 class Training(Schedule, Losses):
     """The training settings of a restoration network: schedule, losses and further options."""
 
+    inherits: str | None = Field(default=None, exclude=True)
+    """Another recipe, as `METHOD.PROFILE`, whose keys apply unless this one sets them."""
     initial: Literal["default", "near_base"]
-    """How to initialise weights that do not come from the initial checkpoint: `default` is the
-    network's own scheme, and `near_base` suits short runs (see `pipelines/training/initial.py`)."""
+    """How to initialise weights that do not come from the initial checkpoint. `default` is the
+    network's own scheme. With `near_base`, which suits short runs, its layer `last` starts at zero,
+    so that it first outputs the upscaled clip; a network without `last` keeps its own scheme."""
     groups: list[ParameterGroup] = []
     """If several prefixes match a parameter, the longest wins. Parameters in no group train from
     the first step at the full learning rate."""
@@ -121,6 +127,7 @@ class Training(Schedule, Losses):
     """Compute losses against HR after `sharpen`, the first step of the degradation. The
     discriminator still gets the original HR frames."""
     meta: Meta | None = None
+    """Train the network to adapt to a clip."""
     keep: Literal["best", "last"] | None = optional()
     """The weights to keep at the end: the `last`, by default, or the `best` by PSNR on held-out
     clips among the initial weights, those of every validation, and blends of the two."""

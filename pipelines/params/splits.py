@@ -11,7 +11,9 @@ def splits(corpus: Corpus) -> set[Split]:
     match corpus:
         case Embedded():
             return set(corpus.clips)
-        case Footage() | Pairs():
+        case Footage():
+            return {corpus.split, *corpus.splits.values(), *(corpus.hold_out or ())}
+        case Pairs():
             return {corpus.split or "test", *corpus.splits.values()}
         case Reds() if corpus.partition == "official":
             return {"train", "validation"}

@@ -12,7 +12,9 @@ import numpy as np
 import torch
 
 from models import Network
+from pipelines.restoring.passes import chunks_of
 from pipelines.restoring.restore import (
+    carries_state,
     check_inputs,
     check_passes,
     checked,
@@ -62,6 +64,8 @@ def lookahead(network: Network, window: int, overlap: int) -> Lookahead:
             f"{network.name} needs {' and '.join(network.priors)} for every frame, which a pipe "
             "does not carry: restore a file or a folder of frames."
         )
+    if carries_state(network, tiled=False):
+        return Lookahead(sum(chunks_of(network)), 0)
     if network.lookahead is None:
         overlap = inner_overlap(network, overlap)
         check_passes(network, window, overlap)
@@ -106,13 +110,12 @@ def live(
 
     def scene(network: Network, frames: Iterable[np.ndarray], **_: object) -> Iterator[np.ndarray]:
         inputs = checked(frames, {})
-        return restore_passes(
-            prepared(network, device, speed, mirrored=False, tiled=False),
-            steps(inputs, *restarts)
-            if restarts
-            else windows(inputs, passes.window, passes.overlap, at_once=True),
-            size,
-        )
+        if carries_state(network, tiled=False):
+            cut = steps(inputs, *(restarts or (None, 0)), *chunks_of(network))
+        else:
+            cut = windows(inputs, passes.window, passes.overlap, at_once=True)
+        run = prepared(network, device, speed, mirrored=False, tiled=False)
+        return restore_passes(run, cut, size)
 
     if by_scene and uses_other_frames(network):
         cuts = Cuts()

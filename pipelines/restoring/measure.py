@@ -11,10 +11,11 @@ import platform
 import re
 import tempfile
 import time
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import islice
+from itertools import cycle, islice
 from pathlib import Path
 
 import numpy as np
@@ -23,18 +24,20 @@ from torch import Tensor
 
 from models import Network
 from models.common.resize import imresize_to
-from pipelines import networks
+from pipelines import networks, params
 from pipelines.clips import fit
 from pipelines.clips.levels import to_frame, to_tensor
 from pipelines.clips.store import Clip, ClipAttributes, ClipWriter, Store, assemble
 from pipelines.params import Adaptation, Passes
-from pipelines.priors import kinds
+from pipelines.priors import computed, kinds
 from pipelines.restoring.adaptation import adaptation_range, adapted
 from pipelines.restoring.disturbance import Watch
+from pipelines.restoring.passes import chunks_of
 from pipelines.restoring.restore import (
     OnlineRunner,
     Runner,
     can_mirror,
+    carries_state,
     neighbours,
     restore,
     runner,
@@ -180,7 +183,12 @@ def measure(
         frames=sum(frames for frames, _ in timed),
         throughput=from_disk,
         delay=frames_waited / clip.fps
-        + per_frame * (network.output_frames(whole_pass) if network.lookahead is None else 1),
+        + per_frame
+        * (
+            network.output_frames(whole_pass)
+            if network.lookahead is None
+            else chunks_of(network)[0]
+        ),
         delay_frames=frames_waited,
         fps=clip.fps,
         peak_memory=peak,
@@ -192,6 +200,30 @@ def measure(
         lr=clip.lr,
         disturbed=disturbed,
     )
+
+
+def with_priors(timing: Timing, model: computed.Model, clip: Footage, time_scale: int) -> Timing:
+    """Add the time that a model takes to compute priors of a clip, per restored frame.
+
+    It is measured after a warm-up, on as many frames as it does in half of `SECONDS`.
+
+    Raises:
+        VSRError: the weights of the model cannot be used.
+    """
+    priors = computed.worker(model, timing.device).stream(cycle(clip.frames), clip.lr)
+    # Flow is computed in batches, so whole batches are timed.
+    batch = model.batch if isinstance(model, params.Raft) else 1
+    deque(islice(priors, batch), maxlen=0)
+    began, count = time.perf_counter(), 0
+    while count < len(clip.frames) and time.perf_counter() - began < SECONDS / 2:
+        count += len(list(islice(priors, batch)))
+    seconds = (time.perf_counter() - began) / count / time_scale
+    times = timing.model_dump(
+        include={"seconds_per_frame", "seconds_p95", "seconds_p99", "seconds_max", "delay"}
+    )
+    longer = {name: value + seconds for name, value in times.items() if value is not None}
+    throughput = timing.throughput and 1 / (1 / timing.throughput + seconds)
+    return timing.model_copy(update=longer | {"throughput": throughput, "prior_seconds": seconds})
 
 
 def _shortened(network: Network, clip: Footage, passes: Passes, device: str) -> Footage:
@@ -220,8 +252,10 @@ def memory_per_pixel(network: Network, frames: int, scale: float, device: str) -
     thirds. Returns 0 if the system does not report memory. The process must not have restored
     anything before.
     """
-    # A network that needs no later frame restores each in a pass of its own.
-    frames = 1 if network.lookahead == 0 else max(frames, network.min_frames, network.window or 1)
+    if network.lookahead == 0 or carries_state(network, tiled=False):
+        frames = sum(chunks_of(network))  # the frames of one of its steps
+    else:
+        frames = max(frames, network.min_frames, network.window or 1)
     clip = Footage(
         [np.zeros((TRIAL, TRIAL, 3), np.uint8)] * frames, 1.0, (round(TRIAL * scale),) * 2
     )
@@ -330,7 +364,8 @@ def prepare(network: Network, clip: Footage, passes: Passes, device: str) -> Cal
     first pass is included.
     """
     mirrored = passes.mirrored and can_mirror(network)
-    runner_type = Runner if mirrored else runner(network)
+    # A chunked network's `forward` makes the same calls as its runner, one after the other.
+    runner_type = OnlineRunner if runner(network) is OnlineRunner else Runner
     run = runner_type(
         accelerate(network.eval().to(device), PLAIN), torch.device(device), PLAIN, mirrored
     )

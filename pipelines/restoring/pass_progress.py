@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import numpy as np
 
 from models import Network
+from pipelines.restoring.runners import can_stream
 from pipelines.support import progress
 
 
@@ -15,14 +16,19 @@ def reported(
 ) -> Iterator[np.ndarray]:
     """Yield the restored frames, and call `progress.made` whenever the network upsamples one.
 
-    Only networks that call `Network.on_frame` report progress. With an any-scale head, the count
-    includes the frames that a pass drops at its start, and so runs ahead until the pass ends.
+    Within a pass whose frames do not leave as they are made, only networks that call
+    `Network.on_frame` report progress.
 
     Args:
         network: the network that makes `frames`. Its output does not change.
         frames: the iterator of `restore`, without tiles and not yet started.
         mirrored: whether passes are mirrored, so that every frame is made twice.
     """
+    if can_stream(network) and not mirrored:
+        for delivered, frame in enumerate(frames, 1):
+            progress.made(delivered)
+            yield frame
+        return
     delivered = 0
     network.on_frame = lambda count: progress.made(delivered + count // (2 if mirrored else 1))
     try:

@@ -11,7 +11,10 @@ the clip. The flow of frames that two passes share is estimated once.
   drop at least one frame at inner edges.
 - An online network restores frame by frame and carries its state through the whole clip, except in
   tiles or with `restarts`.
+- A chunked network does the same in chunks of frames, each with the few frames that follow it.
 - A network whose frames are independent restores frame by frame.
+
+Frames leave a pass as they are made, if the network can `stream` them.
 
 With `tile`, each pass is restored tile by tile, every tile through all frames of the pass. Tiles
 overlap as passes do. Memory then does not grow with the frame size, except for the restored pass in
@@ -20,42 +23,42 @@ overlap as passes do. Memory then does not grow with the frame size, except for 
 
 from __future__ import annotations
 
-import re
-from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice, zip_longest
-from typing import Any, TypeVar
 
 import numpy as np
 import torch
 from torch import Tensor
 
 from models import Network
-from models.backbones.framewise import FramewiseNetwork
-from models.backbones.online import OnlineNetwork, State
-from models.backbones.shared_flow import SharedFlow
-from pipelines.clips.levels import to_frame, to_tensor
-from pipelines.priors import kinds
-from pipelines.restoring.speed import PLAIN, Speed, accelerate, running
-from pipelines.restoring.tiles import Size, tiles
+from pipelines.clips.levels import to_frame
+from pipelines.restoring.passes import (  # noqa: F401  released under this module's name
+    Input,
+    Item,
+    can_mirror,
+    carries_state,
+    check_passes,
+    inner_overlap,
+    neighbours,
+    passes_of,
+    steps,
+    uses_other_frames,
+    windows,
+)
+from pipelines.restoring.runners import (  # noqa: F401  released under this module's name
+    OUT_OF_MEMORY,
+    OnlineRunner,
+    Runner,
+    TooLarge,
+    prepared,
+    runner,
+)
+from pipelines.restoring.sizes import Sizes
+from pipelines.restoring.speed import PLAIN, Speed
+from pipelines.restoring.tiles import Size, aligned, tiles
 from pipelines.support.errors import VSRError
 
 TILE_OVERLAP = 16
-
-OUT_OF_MEMORY = re.compile(
-    r"can't allocate memory|bad[_ ]alloc|"
-    r"could not (create a memory|(create|execute) a primitive(?! descriptor))"
-)
-"""Error messages of torch and its libraries when a CPU runs out of memory."""
-
-Item = TypeVar("Item")
-Input = tuple[np.ndarray, dict[str, np.ndarray]]
-"""The network's input for one frame: the frame, and its priors by name."""
-
-
-class TooLarge(VSRError):
-    """The frames of a pass do not fit into memory."""
 
 
 def restore(
@@ -116,64 +119,20 @@ def restore(
     check_inputs(network, priors, size)
     if restarts and carries_state(network, tiled):
         skipped = max(0, begin - 1) // window * window
-        passes = islice(passes, skipped, None)
+        passes = _after(passes, skipped)
         begin -= skipped
     run = prepared(network, device, speed, mirrored, tiled)
     yield from restore_passes(run, passes, size, tile, tile_overlap, begin)
 
 
-def carries_state(network: Network, tiled: bool) -> bool:
-    """Whether a pass needs the state that the previous pass has left."""
-    online = isinstance(network, OnlineNetwork) and not isinstance(network, FramewiseNetwork)
-    return online and not tiled
-
-
-def prepared(
-    network: Network, device: torch.device | str, speed: Speed, mirrored: bool, tiled: bool
-) -> Runner:
-    """Move a network to its device, accelerate it, and return a runner for one clip."""
-    runner_type = Runner if tiled else runner(network)
-    network = accelerate(network.eval().to(device), speed)
-    return runner_type(network, torch.device(device), speed, mirrored and can_mirror(network))
-
-
-def passes_of(
-    network: Network,
-    frames: Iterable[Item],
-    window: int,
-    overlap: int,
-    tiled: bool,
-    short_end: bool,
-    restarts: bool,
+def _after(
+    passes: Iterable[tuple[list[Item], int, int]], frames: int
 ) -> Iterator[tuple[list[Item], int, int]]:
-    """Cut a clip into the passes that suit a network, in the format of `windows`.
-
-    The arguments are those of `restore`, and the errors those of `check_passes`.
-    """
-    overlap = inner_overlap(network, overlap)
-    check_passes(network, window, overlap)
-    if carries_state(network, tiled):
-        return steps(frames, window if restarts else None, overlap)
-    if not uses_other_frames(network):
-        return steps(frames)
-    if network.window:
-        overlap = network.window // 2
-    return windows(frames, window, overlap, shortest=network.min_frames if short_end else None)
-
-
-def steps(
-    frames: Iterable[Item], period: int | None = None, warm_up: int = 1
-) -> Iterator[tuple[list[Item], int, int]]:
-    """Yield a pass for each frame, in the format of `windows`.
-
-    Every `period` frames, the pass begins with the `warm_up` frames before it, at least one.
-    `OnlineRunner` builds a new state from these, so another run or machine can take over there.
-    """
-    earlier: deque[Item] = deque(maxlen=max(warm_up, 1) if period else 0)
-    for index, frame in enumerate(frames):
-        context = list(earlier) if period and index % period == 0 else []
-        yield [*context, frame], len(context), len(context) + 1
-        earlier.append(frame)
+    """Skip the passes that restore the first `frames` frames."""
+    for each in passes:
+        if frames <= 0:
+            yield each
+        frames -= each[2] - each[1]
 
 
 def restore_passes(
@@ -225,44 +184,6 @@ def restore_passes(
         raise VSRError("the clip has no frames: there is nothing to restore.")
 
 
-def windows(
-    frames: Iterable[Item],
-    window: int,
-    overlap: int,
-    at_once: bool = False,
-    shortest: int | None = None,
-) -> Iterator[tuple[list[Item], int, int]]:
-    """Cut a clip into overlapping passes; yield (frames, first, last) for each.
-
-    The pass is responsible for restoring `frames[first:last]`; its other frames are context.
-
-    All passes of a clip longer than `window` have exactly `window` frames, so the last one starts
-    as early as needed. A pass is yielded one frame after its end, once it is known not to be the
-    last. With `at_once` it is yielded as soon as it is complete; if the clip ends there, the same
-    frames are yielded again to restore the remaining ones. With `shortest`, the last pass starts
-    `overlap` frames before the first frame that it restores, or earlier if needed to have
-    `shortest` frames.
-    """
-    buffer: list[Item] = []
-    # Clip indices of the first frame in `buffer`, of the next pass, and of the next frame to
-    # restore.
-    base = start = done = 0
-    for frame in frames:
-        buffer.append(frame)
-        if base + len(buffer) == start + window + (not at_once):
-            yield buffer[start - base : start - base + window], done - start, window - overlap
-            done = start + window - overlap
-            # The last pass can start at any frame after the start of this one, or with `at_once` at
-            # the same frame.
-            after = start + (not at_once)
-            del buffer[: after - base]
-            base, start = after, start + window - 2 * overlap
-    end = base + len(buffer)
-    if end > done:
-        start = max(0, end - window if shortest is None else min(done - overlap, end - shortest))
-        yield buffer[start - base :], done - start, end - start
-
-
 def _to_image(frame: Tensor, name: str, deep: bool = False) -> np.ndarray:
     """Convert (3, H, W) in [0, 1], unclipped, to (H, W, 3) uint8, or uint16 if `deep`.
 
@@ -277,161 +198,6 @@ def _to_image(frame: Tensor, name: str, deep: bool = False) -> np.ndarray:
     return to_frame(frame, deep)
 
 
-def neighbours(centre: int, window: int, frames: int) -> list[int]:
-    """Return the indices of the frames in the window around a frame.
-
-    Indices before the first and after the last frame are replaced by frames beyond the other end of
-    the window, at the same distance ("reflection_circle", as in EDVR's evaluation): of 100 frames,
-    0 and 1 get 4 3 0 1 2 and 4 0 1 2 3.
-
-    Args:
-        centre: index of the frame.
-        window: frames in the window, an odd number.
-        frames: length of the clip, at least `window`.
-    """
-    half = window // 2
-
-    def inside(t: int) -> int:
-        if t < 0:
-            return centre + half - t
-        return t if t < frames else centre - half - (t - frames + 1)
-
-    return [inside(t) for t in range(centre - half, centre + half + 1)]
-
-
-@dataclass(frozen=True)
-class Runner:
-    """Runs a network that is in evaluation mode on its device."""
-
-    network: Network
-    device: torch.device
-    speed: Speed
-    mirrored: bool
-    shared_flow: SharedFlow = field(default_factory=SharedFlow)
-
-    def outputs(self, inputs: Sequence[Input], first: int, last: int) -> range:
-        """Return the output indices in a pass that belong to its LR frames `first:last`.
-
-        They include the interpolated frames that follow each of these frames.
-        """
-        scale = self.network.time_scale
-        return range(scale * first, min(scale * last, self.network.output_frames(len(inputs))))
-
-    def restored(
-        self, inputs: Sequence[Input], first: int, last: int, size: Size | None
-    ) -> Iterator[Tensor]:
-        """Run one pass and yield the restored frames that `outputs` selects, each (3, H, W)."""
-        clip = to_tensor([frame for frame, _ in inputs])[None].to(self.device)
-        priors = {
-            name: torch.from_numpy(np.stack([planes[name] for _, planes in inputs]))[None]
-            for name in inputs[0][1]
-        }
-        priors = {name: prior.to(self.device) for name, prior in priors.items()}
-        if self.network.window is None:
-            with self.shared_flow.around(2 * first, 2 * (len(inputs) - last)):
-                restored = self.forward(clip, priors, size, self.outputs(inputs, first, last))
-            yield from restored[0]
-        else:
-            for t in range(first, last):
-                around = neighbours(t, self.network.window, clip.shape[1])
-                yield self.forward(
-                    clip[:, around],
-                    {name: prior[:, around] for name, prior in priors.items()},
-                    size,
-                )[0]
-
-    def default_size(self, inputs: Sequence[Input]) -> Size:
-        """Return the (H, W) of the restored frames at the network's own scale."""
-        height, width = inputs[0][0].shape[:2]
-        return round(self.network.scale * height), round(self.network.scale * width)
-
-    def call(self, clip: Tensor, **inputs: object) -> Tensor:
-        """Call the network."""
-        restored: Tensor = self.network(clip, **inputs)
-        return restored
-
-    # Inference mode must end before a generator yields, or it would leak into the consumer's code.
-    @torch.inference_mode()
-    def forward(
-        self,
-        clip: Tensor,
-        priors: Mapping[str, Tensor],
-        size: Size | None,
-        kept: range | None = None,
-    ) -> Tensor:
-        """Run the network on a clip and return its output in float32, see `models.Network`.
-
-        Args:
-            clip: (1, T, 3, h, w) in [0, 1], on the device.
-            priors: (1, T, C, h, w) each, by their kinds.
-            size: see `restore`.
-            kept: indices of the restored frames to return; None for all. Only networks without a
-                window take it.
-
-        Raises:
-            TooLarge: the frames do not fit into memory.
-            VSRError: the frames are too few or too small for the network, or the network cannot be
-                compiled.
-        """
-        inputs: dict[str, Any] = {name: prior.float() for name, prior in priors.items()}
-        output_frames = self.network.output_frames(clip.shape[1])
-        if self.mirrored:
-            clip = torch.cat([clip, clip.flip(1)], dim=1)
-            inputs = {name: kinds.mirror_in_time(name, prior) for name, prior in inputs.items()}
-        if size is not None:
-            inputs["size"] = size
-        if self.network.skips and not self.mirrored:
-            inputs["kept"], kept = kept, None
-        try:
-            with running(self.speed, self.device):
-                restored = self.call(clip, **inputs).float()
-        except ValueError as error:
-            raise VSRError(str(error)) from error
-        except (RuntimeError, MemoryError) as error:
-            if not isinstance(
-                error, MemoryError | torch.OutOfMemoryError
-            ) and not OUT_OF_MEMORY.search(str(error)):
-                raise
-            height, width = clip.shape[-2:]
-            raise TooLarge(
-                f"{clip.shape[1]} frames of {width}x{height} at once do not fit into memory: use a "
-                "smaller window or tile."
-            ) from error
-        if self.mirrored:
-            restored = (restored[:, :output_frames] + restored[:, -output_frames:].flip(1)) / 2
-        return restored if kept is None else restored[:, kept.start : kept.stop]
-
-
-@dataclass(frozen=True)
-class OnlineRunner(Runner):
-    """Runs an online network, carrying its state from pass to pass.
-
-    `state` is empty before the first pass. A pass with earlier frames as context starts anew.
-    """
-
-    state: list[State] = field(default_factory=list)
-
-    def restored(
-        self, inputs: Sequence[Input], first: int, last: int, size: Size | None
-    ) -> Iterator[Tensor]:
-        if first:
-            self.state.clear()
-        for context in inputs[:first]:
-            deque(super().restored([context], 0, 1, size), maxlen=0)
-        yield from super().restored(inputs[first:], 0, last - first, size)
-
-    def call(self, clip: Tensor, **inputs: object) -> Tensor:
-        steps: Callable[..., tuple[Tensor, State]] = self.network.unroll  # type: ignore[assignment]
-        restored, state = steps(clip, self.state[0] if self.state else None, **inputs)
-        self.state[:] = [state]
-        return restored
-
-
-def runner(network: Network) -> type[Runner]:
-    """Return the runner class for a network: `OnlineRunner` if it is online, else `Runner`."""
-    return OnlineRunner if isinstance(network, OnlineNetwork) else Runner
-
-
 def _tiled(
     run: Runner,
     inputs: Sequence[Input],
@@ -444,11 +210,16 @@ def _tiled(
 ) -> Iterator[np.ndarray]:
     """Restore a pass tile by tile; yield the frames that `run.outputs` selects.
 
-    Each frame is (H, W, 3), with the input's dtype.
+    Each frame is (H, W, 3), with the input's dtype. Where the borders of tiles would lie inside
+    restored pixels, a network for any scale restores at the next whole scale, and its frames are
+    downscaled.
     """
-    dtype = inputs[0][0].dtype
-    images = np.empty((len(names), *size, 3), dtype)
-    for tile in tiles(inputs[0][0].shape[:2], size, side, overlap):
+    dtype, (height, width, _) = inputs[0][0].dtype, inputs[0][0].shape
+    made = size
+    if run.network.any_scale and not aligned((height, width), size, side):
+        made = height * -(-size[0] // height), width * -(-size[1] // width)
+    images = np.empty((len(names), *made, 3), dtype)
+    for tile in tiles((height, width), made, side, overlap):
         rows, columns = tile.rows, tile.columns
         part = [
             (
@@ -467,42 +238,7 @@ def _tiled(
             image[rows.place, columns.place] = _to_image(
                 frame[:, rows.kept, columns.kept], name, dtype == np.uint16
             )
-    yield from images
-
-
-def uses_other_frames(network: Network) -> bool:
-    """Whether a restored frame depends on frames other than its own."""
-    return network.lookahead != 0 or carries_state(network, tiled=False)
-
-
-def can_mirror(network: Network) -> bool:
-    """Return whether a network can restore a clip followed by its reverse.
-
-    A sliding-window network cannot, and a causal network must not: it would see future frames.
-    """
-    return network.window is None and not network.causal
-
-
-def inner_overlap(network: Network, overlap: int) -> int:
-    """Return how many frames a pass drops at each inner edge.
-
-    This is `overlap`, but at least one if the network interpolates frames.
-    """
-    return max(overlap, 1) if network.time_scale > 1 else overlap
-
-
-def check_passes(network: Network, window: int, overlap: int) -> None:
-    """Check that passes cover a clip and are long enough for the network.
-
-    Raises:
-        VSRError: the window is too short for the network or for the overlap.
-    """
-    if overlap < 0 or window <= 2 * overlap or window < network.min_frames:
-        raise VSRError(
-            f"a window of {window} frames with an overlap of {overlap} is not possible: use a "
-            f"window of at least {max(2 * overlap + 1, network.min_frames)} and an overlap of at "
-            "least 0."
-        )
+    yield from Sizes(made, size, None, ()).resized(images)
 
 
 def check_inputs(

@@ -59,6 +59,19 @@ def tiles(lr: Size, restored: Size, side: int, overlap: int) -> Iterator[Tile]:
     return (Tile(row, column) for row in rows for column in columns)
 
 
+def aligned(lr: Size, restored: Size, side: int) -> bool:
+    """Whether tiles of this side can end on borders of restored pixels; see `tiles`."""
+    return all(
+        length <= side or side % _step(length, large) == 0
+        for length, large in zip(lr, restored, strict=True)
+    )
+
+
+def _step(length: int, restored: int) -> int:
+    """Tiles can only start and end where borders of LR pixels and of restored pixels coincide."""
+    return math.lcm(MULTIPLE, length // math.gcd(length, restored))
+
+
 def extents(length: int, restored: int, side: int, overlap: int) -> list[Extent]:
     """Return the positions of the tiles along one axis.
 
@@ -80,8 +93,7 @@ def extents(length: int, restored: int, side: int, overlap: int) -> list[Extent]
         )
     if length <= side:
         return [Extent(slice(0, length), restored, slice(0, restored), slice(0, restored))]
-    # Tiles can only start and end where borders of LR pixels and of restored pixels coincide.
-    step = math.lcm(MULTIPLE, length // math.gcd(length, restored))
+    step = _step(length, restored)
     if side % step:
         advice = (
             f"use a multiple of {step}"

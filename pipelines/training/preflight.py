@@ -6,6 +6,7 @@ import torch
 
 from models import Network
 from pipelines import networks
+from pipelines.degradations import recipes
 from pipelines.params import Params, Training, splits
 from pipelines.params.references import NO_PRIOR
 from pipelines.support.errors import VSRError
@@ -17,7 +18,7 @@ def check(loaded: Params, name: str) -> None:
 
     Raises:
         VSRError: an option is invalid, the discriminator or the prior is not one that the network
-            uses, or the weights of a loss are missing.
+            uses, or the weights of a loss or an encoder are missing.
     """
     experiment = loaded.experiments[name]
     profile = loaded.methods[experiment.method][experiment.profile]
@@ -29,6 +30,7 @@ def check(loaded: Params, name: str) -> None:
             _check_splits(loaded, experiment.corpus, training)
             check_discriminator(network, training)
             objective.backbones(training.losses)
+            recipes.check(training.degradation or [])
         if network.priors and experiment.prior == NO_PRIOR:
             needed = " and ".join(sorted(network.priors))
             raise VSRError(
@@ -48,7 +50,7 @@ def _check_splits(loaded: Params, corpus: str, training: Training) -> None:
     if available == {"train"} and not training.selects:  # such a recipe holds out training clips
         raise VSRError(
             f"the corpus {corpus} has no clip to validate on: hold one out, as in "
-            "`splits: {NAME: validation}`."
+            "`splits: {NAME: validation}` or `hold_out: {validation: 1}`."
         )
 
 

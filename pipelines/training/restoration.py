@@ -56,6 +56,8 @@ class Restoration:
         self.learners = [Learner("restorer", network, training, groups.groups(network, training))]
         self.views, short_clip_notes = _long_enough(network, training, source.views)
         self.notes = [*getattr(source, "notes", ()), *short_clip_notes]
+        if training.initial == "near_base" and network.last_layer is None:
+            self.notes.append("it has no layer `last`, so it began with its own initialisation")
         parts = {name: source.sha256 for name, source in network.frozen_sources.items()}
         self.frozen = objective.backbones(training.losses) | parts
         self._terms = objective.terms(training.losses, network)

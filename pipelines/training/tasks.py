@@ -75,7 +75,7 @@ def initial_network(
     """
     torch.manual_seed(training.seed)
     created = networks.restorer(networks.create(network, **options))
-    if training.initial == "near_base":
+    if training.initial == "near_base" and created.last_layer is not None:
         initialise_near_base(created)
     if start is not None:
         begin_with(created, start)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import NamedTuple
 
@@ -42,7 +42,8 @@ def begin_with(network: Network, folder: Path) -> Beginning:
     If a trained network has the type of a submodule of `network`, such as its flow network, it is
     copied into that submodule. Otherwise parameters are matched by name. A top-level module is
     copied whole, or not at all if the two networks share none of its parameter names. From a
-    network of another scale, the output layer `last` is not copied if its shape differs. The frozen
+    network of another scale, the output layer `last` is not copied if its shape differs. A network
+    may leave out further parameters by a method `inherits(name)`. The frozen
     parts of the trained networks and of pipelines are attached last.
 
     Raises:
@@ -77,7 +78,8 @@ def begin_with(network: Network, folder: Path) -> Beginning:
         )
         prefix, scope = ("", network) if part is None else (f"{part}.", network.get_submodule(part))
         scopes[prefix] = scope
-        target_modules, source_modules = _by_module(scope), _by_module(source)
+        target_modules = _by_module(scope)
+        source_modules = _by_module(source, getattr(scope, "inherits", None))
         shared = [
             module
             for module in source_modules
@@ -159,11 +161,12 @@ def _includes(copied: Iterable[str], module: str) -> bool:
     return any(name == module or name.startswith(f"{module}.") for name in copied)
 
 
-def _by_module(network: nn.Module) -> dict[str, State]:
-    """Return a network's state dict, grouped by top-level module."""
+def _by_module(network: nn.Module, wanted: Callable[[str], bool] | None = None) -> dict[str, State]:
+    """Return a network's state dict, or the names that are `wanted`, grouped by top-level module."""
     modules: dict[str, State] = {}
     for name, value in network.state_dict().items():
-        modules.setdefault(name.partition(".")[0], {})[name] = value
+        if wanted is None or wanted(name):
+            modules.setdefault(name.partition(".")[0], {})[name] = value
     return modules
 
 

@@ -13,13 +13,14 @@ from pipelines import metrics, networks, params
 from pipelines.diagnosis import recipe
 from pipelines.diagnosis.candidates import PROFILE
 from pipelines.diagnosis.diagnose import Diagnosis
+from pipelines.footage.estimate import steps_in
 from pipelines.params import Params, Training
 from pipelines.params.references import NO_PRIOR, SCRATCH
 from pipelines.runtime.dependencies import fingerprints
 from pipelines.support import checkout, settings
 from pipelines.support.digests import sha256
 from pipelines.support.errors import VSRError
-from pipelines.tuning import excerpts, isolated, machine, pace
+from pipelines.tuning import excerpts, isolated, machine
 from pipelines.tuning.candidates import Candidate
 from pipelines.workspace import creation, templates, yaml_editor
 
@@ -202,7 +203,7 @@ def _steps(
     network = networks.create(name, **options)
     count = workers(gpu, training.batch)
     threads = machine.cores() // count or 1
-    return pace.steps_in(minutes, network, training, "cuda" if gpu else "cpu", count, threads)
+    return steps_in(minutes, network, training, "cuda" if gpu else "cpu", count, threads)
 
 
 def _corpus(root: Path, request: Request) -> dict[str, object]:

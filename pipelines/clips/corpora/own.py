@@ -9,7 +9,7 @@ with buffers of that size. The HR frames then need no buffers.
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from pathlib import PurePosixPath
 
@@ -89,10 +89,31 @@ def clips(corpus: params.Footage, place: Place, *, flat_is_clip: bool = True) ->
         if name not in sources and name not in corpus.exclude:
             raise unknown(f"clip in the splits of {corpus.source}", name, sources)
     fps = None if corpus.kind == "videos" else corpus.fps or FRAMES_FPS
+    splits = _splits(corpus, sources)
     return [
-        SourceClip(name, corpus.splits.get(name, corpus.split), path, fps, location)
+        SourceClip(name, splits[name], path, fps, location)
         for name, (path, location) in sources.items()
     ]
+
+
+def _splits(corpus: params.Footage, names: Collection[str]) -> dict[str, params.Split]:
+    """The split of each clip, by `splits`, `hold_out` and `split`.
+
+    Raises:
+        VSRError: `hold_out` would leave no clip in `split`.
+    """
+    free = sorted(name for name in names if name not in corpus.splits)
+    held: dict[str, params.Split] = {}
+    if corpus.hold_out and sum(corpus.hold_out.values()) >= len(free):
+        raise VSRError(
+            f"`hold_out` takes {sum(corpus.hold_out.values())} clips, and {corpus.source} has "
+            f"{len(free)} that are not in `splits`: hold out fewer, or add clips."
+        )
+    # Test clips first, so that they do not depend on the number of validation clips.
+    for split, count in sorted((corpus.hold_out or {}).items()):
+        held |= {free[(2 * index + 1) * len(free) // (2 * count)]: split for index in range(count)}
+        free = [name for name in free if name not in held]
+    return dict.fromkeys(names, corpus.split) | held | corpus.splits
 
 
 def rendered(corpus: params.Footage, place: Place) -> list[SourceClip]:
@@ -123,16 +144,15 @@ def rendered(corpus: params.Footage, place: Place) -> list[SourceClip]:
                 f"{place / LR} has {len(lr[name].names)} frames of the clip {name!r} and {place} "
                 f"has {len(hr[name].names)}: render the same frames at both sizes."
             )
-    lr_clips = []
+    lr_clips, splits = [], _splits(corpus, hr)
     for name, location in lr.items():
         provenance: dict[str, object] = {
             "backend": "rendered",
             "normals": corpus.normals or "world",
             "crop": list(hr[name].first_size()),
         }
-        split = corpus.splits.get(name, corpus.split)
         fps = corpus.fps or FRAMES_FPS
-        lr_clips.append(SourceClip(name, split, f"{LR}/{name}", fps, location, provenance))
+        lr_clips.append(SourceClip(name, splits[name], f"{LR}/{name}", fps, location, provenance))
     return lr_clips
 
 

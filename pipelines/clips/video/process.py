@@ -22,8 +22,8 @@ from ffmpeg.nodes import OutputStream
 
 from pipelines.support.errors import VSRError
 
-Encoder = Literal["libx264", "mpeg4"]
-"""ffmpeg's names of the encoders for degradations: x264 (H.264), and its own MPEG-4 part 2."""
+Encoder = Literal["libx264", "libx265", "libvpx-vp9", "libaom-av1", "mpeg2video", "mpeg4"]
+"""ffmpeg's names of the encoders for degradations."""
 
 DAMAGE = re.compile(
     r"^\[.*(?:ended prematurely|corrupt|partial file|moov atom not found)",

@@ -8,6 +8,7 @@ import tempfile
 from collections.abc import Iterable, Iterator, Mapping
 from fractions import Fraction
 from pathlib import Path
+from typing import NamedTuple
 
 import ffmpeg
 import numpy as np
@@ -35,6 +36,37 @@ from pipelines.clips.video.reader import packet_sizes
 from pipelines.support.errors import VSRError
 
 
+class _Format(NamedTuple):
+    """How to run an encoder: ffmpeg's muxer and demuxer, its names of the settings `crf` and
+    `preset`, and options that make the bytes repeatable.
+    """
+
+    muxer: str
+    demuxer: str
+    crf: str | None
+    preset: str | None
+    options: Mapping[str, object]
+
+
+# These transforms give the same bits on every processor. The bit rate tolerance `bt`, in bits, is
+# that of PyAV's streams, which encoded published training sets; ffmpeg's default is too wide to
+# meet a low rate.
+_MPEG = {"dct": "int", "idct": "simple", "bt": 128000}
+# x265 has threads of its own, and its `info` names the processor.
+_X265 = {"x265-params": "pools=none:frame-threads=1:info=0:log-level=error"}
+_FORMATS: Mapping[Encoder, _Format] = {
+    "libx264": _Format("h264", "h264", "crf", "preset", {}),
+    "libx265": _Format("hevc", "hevc", "crf", "preset", _X265),
+    "libvpx-vp9": _Format("ivf", "ivf", "crf", "cpu-used", {}),
+    "libaom-av1": _Format("ivf", "ivf", "crf", "cpu-used", {}),
+    "mpeg2video": _Format("mpeg2video", "mpegvideo", "q:v", None, _MPEG | {"qmin": 1}),
+    "mpeg4": _Format("m4v", "m4v", None, None, _MPEG),
+}
+
+_MPEG2_RATE = Fraction(25)
+"""MPEG-2 allows few frame rates, so every clip is encoded at this one, with its bits per frame."""
+
+
 @contextlib.contextmanager
 def recompressed(
     frames: Iterable[np.ndarray],
@@ -43,7 +75,7 @@ def recompressed(
     *,
     crf: int | None = None,
     bit_rate: int | None = None,
-    preset: str | None = None,
+    preset: str | int | None = None,
     gop: int | None = None,
     pixel_format: PixelFormat = "yuv420p",
 ) -> Iterator[tuple[Iterator[np.ndarray], dict[str, object]]]:
@@ -56,14 +88,14 @@ def recompressed(
             subsamples chroma.
         fps: the frame rate that the encoder is told. It does not retime frames; it only turns a bit
             rate into bits per frame.
-        encoder: `libx264` accepts all settings below; `mpeg4` accepts a bit rate only, and encodes
-            4:2:0.
-        crf: constant rate factor, 0 (almost lossless) to 51.
-        bit_rate: the average over the clip to aim at, in bits per second; x264 rounds it to kbit/s.
-            Give either this or `crf`.
-        preset: x264's preset.
-        gop: the maximum distance between key frames; by default the encoder's own, 250 for x264 and
-            12 for `mpeg4`.
+        encoder: `mpeg4` accepts a bit rate only. It and `mpeg2video` have no preset.
+        crf: the constant quality, which is best at the lowest value: a rate factor up to 51 for
+            x264 and x265 and up to 63 for VP9 and AV1, or MPEG-2's quantiser from 1 to 31.
+        bit_rate: the average over the clip to aim at, in bits per second; most encoders round it to
+            kbit/s. Give either this or `crf`.
+        preset: a preset of x264 or x265, or `cpu-used` of libvpx or libaom.
+        gop: the maximum distance between key frames; by default the encoder's own, such as 250 for
+            x264 and 12 for the MPEG encoders.
         pixel_format: the encoded pixel format.
 
     Returns:
@@ -89,23 +121,26 @@ def recompressed(
     rate = rational(fps)
     # MPEG-4 part 2 (ISO/IEC 14496-2, vop_time_increment_resolution) has 16 bits for the time unit.
     rate = 1 / (1 / rate).limit_denominator(65535) if encoder == "mpeg4" else rate
-    container = "h264" if encoder == "libx264" else "m4v"
-    options = _options(encoder, {"preset": preset, "crf": crf, "b:v": bit_rate, "g": gop})
+    told = _MPEG2_RATE if encoder == "mpeg2video" else rate
+    form = _FORMATS[encoder]
+    options = _options(encoder, crf, bit_rate and round(bit_rate * told / rate), preset, gop)
     with tempfile.TemporaryDirectory(prefix="vsr-coded-") as folder:
-        stream = Path(folder) / f"clip.{container}"
-        yuv = _to_yuv(ffmpeg.input("pipe:", **raw_input(height, width, rate)), pixel_format)
-        coder = arguments_of(ffmpeg.output(yuv, stream.name, format=container, **options))
+        stream = Path(folder) / f"clip.{form.muxer}"
+        yuv = _to_yuv(ffmpeg.input("pipe:", **raw_input(height, width, told)), pixel_format)
+        coder = arguments_of(ffmpeg.output(yuv, stream.name, format=form.muxer, **options))
         count = feed(
             coder, checked, f"the {encoder} step's temporary file in {stream.parent}", stream.parent
         )
-        decoder = ppm_arguments(stream.name, format=container, framerate=str(rate))
-        sizes = packet_sizes(stream, container)
+        is_bare = form.muxer != "ivf"
+        timing = {"framerate": str(told)} if is_bare else {}
+        decoder = ppm_arguments(stream.name, format=form.demuxer, **timing)
+        sizes = packet_sizes(stream, form.demuxer)
         if len(sizes) != count:
             raise VSRError(
                 f"{encoder} encoded {len(sizes)} of {count} frames: use another ffmpeg "
                 "(IMAGEIO_FFMPEG_EXE)."
             )
-        size = stream.stat().st_size
+        size = stream.stat().st_size if is_bare else sum(sizes)
         record = {
             "arguments": {"coder": coder, "decoder": decoder},
             "ffmpeg": version(find_binary(), r"ffmpeg version (\S+)"),
@@ -123,7 +158,7 @@ def _check_settings(
     encoder: Encoder,
     crf: int | None,
     bit_rate: int | None,
-    preset: str | None,
+    preset: str | int | None,
     pixel_format: PixelFormat,
 ) -> None:
     """Check that exactly one of `crf` and `bit_rate` is set, and the encoder takes the settings."""
@@ -137,10 +172,12 @@ def _check_settings(
             "mpeg4 has no crf, no preset and no pixel format but yuv420p: give it a bit_rate only, "
             "or use x264."
         )
-    if encoder == "libx264" and bit_rate is not None and bit_rate < 1000:
+    if encoder == "mpeg2video" and preset is not None:
+        raise VSRError("mpeg2video has no preset: leave it out.")
+    if encoder.startswith("lib") and bit_rate is not None and bit_rate < 1000:
         raise VSRError(
-            f"x264 cannot aim at {bit_rate} bits per second, it counts in kbit/s: give a bit_rate "
-            "of 1000 or more."
+            f"{encoder.removeprefix('lib')} cannot aim at {bit_rate} bits per second, it counts in "
+            "kbit/s: give a bit_rate of 1000 or more."
         )
 
 
@@ -152,23 +189,33 @@ def _to_yuv(picture: FilterableStream, pixel_format: PixelFormat) -> FilterableS
     return scaled.filter("setparams", range="tv", colorspace="smpte170m")
 
 
-def _options(encoder: Encoder, chosen: Mapping[str, object]) -> dict[str, object]:
+def _options(
+    encoder: Encoder,
+    crf: int | None,
+    bit_rate: int | None,
+    preset: str | int | None,
+    gop: int | None,
+) -> dict[str, object]:
     """ffmpeg's options for the encoder; settings that are None are omitted."""
-    options = {"c:v": encoder, **{key: value for key, value in chosen.items() if value is not None}}
-    options |= {"threads": 1, "fps_mode": "passthrough", "flags:v": "+bitexact"}
-    if encoder == "mpeg4":
-        # These transforms give the same bits on every processor. The bit rate tolerance `bt`, in
-        # bits, is that of PyAV's streams, which encoded published training sets; ffmpeg's default
-        # is too wide to meet a low rate.
-        options |= {"dct": "int", "idct": "simple", "bt": 128000}
-    return options
+    form = _FORMATS[encoder]
+    if crf is not None and form.muxer == "ivf":
+        bit_rate = 0  # or else a default bit rate would limit the quality
+    chosen = {form.preset: preset, form.crf: crf, "b:v": bit_rate, "g": gop}
+    settings = {key: value for key, value in chosen.items() if key and value is not None}
+    repeatable = {"threads": 1, "fps_mode": "passthrough", "flags:v": "+bitexact", **form.options}
+    return {"c:v": encoder, **settings, **repeatable}
 
 
 def _encoder_version(encoder: Encoder, stream: Path) -> str:
-    """The version that x264 wrote into the stream, or for `mpeg4` that of libavcodec."""
-    if encoder == "mpeg4":
+    """The version that x264 wrote into the stream, or for the MPEG encoders that of libavcodec.
+
+    The other encoders write none, so ffmpeg's version has to identify them.
+    """
+    if encoder.startswith("mpeg"):
         number = version(find_binary(), r"libavcodec +([0-9][0-9. ]*[0-9])")
         return f"libavcodec {number.replace(' ', '')}"
+    if encoder != "libx264":
+        return encoder
     with stream.open("rb") as file:
         match = re.search(rb"x264 - (core [^-]*?) - ", file.read(4096))
     return f"x264 {match[1].decode()}" if match else "x264"

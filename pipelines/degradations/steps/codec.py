@@ -12,15 +12,17 @@ arguments.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from itertools import chain
-from typing import TYPE_CHECKING, ClassVar, cast
+from typing import TYPE_CHECKING, ClassVar, Self, cast
+
+from pydantic import model_validator
 
 from pipelines.degradations.base import BaseStep, released_draw, step_class
 from pipelines.degradations.entries import ClipState, Entry, per_clip
 from pipelines.degradations.steps import resize
-from pipelines.params.degradations import Drawn, middle
+from pipelines.params.degradations import Drawn, Range, high, low, middle
 
 if TYPE_CHECKING:
     import numpy as np
@@ -35,6 +37,8 @@ class Codec(BaseStep):
 
     whole_clip = True
     encoder: ClassVar[video.Encoder]
+    min_side: ClassVar[int] = 0
+    """The shortest side that the encoder takes."""
 
     if TYPE_CHECKING:  # as fields, they would change the order of keys in manifests
         bit_rate: Drawn | None
@@ -49,6 +53,8 @@ class Codec(BaseStep):
         )
         bit_rate = None if self.bit_rate is None else round(per_clip(self.bit_rate, generator))
         entry = {**self.model_dump(), "bit_rate": bit_rate, "fps": self.fps or state.fps}
+        if isinstance(crf := getattr(self, "crf", None), Range):
+            entry["crf"] = int(generator.integers(math.ceil(crf.low), math.floor(crf.high) + 1))
         if "pixel_format" in entry:
             entry["pixel_format"] = entry["pixel_format"] or "yuv420p"
         return [*resized, entry]
@@ -72,6 +78,38 @@ class Codec(BaseStep):
         return math.log2(middle(self.bit_rate) / (self.fps or 25) / pixels)
 
 
+class ConstantQuality(Codec):
+    """A codec with either a `crf`, which may be a range of whole numbers, or a `bit_rate`."""
+
+    codec: ClassVar[str]
+    """ffmpeg's name of the codec, by which `diagnosis.compression.SCALES` knows it."""
+    crfs: ClassVar[range]
+    """The values that `crf` can have."""
+    usual: ClassVar[Mapping[str, object]] = {}
+    """The other keys with which `diagnosis.compression.SCALES` were measured."""
+
+    if TYPE_CHECKING:
+        crf: int | Range | None
+
+    @model_validator(mode="after")
+    def _check(self) -> Self:
+        if (self.crf is None) == (self.bit_rate is None):
+            raise ValueError("set either crf or bit_rate")
+        if self.crf is not None and not {low(self.crf), high(self.crf)} <= {*self.crfs}:
+            raise ValueError(f"crf must be a whole number from {self.crfs[0]} to {self.crfs[-1]}")
+        return self
+
+    def compression(self, pixels: float) -> tuple[str, float]:
+        if self.crf is None:
+            return f"{self.codec} by bits", self.bits_level(pixels)
+        return f"{self.codec} by crf", self.level(middle(self.crf))
+
+    @staticmethod
+    def level(crf: float) -> float:
+        """A measure of `crf` that is about linear in the CRF of x264."""
+        return crf
+
+
 def check(ops: Iterable[str]) -> None:
     """Check that this machine has the encoders that the steps with these `ops` need.
 
@@ -91,8 +129,8 @@ def compress(
 ) -> Iterator[tuple[Iterator[np.ndarray], dict[str, object]]]:
     """Encode and decode a clip.
 
-    If the pixel format subsamples chroma along an odd side, the last row or column is repeated for
-    the encoder and cropped again.
+    If the pixel format subsamples chroma along an odd side, or a side is too short for the encoder,
+    the last row or column is repeated for the encoder and cropped again.
 
     Args:
         step: a drawn entry: `op`, and the arguments of `video.recompressed`.
@@ -114,13 +152,15 @@ def compress(
         frames = chain([first], frames)
     height, width = (0, 0) if first is None else first.shape[:2]
     down, across = subsampling(pixel_format)
-    bottom, right = -height % down, -width % across
+    codec = cast(type[Codec], step_class(step["op"]))
+    bottom = max(-height % down, codec.min_side - height)
+    right = max(-width % across, codec.min_side - width)
     if bottom or right:
         frames = (np.pad(frame, ((0, bottom), (0, right), (0, 0)), mode="edge") for frame in frames)
     with video.recompressed(
         frames,
         step["fps"],
-        cast(type[Codec], step_class(step["op"])).encoder,
+        codec.encoder,
         crf=step.get("crf"),
         bit_rate=step.get("bit_rate"),
         preset=step.get("preset"),

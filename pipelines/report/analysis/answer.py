@@ -16,7 +16,7 @@ from pipelines import metrics
 from pipelines.params import Params, Unpaired
 from pipelines.report.analysis import facts, tables, titles
 from pipelines.report.analysis.overview import difference
-from pipelines.report.analysis.statistics import LEVEL, Difference, Spread, spread
+from pipelines.report.analysis.statistics import FEWEST, LEVEL, Difference, Spread, spread
 from pipelines.report.analysis.statistics import replicates as replicates_of
 from pipelines.report.analysis.tables import Heading, Pair
 from pipelines.results import Cell, Scores
@@ -25,6 +25,9 @@ QUESTION = (
     "Which video super-resolution method is best for footage with a given degradation, "
     "and what does it cost?"
 )
+
+FASTER = 0.9
+"""The share of the best method's time below which another is faster. Timings vary by about a tenth."""
 
 
 @dataclass(frozen=True)
@@ -96,6 +99,41 @@ class Answer:
     def level(self) -> tuple[str, ...]:
         """The methods whose difference from the best one is not significant."""
         return tuple(contender.method for contender in self.ranked[1:] if contender.near(self.best))
+
+    @property
+    def recommended(self) -> Contender:
+        """The fastest method that is not significantly worse than the best one.
+
+        It is the best one itself if there are too few clips for any difference to be significant.
+        Only times from the hardware and settings of the best one are compared.
+        """
+        best, timing = self.best, self.best.cell.timing
+        if timing is None or timing.without_priors:
+            return best
+        level = {
+            contender.method: own.seconds_per_frame
+            for contender in self.ranked[1:]
+            if contender.near(best)
+            and (contender.behind is None or contender.behind.clips >= FEWEST)
+            and (own := contender.cell.timing)
+            and (own.hardware, own.threads) == (timing.hardware, timing.threads)
+            and not own.without_priors
+            and own.seconds_per_frame < FASTER * timing.seconds_per_frame
+        }
+        fastest = min(level, key=level.__getitem__, default=best.method)
+        return next(contender for contender in self.ranked if contender.method == fastest)
+
+    def advice(self) -> str:
+        """A sentence that recommends a method other than the best; empty if there is none."""
+        chosen, best = self.recommended, self.best
+        if chosen is best or not (chosen.cell.timing and best.cell.timing):
+            return ""
+        share = chosen.cell.timing.seconds_per_frame / best.cell.timing.seconds_per_frame
+        behind = _with_unit(self.metric, self.metric.write(abs(best.value - chosen.value)))
+        return (
+            f"Use {chosen.label} on {self.pair.label}: it is {behind} behind the best, which is "
+            f"not significant, and takes {share:.0%} of its time."
+        )
 
 
 def answers(
@@ -240,7 +278,7 @@ def caveat(found: Iterable[Answer]) -> str:
 
 
 def sentence(found: Sequence[Answer]) -> str:
-    """Describe the best method on the first test pair, and count the pairs on which it is best."""
+    """Recommend a method for the first test pair, describe the best one, and count its wins."""
     first = found[0]
     best = first.best
     metric = first.metric
@@ -260,7 +298,8 @@ def sentence(found: Sequence[Answer]) -> str:
             f"{_with_unit(metric, metric.write(abs(first.second.behind.mean)))} behind"
         )
     wins = sum(other.best.method == best.method for other in found)
-    return f"{text}." + (f" It is best on {wins} of {len(found)} pairs." if len(found) > 1 else "")
+    count = f"It is best on {wins} of {len(found)} pairs." if len(found) > 1 else ""
+    return " ".join(filter(None, (first.advice(), f"{text}.", count)))
 
 
 def briefly(names: Sequence[str]) -> str:
@@ -348,6 +387,14 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
                 Text("  not significant", style="dim"),
                 others[0] if len(others) == 1 else f"{len(others)} others",
             )
+        if (chosen := ranking.recommended) is not ranking.best:
+            table.add_row(
+                Text("  recommended", style="bold"),
+                Text(chosen.label, style="bold"),
+                ranking.metric.write(chosen.value),
+                gained(ranking.metric, chosen.gain) if chosen.gain else "",
+                *(write(chosen.cell) for _, write in costs),
+            )
     machines = sorted(
         {ranking.best.cell.timing.place for ranking in found if ranking.best.cell.timing}
     )
@@ -356,8 +403,12 @@ def terminal(found: Sequence[Answer], width: int) -> Group | Text:
         "the lead of the best method."
     )
     legend += (
-        f" Per frame: time of the network alone, on {'; '.join(machines)}." if machines else ""
+        f" Per frame: time with priors and adaptation, on {'; '.join(machines)}."
+        if machines
+        else ""
     )
+    if any(ranking.advice() for ranking in found):
+        legend += " Recommended: the fastest method that is not significantly worse than the best."
     titled = {
         entry.label: entry.title
         for ranking in found

@@ -85,8 +85,8 @@ class Footage:
         )
         return (
             f"For footage like {names}, {ranking.best.named} is best, "
-            f"with {value} on {ranking.pair.label}. {significance}."
-        )
+            f"with {value} on {ranking.pair.label}. {significance}. {ranking.advice()}"
+        ).rstrip()
 
     @property
     def columns(self) -> tuple[str, ...]:

@@ -83,6 +83,7 @@ class Pick:
             "method": ranking.best.method,
             ranking.metric.name: ranking.best.value,
             "gain": interval,
+            "recommended": ranking.recommended.method,
             "next": ranking.second.method,
             "not_told_apart": list(ranking.level),
             "seconds_per_frame": timing.seconds_per_frame if timing else None,

@@ -45,7 +45,7 @@ def of(path: Path, root: Path) -> dict[str, str]:
         FileNotFoundError: there is no such network, stage, recipe or profile.
         VSRError: a file is not valid Python.
     """
-    return _hashed(_files(path, root), root)
+    return _hashed(_files(path, root), root) | _inherited(root, path).get(path, {})
 
 
 def content(path: Path, root: Path) -> bytes:
@@ -83,6 +83,30 @@ def _degradation_modules(root: Path) -> dict[Path, frozenset[str]]:
         for method, profiles in loaded.methods.items()
         for name, profile in profiles.items()
     }
+
+
+def _inherited(root: Path, only: Path | None = None) -> dict[Path, dict[str, str]]:
+    """The hash of each training recipe that inherits keys, by the path of its fingerprint.
+
+    DVC tracks only the keys that a recipe writes out. `only` skips the work for another kind of path.
+    """
+    if (only and only.parent != PROFILES) or not (root / params.FILES["methods"]).is_file():
+        return {}
+    return {
+        PROFILES / f"{method}.{name}.json": {
+            params.FILES["methods"].as_posix(): _digest_of(profile.training)
+        }
+        for method, profiles in params.load(root / "params.yaml").methods.items()
+        for name, profile in profiles.items()
+        if profile.training and profile.training.inherits
+    }
+
+
+def _digest_of(training: params.Training) -> str:
+    # As for a recipe that DVC tracks, `validate_every` counts only if it can change the weights.
+    ignored = None if training.selects else {"validate_every"}
+    text = training.model_dump_json(exclude=ignored, exclude_defaults=True)
+    return hashlib.sha256(text.encode()).hexdigest()
 
 
 def _hashed(files: Mapping[str, Path], root: Path) -> dict[str, str]:
@@ -126,12 +150,12 @@ def _cached(path: Path, root: Path) -> dict[str, str]:
     with suppress(KeyError, OSError):
         contents, fingerprint = _checked[root / path]
         if all(file.read_bytes() == content for file, content in contents.items()):
-            return fingerprint
+            return fingerprint | _inherited(root, path).get(path, {})
     imports.recall(root / _ANALYSES)
     files = _files(path, root)
     _checked[root / path] = (
         {file: file.read_bytes() for file in files.values()},
-        _hashed(files, root),
+        _hashed(files, root) | _inherited(root, path).get(path, {}),
     )
     return _checked[root / path][1]
 
@@ -151,10 +175,14 @@ def write(root: Path) -> list[Path]:
     wanted = {path: content(path, root) for path in _paths(root)}
     modules_by_path = _degradation_modules(root)
     contents = {
-        modules: _encoded(_hashed(code_deps.of_modules(modules, checkout.CODE), root))
+        modules: _hashed(code_deps.of_modules(modules, checkout.CODE), root)
         for modules in set(modules_by_path.values())
     }
-    wanted |= {path: contents[modules] for path, modules in modules_by_path.items()}
+    inherited = _inherited(root)
+    wanted |= {
+        path: _encoded(contents[modules] | inherited.get(path, {}))
+        for path, modules in modules_by_path.items()
+    }
     (root / _LOCK).parent.mkdir(exist_ok=True)
     with filelock.FileLock(root / _LOCK):  # `vsr repro --dry` does not lock the workspace
         existing = {

@@ -17,7 +17,7 @@ from pipelines.runtime.dvc.plan import keys, kind
 from pipelines.support.errors import VSRError
 from pipelines.support.exits import translate_errors
 
-KINDS = ("masks", "flows", "start", "adopt", "train", "score")
+KINDS = ("masks", "flows", "start", "adopt", "train", "score", "degrade")
 """The kinds of stages that have something to check."""
 
 MISSING = "--missing"
@@ -38,13 +38,19 @@ def all_stages(loaded: Params) -> list[str]:
         for corpus in loaded.tests.corpora
         for method in list(loaded.tested)[:1]
     ]
-    return [
+    degrades = [
+        f"degrade@{corpus}-{name}"
+        for corpus in list(loaded.corpora)[:1]
+        for name in loaded.degradations
+    ]
+    others = [
         f"{group}@{name}" for group, entries in zip(KINDS, maps, strict=False) for name in entries
-    ] + scores
+    ]
+    return others + scores + degrades
 
 
 def check(loaded: Params, stages: Iterable[str]) -> None:
-    """Check that the given stages can create their networks and find their pretrained weights.
+    """Check that the given stages can create their networks, and find their weights and encoders.
 
     Missing weights are downloaded, except those of metrics.
 
@@ -99,6 +105,8 @@ def _entry(loaded: Params, stage: str) -> tuple[str, str]:
         return "priors", {"masks": loaded.masks, "flows": loaded.flows}[group][name].prior
     if group == "score":
         return "tests.corpora", pair[0]
+    if group == "degrade":
+        return "degradations", pair[0]
     return {"start": "starts", "adopt": "baselines", "train": "experiments"}[group], name
 
 
@@ -106,12 +114,15 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
     # Imported here, because they import torch.
     from models.common import registry
     from pipelines import networks
+    from pipelines.degradations import recipes
     from pipelines.evaluation import score
     from pipelines.training import preflight
     from pipelines.weights import pretrained
 
     if group == "priors":
         weights.provenance(loaded.priors[name])
+    elif group == "degradations":
+        recipes.check(loaded.recipes[name])
     elif group == "experiments":
         preflight.check(loaded, name)
     elif group == "tests.corpora":

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 import torch
 
 from models import Network
+from models.backbones.chunked import ChunkedNetwork
 from models.backbones.framewise import FramewiseNetwork
 from pipelines.clips.levels import to_frame
 from pipelines.priors.kinds import KINDS
@@ -94,7 +95,7 @@ def _is_recurrent(network: Network) -> bool:
     """Whether a frame may depend on all earlier ones. Diffusion models work in chunks instead."""
     return not (
         network.window
-        or network.lookahead
+        or (network.lookahead and not isinstance(network, ChunkedNetwork))
         or network.needs_truth
         or isinstance(network, FramewiseNetwork)
     )

@@ -1,16 +1,27 @@
-"""Times a network on a sample of a job, to forecast the job and to show progress within a pass."""
+"""Estimates time: that of restoring a job, of a running pass, and of training steps.
+
+Each estimate comes from a short trial on this machine. Only networks with frozen parts, which would
+have to be downloaded first, are estimated from their operations (`restoring/forecast.py`).
+"""
 
 from __future__ import annotations
 
 import math
+import statistics
 import time
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from threading import Event, Lock, Thread
+from typing import TYPE_CHECKING
 
 import numpy as np
+import torch
 
+from models import Network
+from models.backbones.chunked import ChunkedNetwork
+from models.common.resize import imresize
+from models.common.threads import limit_threads
 from pipelines.clips.media import Footage
 from pipelines.footage.folders import say
 from pipelines.footage.model import Model
@@ -19,10 +30,15 @@ from pipelines.footage.restorer import Restorer
 from pipelines.restoring.forecast import duration
 from pipelines.restoring.restore import restore
 from pipelines.restoring.sizes import Sizes
-from pipelines.restoring.speed import fastest_precision
+from pipelines.restoring.speed import fastest_precision, tensor_float
+from pipelines.restoring.tiles import Size
+from pipelines.support import settings
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress
 from pipelines.weights.default import FASTEST
+
+if TYPE_CHECKING:
+    from pipelines.params import Training
 
 MIN_PIXELS = 2**20
 """Jobs with fewer LR pixels get no trial."""
@@ -33,13 +49,16 @@ MIN_SIDE = 80
 LONG_SECONDS = 60
 """Jobs that take longer are announced."""
 TICK_SECONDS = 0.5
+_WARM_UP, _TIMED = 1, 3
+_OVERHEAD = 1.2
+"""A step of a real training over a timed one: it also reads its crops, and waits for the slowest worker."""
 
 
 def forecast(restorer: Restorer, clips: Sequence[tuple[Footage, Sizes]]) -> float | None:
     """Return the seconds per LR pixel in a trial; print a long job's time and faster options.
 
     Returns None for a small job, and if a crop says nothing about the time: for compiled networks,
-    those with priors, and those with frozen parts, which `cost_estimate` forecasts.
+    those with priors, and those with frozen parts, which `announce` forecasts.
     """
     model = restorer.model
     pixels = sum(clip.count * frame_pixels(clip) for clip, _ in clips)
@@ -93,6 +112,8 @@ def _trial(model: Model, clip: Footage, sizes: Sizes, pieces: Pieces, pixels: fl
         )
         deque(of_crop.resized(restored), maxlen=0)
     pace = (time.perf_counter() - began) / (count * height * width)
+    if isinstance(network, ChunkedNetwork):  # its backward direction sees those frames twice
+        pace *= 1 + network.ahead / network.chunk / 2
     if network.lookahead is None and pieces.window and pieces.window < clip.count:
         repeated = pieces.overlap * (1 if network.skips else 2)
         pace *= 1 + repeated / max(1, pieces.window - 2 * pieces.overlap)
@@ -108,6 +129,34 @@ def _faster(model: Model) -> Iterator[str]:
         yield "--fast"
     yield "--cluster, with more GPUs or machines"
     yield "--from and --to, to try a part first"
+
+
+def announce(model: Model, clips: Sequence[tuple[int, Size]], pieces: Pieces) -> None:
+    """Print the resources and time that restoring will need, then fetch the frozen parts.
+
+    Does nothing for a network without frozen (pretrained, separately stored) parts.
+
+    Raises:
+        VSRError: the network cannot restore the clips, or a part cannot be downloaded.
+
+    Args:
+        clips: the frame count and (height, width) of each clip.
+        pieces: the windows and tiles that the clips are restored in.
+    """
+    if model.network.frozen and clips:
+        from pipelines.restoring import forecast as counted
+
+        job = counted.Job(
+            list(clips),
+            pieces.window,
+            pieces.overlap,
+            pieces.mirrored,
+            pieces.tile,
+            pieces.tile_overlap,
+        )
+        for sentence in counted.of_network(model.network, job, model.device, model.speed):
+            say(sentence)
+        counted.fetch(model.network)
 
 
 class PassProgress:
@@ -156,3 +205,58 @@ class PassProgress:
             count = max(self._shown, self._delivered, estimate)
             self._progress.frames(count - self._shown)
             self._shown = count
+
+
+def steps_in(
+    minutes: float, network: Network, training: Training, device: str, workers: int, threads: int
+) -> int:
+    """Time a few training steps, and return how many fit into `minutes`, at least one.
+
+    The network is trained on noise, so pass a copy.
+
+    Args:
+        workers: the processes that share a batch.
+        threads: the cores of each.
+
+    Raises:
+        VSRError: not even one sample fits into the GPU.
+    """
+    from pipelines.training.batches.microbatches import TooLarge, is_out_of_memory
+
+    share = -(-training.batch // workers)
+    samples = min(share, settings.TRAIN_MICROBATCH.get() or share)
+    while True:
+        try:
+            seconds = _step_seconds(network, training, device, samples, threads) * share / samples
+            return max(1, round(60 * minutes / (_OVERHEAD * seconds)))
+        except RuntimeError as error:
+            if not is_out_of_memory(error):
+                raise
+            if samples == 1:
+                raise TooLarge(1) from error
+        samples = -(-samples // 2)  # as the training will
+
+
+def _step_seconds(
+    network: Network, training: Training, device: str, samples: int, threads: int
+) -> float:
+    """The median time of a training step on a micro-batch of `samples`."""
+    # Imported here, because restoring starts sooner without them.
+    from pipelines.training.groups import groups
+    from pipelines.training.learners import Learner
+    from pipelines.training.losses import charbonnier
+
+    learner = Learner("restorer", network, training, groups(network, training))
+    learner.begin(training, torch.device(device))
+    learner.enable_gradients(0)
+    shape = (samples, training.clip_length, 3, training.crop, training.crop)
+    lr = torch.rand(shape, generator=torch.Generator().manual_seed(0)).to(device)
+    hr, seconds = imresize(lr, network.scale), []
+    with limit_threads(threads), tensor_float(training.precision, torch.device(device)):
+        for _ in range(_WARM_UP + _TIMED):
+            began = time.perf_counter()
+            learner.update(
+                {"loss": charbonnier(network(lr), hr)}, 0
+            )  # reading the loss waits for the device
+            seconds.append(time.perf_counter() - began)
+    return statistics.median(seconds[_WARM_UP:])

@@ -1,0 +1,95 @@
+"""Optical flow from coarse to fine by Lucas-Kanade, in PyTorch's operators and without weights.
+
+It runs on any device without waiting for the host, and exports to ONNX.
+
+Source: Bouguet, "Pyramidal Implementation of the Lucas Kanade Feature Tracker", Intel, 2000.
+"""
+
+from __future__ import annotations
+
+import torch
+from torch import Tensor
+from torch.nn import functional as F
+
+from models.backbones.dap import upsample_x2_like
+from models.backbones.lucas_kanade import DAMPING, lucas_kanade
+from models.common.blocks import full_precision, run_in_batches, to_luma
+from models.common.box import box_filter
+from models.common.resize import imresize
+from models.common.warp import flow_warp
+
+COARSE_LEVELS = 4
+"""The levels below the size of the frames. Each follows up to four of its own pixels."""
+
+
+@torch.no_grad()
+def pyramid_flow(clip: Tensor) -> Tensor:
+    """The flow that warps each frame of a clip to the next one.
+
+    Args:
+        clip: (N, T, 3, h, w) RGB in [0, 1].
+
+    Returns:
+        (N, T-1, 2, h, w) in pixels, (right, down); entry t is on the grid of frame t+1.
+    """
+    count, frames, _, height, width = clip.shape
+    if frames == 1:
+        return clip.new_zeros(count, 0, 2, height, width)
+    with full_precision(clip.device):
+        luma = to_luma(clip.float())
+        pairs = luma[:, 1:].flatten(0, 1), luma[:, :-1].flatten(0, 1)
+        # An exported graph would have a copy of the search for every batch.
+        at_once = torch.compiler.is_exporting()
+        flows = _of_pairs(*pairs) if at_once else run_in_batches(_of_pairs, *pairs)
+    return flows.unflatten(0, (count, frames - 1))
+
+
+def _of_pairs(current: Tensor, previous: Tensor) -> Tensor:
+    """The flow (N, 2, h, w) that warps luma (N, 1, h, w) `previous` to `current`."""
+    levels = [torch.cat([current, previous], dim=1)]
+    for _ in range(COARSE_LEVELS):
+        levels.append(_halved(_binomial(levels[-1])))
+    flow = torch.zeros_like(levels[-1])
+    for coarse, finer in zip(levels[:0:-1], levels[-2::-1], strict=True):
+        for _ in range(2):
+            flow = flow + lucas_kanade(coarse[:, :1], coarse[:, 1:], flow)
+        flow = 2 * upsample_x2_like(flow, finer)
+    # On the frames themselves, bilinear warping and central differences lose the finest detail,
+    # which the last tenth of a pixel depends on.
+    upscaled = imresize(current, 2), imresize(previous, 2)
+    for _ in range(2):
+        flow = _refined(*upscaled, flow)
+    return flow
+
+
+def _refined(current: Tensor, previous: Tensor, flow: Tensor) -> Tensor:
+    """One step of `lucas_kanade` for flow (N, 2, h, w), on images (N, 1, 2h, 2w)."""
+    fine = F.interpolate(flow, scale_factor=2, mode="bilinear")
+    warped = flow_warp(previous, 2 * fine, "border")
+    both = F.pad(current + warped, (1, 1, 1, 1), mode="replicate") / 2
+    dx, dy = both[..., 1:-1, 2:] - both[..., 1:-1, :-2], both[..., 2:, 1:-1] - both[..., :-2, 1:-1]
+    target = (current - warped).addcmul(dx, fine[:, :1]).addcmul(dy, fine[:, 1:])
+    products = (dx, dx), (dx, dy), (dy, dy), (dx, target), (dy, target)
+    xx, xy, yy, x, y = (_binomial(box_filter(_halved(a * b), 3)) for a, b in products)
+    xx, yy = xx + DAMPING, yy + DAMPING
+    x, y = x + DAMPING * flow[:, :1], y + DAMPING * flow[:, 1:]
+    solved = torch.cat([yy * x - xy * y, xx * y - xy * x], dim=1) / (xx * yy - xy * xy)
+    return flow + (solved - flow).clamp(-2, 2)
+
+
+def _binomial(x: Tensor) -> Tensor:
+    """Smooth (N, C, H, W) by the kernel [1, 2, 1] / 4 along both axes; edges continue."""
+    x = F.pad(x, (1, 1, 1, 1), mode="replicate")
+    for _ in range(2):
+        x = x[..., 1:, :] + x[..., :-1, :]
+        x = x[..., 1:] + x[..., :-1]
+    return x / 16
+
+
+def _halved(x: Tensor) -> Tensor:
+    """The means of 2x2 pixels of (N, C, H, W). An odd side has its last pixel repeated."""
+    height, width = x.shape[-2:]
+    if height % 2 or width % 2:
+        x = F.pad(x, (0, width % 2, 0, height % 2), mode="replicate")
+    x = x[..., ::2, :] + x[..., 1::2, :]
+    return (x[..., ::2] + x[..., 1::2]) / 4

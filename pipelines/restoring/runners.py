@@ -1,0 +1,271 @@
+"""Runners: they run a network on one pass after the other, on its device and at a given speed."""
+
+from __future__ import annotations
+
+import re
+from collections import deque
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import islice
+from typing import Any, Protocol, cast
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from models import Network
+from models.backbones.chunked import ChunkedNetwork
+from models.backbones.online import OnlineNetwork, State
+from models.backbones.shared_flow import SharedFlow
+from models.native.recycling import recycling
+from pipelines.clips.levels import to_tensor
+from pipelines.priors import kinds
+from pipelines.restoring.passes import (
+    Input,
+    Item,
+    can_mirror,
+    neighbours,
+)
+from pipelines.restoring.speed import Speed, accelerate, running
+from pipelines.restoring.tiles import Size
+from pipelines.support.errors import VSRError
+
+OUT_OF_MEMORY = re.compile(
+    r"can't allocate memory|bad[_ ]alloc|"
+    r"could not (create a memory|(create|execute) a primitive(?! descriptor))"
+)
+"""Error messages of torch and its libraries when a CPU runs out of memory."""
+
+
+class TooLarge(VSRError):
+    """The frames of a pass do not fit into memory."""
+
+
+class Streaming(Protocol):
+    """A network that can yield its frames one by one, see `RecurrentNetwork.stream`."""
+
+    def stream(self, clip: Tensor, **inputs: Any) -> Iterator[Tensor]: ...
+
+
+def can_stream(network: Network) -> bool:
+    """Whether a network is `Streaming`, and no subclass has since changed what `forward` does."""
+    for owner in network, *type(network).__mro__:
+        if vars(owner).keys() & {"stream", "forward", "restore"}:
+            return "stream" in vars(owner)
+    return False
+
+
+@dataclass(frozen=True)
+class Runner:
+    """Runs a network that is in evaluation mode on its device."""
+
+    network: Network
+    device: torch.device
+    speed: Speed
+    mirrored: bool
+    shared_flow: SharedFlow = field(default_factory=SharedFlow)
+
+    def outputs(self, inputs: Sequence[Input], first: int, last: int) -> range:
+        """Return the output indices in a pass that belong to its LR frames `first:last`.
+
+        They include the interpolated frames that follow each of these frames.
+        """
+        scale = self.network.time_scale
+        return range(scale * first, min(scale * last, self.network.output_frames(len(inputs))))
+
+    def restored(
+        self, inputs: Sequence[Input], first: int, last: int, size: Size | None
+    ) -> Iterator[Tensor]:
+        """Run one pass and yield the restored frames that `outputs` selects, each (3, H, W)."""
+        clip, priors = self.tensors(inputs)
+        if self.network.window is None:
+            kept = self.outputs(inputs, first, last)
+            sharing = partial(self.shared_flow.around, 2 * first, 2 * (len(inputs) - last))
+            if self.streams:
+                yield from self._streamed(clip, priors, size, kept, sharing)
+                return
+            with sharing():
+                restored = self.forward(clip, priors, size, kept)
+            yield from restored[0]
+        else:
+            for t in range(first, last):
+                around = neighbours(t, self.network.window, clip.shape[1])
+                yield self.forward(
+                    clip[:, around],
+                    {name: prior[:, around] for name, prior in priors.items()},
+                    size,
+                )[0]
+
+    def tensors(self, inputs: Sequence[Input]) -> tuple[Tensor, dict[str, Tensor]]:
+        """The clip (1, T, 3, h, w) and the priors (1, T, C, h, w) of a pass, on the device."""
+        clip = to_tensor([frame for frame, _ in inputs])[None].to(self.device)
+        priors = {
+            name: torch.from_numpy(np.stack([planes[name] for _, planes in inputs]))[None]
+            for name in inputs[0][1]
+        }
+        return clip, {name: prior.to(self.device) for name, prior in priors.items()}
+
+    @property
+    def streams(self) -> bool:
+        """Whether the frames of a pass leave as they are made."""
+        return can_stream(self.network) and not self.mirrored
+
+    def _streamed(
+        self,
+        clip: Tensor,
+        priors: Mapping[str, Tensor],
+        size: Size | None,
+        kept: range,
+        sharing: Callable[[], AbstractContextManager[None]],
+    ) -> Iterator[Tensor]:
+        inputs: dict[str, Any] = {name: prior.float() for name, prior in priors.items()}
+        if size is not None:
+            inputs["size"] = size
+        if self.network.skips:
+            inputs["kept"], kept = kept, range(len(kept))
+        with self.running(clip), sharing():
+            frames = cast(Streaming, self.network).stream(clip, **inputs)
+        for frame in islice(self.each(frames, clip), kept.start, kept.stop):
+            yield frame[0].float()
+
+    def each(self, results: Iterator[Item], clip: Tensor) -> Iterator[Item]:
+        """Yield what a network makes of a clip, which is computed within `running`."""
+        blocks: list[object] = []
+        while True:
+            with self.running(clip), recycling(blocks):
+                result = next(results, None)
+            if result is None:
+                return
+            yield result
+
+    # It must end before a generator yields, or it would leak into the consumer's code.
+    @contextmanager
+    def running(self, clip: Tensor) -> Iterator[None]:
+        """Context of inference on a clip at this runner's speed. Raises like `forward`."""
+        try:
+            with torch.inference_mode(), running(self.speed, self.device):
+                yield
+        except ValueError as error:
+            raise VSRError(str(error)) from error
+        except (RuntimeError, MemoryError) as error:
+            if not isinstance(
+                error, MemoryError | torch.OutOfMemoryError
+            ) and not OUT_OF_MEMORY.search(str(error)):
+                raise
+            height, width = clip.shape[-2:]
+            raise TooLarge(
+                f"{clip.shape[1]} frames of {width}x{height} at once do not fit into memory: use a "
+                "smaller window or tile."
+            ) from error
+
+    def default_size(self, inputs: Sequence[Input]) -> Size:
+        """Return the (H, W) of the restored frames at the network's own scale."""
+        height, width = inputs[0][0].shape[:2]
+        return round(self.network.scale * height), round(self.network.scale * width)
+
+    def call(self, clip: Tensor, **inputs: object) -> Tensor:
+        """Call the network."""
+        restored: Tensor = self.network(clip, **inputs)
+        return restored
+
+    @torch.inference_mode()
+    def forward(
+        self,
+        clip: Tensor,
+        priors: Mapping[str, Tensor],
+        size: Size | None,
+        kept: range | None = None,
+    ) -> Tensor:
+        """Run the network on a clip and return its output in float32, see `models.Network`.
+
+        Args:
+            clip: (1, T, 3, h, w) in [0, 1], on the device.
+            priors: (1, T, C, h, w) each, by their kinds.
+            size: see `restore`.
+            kept: indices of the restored frames to return; None for all. Only networks without a
+                window take it.
+
+        Raises:
+            TooLarge: the frames do not fit into memory.
+            VSRError: the frames are too few or too small for the network, or the network cannot be
+                compiled.
+        """
+        inputs: dict[str, Any] = {name: prior.float() for name, prior in priors.items()}
+        output_frames = self.network.output_frames(clip.shape[1])
+        if self.mirrored:
+            clip = torch.cat([clip, clip.flip(1)], dim=1)
+            inputs = {name: kinds.mirror_in_time(name, prior) for name, prior in inputs.items()}
+        if size is not None:
+            inputs["size"] = size
+        if self.network.skips and not self.mirrored:
+            inputs["kept"], kept = kept, None
+        with self.running(clip):
+            restored = self.call(clip, **inputs).float()
+        if self.mirrored:
+            restored = (restored[:, :output_frames] + restored[:, -output_frames:].flip(1)) / 2
+        return restored if kept is None else restored[:, kept.start : kept.stop]
+
+
+@dataclass(frozen=True)
+class OnlineRunner(Runner):
+    """Runs an online network, carrying its state from pass to pass.
+
+    `state` is empty before the first pass. A pass with earlier frames as context starts anew.
+    """
+
+    state: list[State] = field(default_factory=list)
+
+    def restored(
+        self, inputs: Sequence[Input], first: int, last: int, size: Size | None
+    ) -> Iterator[Tensor]:
+        if first:
+            self.state.clear()
+        for context in inputs[:first]:
+            deque(super().restored([context], 0, 1, size), maxlen=0)
+        yield from super().restored(inputs[first:], 0, last - first, size)
+
+    def call(self, clip: Tensor, **inputs: object) -> Tensor:
+        steps: Callable[..., tuple[Tensor, State]] = self.network.unroll  # type: ignore[assignment]
+        restored, state = steps(clip, self.state[0] if self.state else None, **inputs)
+        self.state[:] = [state]
+        return restored
+
+
+@dataclass(frozen=True)
+class ChunkRunner(OnlineRunner):
+    """Runs a chunked network, whose passes end with the frames that it looks ahead to."""
+
+    def restored(
+        self, inputs: Sequence[Input], first: int, last: int, size: Size | None
+    ) -> Iterator[Tensor]:
+        clip = self.tensors(inputs)[0]
+        if first:
+            self.state.clear()
+            deque(self.unrolled(clip, first, size), maxlen=0)
+        yield from self.unrolled(clip[:, first:], last - first, size)
+
+    def unrolled(self, clip: Tensor, count: int, size: Size | None) -> Iterator[Tensor]:
+        """Restore the first `count` frames of a clip (1, T, 3, h, w), and keep the state."""
+        state = self.state[0] if self.state else None
+        results = cast(ChunkedNetwork, self.network).unroll(clip, count, state, size)
+        for frame, state in self.each(results, clip):
+            self.state[:] = [state]
+            yield frame[0].float()
+
+
+def runner(network: Network) -> type[Runner]:
+    """Return the runner class that suits a network on whole frames."""
+    if isinstance(network, ChunkedNetwork):
+        return ChunkRunner
+    return OnlineRunner if isinstance(network, OnlineNetwork) else Runner
+
+
+def prepared(
+    network: Network, device: torch.device | str, speed: Speed, mirrored: bool, tiled: bool
+) -> Runner:
+    """Move a network to its device, accelerate it, and return a runner for one clip."""
+    runner_type = Runner if tiled else runner(network)
+    network = accelerate(network.eval().to(device), speed)
+    return runner_type(network, torch.device(device), speed, mirrored and can_mirror(network))

@@ -1,0 +1,70 @@
+"""What pretrained weights are for, and what trains those that come with the package."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Shipped:
+    """Weights of this project: their purpose, and the `experiment` of the `study` that trains them.
+
+    `exact` says that `dvc repro` has given the bytes of the file. The others came from the same
+    recipe, but from an earlier release or a run outside DVC.
+    """
+
+    purpose: str
+    study: str
+    experiment: str
+    exact: bool = False
+
+    @property
+    def command(self) -> str:
+        """The shell command that trains them, into `data/trained/<experiment>` of a new workspace."""
+        start = f"vsr init {self.study} --study {self.study} && cd {self.study}"
+        return f"{start} && dvc repro train@{self.experiment}"
+
+
+SHIPPED = {
+    "lite_video": Shipped("most video: compressed, noisy or blurred", "shipped", "lite_video_1"),
+    "lite_fast": Shipped("×2 of long videos and streams", "shipped", "lite_fast_1", exact=True),
+    "lite_clean": Shipped("clean video", "lite", "lite_clean_1"),
+    "lite_blind": Shipped("short clips of unknown degradation", "lite", "lite_blind_2"),
+    "dcgu_lite": Shipped("clean video at any scale", "shipped", "dcgu_lite_2"),
+    "dap_lite": Shipped("clean streams, without delay", "shipped", "dap_lite_1"),
+    "ada_lite": Shipped("twice the frame rate", "shipped", "ada_lite_2"),
+    "seem_lite": Shipped("clean video with SAM's masks", "shipped", "seem_lite_1"),
+    "rdg_lite": Shipped("rendered frames with G-buffers", "shipped", "rdg_lite_1"),
+    "sdatc_lite": Shipped("compressed video, with added grain", "shipped", "sdatc_lite_1"),
+    "star_lite": Shipped("real-world video, with added grain", "shipped", "star_lite_2"),
+}
+"""By name, the most useful first."""
+
+PURPOSES = {
+    "basicvsr": "clean video",
+    "basicvsr_plusplus": "clean or compressed video; the largest",
+    "edvr_l": "clean video, from five or seven frames",
+    "edvr_m": "clean video, from five frames",
+    "iconvsr": "clean video",
+    "rdg_s": "rendered frames with G-buffers",
+    "realbasicvsr": "real-world video, with invented detail",
+    "realesr_animevideo": "animation, frame by frame",
+    "realesr_general": "real-world images, with invented detail",
+    "realesrgan": "the same, larger",
+    "safmn": "clean images",
+    "smfanet": "clean images",
+    "spynet": "optical flow, to start trainings from",
+}
+"""What the weights that others have published are for, by network."""
+
+
+def newest(names: Iterable[str]) -> list[str]:
+    """The names without those that a later version replaces, as `lite_v2` does `lite`."""
+    families: dict[str, tuple[int, str]] = {}
+    for name in names:
+        match = re.fullmatch(r"(.+)_v(\d+)", name)
+        family, version = (match[1], int(match[2])) if match else (name, 1)
+        families[family] = max(families.get(family, (0, "")), (version, name))
+    return [name for _, name in families.values()]

@@ -4,10 +4,11 @@
 # make test-slow the other tests, and a job on a local cluster
 # make test-long the long forms of tests
 # make chaos     a small run repeated under random kills, for half an hour or fifty of them
+# make docs      the manual as a site with search, in site/; it also rewrites docs/reference
 # make bench     the speed tables
 # make setup TORCH=cpu   installs another build of PyTorch: cpu, or cu126 for older drivers and GPUs
 # make ui        MLflow on http://127.0.0.1:5000
-.PHONY: setup benchmark demo demo-all test types tests test-slow test-long chaos bench ui clean
+.PHONY: setup benchmark demo demo-all test types tests test-slow test-long chaos docs bench ui clean
 
 PYTHON ?= $(shell command -v python3.11 || command -v python3.12 || command -v python3.13 || command -v python3)
 # uv does not read pip.conf: set UV_DEFAULT_INDEX for a mirror, or run make INSTALL=".venv/bin/pip install".
@@ -85,6 +86,11 @@ test-long: $(READY)
 chaos: $(READY)
 	$(BIN)/python -m tests.support.chaos --faults 50 --minutes 30
 
+docs: $(READY)
+	$(BIN)/python -m docs.site.references
+	$(BIN)/sphinx-build --quiet --fail-on-warning --fresh-env --conf-dir docs/site --doctree-dir site/.doctrees . site
+	@echo "Open site/index.html."
+
 bench: $(READY)
 	$(BIN)/python -m benchmarks
 
@@ -92,4 +98,4 @@ ui: $(READY)
 	$(BIN)/vsr ui
 
 clean:
-	rm -rf data results report .vsr
+	rm -rf data results report site .vsr

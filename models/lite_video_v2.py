@@ -84,7 +84,7 @@ class LiteVideoV2(ChunkedNetwork):
         # Added to the features per octave below ×4, where footage is smoother on the LR grid.
         self.backward_shift = nn.Parameter(torch.zeros(channels))
         self.forward_shift = nn.Parameter(torch.zeros(channels))
-        self.head = zero_init(nn.Conv2d(channels, PHASES + 3 * COARSE**2, 3, padding=1))
+        self.head = zero_init(nn.Conv2d(channels, 2 * PHASES + 3 * COARSE**2, 3, padding=1))
         taps = torch.tensor(weight_matrix(5, FINE)[2 * FINE : 3 * FINE], dtype=torch.float32)
         kernels = torch.einsum("ay,bx->abyx", taps, taps).reshape(PHASES, 1, 5, 5)
         self.register_buffer("bicubic", kernels, persistent=False)
@@ -130,7 +130,7 @@ class LiteVideoV2(ChunkedNetwork):
         )
         start = (inputs, (state[0], state[1])) if state else self.forward_trunk.rehearsed(inputs)
         for t, step in enumerate(self.forward_trunk.run(*start)):
-            restored = self.upsample(clip[:, t], step, size)
+            restored = self.upsample(clip[:, t], step, size, octaves)
             if state and not self.training:
                 repeats = box_filter((step.frame.luma - state[3]).abs(), lite.WINDOW) == 0
                 restored = restored.lerp(state[4], F.interpolate(repeats.float(), size))
@@ -144,10 +144,14 @@ class LiteVideoV2(ChunkedNetwork):
             base = F.conv2d(F.pad(luma, (2, 2, 2, 2), mode="replicate"), self.bicubic)
         return Frame(2 * rgb - 1, luma, base.contiguous(memory_format=torch.channels_last))
 
-    def upsample(self, frame: Tensor, step: Step, size: Size) -> Tensor:
-        """The restored frame (N, 3, *size): its bicubic upscaling and two resized residuals."""
-        luma, colours = self.head(step.features).float().split([PHASES, 3 * COARSE**2], dim=1)
-        luma = lite.unpack(luma + step.detail)
+    def upsample(self, frame: Tensor, step: Step, size: Size, octaves: float) -> Tensor:
+        """The restored frame (N, 3, *size): its bicubic upscaling and two resized residuals.
+
+        Downscaling softens the luma's residual, so the head adds a correction per octave.
+        """
+        outputs = self.head(step.features).float()
+        luma, correction, colours = outputs.split([PHASES, PHASES, 3 * COARSE**2], dim=1)
+        luma = lite.unpack(torch.add(luma, correction, alpha=octaves) + step.detail)
         colours = F.pixel_shuffle(colours.contiguous(), COARSE)
         residual = _resized(colours, size) + _resized(luma, size)
         return torch.add(imresize_to(frame.float(), size), residual, alpha=1 / GAIN)

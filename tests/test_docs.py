@@ -10,11 +10,11 @@ import subprocess
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from fnmatch import fnmatch
 from functools import cache
 from itertools import dropwhile, groupby, takewhile
 from pathlib import Path
 from typing import Any
-from unittest import mock
 
 import pytest
 import typer
@@ -22,12 +22,16 @@ import yaml
 from dvc.cli.parser import get_main_parser
 
 import models
+import vsr
 from benchmarks.__main__ import NAMES as BENCHMARKS
+from docs.site import conf
+from docs.site import references as generated
 from pipelines import cli, params
 from pipelines.datasets.registry import DATASETS
 from pipelines.evaluation.protocols import PROTOCOLS
 from pipelines.metrics import METRICS
 from pipelines.params import references
+from pipelines.params.degradations import step_classes
 from pipelines.weights.registry import REGISTRY, network_weights
 from pipelines.workspace import studies
 
@@ -156,9 +160,7 @@ def _is_placeholder(word: str) -> bool:
 @cache
 def _vsr() -> Any:
     """The command `vsr`, built but not run."""
-    with mock.patch.object(typer.Typer, "__call__", autospec=True) as run:
-        cli.main()
-    return typer.main.get_command(run.call_args.args[0])
+    return typer.main.get_command(cli.application())
 
 
 @cache
@@ -175,7 +177,7 @@ def _names() -> dict[str, set[str]]:
         for key in ("experiments", "baselines", "externals", "claims")
         for name in tree.get(key) or ()
     }
-    networks = {*models.names(), "nearest"}
+    networks = {*models.names(), "nearest", "tiny"}
     weights = {*REGISTRY, *network_weights()}
     return {
         "study": {study.name for study in shipped},
@@ -329,9 +331,8 @@ def _merged(tree: dict[str, Any], fragment: dict[str, Any]) -> dict[str, Any]:
         if isinstance(value, list):
             merged[key] = list(dict.fromkeys([*tree.get(key, ()), *value]))
         else:
-            merged[key] = (
-                _merged(tree[key], value) if key == "tests" else {**tree.get(key, {}), **value}
-            )
+            deeper = key == "tests" or (key == "methods" and key in tree)
+            merged[key] = _merged(tree[key], value) if deeper else {**tree.get(key, {}), **value}
     return merged
 
 
@@ -341,7 +342,7 @@ def _placed(example: dict[str, Any]) -> dict[str, Any]:
     """
     first = next(iter(example.values()))
     if example.keys() & params.Params.model_fields.keys():
-        return example
+        return {key: value for key, value in example.items() if key != "version"}
     if isinstance(first, list):
         return {
             "recipes": {
@@ -426,3 +427,34 @@ def test_no_page_or_message_installs_the_vsr_of_pypi() -> None:
         if name.endswith((".md", ".py", ".yaml", ".sh", "file")) and (ROOT / name).is_file()
     ]
     assert [name for name in files if by_name.search(_text(name))] == []
+
+
+@pytest.mark.parametrize("name", generated.PAGES)
+def test_the_references_are_those_of_the_code(name: str) -> None:
+    assert _text(f"docs/reference/{name}") == generated.page(name), "run `make docs`"
+
+
+def test_the_references_have_every_key_and_flag() -> None:
+    schemas = _text("docs/reference/params.md") + _text("docs/reference/recipes.md")
+    for key in "hold_out", "clip_length", "inherits", "pred_iou_threshold", "sigma_x", "without":
+        assert f"| `{key}` |" in schemas
+    for op in step_classes():
+        assert f"| `op` | `{op}` |" in schemas
+    commands = _text("docs/reference/commands.md")
+    for name, command in _vsr().commands.items():
+        section = commands.partition(f"### vsr {name}\n")[2].partition("\n#")[0]
+        options = (each for each in command.params if each.param_type_name == "option")
+        assert all(each.opts[0] in section for each in options if not each.hidden), name
+
+
+def test_the_site_has_every_page_of_the_manual() -> None:
+    on_site = {
+        page for page in MANUAL if any(fnmatch(page, each) for each in conf.include_patterns)
+    }
+    assert {page for page in MANUAL if page.startswith(("docs/", "infra/"))} <= on_site
+
+
+def test_the_public_names_are_those_that_the_manual_lists() -> None:
+    section = _text("docs/python.md").partition("## What is public")[2]
+    for module, item in zip((vsr, models), section.split("\n\n")[2].split("\n- "), strict=True):
+        assert set(re.findall(r"`(\w+)`", item.partition(":")[2])) == set(module.__all__)

@@ -7,12 +7,14 @@ Source: Bouguet, "Pyramidal Implementation of the Lucas Kanade Feature Tracker",
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import torch
 from torch import Tensor
 from torch.nn import functional as F
 
 from models.backbones.dap import upsample_x2_like
-from models.backbones.lucas_kanade import DAMPING, lucas_kanade
+from models.backbones.lucas_kanade import DAMPING
 from models.common.blocks import full_precision, run_in_batches, to_luma
 from models.common.box import box_filter
 from models.common.resize import imresize
@@ -20,6 +22,10 @@ from models.common.warp import flow_warp
 
 COARSE_LEVELS = 4
 """The levels below the size of the frames. Each follows up to four of its own pixels."""
+WINDOW = 9
+"""Side in pixels of the windows that search. Those that refine have five."""
+RELATIVE_DAMPING = 0.1
+"""The weight of a pixel's neighbours in the search, relative to its own gradients."""
 
 
 @torch.no_grad()
@@ -52,8 +58,9 @@ def _of_pairs(current: Tensor, previous: Tensor) -> Tensor:
     flow = torch.zeros_like(levels[-1])
     for coarse, finer in zip(levels[:0:-1], levels[-2::-1], strict=True):
         for _ in range(2):
-            flow = flow + lucas_kanade(coarse[:, :1], coarse[:, 1:], flow)
+            flow = _searched(coarse[:, :1], coarse[:, 1:], flow, exposure=True)
         flow = 2 * upsample_x2_like(flow, finer)
+    flow = _searched(current, previous, flow, exposure=False)
     # On the frames themselves, bilinear warping and central differences lose the finest detail,
     # which the last tenth of a pixel depends on.
     upscaled = imresize(current, 2), imresize(previous, 2)
@@ -62,17 +69,58 @@ def _of_pairs(current: Tensor, previous: Tensor) -> Tensor:
     return flow
 
 
+def _searched(current: Tensor, previous: Tensor, flow: Tensor, exposure: bool) -> Tensor:
+    """One step for flow (N, 2, h, w) on images (N, 1, h, w), in wide windows.
+
+    With `exposure`, local changes of brightness are ignored. Along an edge, which fixes only one
+    component, the flow is drawn to that of its neighbours.
+    """
+    warped = flow_warp(previous, flow, "border")
+    error = current - warped
+    error = error - box_filter(error, 5) if exposure else error
+    xx, xy, yy, x, y = (
+        box_filter(each, WINDOW) for each in _products(current + warped, error, flow, 1)
+    )
+    damping = DAMPING + RELATIVE_DAMPING * (xx + yy)
+    return _solved(xx, xy, yy, x, y, damping, box_filter(flow, WINDOW), flow)
+
+
 def _refined(current: Tensor, previous: Tensor, flow: Tensor) -> Tensor:
-    """One step of `lucas_kanade` for flow (N, 2, h, w), on images (N, 1, 2h, 2w)."""
+    """One step for flow (N, 2, h, w) on images (N, 1, 2h, 2w), in narrow windows."""
     fine = F.interpolate(flow, scale_factor=2, mode="bilinear")
     warped = flow_warp(previous, 2 * fine, "border")
-    both = F.pad(current + warped, (1, 1, 1, 1), mode="replicate") / 2
+    xx, xy, yy, x, y = (
+        _binomial(box_filter(_halved(each), 3))
+        for each in _products(current + warped, current - warped, fine, 2)
+    )
+    return _solved(xx, xy, yy, x, y, DAMPING, flow, flow)
+
+
+def _products(both: Tensor, error: Tensor, flow: Tensor, pixels: int) -> Iterator[Tensor]:
+    """The terms xx, xy, yy, x and y of the normal equations at every pixel.
+
+    `both` and `error` are the sum and the difference of the aligned images, and `pixels` is the
+    number of their pixels in one unit of the flow.
+    """
+    both = F.pad(both, (1, 1, 1, 1), mode="replicate") * (pixels / 4)
     dx, dy = both[..., 1:-1, 2:] - both[..., 1:-1, :-2], both[..., 2:, 1:-1] - both[..., :-2, 1:-1]
-    target = (current - warped).addcmul(dx, fine[:, :1]).addcmul(dy, fine[:, 1:])
-    products = (dx, dx), (dx, dy), (dy, dy), (dx, target), (dy, target)
-    xx, xy, yy, x, y = (_binomial(box_filter(_halved(a * b), 3)) for a, b in products)
-    xx, yy = xx + DAMPING, yy + DAMPING
-    x, y = x + DAMPING * flow[:, :1], y + DAMPING * flow[:, 1:]
+    target = error.addcmul(dx, flow[:, :1]).addcmul(dy, flow[:, 1:])
+    return (a * b for a, b in ((dx, dx), (dx, dy), (dy, dy), (dx, target), (dy, target)))
+
+
+def _solved(
+    xx: Tensor,
+    xy: Tensor,
+    yy: Tensor,
+    x: Tensor,
+    y: Tensor,
+    damping: Tensor | float,
+    prior: Tensor,
+    flow: Tensor,
+) -> Tensor:
+    """Solve the normal equations, damped towards `prior`; move `flow` two pixels there at most."""
+    xx, yy = xx + damping, yy + damping
+    x, y = x + damping * prior[:, :1], y + damping * prior[:, 1:]
     solved = torch.cat([yy * x - xy * y, xx * y - xy * x], dim=1) / (xx * yy - xy * xy)
     return flow + (solved - flow).clamp(-2, 2)
 

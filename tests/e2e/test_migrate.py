@@ -127,7 +127,7 @@ def test_second_release_keeps_its_stages_files_and_unfinished_training(tmp_path)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("release", ["ec9a12a", "655a035"])
+@pytest.mark.parametrize("release", ["ec9a12a", "655a035", "b7dab1b"])
 def test_later_releases_retrain_nothing_and_resume(release, tmp_path):
     root = unpack(release, tmp_path)
     for file in (root / "dvc.yaml", root / "dvc.lock"):  # as in a clone of the release

@@ -8,7 +8,7 @@ import torch
 
 import models
 from models import Network
-from models.backbones.dap import DAP, IMDB, INITIAL_OFFSETS
+from models.backbones.dap import DAP, IMDB, INITIAL_OFFSETS, warping_error
 from pipelines.restoring.cost import cost
 from tests.references.plain_layers import State, as_arrays, convolve, leaky, stretch, warp
 from tests.support.networks.lively import liven
@@ -239,3 +239,24 @@ def test_a_subclass_learns_by_its_own_step() -> None:
 
     clip = torch.rand(1, 2, 3, 4, 4)
     assert torch.equal(Echo(**TINY).learn(clip)["restored"], clip)
+
+
+def test_the_warping_error_is_least_at_the_true_motion() -> None:
+    earlier = torch.rand(1, 3, 32, 32)
+    frames = earlier.roll(-2, -1)
+
+    def error(right: float, side: int) -> float:
+        spread = torch.tensor([right + 1, 3.0, right - 1, -3.0]).view(1, 4, 1, 1)
+        return float(warping_error(frames, earlier, spread.expand(1, 4, side, side)))
+
+    assert error(2, 32) < 0.2 * min(error(0, 32), error(-2, 32))
+    assert error(1, 16) < 0.2 * error(2, 16)
+
+
+def test_the_aids_change_the_training_and_not_the_network() -> None:
+    plain, aided, clip = small(), small(aided=True), torch.rand(1, 3, 3, 8, 12).double()
+    assert torch.equal(plain(clip), aided(clip))
+    assert aided.learn(clip).keys() - plain.learn(clip).keys() == {"warping"}
+    aided.learn(clip)["warping"].backward()
+    assert all(predictor[0].weight.grad.any() for predictor in aided.off)
+    assert aided.head_img.weight.grad is None

@@ -11,13 +11,17 @@ from torch.nn import functional as F
 import models
 from models.backbones.lite import pack, rehearsal, unpack
 from models.backbones.lucas_kanade import lucas_kanade
+from models.backbones.pyramid_flow import pyramid_flow
 from models.common.resize import imresize
 from pipelines import api, weights
 from pipelines.clips import parallax
+from pipelines.clips.levels import to_tensor
 from pipelines.params import Parallax
 from pipelines.restoring.cost import cost
 from pipelines.training import saved_network
 from pipelines.training.warm_start import begin_with
+from tests.support.front_door import moving
+from tests.support.networks.tiny_networks import small
 
 SHIPPED = ("lite_clean", "lite_blind", "lite_video", "dap_lite")
 
@@ -160,3 +164,52 @@ def test_the_default_restores_x2_directly_and_as_well(truth, capsys):
     assert "resized" in capsys.readouterr().err
     ours, theirs = (api.score(each, truth, ["psnr"])["psnr"] for each in (direct, shrunk))
     assert ours > theirs - 0.2
+
+
+@pytest.mark.parametrize(("right", "down"), [(0, 0), (1, -3), (-22, 13)])
+def test_pyramid_flow_finds_a_known_shift(right, down):
+    """The shifts are in HR pixels, so quarters of an LR pixel."""
+    picture = torch.from_numpy(data.astronaut()).permute(2, 0, 1) / 255
+    hr = torch.stack([picture, picture.roll((-down, -right), (1, 2))])
+    flow = pyramid_flow(imresize(hr, 1 / 4)[None])[0, 0, :, 16:-16, 16:-16]
+    error = (flow - torch.tensor([right, down])[:, None, None] / 4).norm(dim=0)
+    assert error.median() < 0.05
+
+
+def v2():
+    return small("lite_video_v2").float()
+
+
+@pytest.mark.slow
+def test_v2_sees_two_frames_beyond_its_chunk_and_all_before():
+    network, clip = v2(), to_tensor(moving(18, 12, 16))[None]
+
+    def reached(changed):
+        other = clip.clone()
+        other[:, changed] = other[:, changed].flip(-1)
+        with torch.no_grad():
+            return (network(clip) != network(other)).flatten(2).any(2)[0].tolist()
+
+    assert reached(9)[7] and not any(reached(10)[:8]) and all(reached(7)[7:9])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [(24, 32), (27, 36), (48, 64), (61, 70)])
+def test_v2_keeps_the_result_of_a_repeated_frame_at_any_size(size):
+    clip = to_tensor(moving(3, 12, 16))[[0, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2]][None]
+    with torch.no_grad():
+        restored = v2()(clip, size)[0]
+    assert restored.shape == (11, 3, *size)
+    assert torch.allclose(restored[1], restored[9], atol=1e-6)
+    assert not torch.allclose(restored[9], restored[10], atol=1e-2)
+
+
+def test_v2_starts_from_the_trunks_of_lite_video(tmp_path):
+    source = api.load(weights="lite_video").network
+    record = {"name": "start", "method": "lite_video", "random": [], "notes": [], "params": {}}
+    saved_network.write(tmp_path / "start", source, record)
+    network = models.create("lite_video_v2")
+    begin_with(network, tmp_path / "start")
+    theirs = source.state_dict()
+    trunks = {name: value for name, value in network.state_dict().items() if "_trunk." in name}
+    assert trunks and all(torch.equal(value, theirs[name]) for name, value in trunks.items())

@@ -423,3 +423,12 @@ def test_buffers_that_are_missing_or_of_another_clip() -> None:
 def test_impossible_options(options: dict[str, object], message: str) -> None:
     with pytest.raises(ValueError, match=message):
         small(**options)
+
+
+def test_without_surfaces_only_motion_matters() -> None:
+    network = small(surfaces=False)
+    inputs, others = example(network), example(network, seed=2)
+    assert network.state_dict().keys() == small().state_dict().keys()
+    for index, name in enumerate(network.priors, 1):
+        changed = [*inputs[:index], others[index], *inputs[index + 1 :]]
+        assert torch.equal(run(network, inputs), run(network, changed)) == (name != "motion")

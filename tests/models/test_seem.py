@@ -522,3 +522,11 @@ def test_planes(kept: int) -> None:
 def test_impossible_options(options: dict[str, object], message: str) -> None:
     with pytest.raises(ValueError, match=message):
         small("seem_basicvsr", **options)
+
+
+@torch.no_grad()
+def test_the_control_is_the_same_network_without_masks() -> None:
+    clip, masks = torch.rand(1, 3, 3, 8, 8).double(), segments(1, 3, 8, 8)
+    network, control = small("seem_basicvsr"), small("seem_basicvsr", zeroed=True)
+    assert torch.equal(control(clip, masks), network(clip, torch.zeros_like(masks)))
+    assert not torch.equal(control(clip, masks), network(clip, masks))

@@ -25,7 +25,9 @@ from pipelines.exporting import export as exporting
 from pipelines.exporting.export import export, first_file
 from pipelines.support.errors import VSRError
 from tests.support.front_door import Vsr, error
+from tests.support.networks.chunked import Summing
 from tests.support.networks.lively import liven
+from tests.support.networks.tiny_networks import small
 
 torch.set_num_threads(1)  # tiny tensors; more threads only wait for each other
 
@@ -115,6 +117,26 @@ def test_deformable_convolution(tmp_path: Path) -> None:
         np.testing.assert_allclose(
             session.run(None, {"clip": clip.numpy()})[0], network(clip), atol=1e-4
         )
+
+
+@pytest.mark.slow
+def test_the_state_of_a_chunked_network(tmp_path: Path) -> None:
+    there()
+    export(Summing(), tmp_path / "s.onnx", (4, 8), 1)
+    chunk, first = sessions(tmp_path / "s.onnx", first_file(tmp_path / "s.onnx"))
+    clip = torch.rand(1, 7, 3, 4, 8)
+    early, state = first.run(None, {"clip": clip[:, :4].numpy()})
+    late, _ = chunk.run(None, {"clip": clip[:, 3:].numpy(), "state_0": state})
+    np.testing.assert_allclose(np.concatenate([early, late], 1), Summing()(clip)[:, :6], atol=1e-6)
+
+
+@pytest.mark.long
+def test_lite_with_its_flow_is_exported(tmp_path: Path) -> None:
+    """`export` writes a file only if its frames are those of the network."""
+    there()
+    export(small("lite_video_v2").float(), tmp_path / "l.onnx", (32, 48), 1)
+    (session,) = sessions(tmp_path / "l.onnx")
+    assert session.get_outputs()[0].shape == [1, 8, 3, 128, 192]
 
 
 @pytest.mark.slow

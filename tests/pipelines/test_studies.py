@@ -19,7 +19,7 @@ from tests.support.project import recall_analyses
 RELEASED = choices.shipped()
 PAPERS = {"dcgu", "seem", "ada_vsr", "sdatc", "dap", "rdg", "star"}
 PRETRAINED = {"benchmark", "published", "seven"}
-CLAIMS = {"claims_dcgu", "claims_star"}
+CLAIMS = {f"claims_{paper}" for paper in ("dcgu", "star", "dap", "ada_vsr", "rdg", "seem", "sdatc")}
 
 
 @pytest.fixture
@@ -40,6 +40,7 @@ def test_there_is_a_study_for_every_suite_and_paper():
         *PRETRAINED,
         *CLAIMS,
         "lite",
+        "lite_video_v2",
         "shipped",
         "small_systems",
         studies.STARTER,

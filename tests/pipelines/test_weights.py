@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 import requests
 import torch
+import yaml
 
 import models
 from models.common.weights import prefix
@@ -21,8 +22,9 @@ from pipelines import params, weights
 from pipelines.report.papers import published
 from pipelines.report.papers.citations import TEST_SETS
 from pipelines.support.errors import VSRError
-from pipelines.weights import REGISTRY, Weights, checkpoint, resolve
+from pipelines.weights import REGISTRY, Weights, catalogue, checkpoint, find, resolve
 from pipelines.weights.registry import network_weights
+from pipelines.workspace import creation
 
 CONTENT = bytes(range(256)) * 5000
 
@@ -421,7 +423,7 @@ def test_the_command_lists_their_scores_and_options(vsr, monkeypatch) -> None:
     monkeypatch.delenv("VSR_WEIGHTS", raising=False)
     listed = {
         entry.split()[0]: " ".join(entry.split())
-        for entry in re.split(r"\n(?=\S)", vsr("weights").out)
+        for entry in re.split(r"\n(?=\S)", vsr("weights", "--all").out)
     }
     for name, known in network_weights().items():
         for pair, scores in known.reported.items():
@@ -429,6 +431,25 @@ def test_the_command_lists_their_scores_and_options(vsr, monkeypatch) -> None:
             assert tuple(map(float, shown.groups())) == (scores["psnr"], scores["ssim"]), name
         for option in known.options:
             assert f'"{option}":' in listed[name]
+
+
+def test_the_overview_says_what_all_weights_are_for(vsr) -> None:
+    ours = {file.stem for file in (params.ROOT / "models/shipped").glob("*.safetensors")}
+    assert catalogue.SHIPPED.keys() == ours
+    theirs = {find(name).network for name in network_weights().keys() - ours}
+    assert catalogue.PURPOSES.keys() == theirs
+    lines = vsr("weights").out.splitlines()
+    assert len(lines) < 30 and max(map(len, lines)) <= 100
+    assert sum("(the default)" in line for line in lines) == 1
+    assert catalogue.newest(["a", "b_v2", "a_v10", "b", "a_v2"]) == ["a_v10", "b_v2"]
+
+
+@pytest.mark.parametrize("name", catalogue.SHIPPED)
+def test_shipped_weights_name_the_experiment_that_trains_them(vsr, name) -> None:
+    shipped = catalogue.SHIPPED[name]
+    experiments = yaml.safe_load(creation.params_of([shipped.study]).text)["experiments"]
+    assert experiments[shipped.experiment]["method"] == find(name).network
+    assert f"dvc repro train@{shipped.experiment}" in vsr("weights", name).out
 
 
 def test_shared_raft(shared_weights: Path, monkeypatch: pytest.MonkeyPatch) -> None:

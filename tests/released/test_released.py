@@ -33,12 +33,13 @@ from tests.released import write
 from tests.support.front_door import Vsr, error, pngs
 
 HERE = Path(__file__).parent
-FIRST, SECOND, THIRD, LAST = RELEASES = ("8a6e9fb", "d887e7c", "ec9a12a", "655a035")
+RELEASES = ("8a6e9fb", "d887e7c", "ec9a12a", "655a035", "b7dab1b")
+FIRST, SECOND, THIRD, FOURTH, LAST = RELEASES
 RESULT = "results/plain/parallax/bi_x4"
 
 each_release = pytest.mark.parametrize(
     "release",
-    [FIRST, *(pytest.param(name, marks=pytest.mark.slow) for name in (SECOND, THIRD)), LAST],
+    [FIRST, *(pytest.param(name, marks=pytest.mark.slow) for name in RELEASES[1:-1]), LAST],
 )
 
 

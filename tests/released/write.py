@@ -28,6 +28,7 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+import tomllib
 from collections.abc import Callable, Iterable
 from contextlib import closing
 from pathlib import Path
@@ -192,6 +193,9 @@ def _python_names(first: bool) -> dict[str, list[str]]:
     if Path("vsr").is_dir():
         vsr = importlib.import_module("vsr")
         found |= {f"vsr:{name}": parameters(getattr(vsr, name)) for name in vsr.__all__}
+    version = tomllib.loads(Path("pyproject.toml").read_text())["project"]["version"]
+    if tuple(map(int, version.split("."))) >= (0, 6):
+        return found  # the names that docs/python.md lists; earlier releases record the others
     for file in files:
         module = ".".join(file.with_suffix("").parts).removesuffix(".__init__")
         shown = module in (

@@ -108,7 +108,7 @@ def version(entry: Entry) -> int | None:
 def released() -> frozenset[tuple[str, str]]:
     """The (path, DVC hash) of released code: 0.2's symlink folders, later releases' fingerprints.
 
-    Recipes and profiles are left out, because users define their own.
+    Profiles and the recipes that users define are left out.
     """
     releases = json.loads(Path(__file__).with_name("released_code.json").read_text())
     return frozenset(item for hashes in releases.values() for item in hashes.items())

@@ -500,6 +500,24 @@ def of_rendered(root: Path) -> list[SourceClip]:
     return list_clips(params.Footage(kind="gbuffers", source="in", split="train", fps=24), root)
 
 
+def test_clips_are_held_out_evenly(tmp_path: Path) -> None:
+    for name in "abcdefghi":
+        (tmp_path / "in" / name).mkdir(parents=True)
+        write_png(tmp_path / "in" / name / "0.png", rgb(0))
+
+    def splits(**hold_out: int) -> str:
+        corpus = params.Footage(
+            kind="frames", source="in", split="train", splits={"a": "test"}, hold_out=hold_out
+        )
+        letters = {"train": ".", "test": "T", "validation": "V"}
+        return "".join(letters[clip.split] for clip in list_clips(corpus, tmp_path))
+
+    assert splits(test=2) == "T..T...T."
+    assert splits(validation=1, test=2) == "T..T.V.T."
+    with pytest.raises(VSRError, match="takes 8 clips, and in has 8 .*: hold out fewer"):
+        splits(test=8)
+
+
 def test_gbuffers(rendered: Path) -> None:
     (clip,) = of_rendered(rendered)
     *lists, attributes = Ingest()(clip)

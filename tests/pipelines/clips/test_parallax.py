@@ -594,6 +594,20 @@ def test_rendered_frames_resemble_downsampled_ones(name: str) -> None:
         )  # silhouettes would differ by more if they aliased
 
 
+def test_the_noise_of_rendering_is_in_the_light_alone() -> None:
+    clean, noisy = (
+        next(
+            parallax.rendered(small(2, rendered=Rendered(scale=2, noise=noise)), "train_000_dolly")
+        )
+        for noise in (None, 0.3)
+    )
+    assert all(np.array_equal(clean[name], noisy[name]) for name in clean.keys() - {"rgb"})
+    unclipped = ((clean["rgb"] > 40) & (clean["rgb"] < 140)).all(2)
+    factors = noisy["rgb"][unclipped] / clean["rgb"][unclipped]
+    assert abs(factors.mean() - 1) < 0.03 and 0.02 < factors.std() < 0.3
+    assert np.ptp(factors, axis=1).max() < 0.03
+
+
 def test_rendered_flow_warps_one_frame_onto_the_other() -> None:
     now, after = parallax.rendered(small(4), "train_000_dolly")
     keep = ~now["occlusion_forward"] & inside(now, 1)

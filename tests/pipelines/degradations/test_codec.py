@@ -33,6 +33,12 @@ CRF25 = {
     "pixel_format": "yuv420p",
 }
 MPEG4 = {"op": "mpeg4", "bit_rate": 10_000, "fps": 1.0}
+OTHERS = [
+    {"op": "x265", "crf": 28, "preset": "medium", "fps": None},
+    {"op": "vp9", "crf": 30, "preset": 4, "fps": None},
+    {"op": "av1", "crf": 30, "preset": 6, "fps": None},
+    {"op": "mpeg2", "crf": 12, "fps": None},
+]
 
 
 def reduced(frames: Iterable[np.ndarray]) -> list[np.ndarray]:
@@ -128,7 +134,7 @@ def key_frames(info: dict[str, Any], frames: Sequence[np.ndarray], folder: Path)
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "step", [CRF25, {**CRF25, "crf": None, "bit_rate": 10_000, "fps": 1.0}, MPEG4]
+    "step", [CRF25, {**CRF25, "crf": None, "bit_rate": 10_000, "fps": 1.0}, MPEG4, *OTHERS]
 )
 def test_same_frames_same_bytes_whatever_runs_beside(
     step: dict[str, Any], lr: list[np.ndarray]
@@ -197,6 +203,17 @@ def falls(step: dict[str, Any], name: str, values: Sequence[int], frames: list[n
 
 def test_rate_and_fidelity_fall_with_the_factor(lr: list[np.ndarray]) -> None:
     falls(CRF25, "crf", (15, 25, 35), lr)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("step", OTHERS, ids=lambda step: step["op"])
+def test_other_codecs(step: dict[str, Any], lr: list[np.ndarray]) -> None:
+    falls(step, "crf", (step["crf"] - 10, step["crf"], step["crf"] + 15), lr)
+    for count, size in (1, (32, 48)), (7, (7, 9)):
+        given = counting(count, *size)
+        found, info = coded(step, given, Fraction(30000, 1001))
+        assert np.shape(found) == np.shape(given) and len(info["frame_bytes"]) == count
+        assert np.abs(np.mean(found, (1, 2, 3)) - np.mean(given, (1, 2, 3))).max() < 8
 
 
 @pytest.mark.slow

@@ -16,7 +16,8 @@ from pipelines import params
 from pipelines.clips import video
 from pipelines.clips.media import open_source
 from pipelines.clips.video import quantisers
-from pipelines.diagnosis import codec_estimate, compression
+from pipelines.degradations.steps import codec
+from pipelines.diagnosis import codec_estimate, compression, recipe
 from pipelines.diagnosis.diagnose import diagnose
 from pipelines.diagnosis.estimate import Estimate
 from pipelines.diagnosis.severity import Severity, near, of_degraded
@@ -87,6 +88,28 @@ def test_x264_loses_as_much_at_the_estimated_crf(
         for off in (-5, 5)
     )
     assert finer < error(path) < coarser
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("encoder", "op"),
+    [
+        (f"{X265} 32", "x265"),
+        ("libvpx-vp9 -cpu-used 4 -b:v 0 -crf 50", "vp9"),
+        ("libaom-av1 -cpu-used 6 -b:v 0 -crf 50", "av1"),
+        ("mpeg2video -q:v 12", "mpeg2"),
+    ],
+)
+def test_a_diagnosed_recipe_has_the_codec_and_its_loss(
+    folder: Path, tmp_path: Path, encoder: str, op: str
+) -> None:
+    path = encoded(folder, tmp_path / "clip.mkv", encoder)
+    (clip,) = open_source(path).values()
+    step = recipe.steps([diagnose(clip)], 2)[0][-1]
+    assert step["op"] == op
+    with codec.compress(step | {"fps": 25}, iter(FRAMES)) as (frames, _):
+        again = np.mean([(luma(a) - luma(b)) ** 2 for a, b in zip(frames, FRAMES, strict=True)])
+    assert abs(10 * np.log10(again / error(path))) < 3
 
 
 @pytest.mark.slow

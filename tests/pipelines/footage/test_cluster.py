@@ -28,6 +28,7 @@ from pipelines.restoring.speed import PLAIN
 from pipelines.runtime.workers import SizedTask
 from tests.pipelines.restoring.test_scenes import Memory, Middle, Running
 from tests.support.front_door import moving, put
+from tests.support.networks.chunked import Summing
 
 pytestmark = pytest.mark.usefixtures("one_thread")
 OPTIONS = api.FileOptions(window=6, overlap=1, scale=2, alpha=True)
@@ -83,7 +84,8 @@ def contents(folder):
     [Pieces(7, 2), Pieces(7, 2, short_end=True, restarts=True), Pieces(7, 2, True, 4, 0)],
 )
 @pytest.mark.parametrize(
-    "create", [Memory, Middle, Running, partial(models.create, "cascade", interpolate="linear")]
+    "create",
+    [Memory, Middle, Running, Summing, partial(models.create, "cascade", interpolate="linear")],
 )
 def test_parts_give_the_frames_of_an_undivided_run(create, pieces):
     network, clip, cuts = create(), moving(26, 4, 8), [1, 18, 20]

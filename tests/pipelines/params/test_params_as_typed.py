@@ -6,6 +6,7 @@ import pytest
 
 from pipelines import params
 from pipelines.params import yaml_files
+from pipelines.runtime.dependencies import fingerprints
 from pipelines.runtime.dvc import readiness
 from pipelines.runtime.dvc.plan import Times
 from pipelines.support.errors import VSRError
@@ -139,3 +140,29 @@ def test_what_is_hard_to_see_is_named(load, old, new, said):
 def test_a_key_that_overrides_a_merged_one_is_no_duplicate(tmp_path):
     (tmp_path / "file").write_text("a: {<<: &b {<<: {x: 1}, x: 2}}\nb: *b")
     assert yaml_files.read(tmp_path / "file") == {"a": {"x": 2}, "b": {"x": 2}}
+
+
+def test_a_recipe_has_only_the_keys_that_differ(load, tmp_path):
+    file = tmp_path / params.FILES["methods"]
+    shipped = file.read_text()
+
+    def profiles(first, second):
+        file.write_text(
+            f"{shipped}mine:\n  a: {{training: {first}}}\n  b: {{training: {second}}}\n"
+        )
+        return load(STARTER).methods
+
+    found = profiles("{inherits: mine.b, batch: 3}", "{inherits: basicvsr.small, iterations: 7}")
+    changed = {"batch": 3, "iterations": 7}
+    expected = found["basicvsr"]["small"].training.model_dump() | changed
+    assert found["mine"]["a"].training.model_dump() == expected
+
+    path = fingerprints.PROFILES / "mine.a.json"
+    before = fingerprints.content(path, tmp_path)
+    profiles("{inherits: mine.b, batch: 3}", "{inherits: basicvsr.small, iterations: 8}")
+    assert fingerprints.content(path, tmp_path) != before
+
+    with pytest.raises(VSRError, match="leads back to mine"):
+        profiles("{inherits: mine.b}", "{inherits: mine.a}")
+    with pytest.raises(VSRError, match="mine.b.training.inherits: .*did you mean 'basicvsr.small'"):
+        profiles("{inherits: mine.b}", "{inherits: basicvsr.smal}")

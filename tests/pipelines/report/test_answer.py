@@ -129,6 +129,29 @@ def test_the_best_is_held_against_all_others_not_only_the_next(
     )
 
 
+def test_the_fastest_method_that_is_as_good_is_recommended(
+    params: Params, cells: list[reading.Cell]
+) -> None:
+    def timed(**changes: dict[str, Any]) -> answer.Answer:
+        same = {"seconds_per_frame": 1.0, "hardware": "one", "threads": 1}
+        again = [
+            replace(cell, timing=cell.timing.model_copy(update=same | changes.get(cell.method, {})))
+            for cell in cells
+        ]
+        return answer.answers(tables.tested_pairs(params)[:1], list(params.tested), again)[0]
+
+    fast = {"seconds_per_frame": 0.25}
+    one = timed(basicvsr_bi=fast, bicubic={"seconds_per_frame": 0.01})
+    assert (one.best.method, one.recommended.method) == ("seem_basicvsr_only_bi", "basicvsr_bi")
+    assert answer.sentence([one]).startswith(
+        "Use basicvsr_bi on parallax · bi_x2: it is 0.07 dB behind the best, which is not "
+        "significant, and takes 25% of its time."
+    )
+    for doubt in {"seconds_per_frame": 0.95}, {"hardware": "other"}, {"without_priors": True}:
+        one = timed(basicvsr_bi=fast | doubt)
+        assert one.recommended is one.best and not one.advice()
+
+
 def test_seeds_of_an_experiment_count_as_one_method(
     tmp_path: Path, params: Params, cells: list[reading.Cell]
 ) -> None:

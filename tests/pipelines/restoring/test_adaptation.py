@@ -208,6 +208,23 @@ def test_a_copy_learns_and_the_network_stays(pairs: dict[str, Store]) -> None:
     )
 
 
+def test_with_between_a_step_is_one_of_the_inner_loop(pairs: dict[str, Store]) -> None:
+    network, lr = lively("ada_vsr"), pairs["mean"]
+    drawn, frames = lr.clip("z").attributes.parameters, clip_of(lr)
+    how = Adaptation(steps=1, rate=0.1, optimiser="sgd", kernel="oracle", between=True)
+    found = adapted(network, frames, how, drawn=drawn)
+    clip = torch.from_numpy(np.stack(frames)).permute(0, 3, 1, 2).double()
+    shape = torch.tensor(drawn["steps"][1]["kernel"], dtype=torch.float64)
+    small = filtering.anisotropic(clip, shape[None], 4).add(0.5).floor().clamp(0, 255).float() / 255
+    between = network.tsr(small[None, ::2])
+    count = between.shape[1]
+    loss = (between - small[:count]).abs().mean()
+    loss += (network.ssr(between) - clip[:count].float() / 255).abs().mean()
+    loss.backward()
+    for before, after in zip(network.parameters(), found.parameters(), strict=True):
+        assert torch.allclose(after, before - 0.1 * before.grad, atol=1e-6)
+
+
 def test_the_first_step_is_that_of_the_equation(pairs: dict[str, Store]) -> None:
     """Eq. 10 step by step: the clip degraded by its own kernel, every second frame, one gradient
     step on L1.

@@ -132,6 +132,17 @@ def test_a_slow_network_is_timed_on_fewer_frames(
     )
 
 
+def test_the_time_of_priors_counts(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(measuring.networks, "load", lambda path: Whole())
+    alone, masks = measure(Path("checkpoint"), clip(), Passes(window=9, overlap=1), "cpu"), []
+    worker = SimpleNamespace(stream=lambda frames, size: map(masks.append, frames))
+    monkeypatch.setattr(measuring.computed, "worker", lambda model, device: worker)
+    monkeypatch.setattr(measuring, "time", SimpleNamespace(perf_counter=lambda: 2.0 * len(masks)))
+    found = measuring.with_priors(alone, object(), clip(), 1)
+    assert found.prior_seconds == 2 and found.throughput < 0.5
+    assert found.seconds_per_frame == pytest.approx(alone.seconds_per_frame + 2)
+
+
 def peak() -> int | None:
     """The peak memory of restoring a clip in this process."""
     measuring.networks.load = lambda path: Whole()  # type: ignore[assignment]

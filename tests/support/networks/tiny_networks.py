@@ -90,6 +90,7 @@ TINY: dict[str, Options] = {
     "iconvsr": RECURRENT | KEYFRAMES | SUB_PIXEL,
     "lite": RECURRENT | {"flow": "own"},
     "lite_video": RECURRENT | {"flow": "own"},
+    "lite_video_v2": RECURRENT,
     "lite_fast": FRAMEWISE,
     "dcgu_lite": RECURRENT | {"flow": "own", "head_channels": 8},
     "seem_lite": RECURRENT | {"flow": "own"},

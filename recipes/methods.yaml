@@ -174,7 +174,7 @@ basicvsr:                       # CVPR 2021
       ema: null
   claims:                       # and the control for SEEM, trained for as many further steps
     options: *claims_basicvsr
-    training: &claims_seem {<<: *claims, iterations: 4000, rate: 1.0e-3}
+    training: &claims_seem {<<: *claims, iterations: 2600, rate: 1.0e-3}
   small_spynet:                 # with a flow network that was trained for minutes
     options: {<<: *small_basicvsr, flow: own}
     training: {<<: *small_recurrent, groups: [{prefix: spynet., rate: 0, frozen: 0}]}
@@ -499,7 +499,7 @@ safmn:                          # ICCV 2023; restores single frames, so it train
     options: {base: bicubic}
     training: &claims_rdg
       <<: *claims
-      iterations: 3000
+      iterations: 2000
       clip_length: 5
       upright: true
       losses: [{kind: charbonnier, weight: 1, reduction: mean}, {kind: fft, weight: 0.05}, {kind: frame_difference, weight: 1, squared: true}]
@@ -705,13 +705,13 @@ sdatc_mini:                     # SDATC's modules with a denoiser and an autoenc
     training: &claims_sdatc
       <<: *claims
       initial: default
-      iterations: 1200
+      iterations: 900
       batch: 6
       crop: 24
       clip_length: 1
       groups: [{prefix: vae., rate: 0, frozen: 0}]
       losses: [{kind: own, weight: 1, of: residual}, {kind: l1, weight: 1, of: cleaned}]
-      validate_every: 400
+      validate_every: 300
       validate_on: {frames: 2, crop: 48}
   claims_without_prompts:
     options: {<<: *claims_denoiser, modules: [dcm]}
@@ -720,7 +720,7 @@ sdatc_mini:                     # SDATC's modules with a denoiser and an autoenc
     options: {<<: *claims_denoiser, stage: decoder, modules: [dcm, capm, stam]}
     training: &claims_decoder
       <<: *claims_sdatc
-      iterations: 800
+      iterations: 1050
       batch: 1
       clip_length: 5
       groups: [*rest, *capm, *stam]

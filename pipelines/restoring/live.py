@@ -111,7 +111,8 @@ def live(
     def scene(network: Network, frames: Iterable[np.ndarray], **_: object) -> Iterator[np.ndarray]:
         inputs = checked(frames, {})
         if carries_state(network, tiled=False):
-            cut = steps(inputs, *(restarts or (None, 0)), *chunks_of(network))
+            period, warm_up = restarts or (None, 0)
+            cut = steps(inputs, period, warm_up, *chunks_of(network))
         else:
             cut = windows(inputs, passes.window, passes.overlap, at_once=True)
         run = prepared(network, device, speed, mirrored=False, tiled=False)

@@ -14,6 +14,7 @@ from pipelines import params
 from pipelines.clips import gbuffers, parallax, readers
 from pipelines.clips.ingest import Ingest, lengths
 from pipelines.clips.store import Store
+from pipelines.priors import motion_vectors
 from pipelines.runtime import placement
 from pipelines.runtime.dvc.lineage import verify
 from pipelines.runtime.ray import store_builder
@@ -59,6 +60,11 @@ def ingest(arguments: Namespace) -> None:
         for clip in Store(data("hr", name)).clips.values():
             for note in clip.attributes.parameters.get("notes", []):
                 print(f"{clip.attributes.source}: {note}.", file=sys.stderr)
+    if corpus.kind == "gbuffers":
+        for stores in outputs, rendered:
+            frames, buffers = (Store(path) for path, _ in stores.values())
+            for fault in motion_vectors.misfits(frames, buffers):
+                print(fault, file=sys.stderr)
     end(stage)
 
 

@@ -1,4 +1,4 @@
-"""Processor time and memory of `vsr restore` at ×2, beside ffmpeg's Lanczos with x264.
+"""Processor time and memory of `vsr restore`, beside ffmpeg's Lanczos with x264.
 
 Time includes the start and all child processes. Memory is the peak of the largest process.
 """
@@ -14,6 +14,7 @@ from pathlib import Path
 
 from benchmarks.support import footage
 from benchmarks.support.options import frame_size
+from pipelines.restoring.tiles import Size
 
 
 def cost(command: list[str], checkout: Path | None = None) -> tuple[float, float]:
@@ -28,20 +29,20 @@ def cost(command: list[str], checkout: Path | None = None) -> tuple[float, float
 
 
 def main(
-    video: Path, weights: list[str], frames: int, size: tuple[int, int], release: Path | None
+    video: Path, runs: list[tuple[str, Path | None]], frames: int, size: Size, to: Size
 ) -> None:
-    """Print a line for each of the weights, and for `lite_blind` in the checkout `release`."""
-    runs: list[tuple[str, Path | None]] = [("lite_blind", release)] if release else []
+    """Print a line for each run: the weights, and the checkout of a release or None for this one."""
     with tempfile.TemporaryDirectory() as folder:
         source = footage.looped(video, Path(folder, "in.mp4"), frames, size)
-        target = Path(folder, "out.mp4")
+        target, written = Path(folder, "out.mp4"), f"{to[1]}x{to[0]}"
         lanczos, _ = cost(
-            footage.ffmpeg("-i", source, "-vf", "scale=2*iw:2*ih:flags=lanczos", target)
+            footage.ffmpeg("-i", source, "-vf", f"scale={written}:flags=lanczos", target)
         )
-        print(f"{frames} frames of {size[1]}x{size[0]}; Lanczos takes {lanczos:.1f} s")
-        for name, checkout in [*runs, *((name, None) for name in weights)]:
+        print(f"{frames} frames of {size[1]}x{size[0]} to {written}; Lanczos takes {lanczos:.1f} s")
+        for name, checkout in runs:
             target.unlink()
-            seconds, memory = cost(footage.restore_command(source, target, name), checkout)
+            command = footage.restore_command(source, target, name, "--size", f"{to[0]}x{to[1]}")
+            seconds, memory = cost(command, checkout)
             label = f"{name}, released" if checkout else name
             print(
                 f"  {label:<24} {seconds:8.1f} s {seconds / lanczos:7.1f} x Lanczos {memory:7.0f} MB"
@@ -54,7 +55,12 @@ if __name__ == "__main__":
     parser.add_argument("--weights", nargs="+", required=True)
     parser.add_argument("--frames", type=int, nargs="+", default=[300])
     parser.add_argument("--size", type=frame_size, default=(360, 640), metavar="HxW")
+    parser.add_argument("--to", type=frame_size, metavar="HxW", help="twice the size by default")
     parser.add_argument("--release", type=Path, help="the checkout of a release to compare with")
+    parser.add_argument("--released", default="lite_blind", help="the weights to run there")
     given = parser.parse_args()
+    chosen = [(given.released, given.release)] if given.release else []
+    chosen += [(name, None) for name in given.weights]
     for length in given.frames:
-        main(given.video, given.weights, length, given.size, given.release)
+        twice = 2 * given.size[0], 2 * given.size[1]
+        main(given.video, chosen, length, given.size, given.to or twice)

@@ -20,6 +20,9 @@ CODINGS = {
     "clean": f"-vf {HALF},format=gbrp -c:v ffv1",
     "crf23": f"-vf {YUV} -c:v libx264 -crf 23",
     "crf32": f"-vf {YUV} -c:v libx264 -crf 32",
+    "hevc": f"-vf {YUV} -c:v libx265 -crf 28 -x265-params pools=none:log-level=error",
+    "vp9": f"-vf {YUV} -c:v libvpx-vp9 -crf 40 -b:v 0 -cpu-used 2",
+    "av1": f"-vf {YUV} -c:v libaom-av1 -crf 40 -b:v 0 -cpu-used 5",
     "noise_mpeg2": f"-vf {YUV},noise=alls=8:allf=t -c:v mpeg2video -q:v 5",
 }
 """ffmpeg's options that halve and compress a clip."""
@@ -31,9 +34,10 @@ def ffmpeg(*words: object) -> list[str]:
 
 
 def restore_command(source: Path, target: Path, weights: str, *options: str) -> list[str]:
-    """The command line of `vsr restore` at ×2 on the CPU."""
-    words = [str(source), str(target), "--weights", weights, "--scale", "2", "--device", "cpu"]
-    return [sys.executable, "-m", "pipelines.cli", "restore", *words, *options]
+    """The command line of `vsr restore` on the CPU, at ×2 unless an option sets the `--size`."""
+    words = [str(source), str(target), "--weights", weights, "--device", "cpu", *options]
+    scale = [] if "--size" in options else ["--scale", "2"]
+    return [sys.executable, "-m", "pipelines.cli", "restore", *words, *scale]
 
 
 def looped(video: Path, target: Path, frames: int, size: tuple[int, int]) -> Path:

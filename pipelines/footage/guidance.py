@@ -63,8 +63,6 @@ Inputs = tuple[Iterator[np.ndarray], Mapping[str, Iterator[np.ndarray]]]
 Guiding = Callable[[Clip], Inputs]
 Adapting = Callable[[Clip, int], Network]
 
-_CHECKED_PAIRS = 7
-"""The pairs of frames, spread over a clip, that its motion vectors are checked on."""
 
 _INEFFECTIVE_PRIORS = {
     "seem_lite.safetensors": "The masks of seem_lite give no measurable gain, and SAM takes about "
@@ -174,10 +172,10 @@ def _with_gbuffers(network: Network, checked: set[Path], clip: Clip) -> Inputs:
 
 
 def _check_motion(clip: Footage, rendered: Frames) -> None:
-    from pipelines.priors.motion_vectors import misfit
+    from pipelines.priors.motion_vectors import misfit, spread
 
     pairs = []
-    for t in range(1, clip.count, -(-clip.count // _CHECKED_PAIRS)):
+    for t in spread(clip.count):
         before, frame = replace(clip, files=clip.files[t - 1 : t + 1]).frames()
         buffers = rendered.read_buffers(rendered.buffers[t], clip.size)
         pairs.append((before, frame, buffers["flow_backward"]))

@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from functools import partial
+from itertools import islice
 
 import cv2
 import numpy as np
 
+from pipelines.clips.store import Store
+
+CLIPS = 8
+"""The clips of a corpus that are checked. A convention is that of the renderer, so a few show it."""
 MIN_ERROR = 1.0
 """The mean error in 8-bit levels below which vectors fit, whatever others would achieve."""
 BETTER = 0.7
@@ -24,6 +30,22 @@ _SIGNS = {
 
 Pair = tuple[np.ndarray, np.ndarray, np.ndarray]
 """A frame's predecessor and the frame, (H, W, 3) uint8, and its `flow_backward`, (H, W, 2)."""
+
+
+def spread(count: int) -> range:
+    """The indices from 1 on of at most seven frames of a clip, to check with their predecessors."""
+    return range(1, count, -(-count // 7))
+
+
+def misfits(frames: Store, buffers: Store) -> Iterator[str]:
+    """Yield `misfit` for the first `CLIPS` clips that have vectors in `buffers`, with their source."""
+    for name in islice(buffers.clips, CLIPS):
+        if "flow_backward" not in buffers.columns(name):
+            continue
+        clip, read = frames.clip(name), partial(frames.frame, name)
+        flow = partial(buffers.frame, name, column="flow_backward")
+        if fault := misfit([(read(t - 1), read(t), flow(t)) for t in spread(clip.frames)]):
+            yield f"{clip.attributes.source}: {fault}."
 
 
 def misfit(pairs: Sequence[Pair]) -> str | None:

@@ -5,7 +5,8 @@ import pytest
 from PIL import Image
 from skimage import data
 
-from pipelines.priors.motion_vectors import misfit
+from pipelines.priors.motion_vectors import misfit, misfits
+from tests.support.moving import store
 
 FRAMES = [
     np.array(
@@ -43,6 +44,14 @@ def test_vectors_that_fit_are_not_reported_despite_a_cut_or_noise():
     noise = np.random.default_rng(0).normal(0, 12, (2, 48, 64, 3))
     before, frame = (FRAMES[0] + noise).clip(0, 255).astype(np.uint8)
     assert misfit([(before, frame, 0 * FLOW)]) is misfit([]) is None
+
+
+def test_a_corpus_is_checked_in_its_stores(tmp_path):
+    flows = {"right": FLOW, "flipped": -FLOW}
+    frames = store(tmp_path / "lr", {n: ("test", [{"rgb": f} for f in FRAMES]) for n in flows})
+    clips = {name: ("test", [{"flow_backward": flow}] * 5) for name, flow in flows.items()}
+    (fault,) = misfits(frames, store(tmp_path / "buffers", clips))
+    assert "point forward in time" in fault
 
 
 def test_restore_reports_them_once(vsr, tmp_path):

@@ -112,6 +112,7 @@ MOVED = {
     "pipelines.restoring.adapting": "pipelines.restoring.adaptation",
     "pipelines.restoring.compiling": "pipelines.restoring.compilation",
     "pipelines.restoring.counting": "pipelines.restoring.meta_counters",
+    "pipelines.restoring.disturbance": "pipelines.restoring.measure.disturbance",
     "pipelines.restoring.prompting": "pipelines.restoring.prompts",
     "pipelines.restoring.reporting": "pipelines.restoring.pass_progress",
     "pipelines.runtime.checkpoint_copies": "pipelines.runtime.ray.checkpoint_copies",

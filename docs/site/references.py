@@ -37,7 +37,8 @@ def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 def plain(text: str) -> str:
     """Text of a terminal as Markdown, in which options and stars stay as they are."""
-    return re.sub(r"(?<![`\w-])(--[a-z][\w-]*)", r"`\1`", text).replace("*", "\\*")
+    code = r"`([^`]*)`|(?<![\w-])(--[a-z][\w-]*)"
+    return re.sub(code, r"`\1\2`", text).replace("*", "\\*")
 
 
 def commands() -> Iterator[str]:

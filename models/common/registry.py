@@ -65,7 +65,7 @@ class Network(nn.Module):
             parameters.
         pass_overlap: frames that a pass over footage drops at each inner edge; None for the default.
         on_frame: if set, a recurrent network calls it with the number of frames that its current
-            pass has made so far.
+            pass has made.
     """
 
     name: str

@@ -21,9 +21,7 @@ def tune(
     clip: Clip,
     folder: Annotated[
         Path,
-        typer.Argument(
-            metavar="DIR", help="A new folder for the workspace, or that of an earlier run."
-        ),
+        typer.Argument(metavar="DIR", help="A new folder for the workspace, or one to resume in."),
     ],
     footage: Annotated[
         Path | None,

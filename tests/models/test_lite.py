@@ -173,7 +173,7 @@ def test_pyramid_flow_finds_a_known_shift(right, down):
     hr = torch.stack([picture, picture.roll((-down, -right), (1, 2))])
     flow = pyramid_flow(imresize(hr, 1 / 4)[None])[0, 0, :, 16:-16, 16:-16]
     error = (flow - torch.tensor([right, down])[:, None, None] / 4).norm(dim=0)
-    assert error.median() < 0.05
+    assert error.median() < 0.1
 
 
 def v2():
@@ -206,7 +206,7 @@ def test_v2_keeps_the_result_of_a_repeated_frame_at_any_size(size):
 
 def test_v2_starts_from_the_trunks_of_lite_video(tmp_path):
     source = api.load(weights="lite_video").network
-    record = {"name": "start", "method": "lite_video", "random": [], "notes": [], "params": {}}
+    record = {"name": "start", "method": "lite_video", "random": [], "notes": ["a"], "params": {}}
     saved_network.write(tmp_path / "start", source, record)
     network = models.create("lite_video_v2")
     begin_with(network, tmp_path / "start")

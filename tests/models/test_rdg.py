@@ -234,7 +234,7 @@ def test_released_parameters(shared_weights: Path) -> None:
     network = models.load(file)
     assert (network.name, network.options) == (
         "rdg_s",
-        {"channels": 16, "variant": "release", "base": "none"},
+        {"channels": 16, "variant": "release", "base": "none", "surfaces": True},
     )
     state = torch.load(file, weights_only=True)["params"]
     assert (

@@ -526,7 +526,7 @@ def test_impossible_options(options: dict[str, object], message: str) -> None:
 
 @torch.no_grad()
 def test_the_control_is_the_same_network_without_masks() -> None:
-    clip, masks = torch.rand(1, 3, 3, 8, 8).double(), segments(1, 3, 8, 8)
+    clip, masks = torch.rand(1, 3, 3, 8, 8), segments(1, 3, 8, 8)
     network, control = small("seem_basicvsr"), small("seem_basicvsr", zeroed=True)
     assert torch.equal(control(clip, masks), network(clip, torch.zeros_like(masks)))
     assert not torch.equal(control(clip, masks), network(clip, masks))

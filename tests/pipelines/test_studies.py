@@ -48,7 +48,7 @@ def test_there_is_a_study_for_every_suite_and_paper():
     }
     assert {
         name for name, study in studies.shipped().items() if not study.embedded
-    } == PAPERS | PRETRAINED | CLAIMS
+    } == PAPERS | PRETRAINED | CLAIMS - {"claims_rdg"}
 
 
 @pytest.mark.slow

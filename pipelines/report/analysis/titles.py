@@ -30,6 +30,7 @@ NETWORKS = {
     "resized": "Fixed scale, then resizing",
     "lite": "Lite",
     "lite_video": "Lite for video",
+    "lite_video_v2": "Lite for video, version 2",
     "lite_fast": "Fast Lite",
     "ada_lite": "Ada-VSR on Lite",
     "dcgu_lite": "DCGU on Lite",

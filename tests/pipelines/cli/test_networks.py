@@ -161,7 +161,7 @@ def test_out_of_memory(
     def exhausted(*inputs: object, **keywords: object) -> None:
         raise torch.OutOfMemoryError("CUDA out of memory. Tried to allocate 20.00 GiB")
 
-    monkeypatch.setattr(type(models.load(tiny)), "forward", exhausted)
+    monkeypatch.setattr(type(models.load(tiny)), "stream", exhausted)
     before = tree(tmp_path)
     told = error(vsr("restore", source, tmp_path / "sr", "--method", "basicvsr", "--weights", tiny))
     assert (
@@ -182,15 +182,15 @@ def test_frames_that_do_not_fit_into_memory_are_restored_in_tiles(
     )
     assert vsr(*command, tmp_path / "tiles", *passes, "--tile", 128).code == 0
     network = type(models.load(tiny))
-    forward, calls = network.forward, list[int]()
+    stream, calls = network.stream, list[int]()
 
-    def small(self: Network, lr: torch.Tensor, **inputs: Any) -> torch.Tensor:
+    def small(self: Network, lr: torch.Tensor, **inputs: Any) -> Any:
         calls.append(lr.shape[-1])
         if lr.shape[-1] > 128:
             raise RuntimeError("DefaultCPUAllocator: can't allocate memory")
-        return forward(self, lr, **inputs)
+        return stream(self, lr, **inputs)
 
-    monkeypatch.setattr(network, "forward", small)
+    monkeypatch.setattr(network, "stream", small)
     done = vsr(*command, tmp_path / "sr", *passes, "--report", tmp_path / "report.json")
     assert (
         done.code == 0
@@ -411,10 +411,6 @@ def test_another_prior_than_in_training_is_an_error(vsr: Vsr, tmp_path: Path) ->
         (
             lambda tmp, tiny: ["bicubic", "--tile", 32],
             "use tiles of at least 36, or a smaller overlap",
-        ),
-        (
-            lambda tmp, tiny: ["bicubic", "--size", "101x101", "--tile", 40],
-            "48 pixels restored to 101 cannot be cut into tiles of 40",
         ),
         (
             lambda tmp, tiny: ["bicubic", "--fast", "--precision", "float32"],

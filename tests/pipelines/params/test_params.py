@@ -196,8 +196,8 @@ def test_networks_of_vimeo90k_are_those_of_the_papers(
         ),
         (
             "op: x264, crf: 25",
-            "op: x265, crf: 25",
-            "crf25_x4.1: unknown op 'x265': did you mean 'x264'?",
+            "op: x246, crf: 25",
+            "crf25_x4.1: unknown op 'x246': did you mean 'x264'?",
         ),
         ("{op: x264, crf: 25", "{crf: 25", "the key 'crf25_x4.1.op' is missing"),
         (
@@ -205,7 +205,7 @@ def test_networks_of_vimeo90k_are_those_of_the_papers(
             "\nseem_basicvsr:\n  first: {training: {iterations: 9, batch: 4, crop: 24, clip_length: 5}}\n",
             "'mirror' and 'recompute' of 'seem_basicvsr.first.training' are missing: add them.",
         ),
-        ("crf: 25", "crf: 77", "'crf25_x4.1.crf' is 77"),
+        ("crf: 25", "crf: 77", "crf must be a whole number from 0 to 51"),
         ("scale: 4}]", "scale: 0}]", "'bi_x4.0.scale' is 0"),
         (
             "sigma_x: {low",

@@ -135,8 +135,13 @@ def test_the_fastest_method_that_is_as_good_is_recommended(
     def timed(**changes: dict[str, Any]) -> answer.Answer:
         same = {"seconds_per_frame": 1.0, "hardware": "one", "threads": 1}
         again = [
-            replace(cell, timing=cell.timing.model_copy(update=same | changes.get(cell.method, {})))
+            cell.model_copy(
+                update={
+                    "timing": cell.timing.model_copy(update=same | changes.get(cell.method, {}))
+                }
+            )
             for cell in cells
+            if cell.timing
         ]
         return answer.answers(tables.tested_pairs(params)[:1], list(params.tested), again)[0]
 

@@ -16,7 +16,9 @@ from tests.support.networks.tiny_networks import RESTORING, case, example, run, 
 
 def test_chunks_cover_every_frame_once_and_restart_on_the_period():
     rng = np.random.default_rng(0)
-    for length, period, warm_up, chunk, ahead in rng.integers(1, [30, 12, 5, 6, 4], (200, 5)):
+    for length, period, warm_up, chunk, ahead in rng.integers(
+        1, [30, 12, 5, 6, 4], (200, 5)
+    ).tolist():
         restored = []
         for frames, first, last in steps(range(length), period, warm_up, chunk, ahead):
             start = frames[first]

@@ -14,7 +14,7 @@ from pipelines.support import progress
 
 
 @pytest.mark.parametrize(
-    "window, mirrored, first_pass", [(6, False, 6), (6, True, 6), (4, False, 3)]
+    "window, mirrored, first_pass", [(6, False, 1), (6, True, 6), (4, False, 1)]
 )
 def test_every_frame_is_reported_before_its_pass_ends(
     window: int, mirrored: bool, first_pass: int

@@ -17,6 +17,7 @@ from models import Network
 from pipelines.restoring.restore import restore
 from pipelines.restoring.tiles import extents, tiles
 from pipelines.support.errors import VSRError
+from tests.support.moving import picture
 
 torch.set_num_threads(1)  # tiny tensors; more threads only wait for each other
 
@@ -190,6 +191,15 @@ def test_tiles_of_a_recurrent_network_approximate_whole_frames() -> None:
         assert np.abs(whole.astype(int) - cut).max() <= most
 
 
+def test_tiles_of_any_scale_need_not_end_on_restored_pixels() -> None:
+    clip, network = [picture(t, 0, 21, 40) for t in range(2)], models.create("bicubic")
+    whole, tiled = (
+        np.array(list(restore(network, clip, window=4, overlap=1, size=(50, 80), **tiles)), int)
+        for tiles in ({}, {"tile": 16, "tile_overlap": 4})
+    )
+    assert np.abs(whole - tiled).max() <= 2
+
+
 def test_unsupported_tiles() -> None:
     clip = noise(0, 2, 21, 40)
     with pytest.raises(VSRError, match="use a multiple of 4"):
@@ -197,17 +207,7 @@ def test_unsupported_tiles() -> None:
     with pytest.raises(
         VSRError, match="21 pixels restored to 50 cannot be cut .*restore whole frames"
     ):
-        list(
-            restore(
-                models.create("bicubic"),
-                clip,
-                window=4,
-                overlap=1,
-                size=(50, 80),
-                tile=16,
-                tile_overlap=2,
-            )
-        )
+        extents(21, 50, 16, 2)
 
     class Other(Near):
         name = "other"

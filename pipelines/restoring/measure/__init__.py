@@ -31,7 +31,7 @@ from pipelines.clips.store import Clip, ClipAttributes, ClipWriter, Store, assem
 from pipelines.params import Adaptation, Passes
 from pipelines.priors import computed, kinds
 from pipelines.restoring.adaptation import adaptation_range, adapted
-from pipelines.restoring.disturbance import Watch
+from pipelines.restoring.measure.disturbance import Watch
 from pipelines.restoring.passes import chunks_of
 from pipelines.restoring.restore import (
     OnlineRunner,

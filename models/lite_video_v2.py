@@ -133,14 +133,14 @@ class LiteVideoV2(ChunkedNetwork):
             restored = self.upsample(clip[:, t], step, size, octaves)
             if state and not self.training:
                 repeats = box_filter((step.frame.luma - state[3]).abs(), lite.WINDOW) == 0
-                restored = restored.lerp(state[4], F.interpolate(repeats.float(), size))
+                restored = restored.lerp(state[4], F.interpolate(repeats.to(restored), size))
             state = *step.state, onward[t], step.frame.luma, restored
             yield restored, state
 
     def prepare(self, rgb: Tensor) -> Frame:
         """`Frame.of` by one convolution, which costs less than keeping the result for later."""
         with full_precision(rgb.device):
-            luma = to_luma(rgb.float(), GAIN)
+            luma = to_luma(rgb, GAIN)
             base = F.conv2d(F.pad(luma, (2, 2, 2, 2), mode="replicate"), self.bicubic)
         return Frame(2 * rgb - 1, luma, base.contiguous(memory_format=torch.channels_last))
 

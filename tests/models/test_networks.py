@@ -229,7 +229,8 @@ def test_single_precision_is_enough(name: str) -> None:
     inputs = example(network)
     exact = run(network, inputs)
     single = run(network.float(), [x.float() for x in inputs])
-    rounding = 1e-3 if name == "dap_lite" else 1e-5  # it solves for offsets between random frames
+    # These two solve for flow between random frames.
+    rounding = 1e-3 if name in ("dap_lite", "lite_video_v2") else 1e-5
     assert single.dtype == torch.float32 and torch.allclose(
         single.double(), exact, atol=rounding * float(exact.abs().max())
     )
@@ -564,7 +565,7 @@ def whole_clip(network: Network, inputs: list[Tensor]) -> Tensor:
 
 
 @pytest.mark.slow
-@each(RESTORING)
+@each(name for name in RESTORING if name != "lite_video_v2")  # its chunks are in test_lite.py
 def test_frames_depend_on_those_ahead_as_far_as_lookahead_says(name: str) -> None:
     network, t = small(name).float(), 3  # equal to the bit in any precision
     examples = (example(network, seed=seed) for seed in range(3))

@@ -122,7 +122,7 @@ def _check_entry(loaded: Params, group: str, name: str) -> None:
     if group == "priors":
         weights.provenance(loaded.priors[name])
     elif group == "degradations":
-        recipes.check(loaded.recipes[name])
+        recipes.check(loaded.recipes.get(name, []))
     elif group == "experiments":
         preflight.check(loaded, name)
     elif group == "tests.corpora":

@@ -22,7 +22,17 @@ def convert(entries: Entries, root: Path) -> Entries:
     current.
     """
     released = lockfile.of_version(entries, 2) | of_released_code(entries, root)
-    return entries | {name: _converted(name, entry, root) for name, entry in released.items()}
+    converted = entries | {name: _converted(name, entry, root) for name, entry in released.items()}
+    # dvc.yaml gets today's commands, also for the stages whose code is still that of the release.
+    return converted | {
+        name: entry | {"cmd": entry["cmd"].replace(checkout.PLAIN, checkout.python(root), 1)}
+        for name, entry in converted.items()
+        if name in released or (released and _has_fingerprint(entry))
+    }
+
+
+def _has_fingerprint(entry: Entry) -> bool:
+    return any(Path(path).parent == fingerprints.STAGES for path in lockfile.by_path(entry, "deps"))
 
 
 def of_released_code(entries: Entries, root: Path) -> Entries:
@@ -73,10 +83,7 @@ def _converted(name: str, entry: Entry, root: Path) -> Entry:
         for path in sorted(code)
         if (root / path).is_file()
     ]
-    return params2.convert_values(entry) | {
-        "cmd": entry["cmd"].replace(checkout.PLAIN, checkout.python(root), 1),
-        "deps": deps,
-    }
+    return params2.convert_values(entry) | {"deps": deps}
 
 
 def _added_since(name: str, entry: Entry) -> list[Path]:

@@ -9,6 +9,7 @@ class Summing(ChunkedNetwork):
     """A frame is the mean of its state, which forgets slowly, and of the frames that it can see."""
 
     name = "summing"
+    options = {}
     scale = 2
     chunk = 3
     ahead = 1

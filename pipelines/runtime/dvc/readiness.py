@@ -11,6 +11,7 @@ import sys
 from collections.abc import Iterable, Mapping
 
 from pipelines import params, weights
+from pipelines.degradations.draw import all_steps
 from pipelines.params import Params
 from pipelines.params.methods import PIPELINE
 from pipelines.runtime.dvc.plan import keys, kind
@@ -111,18 +112,19 @@ def _entry(loaded: Params, stage: str) -> tuple[str, str]:
 
 
 def _check_entry(loaded: Params, group: str, name: str) -> None:
+    if group == "degradations":
+        for step in all_steps(loaded.recipes.get(name, [])):
+            step.check()
+        return
     # Imported here, because they import torch.
     from models.common import registry
     from pipelines import networks
-    from pipelines.degradations import recipes
     from pipelines.evaluation import score
     from pipelines.training import preflight
     from pipelines.weights import pretrained
 
     if group == "priors":
         weights.provenance(loaded.priors[name])
-    elif group == "degradations":
-        recipes.check(loaded.recipes.get(name, []))
     elif group == "experiments":
         preflight.check(loaded, name)
     elif group == "tests.corpora":

@@ -97,6 +97,14 @@ def test_splits_are_checked_before_any_stage(load):
         readiness.check(loaded, readiness.all_stages(loaded))
 
 
+def test_a_missing_encoder_is_named_before_any_stage(load, tmp_path, monkeypatch):
+    (bare := tmp_path / "ffmpeg").write_text("#!/bin/sh\necho Codec is not recognized by FFmpeg.\n")
+    bare.chmod(0o755)
+    monkeypatch.setenv("IMAGEIO_FFMPEG_EXE", str(bare))
+    with pytest.raises(VSRError, match="degradations.av1_x4: .*no libaom-av1"):
+        readiness.check(load(STARTER), ["degrade@parallax-bi_x4", "degrade@parallax-av1_x4"])
+
+
 def test_the_limit_of_a_file(tmp_path, monkeypatch):
     def nested(levels):
         lines = [

@@ -147,17 +147,18 @@ def _cached(path: Path, root: Path) -> dict[str, str]:
 
     A stage needs each fingerprint three times.
     """
+    inherited = _inherited(root, path).get(path, {})
     with suppress(KeyError, OSError):
         contents, fingerprint = _checked[root / path]
         if all(file.read_bytes() == content for file, content in contents.items()):
-            return fingerprint | _inherited(root, path).get(path, {})
+            return fingerprint | inherited
     imports.recall(root / _ANALYSES)
     files = _files(path, root)
     _checked[root / path] = (
         {file: file.read_bytes() for file in files.values()},
-        _hashed(files, root) | _inherited(root, path).get(path, {}),
+        _hashed(files, root),
     )
-    return _checked[root / path][1]
+    return _checked[root / path][1] | inherited
 
 
 def write(root: Path) -> list[Path]:

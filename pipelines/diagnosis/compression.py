@@ -1,7 +1,8 @@
 """The strength of any compression on one scale: the CRF at which x264 loses as much luma PSNR.
 
 The scales are straight lines, fitted on real clips by `benchmarks/quality/compression.py`
-(docs/compression.md).
+(docs/diagnose.md). Over the steps of a recipe, squared errors are assumed to add up, and to double
+with every 6 of CRF.
 """
 
 from __future__ import annotations

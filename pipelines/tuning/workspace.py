@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from models import Network
 from pipelines import metrics, networks, params
 from pipelines.diagnosis import recipe
 from pipelines.diagnosis.candidates import PROFILE
@@ -76,12 +77,18 @@ def initial_recipe(start: Candidate, scale: int) -> tuple[dict[str, Any], Traini
             f"{network.name} has no recipe `{PROFILE}`: give the weights of one of {tunable} "
             f"first, which is the one tuned."
         )
-    if network.scale != scale and "scale" not in network.options:
+    if _restores_at(network, scale):
+        return network.options, training
+    if "scale" not in network.options:
         raise VSRError(
             f"{network.name} restores only at the scale {network.scale:g}: leave --scale out, or "
             f"tune other weights."
         )
-    return network.options | ({} if network.scale == scale else {"scale": scale}), training
+    return network.options | {"scale": scale}, training
+
+
+def _restores_at(network: Network, scale: int) -> bool:
+    return network.any_scale or network.scale == scale
 
 
 def make(
@@ -129,7 +136,7 @@ def make(
             **_weights(root, candidate),
         }
         profiles[network.name, name] = {"options": network.options}
-        if network.scale != request.scale and not network.any_scale:
+        if not _restores_at(network, request.scale):
             profiles["resized", name] = {
                 "options": {"network": network.name, "options": network.options}
             }
@@ -186,7 +193,7 @@ def _training(
         "batch": max(training.batch, count, _MOST_WORKERS if gpu else 1),
         # A flipped crop would have another blur.
         "upright": diagnosis.estimate("blur", "theta") is not None,
-        "initial": training.initial if start.network.scale == request.scale else "near_base",
+        "initial": training.initial if _restores_at(start.network, request.scale) else "near_base",
     }
     training = training.model_copy(update=changes)
     timed = partial(_steps, request.minutes, start.network.name, options, training, gpu)

@@ -159,6 +159,15 @@ def test_another_scale_own_footage_and_weights_from_a_file(clip, tmp_path):
     ).stdout
 
 
+@pytest.mark.slow
+def test_a_network_for_any_scale_keeps_its_last_layer_and_is_not_resized(clip, tmp_path):
+    models.save(models.create("lite_video_v2", channels=4), tmp_path / "any.safetensors")
+    loaded = made(tmp_path / "out", clip, scale=2, weights=[str(tmp_path / "any.safetensors")])
+    assert "scale" not in loaded.methods["lite_video_v2"]["tuned"].options
+    assert workspace.training_of(loaded).initial == "default"
+    assert loaded.suites["mine"].methods[:2] == ["tuned", "file_any"]
+
+
 def test_training_covers_the_intervals_of_the_estimates(clip):
     diagnosis = diagnose(open_sample(clip).part)
     (blur, noise, codec), _ = over_intervals(diagnosis, 4)

@@ -40,9 +40,11 @@ SIDE = 21
 SIGMAS = (0.2, 5.0)
 """The kernel's side and the range of its standard deviations, in HR pixels at a scale of 4."""
 
-SHARP = 0.45
-"""The standard deviation in LR pixels up to which blur counts as the scene's own. Bicubic
-downscaling of a sharp scene looks like 0.3.
+SHARP = 0.54
+"""The standard deviation in LR pixels up to which blur counts as the scene's own.
+
+It is the largest that 100 generated clips show under bicubic downscaling, whose median is 0.31
+(`benchmarks/quality/adaptation.py`).
 """
 DIAGNOSED_FRAMES = 8
 
@@ -76,18 +78,31 @@ def diagnosed(clip: Tensor, scale: int) -> dict[str, object] | None:
         None unless the clip is probably blurred beyond `SHARP`. That includes clips with too little
         detail to tell.
     """
-    frames = clip[:: -(-len(clip) // DIAGNOSED_FRAMES)]
-    measured = spectra.spectra(to_luma(frames, 255)[:, 0].cpu().numpy())
-    if measured is None:
-        return None
-    found = estimator.estimate(measured, None)
-    widest = estimator.blur(found)["sigma_x"]
-    # Half way to the lower end of its interval: sharpening a soft scene does more harm than good.
-    if not isinstance(widest, Estimate) or math.sqrt(widest.low * widest.value) <= SHARP:
+    found = _estimate(clip)
+    if found is None or _widest(found) <= SHARP:
         return None
     *sigmas, theta = estimator.axes(found.mean[:3])
     sigma_x, sigma_y = (scale * min(sigma, SIGMAS[1] / 4) for sigma in sigmas)
     return _gaussian(sigma_x, sigma_y, theta, scale)
+
+
+def blur(clip: Tensor) -> float:
+    """The value that `diagnosed` compares with `SHARP`, for a clip (T, 3, h, w) in [0, 1]."""
+    found = _estimate(clip)
+    return 0.0 if found is None else _widest(found)
+
+
+def _estimate(clip: Tensor) -> estimator.Found | None:
+    frames = clip[:: -(-len(clip) // DIAGNOSED_FRAMES)]
+    measured = spectra.spectra(to_luma(frames, 255)[:, 0].cpu().numpy())
+    return None if measured is None else estimator.estimate(measured, None)
+
+
+def _widest(found: estimator.Found) -> float:
+    """The larger standard deviation of the blur in LR pixels; 0 if it is unknown."""
+    sigma = estimator.blur(found)["sigma_x"]
+    # Half way to the lower end of its interval: sharpening a soft scene does more harm than good.
+    return math.sqrt(sigma.low * sigma.value) if isinstance(sigma, Estimate) else 0.0
 
 
 def _gaussian(sigma_x: float, sigma_y: float, theta: float, scale: int) -> dict[str, object]:

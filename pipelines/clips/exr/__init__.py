@@ -13,7 +13,7 @@ from itertools import groupby
 import numpy as np
 import OpenEXR
 
-from pipelines.clips.exr.colour import to_rec709
+from pipelines.clips.exr.colour import stated_id, to_rec709
 from pipelines.support.errors import VSRError
 
 MAX_BYTES = 2**31
@@ -22,7 +22,17 @@ MAX_BYTES = 2**31
 _FAULTS = (RuntimeError, ValueError, TypeError, OSError, MemoryError, KeyError)
 """Exceptions that OpenEXR raises on damaged files; KeyError for a part it cannot decode."""
 
-_COLOUR_LAYERS = {"combined", "composite", "image", "rgba", "rgb", "beauty", "c", "finalimage"}
+_COLOUR_LAYERS = {
+    "combined",
+    "composite",
+    "image",
+    "rgba",
+    "rgb",
+    "beauty",
+    "c",
+    "ci",
+    "finalimage",
+}
 """Lower-case names that renderers give the layer of the image."""
 
 _COMPONENTS = (("R", "G", "B", "A"), ("r", "g", "b", "a"), ("red", "green", "blue", "alpha"))
@@ -80,12 +90,11 @@ def read_header(data: bytes, name: str) -> Header:
         names = _full_names(
             [(str(header.get("name")), [c.name for c in header["channels"]]) for header in headers]
         )
-        ids = (str(header.get("colorInteropID", "")) for header in headers)
         stated = (header["chromaticities"] for header in headers if "chromaticities" in header)
         parsed = Header(
             tuple(names),
             *windows[0],
-            next((name for name in ids if name not in ("", "data", "unknown")), None),
+            next(filter(None, map(stated_id, headers)), None),
             next((tuple(map(float, np.reshape(values, 8))) for values in stated), None),
             any(header["compression"].name.partition("_")[0] in _LOSSY for header in headers),
         )
@@ -185,8 +194,10 @@ def _image_channels(channels: Sequence[str], name: str) -> list[str]:
     """The names of the image's red, green and blue channels, and of its alpha if it has one.
 
     Channels without a layer come first, then a compositor's result, which is what the renderer
-    shows, and then a layer with the name of an image.
+    shows, and then a layer with the name of an image. Luminance alone serves as all three colours.
     """
+    if set(channels) - {"A"} == {"Y"}:
+        return ["Y", "Y", "Y", *set(channels) & {"A"}]
     found: dict[str, list[str]] = {}
     for prefix in dict.fromkeys(channel[: channel.rfind(".") + 1] for channel in channels):
         for components in _COMPONENTS:

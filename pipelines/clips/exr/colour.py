@@ -1,14 +1,15 @@
 """Converts the colours of an EXR image to linear Rec. 709, by the tags in its header.
 
 `colorInteropID` names a curve and primaries, as in `lin_ap1_scene` (ASWF Color Interop Forum, "An ID
-for Color Interop"). The older `chromaticities` states primaries alone. A file without either is
-Rec. 709, as OpenEXR specifies.
+for Color Interop"). The older `chromaticities` states primaries alone. Arnold and Unreal may only name
+the space as their OpenColorIO configuration does. A file without any of these is Rec. 709, as
+OpenEXR specifies.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import numpy as np
 
@@ -28,10 +29,36 @@ _PRIMARIES = {
 
 _ID = re.compile(rf"(?:\w+:)?(lin|srgb|g\d\d)_({'|'.join(_PRIMARIES)})(?:_scene|_display)?")
 
+_RENDERERS = ("arnold/color_space", "unreal/colorSpace/destination")
+_NAMED = {
+    "acescg|linap1": "lin_ap1",
+    "aces2065|linap0": "lin_ap0",
+    "lin.*2020": "lin_rec2020",
+    "lin.*(p3d65|displayp3)": "lin_p3d65",
+    "lin.*adobergb": "lin_adobergb",
+}
+"""Interop IDs by a pattern of OpenColorIO's names, in lower case and without punctuation."""
+
 _BRADFORD = np.array(
     [[0.8951, 0.2664, -0.1614], [-0.7502, 1.7135, 0.0367], [0.0389, -0.0685, 1.0296]]
 )
 """From XYZ to the cone responses in which one white is scaled to another (ICC.1, annex E)."""
+
+
+def stated_id(header: Mapping[str, object]) -> str | None:
+    """The interop ID that the attributes of an EXR part state or imply; None if they do not."""
+    if (own := str(header.get("colorInteropID", ""))) not in ("", "data", "unknown"):
+        return own
+    if "chromaticities" in header:
+        return None
+    for name in (str(header[key]) for key in _RENDERERS if key in header):
+        plain = re.sub("[^a-z0-9]", "", name.lower())
+        if "acescc" in plain:  # logarithmic, which `to_rec709` refuses by this name
+            return name
+        for pattern, interop_id in _NAMED.items():
+            if re.search(pattern, plain):
+                return interop_id
+    return None
 
 
 def to_rec709(

@@ -53,6 +53,11 @@ def layer(name, pixels=LIGHT, components="RGB"):
         ({"colorInteropID": "srgb_rec709_display"}, SRGB),
         ({"colorInteropID": "g22_ap1_scene"}, (LIGHT @ np.transpose(AP1)) ** (1 / 2.2)),
         ({"chromaticities": AP1_CHROMATICITIES}, LIGHT @ np.transpose(AP1)),
+        ({"arnold/color_space": "ACEScg"}, LIGHT @ np.transpose(AP1)),
+        ({"arnold/color_space": "scene-linear Rec.2020"}, LIGHT @ np.transpose(REC2020)),
+        ({"arnold/color_space": "scene-linear Rec.709-sRGB"}, LIGHT),
+        ({"arnold/color_space": "ACEScg", "colorInteropID": "lin_rec709_scene"}, LIGHT),
+        ({"unreal/colorSpace/destination": "ACES - ACES2065-1"}, LIGHT @ np.transpose(AP0)),
     ],
 )
 def test_colour_spaces(read, tags, pixels):
@@ -68,6 +73,7 @@ def test_an_infinite_highlight_is_white(read):
     ("tags", "said"),
     [
         ({"colorInteropID": "ocio:acescct_ap1_scene"}, "acescct_ap1_scene', which cannot be"),
+        ({"unreal/colorSpace/destination": "ACEScct"}, "'ACEScct', which cannot be"),
         ({"chromaticities": (0.0,) * 8}, "describe no colour space"),
     ],
 )
@@ -88,11 +94,16 @@ def test_colours_that_cannot_be_converted(read, tags, said):
         [layer("diffuse", 0 * LIGHT), layer("FinalImage")],
         [layer("rgba", components=("red", "green", "blue"))],
         [layer("C", components="rgb")],
+        [layer("Ci", components="rgb"), layer("albedo", 0 * LIGHT, "rgb")],
         [("beauty", "RGB", LIGHT), ("albedo", "RGB", 0 * LIGHT)],
     ],
 )
 def test_the_image_among_other_layers(read, parts):
     assert np.abs(read(*parts) - SRGB).max() < 1e-5
+
+
+def test_luminance_alone_is_a_grey_image(read):
+    assert np.abs(read(("", "Y", LIGHT)) - SRGB[..., [0, 0, 0]]).max() < 1e-5
 
 
 def test_two_view_layers_are_refused(read):

@@ -59,6 +59,7 @@ def restore(model: Model, options: FileOptions) -> None:
     from pipelines.footage.estimate import announce
     from pipelines.footage.pieces import Pieces, default_passes, restarts
     from pipelines.restoring.live import live, lookahead
+    from pipelines.restoring.passes import is_recurrent
     from pipelines.restoring.restore import TooLarge
     from pipelines.restoring.sizes import Wanted
 
@@ -71,7 +72,7 @@ def restore(model: Model, options: FileOptions) -> None:
         raise unknown("matrix", matrix, get_args(video.Matrix))
     passes = lookahead(network, window, overlap)
     headerless = video.raw_header(raw) if raw is not None else None
-    finish = Finish(network, options.strength)
+    finish = Finish(network, options.strength, recurrent=is_recurrent(network))
     _check_pipe(sys.stdin, "input")
     _check_pipe(sys.stdout, "output")
     stdin = io.BufferedReader(_Interruptible(sys.stdin.fileno(), closefd=False))

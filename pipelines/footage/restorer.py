@@ -18,6 +18,7 @@ from pipelines.footage.model import Model
 from pipelines.footage.options import Options
 from pipelines.footage.pieces import Divider, Pieces
 from pipelines.restoring import scenes
+from pipelines.restoring.passes import is_recurrent
 from pipelines.restoring.restore import TooLarge, uses_other_frames
 from pipelines.restoring.sizes import Sizes, Wanted
 from pipelines.restoring.tiles import Size
@@ -34,7 +35,9 @@ class Restorer:
         network, checkpoint = model.network, model.checkpoint
         self.model = model
         self.device = model.device
-        self._finish = Finish(network, options.strength, preserves=options.protocol is None)
+        self._finish = Finish(
+            network, options.strength, options.protocol is None, is_recurrent(network)
+        )
         self._as_published = options.protocol is not None
         self._wanted = Wanted(options.scale, options.size, options.height, options.width)
         self._guided = guidance.guiding(

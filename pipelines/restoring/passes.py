@@ -33,6 +33,11 @@ def uses_other_frames(network: Network) -> bool:
     return network.lookahead != 0 or carries_state(network, tiled=False)
 
 
+def is_recurrent(network: Network) -> bool:
+    """Whether a restored frame depends on where its pass begins and ends."""
+    return uses_other_frames(network) and not network.window
+
+
 def can_mirror(network: Network) -> bool:
     """Return whether a network can restore a clip followed by its reverse.
 

@@ -20,6 +20,7 @@ import numpy as np
 from models import Network
 from models.common.resize import imresize_to
 from pipelines.clips.levels import to_frame, to_tensor
+from pipelines.clips.media import steadying
 from pipelines.support.errors import VSRError
 
 _NEIGHBOURS = np.ones((5, 5), np.uint8)
@@ -41,6 +42,8 @@ class Finish:
         strength: its share in a blend with the bicubic resize; None for no blend.
         preserves: whether to apply `keep_still` and `preserve`, and to repeat a frame as long as
             its source repeats exactly.
+        recurrent: whether the network has a state, so that `preserves` also steadies the regions
+            that repeat exactly.
 
     Raises:
         VSRError: the network interpolates frames, and is to be blended.
@@ -49,6 +52,7 @@ class Finish:
     network: Network
     strength: float | None = None
     preserves: bool = True
+    recurrent: bool = False
 
     def __post_init__(self) -> None:
         if self.strength not in (None, 1) and self.network.time_scale > 1:
@@ -60,14 +64,18 @@ class Finish:
     def begin(self, sources: Callable[[], Iterable[np.ndarray]], first: int) -> int:
         """The index to restore from, so that frames from `first` on equal those of a whole run.
 
-        An interpolated or repeated frame is made of earlier ones. `sources()` reads the LR frames
-        from the clip's start.
+        An interpolated, repeated or steadied frame is made of earlier ones. `sources()` reads the
+        LR frames from the clip's start.
         """
         time_scale = self.network.time_scale
         if not first or not self.preserves:
             return first
         pairs = enumerate(pairwise(islice(sources(), first // time_scale + 1)), 1)
-        return time_scale * max((t for t, pair in pairs if not np.array_equal(*pair)), default=0)
+        changed = max((t for t, pair in pairs if not np.array_equal(*pair)), default=0)
+        if self.recurrent:
+            recent = islice(sources(), steadying.earliest(changed), changed + 1)
+            changed -= steadying.still_for(recent)
+        return time_scale * changed
 
     def frames(
         self,
@@ -89,10 +97,13 @@ class Finish:
         taken = first // time_scale
         before: np.ndarray | None = None
         finished: np.ndarray | None = None
+        steadier = steadying.Steadier(time_scale)
         for index, frame in enumerate(restored, first):
             while (taken - 1) * time_scale < index:
                 latest.append(next(sources))
                 taken += 1
+            if self.preserves and self.recurrent and not alpha:
+                frame = steadier.steadied(frame, index, latest)
             frozen = len(latest) == 2 and not alpha and np.array_equal(latest[0], latest[1])
             if self.preserves and frozen and finished is not None:
                 yield finished

@@ -6,6 +6,7 @@ import torch
 
 from models import Network
 from pipelines import api
+from pipelines.clips.media import steadying
 from pipelines.clips.media.finishing import Finish, preserve
 from pipelines.restoring.speed import PLAIN
 from tests.support.front_door import moving
@@ -66,3 +67,33 @@ def test_an_interpolated_frame_keeps_what_both_neighbours_have(first):
     made = [sources[0] + 99] * (5 - first)
     frames = Finish(network).frames(made, iter(sources[first // 2 :]), first)
     assert [frame.max() for frame in frames] == [0, 0, 0, 99, 255][first:]
+
+
+@pytest.mark.parametrize("time_scale", [1, 2])
+@pytest.mark.parametrize("seed", range(3))
+def test_still_regions_change_slowly_and_any_resumed_run_agrees(time_scale, seed, monkeypatch):
+    monkeypatch.setattr(steadying, "PERIOD", 4)
+    generator = np.random.default_rng(seed)
+    sources = generator.integers(9, 200, (24, 16, 32, 3), np.uint8)
+    sources[3:20, :, :12] = sources[3, :, :12]
+    for t in range(1, 24):
+        left = generator.choice([0, 20, 32], p=[0.15, 0.6, 0.25])
+        sources[t, :, left:] = sources[t - 1, :, left:]
+    network = Tinting()
+    network.time_scale = time_scale
+    made = generator.integers(100, 116, (network.output_frames(24), 32, 64, 3), np.uint8)
+    finish = Finish(network, recurrent=True)
+
+    def finished(first):
+        begin = finish.begin(lambda: sources, first)
+        frames = finish.frames(made[begin:], iter(sources[begin // time_scale :]), begin)
+        return np.stack(list(frames)[first - begin :])
+
+    whole = finished(0)
+    for first in range(1, len(made)):
+        assert np.array_equal(finished(first), whole[first:]), first
+    logo = whole[4 * time_scale : 19 * time_scale, :, :16].astype(int)
+    assert (
+        np.abs(np.diff(logo, axis=0)).mean()
+        < 0.3 * np.abs(np.diff(made.astype(int), axis=0)).mean()
+    )

@@ -118,6 +118,27 @@ def test_a_freeze_frame_stays_still_where_passes_meet(name):
     assert (frozen == frozen[0]).all() and (frozen[0] != restored[0]).any()
 
 
+def badge_over_a_pan(frames):
+    """LR frames whose top left 14×14 pixels stand still."""
+    photo = np.dstack([data.camera()[::3, ::3]] * 3)
+    lr = np.stack([photo[30:54, t : t + 32] for t in range(frames)])
+    lr[:, :14, :14] = data.astronaut()[100:156:4, 200:256:4]
+    return lr
+
+
+@pytest.mark.parametrize("name", ["lite_clean", "dap_lite", "ada_lite"])
+def test_a_logo_stays_still_where_passes_meet(name, monkeypatch):
+    model, lr = api.load(name), badge_over_a_pan(10)
+    options = api.Options(window=5, overlap=1)
+
+    def jump(frames):
+        return np.abs(np.diff(frames[:, :40, :40].astype(int), axis=0)).max()
+
+    assert jump(api.restore(model, lr, options)) <= 1
+    monkeypatch.setattr("pipelines.footage.restorer.is_recurrent", lambda _: False)
+    assert jump(api.restore(model, lr, options)) > 4
+
+
 @pytest.mark.parametrize("remote", [False, True])
 def test_resuming_at_an_interpolated_or_frozen_frame_gives_the_same_frames(remote, tmp_path):
     (clip,) = open_source(put(tmp_path / "in", logo_over_a_pan()[0][[0, 1, 1, 1, 2]])).values()

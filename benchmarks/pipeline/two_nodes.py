@@ -12,6 +12,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from benchmarks.support import footage
@@ -21,9 +22,13 @@ from pipelines.support.digests import sha256
 from pipelines.weights.default import DEFAULT
 
 
-def seconds(source: Path, names: list[str], weights: str, *options: str) -> float:
-    """The time to restore a video to all these names at once, in processes of one thread."""
-    began = time.perf_counter()
+def run(source: Path, names: list[str], weights: str, *options: str) -> tuple[float, int]:
+    """Restore a video to all these names at once, in processes of one thread.
+
+    Returns:
+        The seconds, and the most bytes that the first process had in temporary files.
+    """
+    began, spooled = time.perf_counter(), 0
     processes = [
         subprocess.Popen(
             footage.restore_command(source, source.with_stem(name), weights, *options),
@@ -31,9 +36,23 @@ def seconds(source: Path, names: list[str], weights: str, *options: str) -> floa
         )
         for name in names
     ]
+    while processes[0].poll() is None:
+        spooled = max(spooled, _temporary_bytes(processes[0].pid))
+        time.sleep(0.05)
     if {process.wait() for process in processes} != {0}:
         sys.exit("error: `vsr restore` failed.")
-    return time.perf_counter() - began
+    return time.perf_counter() - began, spooled
+
+
+def _temporary_bytes(pid: int) -> int:
+    """The size of a process's open files in TMPDIR itself, on Linux."""
+    total = 0
+    with suppress(OSError):  # the process may end at any time
+        for link in Path(f"/proc/{pid}/fd").iterdir():
+            with suppress(OSError):
+                if link.readlink().parent == Path(tempfile.gettempdir()):
+                    total += link.stat().st_size
+    return total
 
 
 def main(video: Path, weights: str, frames: int, size: tuple[int, int]) -> None:
@@ -43,11 +62,11 @@ def main(video: Path, weights: str, frames: int, size: tuple[int, int]) -> None:
         source = footage.looped(video, Path(folder, "in.mp4"), frames, size)
         for count in 1, 2:
             names = [f"out_{count}_{index}" for index in range(count)]
-            rates["processes"].append(count * frames / seconds(source, names, weights))
+            rates["processes"].append(count * frames / run(source, names, weights)[0])
             with one_core_nodes(count):
-                rates["nodes"].append(
-                    frames / seconds(source, [f"out_{count}"], weights, "--cluster")
-                )
+                seconds, spooled = run(source, [f"out_{count}"], weights, "--cluster")
+            rates["nodes"].append(frames / seconds)
+            print(f"{count} of 2 nodes: at most {spooled / 1e6:.0f} MB waited in TMPDIR.")
         for name, (one, two) in rates.items():
             print(f"{name}: one {one:.2f} frames/s, two {two:.2f}, ratio {two / one:.2f}")
         if len(set(map(sha256, Path(folder).glob("out_*")))) > 1:

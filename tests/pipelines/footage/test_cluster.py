@@ -131,36 +131,40 @@ def test_a_state_is_handed_through_a_shot_of_any_length(tmp_path, monkeypatch):
     assert (tmp_path / "out.mp4").read_bytes() == (tmp_path / "one.mp4").read_bytes()
 
 
-class SmallGpu(InProcess):
-    """A worker with a simulated GPU, which holds frames of 128x128 and claims room for `side`."""
+def on_a_small_gpu(task, side):
+    """Run a task with a simulated GPU, which holds frames of 128x128 and claims room for `side`."""
+    prepared, restore = parts.prepared, LiteFast.restore
 
+    def on_cpu(network, device, speed, *how):
+        assert (device, speed.precision) == ("cuda", "bfloat16")
+        return prepared(network, "cpu", PLAIN, *how)
+
+    def limited(network, frames):
+        if frames[0, 0].numel() > 128**2:
+            raise torch.OutOfMemoryError
+        return restore(network, frames)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(torch.cuda, "is_bf16_supported", lambda **_: True)
+        patch.setattr(torch.cuda, "mem_get_info", lambda: (side**2, 0))
+        patch.setattr(measure, "TRIAL", 16)
+        patch.setattr(measure, "memory_per_pixel", lambda *_: 1.5)
+        patch.setattr(parts, "prepared", on_cpu)
+        patch.setattr(LiteFast, "restore", limited)
+        results = list(pickle.loads(pickle.dumps(task))())
+    yield from results
+
+
+class SmallGpu(InProcess):
     device = "cuda"
 
     def __init__(self, side):
         super().__init__()
-        self.side, self.precisions = side, set()
+        self.side = side
 
     def chain(self, tasks):
-        prepared, restore = parts.prepared, LiteFast.restore
-
-        def on_cpu(network, device, speed, *how):
-            self.precisions.add((device, speed.precision))
-            return prepared(network, "cpu", PLAIN, *how)
-
-        def limited(network, frames):
-            if frames[0, 0].numel() > 128**2:
-                raise torch.OutOfMemoryError
-            return restore(network, frames)
-
         for task in tasks:
-            with pytest.MonkeyPatch.context() as patch:
-                patch.setattr(torch.cuda, "is_bf16_supported", lambda **_: True)
-                patch.setattr(torch.cuda, "mem_get_info", lambda: (self.side**2, 0))
-                patch.setattr(measure, "memory_per_pixel", lambda *_: 1.5)
-                patch.setattr(parts, "prepared", on_cpu)
-                patch.setattr(LiteFast, "restore", limited)
-                results = list(pickle.loads(pickle.dumps(task))())
-            yield from results
+            yield from on_a_small_gpu(task, self.side)
 
 
 @pytest.mark.parametrize(
@@ -175,7 +179,39 @@ def test_a_head_without_a_gpu_lets_the_worker_decide(vsr, tmp_path, monkeypatch,
     command = "restore", tmp_path / "in", "--weights", "lite_fast", "--scale", 1
     done = vsr(*command, tmp_path / "all", "--cluster", "--fast", "--device", "cuda")
     assert done.code == 0 and "restoring in bfloat16, as this GPU" in done.err
-    assert done.err.count(said) == 1 and workers.precisions == {("cuda", "bfloat16")}
+    assert done.err.count(said) == 1
+    assert vsr(*command, tmp_path / "one", "--tile", 128).code == 0
+    assert contents(tmp_path / "all") == contents(tmp_path / "one")
+
+
+def restore_on_a_node_with_a_small_gpu():
+    """Run `vsr` with this program's arguments, on a head without a GPU and a node with one."""
+    from benchmarks.support.nodes import one_core_nodes
+    from pipelines import cli
+    from pipelines.runtime.ray import pool
+    from pipelines.runtime.ray.ordered import Workers
+
+    class Actor(pool._Actor):
+        def started(self):
+            pool.device_here = lambda: "cuda"
+            return super().started()
+
+    chain, pool._Actor, measure.TRIAL = Workers.chain, Actor, 16
+    Workers.chain = lambda self, tasks: chain(
+        self, (partial(on_a_small_gpu, task, 300) for task in tasks)
+    )
+    with one_core_nodes(1) as nodes:
+        nodes.add_node(num_cpus=1, num_gpus=1, object_store_memory=2**27)
+        cli.main()
+
+
+@pytest.mark.slow
+def test_a_real_node_falls_back_to_tiles(vsr, tmp_path):
+    command = ["restore", put(tmp_path / "in", moving(2, 132, 200)), "--weights", "lite_fast"]
+    program = f"from {__name__} import restore_on_a_node_with_a_small_gpu as run; run()"
+    remote = [sys.executable, "-c", program, *command, tmp_path / "all", "--cluster", "--fast"]
+    done = subprocess.run(remote, capture_output=True, text=True)
+    assert done.returncode == 0 and "continuing in tiles of 128" in done.stderr, done.stderr
     assert vsr(*command, tmp_path / "one", "--tile", 128).code == 0
     assert contents(tmp_path / "all") == contents(tmp_path / "one")
 

@@ -399,7 +399,7 @@ def restore(
 
         # This machine's own device computes only priors and adaptation.
         model = loaded(device=None if device == "cuda" else device)
-        with ordered.workers(on_cpu=device == "cpu") as workers:
+        with ordered.workers(on_cpu=device == "cpu", reuse=True) as workers:
             if device == "cuda" != workers.device:
                 raise VSRError(
                     "the Ray cluster has no GPU: leave --device out, or set VSR_GPUS to wait for "

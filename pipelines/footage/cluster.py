@@ -203,7 +203,7 @@ class ClusterRestorer(Restorer):
 
 
 class _WorkerMemory(Memory):
-    """The memory of a worker's device. Each question starts a worker, which takes seconds."""
+    """The memory of a worker's device. A question may have to start a worker, which takes seconds."""
 
     def __init__(self, workers: Workers, save: Callable[[Network], _SavedModel]) -> None:
         self._workers, self._save = workers, save

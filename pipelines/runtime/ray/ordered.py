@@ -8,6 +8,7 @@ state the size of their results keep those files within `Workers.max_bytes`.
 from __future__ import annotations
 
 import operator
+import os
 import pickle
 import shutil
 import sys
@@ -15,7 +16,7 @@ import tempfile
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from queue import SimpleQueue
@@ -24,7 +25,7 @@ from typing import IO, TypeVar
 
 from pipelines.restoring.restore import TooLarge
 from pipelines.runtime.ray.cluster import connect, gpu_share
-from pipelines.runtime.ray.pool import Pool, pool_size
+from pipelines.runtime.ray.pool import Idle, Pool, pool_size
 from pipelines.runtime.workers import SizedTask
 from pipelines.support import settings
 from pipelines.support.errors import VSRError
@@ -43,15 +44,17 @@ _POLL_SECONDS = 0.2
 
 
 @contextmanager
-def workers(on_cpu: bool = False) -> Iterator[Workers]:
+def workers(on_cpu: bool = False, reuse: bool = False) -> Iterator[Workers]:
     """Connect to Ray for a block, with a worker per GPU or, if none or `on_cpu`, per core.
+
+    With `reuse`, workers stay alive from one chain to the next, and keep their resources.
 
     Raises:
         VSRError: see `connect`, `gpu_share` and `pool_size`.
     """
     with connect():
         gpus = 0.0 if on_cpu else gpu_share()
-        yield Workers(pool_size(2**20, gpus), gpus)
+        yield Workers(pool_size(2**20, gpus), gpus, kept=[] if reuse else None)
 
 
 def _spool_bytes() -> int:
@@ -67,12 +70,14 @@ def _free_disk() -> int:
 class Workers:
     """Up to `count` workers of the connected cluster, each with one core or `gpus` of a GPU.
 
-    `max_bytes` limits the results that wait, unless those of a single task are larger.
+    `max_bytes` limits the results that wait, unless those of a single task are larger. Unless `kept`
+    is None, the workers of a finished chain wait there for the next.
     """
 
     count: int
     gpus: float
     max_bytes: int = field(default_factory=_spool_bytes)
+    kept: list[Idle] | None = field(default=None, compare=False, repr=False)
 
     @property
     def device(self) -> str:
@@ -92,17 +97,14 @@ class Workers:
         """
         spool = _Spool()
         stop = Event()
-        with ThreadPoolExecutor(1, thread_name_prefix="tasks") as thread:
+        with closing(spool), ThreadPoolExecutor(1, thread_name_prefix="tasks") as thread:
             scheduling = thread.submit(self._schedule, iter(tasks), spool, stop)
             scheduling.add_done_callback(lambda _: spool.finished.put(None))
             try:
                 while file := spool.finished.get():
-                    with file:
-                        end = file.tell()
-                        file.seek(0)
+                    with spool.reading(file) as end:
                         while file.tell() < end:
                             yield pickle.load(file)
-                    spool.reserved.popleft()
                 scheduling.result()
             finally:
                 stop.set()
@@ -113,30 +115,32 @@ class Workers:
         pool: Pool[Task[bytes | _State], bytes | _State] = Pool(
             jobs, lambda: operator.call, spool, _Notes("", 0), self.count, self.gpus, 1, {}, None
         )
-        pool.expects_more = True
+        pool.expects_more = has_tasks = True
+        while self.kept:
+            pool.idle.append(self.kept.pop())
         begun = delivered = 0
         task: SizedTask[Result] | None = None
         fault: VSRError | None = None
         try:
-            while (pool.expects_more or delivered < begun) and not stop.is_set():
+            while (has_tasks or delivered < begun) and not stop.is_set():
                 has_room = len(spool.reserved) < _AHEAD * self.count and len(jobs) <= self.count
                 takes = False
                 try:
-                    if pool.expects_more and has_room:
+                    if has_tasks and has_room:
                         task = task or _sized(next(tasks))
                         waits = task.continues and str(begun - 1) in jobs
                         if takes := not waits and self._fits(task.nbytes, spool):
                             state = spool.states.pop(str(begun - 1), None)
-                            spool.reserved.append(task.nbytes)
+                            spool.reserve(str(begun), task.nbytes)
                             jobs[str(begun)] = partial(_pickled, task, state)
                             pool.waiting.append(str(begun))
                             begun += 1
                             task = None
                 except StopIteration:
-                    pool.expects_more = False
+                    has_tasks = False
                 except VSRError as error:
-                    pool.expects_more = False
-                    fault = error
+                    has_tasks, fault = False, error
+                pool.expects_more = has_tasks or self.kept is not None
                 pool.step(0 if takes else _POLL_SECONDS)
                 while delivered < begun and str(delivered) not in jobs:
                     spool.finished.put(spool.files.pop(str(delivered)))
@@ -144,6 +148,8 @@ class Workers:
                 if str(delivered) in pool.failures:
                     too_large = isinstance(pool.causes.get(str(delivered)), TooLarge | MemoryError)
                     raise (TooLarge if too_large else VSRError)(pool.failures[str(delivered)])
+            if self.kept is not None and not stop.is_set():
+                self.kept.extend(pool.idle)
         finally:
             pool.close()
         if fault:
@@ -216,6 +222,35 @@ class _Spool:
         self.finished: SimpleQueue[IO[bytes] | None] = SimpleQueue()
         self.reserved: deque[int] = deque()
         self.announced = False
+        # Overwriting a file's cached pages takes a fraction of the time of allocating new ones.
+        self._spare: IO[bytes] | None = None
+
+    def reserve(self, clip: str, nbytes: int) -> None:
+        """Count the bytes of a task that begins, and give it the file that was read last."""
+        self.reserved.append(nbytes)
+        if file := self._spare:
+            self._spare = None
+            file.truncate(min(nbytes, file.seek(0, os.SEEK_END)))
+            file.seek(0)
+            self.files[clip] = file
+
+    @contextmanager
+    def reading(self, file: IO[bytes]) -> Iterator[int]:
+        """Rewind a finished file for a block, which gets the end of its results; then free it."""
+        end = file.tell()
+        file.seek(0)
+        try:
+            yield end
+        finally:
+            if self._spare:
+                file.close()
+            else:
+                self._spare = file
+            self.reserved.popleft()
+
+    def close(self) -> None:
+        if self._spare:
+            self._spare.close()
 
     def receive(self, clip: str, value: bytes | _State) -> int:
         if isinstance(value, _State):

@@ -31,7 +31,7 @@ from pipelines.runtime.ray.gpus import cores_beside_gpu, device_here, wanted
 from pipelines.runtime.resources import parallel_stages
 from pipelines.runtime.workers import ClipCount, Job, Result, Sink, Worker, failed, reason
 from pipelines.support.atomic import write
-from pipelines.support.cpu import keep_freed_memory
+from pipelines.support.cpu import importing_torch, prepare_process
 from pipelines.support.errors import VSRError
 from pipelines.support.progress import Progress, listening
 
@@ -121,8 +121,10 @@ class _Actor(Generic[Job, Result]):
         driver: Driver,
         cores: int,
     ) -> None:
-        import cv2  # imported here to keep the driver's start short
-        import torch
+        prepare_process()  # a node that the user started lacks the driver's environment
+        with importing_torch():  # imported here to keep the driver's start short
+            import cv2
+            import torch
 
         # A single thread fixes the order of summation, so results do not depend on the machine.
         torch.set_num_threads(1)
@@ -132,7 +134,6 @@ class _Actor(Generic[Job, Result]):
             from models.native import routine
 
             routine.add_threads(cores - 1)  # native code gives the same bits on any thread count
-        keep_freed_memory()
         driver.join()
         self._factory, self._direct, self._driver = factory, direct, driver
         self._worker: Worker[Job, Result] | None = None
@@ -178,6 +179,9 @@ if TYPE_CHECKING:
         started: ActorMethod
         stream: ActorMethod
         write: ActorMethod
+
+
+Idle = tuple["_Handle", bool]
 
 
 def _check_gpu() -> None:
@@ -261,7 +265,8 @@ class Pool(Generic[Job, Result]):
     A clip is assigned to an actor only once the actor runs, so no clip waits for an actor that has
     no core yet. While `expects_more` is set, the caller may add to `jobs` and `waiting`, and actors
     without a clip stay alive. `failures` has the reason for each failed clip, and `causes` the
-    exception, if its worker raised one or ran out of memory.
+    exception, if its worker raised one or ran out of memory. `idle` has the actors without a clip,
+    and whether each can write; a pool with the same factory may take them over.
     """
 
     def __init__(
@@ -282,7 +287,7 @@ class Pool(Generic[Job, Result]):
         self.failures: dict[str, str] = {}
         self.causes: dict[str, BaseException] = {}
         self.expects_more = False
-        self._idle: list[tuple[_Handle, bool]] = []
+        self.idle: list[Idle] = []
         self._jobs, self._factory, self._sink, self._progress = jobs, factory, sink, progress
         self._lengths, self._direct = lengths, direct
         self._actor_class = ray.remote(_Actor).options(
@@ -302,8 +307,8 @@ class Pool(Generic[Job, Result]):
 
     def step(self, timeout: float) -> None:
         """Give out waiting clips, and handle the next event that comes within `timeout` seconds."""
-        while self._idle and self.waiting:
-            self._assign(*self._idle.pop())
+        while self.idle and self.waiting:
+            self._assign(*self.idle.pop())
         self.start_actors()
         if not self._actors():
             time.sleep(timeout)
@@ -320,7 +325,7 @@ class Pool(Generic[Job, Result]):
 
     def close(self) -> None:
         """End all actors, even those at work."""
-        self._idle.clear()
+        self.idle.clear()
         for actor in *self.starting.values(), *(attempt.actor for attempt in self.running.values()):
             ray.kill(actor)
 
@@ -343,7 +348,6 @@ class Pool(Generic[Job, Result]):
             self._start_failed(error)
         else:
             self._failed_starts = 0
-            self._first_start = self._first_start or time.monotonic()
             self._assign(actor, writes)
 
     def receive(self, call: ObjectRef[Result] | ObjectRefGenerator) -> None:
@@ -419,6 +423,7 @@ class Pool(Generic[Job, Result]):
 
         If none is to come or the pool is full, the actor ends, because its last handle is released.
         """
+        self._first_start = self._first_start or time.monotonic()
         if self.waiting and self._actors() < self._max_actors:
             clip = self.waiting.popleft()
             count = ClipCount(self._progress, self._lengths.get(clip))
@@ -433,11 +438,11 @@ class Pool(Generic[Job, Result]):
                 call = stream.remote(job, attempt.number)
             self.running[call] = attempt
         elif self.expects_more and not self.waiting:
-            self._idle.append((actor, writes))
+            self.idle.append((actor, writes))
 
     def _actor_died(self, attempt: _Attempt, error: RayError) -> None:
         """Queue the clip of a dead actor again, or fail it after too many attempts."""
-        self._idle.clear()  # they may have been on the same node, and would use up the attempts
+        self.idle.clear()  # they may have been on the same node, and would use up the attempts
         clip = attempt.clip
         out_of_memory = _cause(error, OutOfMemoryError)
         if out_of_memory:

@@ -1,5 +1,6 @@
 """`vsr restore --cluster` writes what one machine writes."""
 
+import os
 import pickle
 import socket
 import subprocess
@@ -299,6 +300,22 @@ def test_results_and_errors_come_in_order_and_tasks_are_taken_late(cluster):
             assert next(results) == number and len(taken) <= number + 8
         with pytest.raises(api.VSRError, match=message):
             next(results)
+
+
+@pytest.mark.slow
+def test_a_worker_and_a_file_serve_again(cluster):
+    from pipelines.runtime.ray.ordered import Workers
+
+    def task(length):
+        yield os.getpid(), bytes([length]) * length
+
+    # One task at a time, so each gets the file of the one before, with its longer results.
+    lengths = [200, 3, 100, 1]
+    tasks = [SizedTask(partial(task, length), 1000) for length in lengths]
+    workers = Workers(1, 0, max_bytes=1000, kept=[])
+    processes, results = zip(*workers.chain(tasks), *workers.chain(tasks), strict=True)
+    assert len(set(processes)) == 1
+    assert list(results) == [bytes([length]) * length for length in 2 * lengths]
 
 
 @pytest.mark.slow

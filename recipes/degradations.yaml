@@ -205,3 +205,20 @@ video_x2:                       # likewise for `lite_fast`
       - {share: 0.55, steps: [*any_crf]}
       - {share: 0.05, steps: [*grain, *any_crf]}
       - {share: 0.2, steps: [*grain, {op: mpeg4, bit_rate: {low: 4000, high: 20000}, fps: 1}]}
+codecs_x2:                      # likewise for `lite_fast_v2`, with five codecs
+  - op: choice
+    of:
+      - {share: 0.85, steps: [{op: bicubic, scale: 2}]}
+      - {share: 0.15, steps: [{op: fit, scale: 2, modes: *modes}]}
+  - op: choice
+    of:
+      - {share: 0.8, steps: []}
+      - {share: 0.2, steps: [*grain]}
+  - op: choice
+    of:
+      - {share: 0.2, steps: []}
+      - {share: 0.32, steps: [{op: x264, crf: {low: 17, high: 35}, preset: medium}]}
+      - {share: 0.14, steps: [{op: x265, crf: {low: 19, high: 36}, preset: medium}]}
+      - {share: 0.1, steps: [{op: vp9, crf: {low: 24, high: 55}, preset: 4}]}
+      - {share: 0.1, steps: [{op: av1, crf: {low: 24, high: 55}, preset: 6}]}
+      - {share: 0.14, steps: [{op: mpeg2, crf: {low: 2, high: 10}}]}

@@ -262,6 +262,9 @@ lite_video_v2:                  # the study of that name trains its weights, fro
 lite_fast:
   shipped:
     training: {<<: *steady, iterations: 9000, batch: 12, crop: 48, clip_length: 1, rate: 2.5e-3, validate_every: 3000}
+lite_fast_v2:                   # the study of that name trains its weights, from those of lite_fast
+  shipped:
+    training: {<<: *steady, iterations: 9000, batch: 3, crop: 64, clip_length: 6, rate: 2.5e-3, ema: 0.998, validate_every: 750, validate_on: {frames: 10, crop: 96}}
 
 iconvsr:                        # CVPR 2021; starts from a flow network and a trained EDVR-M, both frozen for 5000 iterations
   published:

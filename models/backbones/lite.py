@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import starmap
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import torch
 from torch import Tensor, nn
@@ -62,6 +62,7 @@ REHEARSED, REHEARSAL = 0.3, 56
 
 Carried = tuple[Tensor, Tensor]
 """The recurrent state: the estimate (N, `PHASES`, h, w) and the memory (N, `MEMORY`, h, w)."""
+State = TypeVar("State")
 Refine = Callable[[nn.Module, int, Tensor], Tensor]
 """Runs a trunk's residual blocks on the features of frame t, with a plug-in around them."""
 
@@ -281,7 +282,7 @@ def _held(step: Step, previous: Step) -> Step:
 
 
 @torch.no_grad()
-def rehearse(frames: int, advance: Callable[[Carried | None, int, int], Carried]) -> Carried | None:
+def rehearse(frames: int, advance: Callable[[State | None, int, int], State]) -> State | None:
     """Run a recurrence over a `rehearsal`; return its state at frame 1, or None without one.
 
     `advance(state, before, t)` takes the state from the frame `before` to its neighbour t. The

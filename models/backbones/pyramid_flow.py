@@ -50,8 +50,34 @@ def pyramid_flow(clip: Tensor) -> Tensor:
     return flows.unflatten(0, (count, frames - 1))
 
 
+@torch.no_grad()
+def half_size_flow(current: Tensor, previous: Tensor) -> Tensor:
+    """The flow that warps luma `previous` to `current`, on a grid of half their size.
+
+    It costs a quarter of `pyramid_flow`.
+
+    Args:
+        current, previous: (N, 1, 2h, 2w) in [0, 1], in float32.
+
+    Returns:
+        (N, 2, h, w) in pixels of that grid, (right, down).
+    """
+    with full_precision(current.device):
+        flow = _coarse_to_fine(_halved(_binomial(current)), _halved(_binomial(previous)))
+        return _refined(current, previous, _refined(current, previous, flow))
+
+
 def _of_pairs(current: Tensor, previous: Tensor) -> Tensor:
     """The flow (N, 2, h, w) that warps luma (N, 1, h, w) `previous` to `current`."""
+    flow = _coarse_to_fine(current, previous)
+    # On the frames themselves, bilinear warping and central differences lose the finest detail,
+    # which the last tenth of a pixel depends on.
+    upscaled = imresize(current, 2), imresize(previous, 2)
+    return _refined(*upscaled, _refined(*upscaled, flow))
+
+
+def _coarse_to_fine(current: Tensor, previous: Tensor) -> Tensor:
+    """A first estimate of the flow of `_of_pairs`, from the pyramids of the images."""
     levels = [torch.cat([current, previous], dim=1)]
     for _ in range(COARSE_LEVELS):
         levels.append(_halved(_binomial(levels[-1])))
@@ -60,13 +86,7 @@ def _of_pairs(current: Tensor, previous: Tensor) -> Tensor:
         for _ in range(2):
             flow = _searched(coarse[:, :1], coarse[:, 1:], flow, exposure=True)
         flow = 2 * upsample_x2_like(flow, finer)
-    flow = _searched(current, previous, flow, exposure=False)
-    # On the frames themselves, bilinear warping and central differences lose the finest detail,
-    # which the last tenth of a pixel depends on.
-    upscaled = imresize(current, 2), imresize(previous, 2)
-    for _ in range(2):
-        flow = _refined(*upscaled, flow)
-    return flow
+    return _searched(current, previous, flow, exposure=False)
 
 
 def _searched(current: Tensor, previous: Tensor, flow: Tensor, exposure: bool) -> Tensor:

@@ -32,6 +32,7 @@ NETWORKS = {
     "lite_video": "Lite for video",
     "lite_video_v2": "Lite for video, version 2",
     "lite_fast": "Fast Lite",
+    "lite_fast_v2": "Fast Lite, version 2",
     "ada_lite": "Ada-VSR on Lite",
     "dcgu_lite": "DCGU on Lite",
     "rdg_lite": "RDG on Lite",

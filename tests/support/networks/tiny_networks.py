@@ -92,6 +92,7 @@ TINY: dict[str, Options] = {
     "lite_video": RECURRENT | {"flow": "own"},
     "lite_video_v2": RECURRENT,
     "lite_fast": FRAMEWISE,
+    "lite_fast_v2": FRAMEWISE,
     "dcgu_lite": RECURRENT | {"flow": "own", "head_channels": 8},
     "seem_lite": RECURRENT | {"flow": "own"},
     "ada_lite": RECURRENT | {"flow": "own"},

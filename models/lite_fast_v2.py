@@ -20,7 +20,15 @@ from models.common.blocks import full_precision, residual_blocks, to_luma
 from models.common.box import box_filter
 from models.common.registry import check_positive, register
 from models.common.resize import imresize, weight_matrix
+from models.common.weights import shipped
 from models.common.zero_init import zero_init
+
+WEIGHTS = shipped(
+    "lite_fast_v2",
+    "b9af98e010277db85f2b9542b5468de6ac0dbd3ffcdf79b786747a049cb792a9",
+    "edited_long/codecs_x2",
+    "docs/lite.md",
+)
 
 GAIN = 16.0
 """Factor on frames inside the network, as in `lite_fast`."""
@@ -65,7 +73,7 @@ class LiteFastV2(OnlineNetwork):
     def step(self, frame: Tensor, state: State | None) -> tuple[Tensor, State]:
         """See `OnlineNetwork`."""
         even = _even(frame)
-        luma = to_luma(even.float())
+        luma = to_luma(even.to(self.bicubic.dtype))
         warped = lite.warp_estimate(state[0], half_size_flow(luma, state[1])) if state else None
         estimate, *residuals = self.correct(even, luma, warped)
         return _cropped(_composed(even, *residuals), frame), (estimate, luma)
@@ -74,7 +82,7 @@ class LiteFastV2(OnlineNetwork):
         """See `Network`. All flow is found in one batch, and training has a `rehearsal`."""
         count, length = clip.shape[:2]
         even = _even(clip.transpose(0, 1).flatten(0, 1))
-        luma = to_luma(even.float())
+        luma = to_luma(even.to(self.bicubic.dtype))
         frames, lumas = even.split(count), luma.split(count)
 
         @cache

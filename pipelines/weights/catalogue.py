@@ -28,8 +28,16 @@ class Shipped:
 
 
 SHIPPED = {
-    "lite_video": Shipped("most video: compressed, noisy or blurred", "shipped", "lite_video_1"),
-    "lite_fast": Shipped("×2 of long videos and streams", "shipped", "lite_fast_1", exact=True),
+    "lite_video_v2": Shipped(
+        "most video: compressed, noisy or blurred", "lite_video_v2", "lite_video_v2_1", exact=True
+    ),
+    "lite_video": Shipped("the same, as earlier releases restored it", "shipped", "lite_video_1"),
+    "lite_fast_v2": Shipped(
+        "×2 of long videos and streams", "lite_fast_v2", "lite_fast_v2_1", exact=True
+    ),
+    "lite_fast": Shipped(
+        "the same, from single frames; the fastest", "shipped", "lite_fast_1", exact=True
+    ),
     "lite_clean": Shipped("clean video", "lite", "lite_clean_1"),
     "lite_blind": Shipped("short clips of unknown degradation", "lite", "lite_blind_2"),
     "dcgu_lite": Shipped("clean video at any scale", "shipped", "dcgu_lite_2"),

@@ -120,16 +120,19 @@ def gains(name, truth):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "least"), [("lite_video", 1), ("dap_lite", 0.5)])
+@pytest.mark.parametrize(
+    ("name", "least"), [("lite_video_v2", 1), ("lite_video", 1), ("dap_lite", 0.5)]
+)
 def test_a_long_pan_by_whole_pixels_stays_above_bicubic(name, least):
     photo = np.dstack([data.camera()] * 3)
     assert gains(name, [photo[110:206, 150 + t : 246 + t] for t in range(90)]).min() > least
 
 
-def test_a_fade_stays_above_bicubic():
+@pytest.mark.parametrize("name", ["lite_video_v2", "lite_video"])
+def test_a_fade_stays_above_bicubic(name):
     photo = data.chelsea()
     fade = [photo[70:166, 100 + 3 * t : 196 + 3 * t] * (1 - t / 26) for t in range(20)]
-    assert gains("lite_video", fade).min() > 0
+    assert gains(name, fade).min() > 0
 
 
 def test_equal_frames_stay_equal_across_passes(truth):
@@ -156,7 +159,7 @@ def test_lucas_kanade_finds_a_known_shift():
     assert torch.allclose(found, torch.tensor([0.3, -0.2])[:, None, None], atol=0.03)
 
 
-def test_the_default_restores_x2_directly_and_as_well(truth, capsys):
+def test_lite_video_restores_x2_directly_and_as_well(truth, capsys):
     lr, model = api.degrade(truth, "bi_x2"), api.load("lite_video")
     direct = api.restore(model, lr, api.Options(height=128))
     assert "resized" not in capsys.readouterr().err
@@ -174,6 +177,13 @@ def test_pyramid_flow_finds_a_known_shift(right, down):
     flow = pyramid_flow(imresize(hr, 1 / 4)[None])[0, 0, :, 16:-16, 16:-16]
     error = (flow - torch.tensor([right, down])[:, None, None] / 4).norm(dim=0)
     assert error.median() < 0.1
+
+
+def test_the_fast_network_gains_by_its_memory(truth):
+    lr, model = api.degrade(truth, "bi_x2"), api.load("lite_fast_v2")
+    remembering = psnr(model, lr, truth)
+    alone = np.concatenate([api.restore(model, frame[None]) for frame in lr])
+    assert remembering > api.score(alone, truth, ["psnr"])["psnr"] + 0.2
 
 
 def v2():

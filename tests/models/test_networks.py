@@ -229,8 +229,8 @@ def test_single_precision_is_enough(name: str) -> None:
     inputs = example(network)
     exact = run(network, inputs)
     single = run(network.float(), [x.float() for x in inputs])
-    # These two solve for flow between random frames.
-    rounding = 1e-3 if name in ("dap_lite", "lite_video_v2") else 1e-5
+    # These solve for flow between random frames.
+    rounding = 1e-3 if name in ("dap_lite", "lite_fast_v2", "lite_video_v2") else 1e-5
     assert single.dtype == torch.float32 and torch.allclose(
         single.double(), exact, atol=rounding * float(exact.abs().max())
     )

@@ -139,6 +139,14 @@ def test_lite_with_its_flow_is_exported(tmp_path: Path) -> None:
     assert session.get_outputs()[0].shape == [1, 8, 3, 128, 192]
 
 
+@pytest.mark.long
+def test_the_fast_network_is_exported_with_its_memory(tmp_path: Path) -> None:
+    there()
+    export(small("lite_fast_v2").float(), tmp_path / "f.onnx", (32, 48), 1)
+    (session,) = sessions(tmp_path / "f.onnx")
+    assert [node.name for node in session.get_inputs()] == ["frame", "state_0", "state_1"]
+
+
 @pytest.mark.slow
 def test_the_state_of_an_online_network(tmp_path: Path) -> None:
     """Frame by frame, the result equals that of the network on the clip."""

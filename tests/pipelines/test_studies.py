@@ -40,6 +40,7 @@ def test_there_is_a_study_for_every_suite_and_paper():
         *PRETRAINED,
         *CLAIMS,
         "lite",
+        "lite_fast_v2",
         "lite_video_v2",
         "shipped",
         "small_systems",

@@ -341,7 +341,7 @@ def test_what_networks_say_of_their_published_parameters() -> None:
         "spynet",
     }
     published |= {"realbasicvsr", "realesr_animevideo", "realesr_general", "realesrgan", "lite"}
-    published |= {name for name in models.names() if "lite" in name} - {"lite_video_v2"}
+    published |= {name for name in models.names() if "lite" in name}
     assert published == {_network(name) for name in own}
     for name, known in own.items():
         found = weights.find(name)
@@ -362,7 +362,8 @@ def test_what_networks_say_of_their_published_parameters() -> None:
         if network.name == "lite":  # named after the footage that they are for
             assert corpus == {"lite_clean": "collage", "lite_blind": "everyday"}[name]
         elif found.shipped:
-            assert name == network.name and corpus in ("edited", "sharp", "objects", "sets")
+            assert name == network.name
+            assert corpus in ("edited", "edited_long", "sharp", "objects", "sets")
         else:
             assert corpus in ("reds", "vimeo90k", "df2k", "rdg") and name.startswith(
                 f"{network.name}_{corpus}"

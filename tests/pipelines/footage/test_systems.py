@@ -48,6 +48,7 @@ def psnr(restored, truth):
         ("dcgu_lite", "bi_x1_5", 1.5, 2),
         ("dcgu_lite", "bi_x3", 3, 2),
         ("lite_fast", "bi_x2", 2, 1),
+        ("lite_fast_v2", "bi_x2", 2, 1),
         ("sdatc_lite", "crf25_x4", 4, 0.3),
         ("star_lite", "realworld_x4", 4, 0.3),
     ],
@@ -110,7 +111,7 @@ def test_a_logo_stays_still_in_interpolated_frames():
     assert ours < torn / 3
 
 
-@pytest.mark.parametrize("name", ["lite_video", "dap_lite", "ada_lite"])
+@pytest.mark.parametrize("name", ["lite_video_v2", "lite_video", "dap_lite", "ada_lite"])
 def test_a_freeze_frame_stays_still_where_passes_meet(name):
     lr = api.degrade(pan(), "bi_x4")[[0, 1, 2, *[3] * 9]]
     restored = api.restore(model := api.load(name), lr, api.Options(window=5, overlap=1))

@@ -34,15 +34,7 @@ from models.common.box import box_filter
 from models.common.registry import check_positive, register
 from models.common.resize import imresize_to, weight_matrix
 from models.common.warp import invert
-from models.common.weights import shipped
 from models.common.zero_init import zero_init
-
-WEIGHTS = shipped(
-    "lite_video_v2",
-    "a40b4589701648688b75c1fdee4f223b284f3cfc441f35b749059f9e86dd6cec",
-    "edited_long/any scale (1.75 to 4.25)",
-    "docs/lite.md",
-)
 
 COARSE = 2
 """Resolution of the residual in colour over that of the LR frames. Finer detail is luma."""

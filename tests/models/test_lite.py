@@ -120,19 +120,16 @@ def gains(name, truth):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("name", "least"), [("lite_video_v2", 1), ("lite_video", 1), ("dap_lite", 0.5)]
-)
+@pytest.mark.parametrize(("name", "least"), [("lite_video", 1), ("dap_lite", 0.5)])
 def test_a_long_pan_by_whole_pixels_stays_above_bicubic(name, least):
     photo = np.dstack([data.camera()] * 3)
     assert gains(name, [photo[110:206, 150 + t : 246 + t] for t in range(90)]).min() > least
 
 
-@pytest.mark.parametrize("name", ["lite_video_v2", "lite_video"])
-def test_a_fade_stays_above_bicubic(name):
+def test_a_fade_stays_above_bicubic():
     photo = data.chelsea()
     fade = [photo[70:166, 100 + 3 * t : 196 + 3 * t] * (1 - t / 26) for t in range(20)]
-    assert gains(name, fade).min() > 0
+    assert gains("lite_video", fade).min() > 0
 
 
 def test_equal_frames_stay_equal_across_passes(truth):

@@ -21,6 +21,7 @@ from models.backbones.lite import (
     FINE,
     GAIN,
     PHASES,
+    Carried,
     Frame,
     Inputs,
     Propagation,
@@ -34,12 +35,25 @@ from models.common.box import box_filter
 from models.common.registry import check_positive, register
 from models.common.resize import imresize_to, weight_matrix
 from models.common.warp import invert
+from models.common.weights import shipped
 from models.common.zero_init import zero_init
+
+WEIGHTS = shipped(
+    "lite_video_v2",
+    "a40b4589701648688b75c1fdee4f223b284f3cfc441f35b749059f9e86dd6cec",
+    "edited_long/any scale (1.75 to 4.25)",
+    "docs/lite.md",
+)
 
 COARSE = 2
 """Resolution of the residual in colour over that of the LR frames. Finer detail is luma."""
 SCALES = (1.75, 4)
 """The range of scales that the trunks tell apart. Others get the nearest of these."""
+MEMORY_BOUND = 2.0
+"""The greatest magnitude of the memory in inference. Unbounded, it can double with every frame of
+blurred and noisy footage. Of 3, 2, 1.5 and 1, this is the least at which no validation clip lost
+0.01 dB.
+"""
 
 
 class Trunk(SteadyPropagation):
@@ -51,6 +65,11 @@ class Trunk(SteadyPropagation):
         """See `Propagation`. It is the same for all phases, which saves a pass over them."""
         kernel = self.downscale.weight.sum(1, keepdim=True)
         return F.conv2d(torch.ones_like(like[:1]), kernel, padding=1)
+
+    def damp(self, state: Carried, flow: Tensor, age: int) -> Carried:
+        """The aligned detail, and the aligned memory within `MEMORY_BOUND` unless in training."""
+        detail, memory = state
+        return state if self.training else (detail, memory.clamp(-MEMORY_BOUND, MEMORY_BOUND))
 
 
 @register("lite_video_v2")

@@ -1,10 +1,10 @@
 """What `vsr tune` gains over every fixed choice, on real clips whose ground truth it does not see.
 
-    python -m benchmarks.quality.tune FOOTAGE FOLDER [WEIGHTS…] [--draws 0 1 …] [--minutes 5]
+    python -m benchmarks.quality.tune FOOTAGE FOLDER [WEIGHTS…] [--draws 0 1 …] [--minutes 5] [--start NAME]
 
 Each draw degrades a clip of FOOTAGE by blur, noise and compression, and gives the compressed file
 to `vsr tune`. The workspaces stay in FOLDER, so an interrupted run continues. The fixed choices are
-bicubic, the shipped networks and WEIGHTS.
+bicubic, `lite_clean`, the weights that are tuned and WEIGHTS.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from benchmarks.quality.diagnose import head, row
 from pipelines.clips.media import open_source
 from pipelines.degradations import recipes
 from pipelines.params import Recipe
+from pipelines.weights.default import DEFAULT
 
 FRAMES = 40
 OTHER_CODECS = {
@@ -87,11 +88,13 @@ def degrade(truth: np.ndarray, index: int, path: Path) -> str:
     return f"σ {sigma:.1f}, noise {noise:.1f}, {codec[0]} {codec[-1]}"
 
 
-def main(footage: Path, folder: Path, weights: list[str], draws: list[int], minutes: float) -> None:
+def main(
+    footage: Path, folder: Path, weights: list[str], draws: list[int], minutes: float, start: str
+) -> None:
     """Print the PSNR on luma of every choice for each draw, and the means."""
     clips, table = list(open_source(footage).values()), []
     fixed = {"bicubic": api.load(method="bicubic")} | {
-        Path(name).name: api.load(name) for name in ("lite_clean", "lite_blind", *weights)
+        Path(name).name: api.load(name) for name in ("lite_clean", start, *weights)
     }
     folder.mkdir(parents=True, exist_ok=True)
     head("clip", "degradation", *fixed, "best.safetensors", "minutes")
@@ -110,6 +113,8 @@ def main(footage: Path, folder: Path, weights: list[str], draws: list[int], minu
                 str(root),
                 "--minutes",
                 str(minutes),
+                "--weights",
+                start,
             ]
             subprocess.run(command, stdout=log, stderr=log, check=True)
         took, lr = (time.monotonic() - began) / 60, api.read(video)
@@ -128,7 +133,15 @@ if __name__ == "__main__":
     parser.add_argument("footage", type=Path)
     parser.add_argument("folder", type=Path)
     parser.add_argument("weights", nargs="*")
+    parser.add_argument("--start", default=DEFAULT, help="the weights to tune")
     parser.add_argument("--draws", type=int, nargs="+", default=list(range(12)))
     parser.add_argument("--minutes", type=float, default=5)
     arguments = parser.parse_args()
-    main(arguments.footage, arguments.folder, arguments.weights, arguments.draws, arguments.minutes)
+    main(
+        arguments.footage,
+        arguments.folder,
+        arguments.weights,
+        arguments.draws,
+        arguments.minutes,
+        arguments.start,
+    )

@@ -10,6 +10,7 @@ import typer
 
 from pipelines.support.cpu import importing_torch, prepare_process
 from pipelines.support.errors import VSRError
+from pipelines.weights.default import DEFAULT
 
 if TYPE_CHECKING:
     from pipelines.report.render.player import Preview
@@ -36,7 +37,7 @@ def tune(
         list[str] | None,
         typer.Option(
             metavar="FILE|NAME",
-            help="The network to fine-tune; repeat it for others to rank. By default lite_blind, "
+            help=f"The network to fine-tune; repeat it for others to rank. By default {DEFAULT}, "
             "or BasicVSR on a GPU if it is downloaded.",
         ),
     ] = None,
@@ -74,7 +75,7 @@ def preview(
         list[str] | None,
         typer.Option(
             metavar="FILE|NAME",
-            help="A network to show; can be repeated. By default lite_video and lite_clean.",
+            help=f"A network to show; can be repeated. By default {DEFAULT} and lite_clean.",
         ),
     ] = None,
     scale: Annotated[float, typer.Option(help="The factor to upscale by.")] = 4,
@@ -90,7 +91,7 @@ def preview(
         from pipelines.support.atomic import atomic_folder
 
     sample = side_by_side.open_sample(clip)
-    models = {text: load(text) for text in weights or ("lite_video", "lite_clean")} | {
+    models = {text: load(text) for text in weights or (DEFAULT, "lite_clean")} | {
         "bicubic": load(method="bicubic")
     }
     with atomic_folder(folder.resolve()) as building:

@@ -12,10 +12,14 @@ from pipelines import networks, weights
 from pipelines.diagnosis.candidates import STUDY
 from pipelines.footage.model import weights_file
 from pipelines.support.errors import VSRError
+from pipelines.weights.default import DEFAULT
 from pipelines.workspace import studies
 
-ON_CPU, ON_GPU = "lite_blind", "basicvsr_vimeo90k_bi_basicsr"
+ON_CPU, ON_GPU = DEFAULT, "basicvsr_vimeo90k_bi_basicsr"
 """The weights that are fine-tuned unless others are named."""
+
+ALWAYS = DEFAULT, "lite_blind"
+"""The weights that are ranked in any case. The second have seen stronger blur than the first."""
 
 
 @dataclass(frozen=True)
@@ -36,8 +40,8 @@ def choose(
 ) -> tuple[list[Candidate], list[str]]:
     """Load the networks to rank; the first is the one to fine-tune.
 
-    They are those of --weights, or else a default, followed by the benchmark's networks whose
-    weights are on this machine.
+    They are those of --weights, followed by `ALWAYS` and the benchmark's networks whose weights are
+    on this machine.
 
     Args:
         named: files, or names of registered weights, which are downloaded.
@@ -65,7 +69,7 @@ def choose(
         if "weights" in entry
     ]
     candidates: dict[str, Candidate] = {}
-    for text in dict.fromkeys([*named, ON_CPU, *filter(weights.local, offered)]):
+    for text in dict.fromkeys([*named, *ALWAYS, *filter(weights.local, offered)]):
         path = weights_file(text)
         network = networks.restorer(networks.load(path))
         registered = path != Path(text) and not weights.is_path(text)

@@ -28,7 +28,10 @@ class Shipped:
 
 
 SHIPPED = {
-    "lite_video": Shipped("most video: compressed, noisy or blurred", "shipped", "lite_video_1"),
+    "lite_video_v2": Shipped(
+        "most video: compressed, noisy or blurred", "lite_video_v2", "lite_video_v2_1", exact=True
+    ),
+    "lite_video": Shipped("the same, as earlier releases restored it", "shipped", "lite_video_1"),
     "lite_fast_v2": Shipped(
         "×2 of long videos and streams", "lite_fast_v2", "lite_fast_v2_1", exact=True
     ),

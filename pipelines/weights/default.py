@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-DEFAULT = "lite_video"
+DEFAULT = "lite_video_v2"
 """They ship with the package, so a command gives the same result online and offline."""
 
 FASTEST = "lite_fast"

@@ -26,6 +26,7 @@ from pipelines.footage.side_by_side import open_sample
 from pipelines.support.errors import VSRError, check_version
 from pipelines.tuning import candidates, excerpts, isolated, machine, tune, workspace
 from pipelines.tuning.ranking import Ranking
+from pipelines.weights.default import DEFAULT
 from pipelines.workspace import yaml_editor
 from tests.support.front_door import VSR, error, moving, put, run_ffmpeg
 
@@ -96,7 +97,7 @@ def test_from_a_clip_to_its_best_network_with_an_interruption(clip, tmp_path):
     psnr = {cell.method: cell.lead.metrics["psnr"] for cell in results.load(root / "results")}
     best = max(psnr, key=psnr.get)
     assert (
-        psnr.keys() == {"tuned", "lite_blind", "lite_clean", "bicubic"}
+        psnr.keys() == {"tuned", "lite_video_v2", "lite_blind", "lite_clean", "bicubic"}
         and f"{best} is best by PSNR" in done.stdout
     )
     assert (root / "best.safetensors").read_bytes() == (
@@ -149,6 +150,7 @@ def test_another_scale_own_footage_and_weights_from_a_file(clip, tmp_path):
     assert loaded.suites["mine"].methods == [
         "tuned",
         "file_my_net_resized",
+        "lite_video_v2",
         "lite_blind_resized",
         "lite_clean_resized",
         "bicubic",
@@ -160,12 +162,12 @@ def test_another_scale_own_footage_and_weights_from_a_file(clip, tmp_path):
 
 
 @pytest.mark.slow
-def test_a_network_for_any_scale_keeps_its_last_layer_and_is_not_resized(clip, tmp_path):
-    models.save(models.create("lite_video_v2", channels=4), tmp_path / "any.safetensors")
-    loaded = made(tmp_path / "out", clip, scale=2, weights=[str(tmp_path / "any.safetensors")])
-    assert "scale" not in loaded.methods["lite_video_v2"]["tuned"].options
+def test_the_default_is_tuned_with_its_last_layer_and_is_not_resized(clip, tmp_path):
+    loaded = made(tmp_path / "out", clip, scale=2)
+    assert loaded.experiments["tuned"].start == DEFAULT
+    assert "scale" not in loaded.methods[DEFAULT]["tuned"].options
     assert workspace.training_of(loaded).initial == "default"
-    assert loaded.suites["mine"].methods[:2] == ["tuned", "file_any"]
+    assert loaded.suites["mine"].methods[:2] == ["tuned", DEFAULT]
 
 
 def test_training_covers_the_intervals_of_the_estimates(clip):

@@ -120,16 +120,19 @@ def gains(name, truth):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "least"), [("lite_video", 1), ("dap_lite", 0.5)])
+@pytest.mark.parametrize(
+    ("name", "least"), [("lite_video_v2", 1), ("lite_video", 1), ("dap_lite", 0.5)]
+)
 def test_a_long_pan_by_whole_pixels_stays_above_bicubic(name, least):
     photo = np.dstack([data.camera()] * 3)
     assert gains(name, [photo[110:206, 150 + t : 246 + t] for t in range(90)]).min() > least
 
 
-def test_a_fade_stays_above_bicubic():
+@pytest.mark.parametrize("name", ["lite_video_v2", "lite_video"])
+def test_a_fade_stays_above_bicubic(name):
     photo = data.chelsea()
     fade = [photo[70:166, 100 + 3 * t : 196 + 3 * t] * (1 - t / 26) for t in range(20)]
-    assert gains("lite_video", fade).min() > 0
+    assert gains(name, fade).min() > 0
 
 
 def test_equal_frames_stay_equal_across_passes(truth):
@@ -185,6 +188,20 @@ def test_the_fast_network_gains_by_its_memory(truth):
 
 def v2():
     return small("lite_video_v2").float()
+
+
+def test_v2_recovers_from_a_memory_far_beyond_its_range():
+    wall = np.stack([np.dstack([data.brick()[100:196, t : 96 + t]] * 3) for t in range(16)])
+    network, clip = api.load("lite_video_v2").network, to_tensor(api.degrade(wall, "bi_x4"))[None]
+
+    @torch.no_grad()
+    def last(frames, state):
+        return list(network.advance(frames, 8, state, None))[-1]
+
+    estimate, memory, *rest = last(clip[:, :10], None)[1]
+    usual, upset = (last(clip[:, 8:], (estimate, memory * k, *rest))[0] for k in (1, 1000))
+    # Without the bound, they are still 1,000 levels apart.
+    assert (usual - upset).abs().max() < 8 / 255
 
 
 @pytest.mark.slow

@@ -341,7 +341,7 @@ def test_what_networks_say_of_their_published_parameters() -> None:
         "spynet",
     }
     published |= {"realbasicvsr", "realesr_animevideo", "realesr_general", "realesrgan", "lite"}
-    published |= {name for name in models.names() if "lite" in name} - {"lite_video_v2"}
+    published |= {name for name in models.names() if "lite" in name}
     assert published == {_network(name) for name in own}
     for name, known in own.items():
         found = weights.find(name)

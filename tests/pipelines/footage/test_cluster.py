@@ -238,7 +238,7 @@ def test_a_video_resumes_to_the_same_file(tmp_path):
     video.encode(moving(20, 16, 16), source, 25)
     restore_files(model, source, tmp_path / "one.mp4", OPTIONS)
     with pytest.raises(api.VSRError, match="lost"):
-        restore_files(model, source, tmp_path / "out.mp4", OPTIONS, InProcess(failing=5))
+        restore_files(model, source, tmp_path / "out.mp4", OPTIONS, InProcess(failing=4))
     restore_files(model, source, tmp_path / "out.mp4", OPTIONS, workers := InProcess())
     assert workers.tasks <= 2
     assert (tmp_path / "out.mp4").read_bytes() == (tmp_path / "one.mp4").read_bytes()

@@ -111,7 +111,7 @@ def test_a_logo_stays_still_in_interpolated_frames():
     assert ours < torn / 3
 
 
-@pytest.mark.parametrize("name", ["lite_video", "dap_lite", "ada_lite"])
+@pytest.mark.parametrize("name", ["lite_video_v2", "lite_video", "dap_lite", "ada_lite"])
 def test_a_freeze_frame_stays_still_where_passes_meet(name):
     lr = api.degrade(pan(), "bi_x4")[[0, 1, 2, *[3] * 9]]
     restored = api.restore(model := api.load(name), lr, api.Options(window=5, overlap=1))

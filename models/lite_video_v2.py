@@ -69,7 +69,7 @@ class Trunk(SteadyPropagation):
     def damp(self, state: Carried, flow: Tensor, age: int) -> Carried:
         """The aligned detail, and the aligned memory within `MEMORY_BOUND` unless in training."""
         detail, memory = state
-        return state if self.training else (detail, memory.clamp(-MEMORY_BOUND, MEMORY_BOUND))
+        return state if self.training else (detail, memory.clamp_(-MEMORY_BOUND, MEMORY_BOUND))
 
 
 @register("lite_video_v2")

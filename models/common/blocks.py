@@ -222,8 +222,10 @@ def concatenate(*parts: Tensor) -> Tensor:
     if fits and (memory := recycled(count * height * width * sum(channels))) is not None:
         # On large frames, this is five times as fast as `torch.cat`.
         out = memory.view(count, height, width, -1).permute(0, 3, 1, 2)
-        for target, part in zip(out.split(channels, dim=1), parts, strict=True):
-            target.copy_(part)
+        for top in range(0, height, 16):  # bands stay in the cache until all parts are in them
+            band = slice(top, top + 16)
+            for target, part in zip(out[:, :, band].split(channels, dim=1), parts, strict=True):
+                target.copy_(part[:, :, band])
         return out
     pixels = [part.permute(0, 2, 3, 1).contiguous() for part in parts]
     return torch.cat(pixels, dim=3).permute(0, 3, 1, 2)

@@ -127,12 +127,11 @@ class Runner:
             inputs["kept"], kept = kept, range(len(kept))
         with self.running(clip), sharing():
             frames = cast(Streaming, self.network).stream(clip, **inputs)
-        for frame in islice(self.each(frames, clip), kept.start, kept.stop):
+        for frame in islice(self.each(frames, clip, []), kept.start, kept.stop):
             yield frame[0].float()
 
-    def each(self, results: Iterator[Item], clip: Tensor) -> Iterator[Item]:
-        """Yield what a network makes of a clip, which is computed within `running`."""
-        blocks: list[object] = []
+    def each(self, results: Iterator[Item], clip: Tensor, blocks: list[object]) -> Iterator[Item]:
+        """Yield what a network makes of a clip, computed within `running` and `recycling(blocks)`."""
         while True:
             with self.running(clip), recycling(blocks):
                 result = next(results, None)
@@ -235,7 +234,12 @@ class OnlineRunner(Runner):
 
 @dataclass(frozen=True)
 class ChunkRunner(OnlineRunner):
-    """Runs a chunked network, whose passes end with the frames that it looks ahead to."""
+    """Runs a chunked network, whose passes end with the frames that it looks ahead to.
+
+    Passes are so short that new memory for each would slow them, so `blocks` stay.
+    """
+
+    blocks: list[object] = field(default_factory=list)
 
     def restored(
         self, inputs: Sequence[Input], first: int, last: int, size: Size | None
@@ -250,7 +254,7 @@ class ChunkRunner(OnlineRunner):
         """Restore the first `count` frames of a clip (1, T, 3, h, w), and keep the state."""
         state = self.state[0] if self.state else None
         results = cast(ChunkedNetwork, self.network).unroll(clip, count, state, size)
-        for frame, state in self.each(results, clip):
+        for frame, state in self.each(results, clip, self.blocks):
             self.state[:] = [state]
             yield frame[0].float()
 

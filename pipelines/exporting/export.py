@@ -38,6 +38,11 @@ TOLERANCE = 1e-3
 STEPS = 5
 """Number of frames to compare for online networks."""
 
+MAX_OPTIMISED = 2500
+"""The most nodes of a traced graph that the exporter simplifies. On larger ones that takes many
+minutes, and engines do it again as they load the file.
+"""
+
 OTHER_SIZE = (67, 45)
 """The approximate second frame size (h, w) at which a free-size export is checked."""
 
@@ -187,6 +192,7 @@ def write(
                 input_names=call.inputs,
                 output_names=call.outputs,
                 custom_translation_table=FREE_TABLE if free_size else TABLE,
+                optimize=len(program.graph.nodes) <= MAX_OPTIMISED,
                 verbose=False,
             )
     except Exception as error:  # torch's tracer and exporter raise many types

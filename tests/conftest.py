@@ -8,11 +8,14 @@ import shutil
 import signal
 import subprocess
 import sys
+import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+import psutil
 import pytest
 
 from pipelines.clips.store import Store
@@ -97,6 +100,24 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             LONGEST.index(item.path.name) if item.path.name in LONGEST else len(LONGEST)
         )
     )
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_timeout_set_timer() -> Generator[None, Any, Any]:
+    """Kill the processes of a test that runs out of time: `with Popen(…)` would wait for them."""
+    result = yield
+    began, fail = time.time() - 1, signal.getsignal(signal.SIGALRM)
+
+    def kill_and_fail(*arguments: Any) -> None:
+        for process in psutil.Process().children(recursive=True):
+            with suppress(psutil.NoSuchProcess):
+                if process.create_time() >= began:
+                    process.kill()
+        fail(*arguments)
+
+    if callable(fail):
+        signal.signal(signal.SIGALRM, kill_and_fail)
+    return result
 
 
 def _shared(variable: str, folder: str) -> Path:

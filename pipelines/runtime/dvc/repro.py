@@ -12,13 +12,14 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, nullcontext, suppress
 from functools import partial
 from graphlib import TopologicalSorter
 from itertools import product
 from pathlib import Path
+from queue import Empty, SimpleQueue
 from typing import NamedTuple
 
 from pipelines import params
@@ -60,6 +61,8 @@ TIMES = Path(".vsr/times.json")
 """File with the duration of each stage's last run."""
 REFRESH_SECONDS = 1.0
 """Interval at which the display is refreshed."""
+STOP_SECONDS = 60.0
+"""Time that an interrupted stage gets to clean up before it is killed."""
 
 _DVC_CHATTER = (
     "Running stage",
@@ -360,21 +363,34 @@ def _run(
     dependencies failed.
     """
     waiting, unfinished = set(todo), set(todo)
-    running: dict[Future[int], str] = {}
+    running: dict[str, threading.Thread] = {}
     failed: set[str] = set()
     order = [stage for stage in _order(graph) if stage in todo]
-    with ThreadPoolExecutor(jobs) as threads, _forwarded_interrupt():
+    # Unlike a future, this queue has no lock that an interruption could leave held.
+    ended: SimpleQueue[tuple[str, int | Exception]] = SimpleQueue()
+
+    def work(stage: str) -> None:
+        try:
+            ended.put((stage, reproduce(stage)))
+        except Exception as error:
+            ended.put((stage, error))
+
+    with _forwarded_interrupt(running.values()):
         while True:
             ready = [stage for stage in order if stage in waiting and not graph[stage] & unfinished]
-            for stage in _startable(ready, list(running.values()), jobs):
+            for stage in _startable(ready, list(running), jobs):
                 waiting.discard(stage)
                 shown.start(stage)
-                running[threads.submit(reproduce, stage)] = stage
+                running[stage] = threading.Thread(target=work, args=(stage,), daemon=True)
+                running[stage].start()
             if not running:
                 return failed, waiting
-            for future in wait(running, timeout=REFRESH_SECONDS, return_when=FIRST_COMPLETED).done:
-                stage = running.pop(future)
-                if future.result():
+            with suppress(Empty):
+                stage, status = ended.get(timeout=REFRESH_SECONDS)
+                del running[stage]
+                if isinstance(status, Exception):
+                    raise status
+                if status:
                     failed.add(stage)
                 else:
                     unfinished.discard(stage)
@@ -400,21 +416,31 @@ def _order(graph: Graph) -> list[str]:
 
 
 @contextmanager
-def _forwarded_interrupt() -> Iterator[None]:
-    """Interrupt the running stages if the block is interrupted."""
+def _forwarded_interrupt(threads: Collection[threading.Thread]) -> Iterator[None]:
+    """If the block is interrupted, interrupt the running stages and wait for their `threads`.
+
+    Stages that remain after `STOP_SECONDS`, or after a second interruption, are killed.
+    """
     _interrupted.clear()
     try:
         yield
     except BaseException:
         _interrupted.set()
-        for process in list(_running):
-            _interrupt(process)
+        try:
+            for process in list(_running):
+                _signal(process, signal.SIGINT)
+            deadline = time.monotonic() + STOP_SECONDS
+            while time.monotonic() < deadline and any(thread.is_alive() for thread in threads):
+                time.sleep(0.02)
+        finally:
+            for process in list(_running):
+                _signal(process, signal.SIGKILL)
         raise
 
 
-def _interrupt(process: subprocess.Popen[str]) -> None:
+def _signal(process: subprocess.Popen[str], number: int) -> None:
     with suppress(ProcessLookupError):
-        os.killpg(process.pid, signal.SIGINT)
+        os.killpg(process.pid, number)
 
 
 def _reproduce(
@@ -450,13 +476,14 @@ def _reproduce(
     )
     _running.add(process)
     if _interrupted.is_set():  # while the process started
-        _interrupt(process)
+        _signal(process, signal.SIGINT)
     assert process.stdout
     for line in process.stdout:
         if line.strip() and not line.startswith(_DVC_CHATTER):
             shown.line(stage, line.rstrip())
+    status = process.wait()
     _running.discard(process)
-    return process.wait()
+    return status
 
 
 def _environment(jobs: int) -> dict[str, str]:

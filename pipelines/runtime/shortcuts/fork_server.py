@@ -89,6 +89,9 @@ TRAINING_MODULES = ("torch._dynamo",)
 JOB_IDLE_SECONDS = 60.0
 """Time without requests after which the server of a job ends."""
 
+_FORWARDED = ("SIGINT", "SIGTERM", "SIGHUP")
+"""Signals that a client forwards to its program."""
+
 
 @contextmanager
 def forked_workers() -> Iterator[None]:
@@ -273,14 +276,19 @@ def _supervise(client: socket.socket, files: list[int]) -> None:
     """Fork again and return in the child, while the parent stays behind to supervise it.
 
     The parent sends the child's process id and exit status to the client, and kills the child if
-    the client ends first. The system kills the child if the parent ends.
+    the client ends first. The system kills the child if the parent ends. The child returns with
+    the forwarded signals blocked, until `_run` starts its program.
     """
     import ctypes  # by now imported with torch
 
+    # Python drops an interruption in the handlers with which libraries renew their locks after a
+    # fork, and leaves that handler unfinished.
+    _mask_signals(signal.SIG_BLOCK)
     program = os.fork()
     if program == 0:
         ctypes.CDLL(None).prctl(1, signal.SIGKILL)  # PR_SET_PDEATHSIG
         return
+    _mask_signals(signal.SIG_UNBLOCK)
     for file in files:
         os.close(file)
     null = os.open(os.devnull, os.O_RDWR)
@@ -299,6 +307,10 @@ def _supervise(client: socket.socket, files: list[int]) -> None:
     with suppress(OSError):
         client.sendall(b"%d\n" % os.waitstatus_to_exitcode(status))
     os._exit(0)
+
+
+def _mask_signals(how: int) -> None:
+    signal.pthread_sigmask(how, [signal.Signals[name] for name in _FORWARDED])
 
 
 def _ending_of(child: int) -> int:
@@ -327,6 +339,7 @@ def _receive(connection: socket.socket) -> tuple[bytes, list[int]]:
 def _run() -> None:
     """Run the module or script that `sys.argv` names, as `__main__`."""
     if sys.argv[0] == "-m":
+        _mask_signals(signal.SIG_UNBLOCK)
         sys.path[:0] = [] if os.environ.get("PYTHONSAFEPATH") else [os.getcwd()]
         name = sys.argv.pop(1)
         with suppress(OSError):  # /proc can be read-only

@@ -334,3 +334,30 @@ def test_a_module_runs_without_a_server(probe: Path) -> None:
         process.communicate() == (said(probe, "pass").replace("True", "False"), "")
         and process.returncode == 0
     )
+
+
+INTERRUPTING = """
+import os, pathlib, signal
+
+forks = 0
+
+def renew_locks():
+    global forks
+    forks += 1
+    if forks == 2:  # the first child only supervises the program
+        signal.raise_signal(signal.SIGINT)
+        pathlib.Path(__file__).with_name("renewed").touch()
+
+os.register_at_fork(after_in_child=renew_locks)
+"""
+
+
+def test_an_interruption_during_the_fork_ends_the_program(tmp_path, monkeypatch):
+    (tmp_path / "interrupting.py").write_text(INTERRUPTING)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.delenv(ADDRESS, raising=False)
+    with forked_workers():
+        preload(["interrupting"])
+        done = subprocess.run([forked_python(), "-m", "this"], capture_output=True)
+    assert (done.returncode, done.stdout, done.stderr) == (130, b"", b"")
+    assert (tmp_path / "renewed").exists()

@@ -494,6 +494,27 @@ def test_an_interruption_ends_a_stage_that_is_starting(
     assert not (root / "finished").exists()
 
 
+def test_a_stage_that_does_not_stop_is_killed(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    script = (
+        "import os, signal, time; signal.signal(signal.SIGINT, signal.SIG_IGN); "
+        "os.kill(os.getppid(), signal.SIGINT); time.sleep(60)"
+    )
+    started = []
+
+    def start(command: list[str], **options: Any) -> subprocess.Popen[str]:
+        started.append(popen([sys.executable, "-c", script], **options))
+        return started[0]
+
+    popen = subprocess.Popen
+    monkeypatch.setattr(subprocess, "Popen", start)
+    monkeypatch.setattr("pipelines.runtime.dvc.repro.STOP_SECONDS", 0.2)
+    shown = display({"make": set()}, {"make"}, Times(root / "times.json"), 1)
+    with pytest.raises(KeyboardInterrupt), shown as lines, open(os.devnull) as lock:
+        reproduce = partial(_reproduce, root, os.environ, False, lock.fileno(), lines)
+        _run({"make": set()}, {"make"}, 1, reproduce, lines)
+    assert started[0].wait() == -signal.SIGKILL
+
+
 @pytest.mark.slow
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize(

@@ -37,3 +37,12 @@ def test_the_readme_has_each_verdict(paper, system):
     file = claims.RESULTS / f"claims_{paper}.csv"
     verdicts = {each.verdict for each in claims.findings(file)} if file in FILES else {"none yet"}
     assert all(verdict in row.split("|")[-2] for verdict in verdicts)
+
+
+def test_the_effect_on_one_corpus_is_that_of_its_clips():
+    file = claims.RESULTS / "claims_rdg.csv"
+    rows = pd.read_csv(file).query("metric == 'psnr' and corpus == 'path_traced'")
+    means = rows.groupby(rows.method.str[:-2]).value.mean()
+    buffers, _ = claims.findings(file, "path_traced")
+    assert buffers.effect.clips == 18
+    assert buffers.effect.mean == pytest.approx(means["rdg_full"] - means["rdg_motion"])

@@ -1,7 +1,7 @@
 """Keeps the scores of the studies `claims_*`, and draws the manual's table and forest plot from them.
 
 The scores of each finished workspace that is given go to `studies/results/<study>.csv`. The table
-and the plot are then rewritten from all of these files.
+and the plot are then rewritten from all of these files, and the effects on single corpora printed.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from typing import Any
 
 import pandas as pd
 
+from benchmarks.quality.diagnose import head, row
 from pipelines import params, results
 from pipelines.params import Params, controls
 from pipelines.report.analysis import claims, overview, tables
@@ -71,8 +72,8 @@ def keep(workspace: Path) -> Path:
     return file
 
 
-def findings(file: Path) -> list[claims.Finding]:
-    """Judge the claims of a study by its file of scores, on all corpora that the file has."""
+def findings(file: Path, only: str | None = None) -> list[claims.Finding]:
+    """Judge the claims of a study by its file of scores, on all of its corpora or `only` one."""
     study = _shipped(file.stem)
     rows = pd.read_csv(file, dtype={"clip": str})
     parameters = rows[rows.metric == "parameters"].set_index("method").value
@@ -84,6 +85,7 @@ def findings(file: Path) -> list[claims.Finding]:
         scores[method, corpus, degradation][protocol][clip][metric] = value
         if corpus not in tests:  # a further corpus, tested like the study's own
             tests[corpus] = next(iter(tests.values())).model_copy(update={"protocols": [protocol]})
+    tests = {only: tests[only]} if only else tests
     tested = study.model_copy(update={"tests": study.tests.model_copy(update={"corpora": tests})})
     cells = [_cell(*key, protocols) for key, protocols in scores.items()]
     return [
@@ -119,10 +121,25 @@ def _cell(
     )
 
 
+def _files() -> list[Path]:
+    return [file for paper in PAPERS if (file := RESULTS / f"claims_{paper}.csv").is_file()]
+
+
 def kept() -> list[claims.Finding]:
     """The findings of all studies whose scores are kept."""
-    files = (RESULTS / f"claims_{paper}.csv" for paper in PAPERS)
-    return [finding for file in files if file.is_file() for finding in findings(file)]
+    return [finding for file in _files() for finding in findings(file)]
+
+
+def _print_by_corpus(file: Path) -> None:
+    """Print a row for each claim on each corpus, with the scores of both sides and the baseline."""
+    rows = pd.read_csv(file, dtype={"clip": str}).dropna()
+    baseline = rows[rows.method.isin(_shipped(file.stem).baselines)]
+    means = baseline.groupby(["corpus", "degradation", "metric"]).value.mean()
+    for corpus in rows.corpus.unique():
+        for finding in findings(file, corpus):
+            plain = means[corpus, finding.claim.degradation, finding.claim.metric]
+            scores = map(finding.metric.write, (*(finding.means or ()), plain))
+            row(finding.key, corpus, *scores, *finding.cells()[3:])
 
 
 def main(workspaces: Sequence[Path]) -> None:
@@ -134,6 +151,9 @@ def main(workspaces: Sequence[Path]) -> None:
     PAGE.write_text(TABLE.sub(lambda _: markdown(found), page), encoding="utf-8")
     if plot := forest.plot(found):
         PLOT.write_text(forest.standalone(plot), encoding="utf-8")
+    head("claim", "corpus", "with", "without", "baseline", *claims.COLUMNS[3:])
+    for file in _files():
+        _print_by_corpus(file)
     print(claims.count(found))
 
 

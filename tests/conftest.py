@@ -11,14 +11,13 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Generator, Iterator
-from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import psutil
 import pytest
 
 from pipelines.clips.store import Store
+from pipelines.runtime.processes import descendants
 from pipelines.support.cpu import prepare_process
 from tests.support import moving
 
@@ -109,10 +108,7 @@ def pytest_timeout_set_timer() -> Generator[None, Any, Any]:
     began, fail = time.time() - 1, signal.getsignal(signal.SIGALRM)
 
     def kill_and_fail(*arguments: Any) -> None:
-        for process in psutil.Process().children(recursive=True):
-            with suppress(psutil.NoSuchProcess):
-                if process.create_time() >= began:
-                    process.kill()
+        descendants(lambda process: process.create_time() >= began and process.kill())
         fail(*arguments)
 
     if callable(fail):

@@ -10,7 +10,6 @@ from __future__ import annotations
 import re
 import tempfile
 import time
-from contextlib import suppress
 from pathlib import Path
 
 import psutil
@@ -18,6 +17,7 @@ import psutil
 from benchmarks.pipeline import workspace
 from benchmarks.pipeline.workspace import CORPUS, DEGRADATION
 from pipelines.runtime.placement import SMALL
+from pipelines.runtime.processes import descendants
 
 SIZES = {"base": (4, 20), "10x clips": (40, 20), "10x frames": (4, 200)}
 STAGES = {
@@ -70,10 +70,5 @@ def _run(clips: int, frames: int) -> tuple[dict[str, float], dict[str, float]]:
 
 def _largest(parent: int) -> int:
     """The bytes of the largest descendant of a process."""
-    sizes = [0]
-    with suppress(psutil.NoSuchProcess):
-        for process in psutil.Process(parent).children(recursive=True):
-            with suppress(psutil.NoSuchProcess):
-                memory = process.memory_info()
-                sizes.append(memory.rss - getattr(memory, "shared", 0))
-    return max(sizes)
+    memories = descendants(psutil.Process.memory_info, parent).values()
+    return max((memory.rss - getattr(memory, "shared", 0) for memory in memories), default=0)

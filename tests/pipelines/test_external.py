@@ -6,6 +6,7 @@ import json
 import os
 import shutil
 import sys
+from contextlib import suppress
 
 import imageio_ffmpeg
 import numpy as np
@@ -93,11 +94,9 @@ def test_a_tool_is_stopped_with_its_children(tmp_path):
     ):
         run(tmp_path, ["sh", "-c", "sleep 600 & echo $!; wait", "{output}"], timeout=2)
     child = int((tmp_path / "log").read_text())
-    assert (
-        not psutil.pid_exists(child)
-        or psutil.wait_procs([child := psutil.Process(child)], 5)[0]
-        or child.status() == "zombie"
-    )
+    with suppress(psutil.NoSuchProcess):
+        process = psutil.Process(child)
+        assert psutil.wait_procs([process], 5)[0] or process.status() == "zombie"
 
 
 def test_what_does_not_fit_is_refused_with_what_was_found(tmp_path):

@@ -12,10 +12,12 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 
 import psutil
+
+from pipelines.runtime.processes import descendants
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 CODE = [REPOSITORY / name for name in ("models", "pipelines", "stages")]
@@ -105,10 +107,8 @@ def nodes(hidden: Path, cpus: Sequence[int] = (1, 1)) -> Iterator[dict[str, str]
 
 def _kill(process: subprocess.Popen[bytes]) -> None:
     """End a node with all of its processes. `ray stop` would take half a minute."""
-    with suppress(psutil.NoSuchProcess):
-        for each in [*psutil.Process(process.pid).children(recursive=True), process]:
-            with suppress(psutil.NoSuchProcess):
-                each.kill()
+    descendants(psutil.Process.kill, process.pid)
+    process.kill()
     process.wait()
 
 

@@ -19,6 +19,7 @@ import ray
 from ray.exceptions import RayError, RayTaskError
 
 from pipelines.runtime import shortcuts
+from pipelines.runtime.processes import descendants
 from pipelines.runtime.ray import gpus
 from pipelines.runtime.ray.driver import Driver
 from pipelines.runtime.resources import cores
@@ -109,8 +110,8 @@ def _watched() -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    processes = psutil.Process().children(recursive=True)
-    services = {process: process.name() for process in processes if process.name() in _SERVICES}
+    processes = descendants(psutil.Process.name)
+    services = {process: name for process, name in processes.items() if name in _SERVICES}
     dead: list[str] = []
     finished = threading.Event()
 

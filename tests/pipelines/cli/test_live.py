@@ -30,6 +30,7 @@ from pipelines.clips.levels import to_tensor
 from pipelines.clips.video.stream import CHROMA
 from pipelines.restoring.live import live, lookahead
 from pipelines.restoring.restore import restore, windows
+from pipelines.runtime.processes import descendants
 from pipelines.support.errors import VSRError
 from tests.pipelines.restoring.test_scenes import scene
 from tests.support.front_door import VSR, Done, error, resized
@@ -603,10 +604,11 @@ class Gauge(io.RawIOBase):
     def write(self, data: bytes) -> int:  # type: ignore[override]
         self.frames += data == b"FRAME\n"
         if self.frames in self.bytes and not self.bytes[self.frames]:
-            process = psutil.Process()
-            self.bytes[self.frames] = sum(
-                each.memory_info().rss for each in (process, *process.children())
+            memories = (
+                psutil.Process().memory_info(),
+                *descendants(psutil.Process.memory_info).values(),
             )
+            self.bytes[self.frames] = sum(memory.rss for memory in memories)
         return len(data)
 
 

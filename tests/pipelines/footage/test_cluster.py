@@ -6,7 +6,7 @@ import socket
 import subprocess
 import sys
 import time
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from functools import partial
 
 import numpy as np
@@ -26,6 +26,7 @@ from pipelines.restoring import measure
 from pipelines.restoring.scenes import restore_scenes
 from pipelines.restoring.sizes import Wanted
 from pipelines.restoring.speed import PLAIN
+from pipelines.runtime.processes import descendants
 from pipelines.runtime.workers import SizedTask
 from tests.pipelines.restoring.test_scenes import Memory, Middle, Running
 from tests.support.front_door import moving, put
@@ -255,12 +256,13 @@ def lose_a_node(folder):
         (second,) = cluster.worker_nodes
         raylet = psutil.Process(second.all_processes["raylet"][0].process.pid)
         with subprocess.Popen([*command, "--window", "20"], cwd=folder) as run:
-            while run.poll() is None and not any(
-                "_Actor.stream" in str(child.as_dict(["cmdline"])) for child in raylet.children()
-            ):
+            beside = {}
+            while run.poll() is None and "_Actor.stream" not in str(list(beside.values())):
                 time.sleep(0.05)
-            for process in raylet, *raylet.children():
-                process.kill()
+                beside = descendants(psutil.Process.cmdline, raylet.pid)
+            for process in raylet, *beside:
+                with suppress(psutil.NoSuchProcess):  # workers end with their raylet
+                    process.kill()
     sys.exit(run.returncode)
 
 

@@ -11,12 +11,14 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import psutil
 import pytest
 import ray
 
+from pipelines.runtime.processes import descendants
 from pipelines.runtime.ray.cluster import connect
 from pipelines.runtime.shortcuts.fork_server import (
     ADDRESS,
@@ -89,7 +91,8 @@ def test_workers_are_forked_with_the_libraries_and_without_the_project(
         # Servers may be killed when memory runs out: workers then start in Ray's usual way.
         killed = servers()
         for server in killed:
-            server.kill()
+            with suppress(psutil.NoSuchProcess):
+                server.kill()
         psutil.wait_procs(
             killed, timeout=5
         )  # a dying one would take the request, and Ray asks again only after a minute
@@ -140,12 +143,11 @@ def servers() -> list[psutil.Process]:
     """The fork servers of this process, and those of its jobs, without the one that other tests
     share.
     """
-    found = [
+    return [
         process
-        for process in psutil.Process().children(recursive=True)
-        if "fork_server.py" in " ".join(process.cmdline())
+        for process, words in descendants(psutil.Process.cmdline).items()
+        if "fork_server.py" in " ".join(words) and not set(forking.addresses) & set(words)
     ]
-    return [process for process in found if not set(forking.addresses) & set(process.cmdline())]
 
 
 def test_a_server_cleans_up_after_a_killed_program(tmp_path: Path) -> None:

@@ -16,6 +16,7 @@ from torch import Tensor, nn
 
 from pipelines.monitoring import Images, Metrics
 from pipelines.params import Optimiser, Schedule
+from pipelines.runtime.processes import descendants
 from pipelines.support.errors import VSRError
 from pipelines.training.batches.crops import Batch
 from pipelines.training.learners import Learner
@@ -58,8 +59,10 @@ class Line:
             os.kill(os.getpid(), signal.SIGKILL)
         if step == self.kill_controller_at and not (self.folder / "controller_killed").exists():
             (self.folder / "controller_killed").touch()
-            beside = psutil.Process().parent().children()  # type: ignore[union-attr]
-            next(process for process in beside if "TrainController" in process.cmdline()[0]).kill()
+            beside = descendants(psutil.Process.cmdline, os.getppid())
+            next(
+                each for each, words in beside.items() if "TrainController" in str(words[:1])
+            ).kill()
             time.sleep(1000)
         if step == 8 and self.interrupt:
             os.kill(self.interrupt, signal.SIGINT)

@@ -28,6 +28,7 @@ from pipelines.clips.readers import list_clips
 from pipelines.clips.store import ClipAttributes
 from pipelines.clips.video import process
 from pipelines.clips.video.encoding import UNTAGGED
+from pipelines.runtime.processes import descendants
 from pipelines.support.errors import VSRError
 
 
@@ -462,12 +463,11 @@ def test_a_full_disk_is_reported(tmp_path: Path) -> None:
 
 
 def test_the_decoder_can_be_closed_early(clip: Path) -> None:
+    def holds(process: psutil.Process) -> bool:
+        return str(clip) in (*process.cmdline(), *(file.path for file in process.open_files()))
+
     def holders() -> int:
-        processes = (psutil.Process(), *psutil.Process().children())
-        return sum(
-            str(clip) in (*process.cmdline(), *(file.path for file in process.open_files()))
-            for process in processes
-        )
+        return holds(psutil.Process()) + sum(descendants(holds).values())
 
     before, frames = holders(), video.decode(clip)
     next(frames)

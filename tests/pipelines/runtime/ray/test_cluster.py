@@ -12,6 +12,7 @@ import psutil
 import pytest
 import ray
 
+from pipelines.runtime.processes import descendants
 from pipelines.runtime.ray.cluster import connect
 from pipelines.support.errors import VSRError
 
@@ -60,11 +61,8 @@ def test_a_local_cluster_is_always_new_and_waits_for_no_agent() -> None:
 
 def test_a_local_cluster_listens_on_loopback_only(cluster: None) -> None:
     worker = psutil.Process(ray.get(ray.remote(lambda: os.getpid()).remote()))
-    services = [
-        child
-        for child in psutil.Process().children(recursive=True)
-        if child.name() in ("raylet", "gcs_server")
-    ]
+    names = descendants(psutil.Process.name)
+    services = [child for child, name in names.items() if name in ("raylet", "gcs_server")]
     assert len(services) == 2
     for process in (worker, *services):
         addresses = {
@@ -111,11 +109,13 @@ WAITING = """
 import sys, time
 import psutil, ray
 from pipelines.support.exits import translate_errors
+from pipelines.runtime.processes import descendants
 from pipelines.runtime.ray.cluster import connect
 with translate_errors(), connect():
     actor = ray.remote(lambda: time.sleep(1000)).remote()
-    (victim,) = [child for child in psutil.Process().children(recursive=True) if child.name() == sys.argv[1]]
-    print(" ".join(str(child.pid) for child in psutil.Process().children(recursive=True)), flush=True)
+    names = descendants(psutil.Process.name)
+    (victim,) = [child for child, name in names.items() if name == sys.argv[1]]
+    print(*(child.pid for child in names), flush=True)
     victim.kill()
     ray.get(actor)
 """
